@@ -14,28 +14,40 @@ pub fn is_stale_check(check: &Check) -> bool {
     check.id.as_str().strip_prefix(check.instance.as_str()) == Some(SUFFIX)
 }
 
-/// The commands that make the instances of a stale source critical, and that undo this for one that is not stale.
+/// What the leader knows about the age of a source's rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Age {
+    /// A holder has confirmed them, or they never age.
+    Fresh,
+    /// No holder has confirmed them for their `stale_after`.
+    Stale,
+}
+
+/// The commands that make the instances of a stale source critical, and that undo this for one that is fresh.
 ///
 /// A task that Marathon and Mesos both list ages only if both sources are stale, because the worst check of its two
-/// rows decides about its health.
+/// rows decides about its health. A new leader does not know the age of a source at first. The rows that depend on such
+/// a source stay as they are.
 pub fn corrections(
     view: &View,
     source: &Owner,
-    is_stale: impl Fn(&Owner) -> bool,
+    age_of: impl Fn(&Owner) -> Option<Age>,
 ) -> Held<Vec<Command>> {
     let tenant = Tenant::DEFAULT;
-    let is_source_stale = is_stale(source);
+    let age_of_source = age_of(source);
     let mut commands = Vec::new();
 
     for row in view.rows_of(tenant, source)?.instances {
         let node = NodeKey::new(tenant, &row.node);
         let has_check = view.check(&node.check(&check_id(row)))?.is_some();
-        let has_aged = is_source_stale
-            && view.state().other_row(tenant, row).is_none_or(|other| is_stale(&other.owner));
+        let age = match view.state().other_row(tenant, row) {
+            Some(other) if age_of_source == Some(Age::Stale) => age_of(&other.owner),
+            _ => age_of_source,
+        };
 
-        if has_check && !has_aged {
+        if has_check && age == Some(Age::Fresh) {
             commands.push(Command::RemoveCheck(row.node.clone(), check_id(row)));
-        } else if has_aged && !has_check {
+        } else if !has_check && age == Some(Age::Stale) {
             // A holder that cannot read its source may have made the instance critical itself.
             let key = node.instance(&row.id);
             let own = view.instance_checks(&key).filter(|check| check.owner == *source);

@@ -9,19 +9,13 @@
 use crate::keys::{NodeKey, ServiceKey};
 use crate::state::{State, Tx};
 use crate::tables::sorted::SortKey;
-use model::{Instance, InstanceId, Mesos, Row, Tenant};
+use model::{Instance, InstanceId, Row, Tenant};
 use std::sync::Arc;
 
 /// The prefix of the ids of instances that are served.
 const SERVED: &str = "marathon:";
 /// The prefix of the ids of instances that are withheld if the other exists.
 const WITHHELD: &str = "mesos:";
-
-/// Whether an instance is a task of a Mesos cluster. All others cost this comparison and nothing more.
-#[inline]
-pub(crate) fn is_task(instance: &Instance) -> bool {
-    matches!(instance.mesos.as_deref(), Some(Mesos::Task(_)))
-}
 
 /// The id that the other source gives to the task with this instance id.
 pub(crate) fn other_id(id: &InstanceId) -> Option<InstanceId> {
@@ -39,7 +33,7 @@ impl State {
         tenant: Tenant,
         instance: &Instance,
     ) -> Option<&Arc<Row<Instance>>> {
-        if is_task(instance) { self.same_task(tenant, instance, WITHHELD, SERVED) } else { None }
+        if instance.is_task() { self.same_task(tenant, instance, WITHHELD, SERVED) } else { None }
     }
 
     /// The row that is withheld because this one is served.
@@ -49,7 +43,7 @@ impl State {
         tenant: Tenant,
         instance: &Instance,
     ) -> Option<&Arc<Row<Instance>>> {
-        if is_task(instance) { self.same_task(tenant, instance, SERVED, WITHHELD) } else { None }
+        if instance.is_task() { self.same_task(tenant, instance, SERVED, WITHHELD) } else { None }
     }
 
     /// The other row of the same task, whichever is served.
@@ -71,7 +65,7 @@ impl State {
     ) -> Option<&Arc<Row<Instance>>> {
         let id = [other, instance.id.as_str().strip_prefix(own)?].concat();
         let row = self.instances.get(tenant, SortKey([instance.node.as_str(), &id, ""]))?;
-        is_task(row).then_some(row)
+        row.is_task().then_some(row)
     }
 }
 

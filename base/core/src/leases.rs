@@ -149,8 +149,7 @@ impl LeaseReport {
             status.complaints.fill("the details need agent:read for that node".to_owned());
         }
 
-        let is_of_cluster = self.owner.as_source().is_some_and(|scope| scope.node.is_none());
-        is_of_cluster.then_some(self)
+        self.owner.is_source_of_cluster().then_some(self)
     }
 }
 

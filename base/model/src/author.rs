@@ -124,6 +124,11 @@ impl Owner {
         self.0.starts_with("source/")
     }
 
+    /// Whether the owner is a source that is read once for the whole cluster.
+    pub fn is_source_of_cluster(&self) -> bool {
+        self.as_source().is_some_and(|scope| scope.node.is_none())
+    }
+
     /// The source, if the owner is one.
     pub fn as_source(&self) -> Option<SourceScope> {
         let mut parts = self.0.strip_prefix("source/")?.split('/').map(unescape);

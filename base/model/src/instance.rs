@@ -2,7 +2,8 @@
 
 use crate::cloud_map::Membership;
 use crate::{
-    App, Fields, InstanceId, Mesos, NamedPort, NodeName, Rare, ServiceName, Text, TextMap,
+    App, Fields, InstanceId, Mesos, MesosTask, NamedPort, NodeName, Rare, ServiceName, Text,
+    TextMap,
 };
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
@@ -98,12 +99,24 @@ impl Instance {
         self.details.share(&sibling.details);
     }
 
-    /// The app of Marathon that this is a task of.
-    pub fn app(&self) -> Option<&Arc<App>> {
+    /// What is known about the task of Mesos that this instance is.
+    #[inline]
+    pub fn task(&self) -> Option<&MesosTask> {
         match self.mesos.as_deref()? {
-            Mesos::Task(task) => task.app.as_ref(),
+            Mesos::Task(task) => Some(task),
             _ => None,
         }
+    }
+
+    /// Whether this instance is a task of Mesos.
+    #[inline]
+    pub fn is_task(&self) -> bool {
+        self.task().is_some()
+    }
+
+    /// The app of Marathon that this is a task of.
+    pub fn app(&self) -> Option<&Arc<App>> {
+        self.task()?.app.as_ref()
     }
 
     /// Takes `known` as its app if both are equal, so that they share one allocation; returns whether they are equal.

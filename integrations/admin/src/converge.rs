@@ -1,5 +1,6 @@
-//! `GET /v1/rutter/converge`: waits until everything that follows the catalog on this agent has applied an index,
-//! and every sink that has one writer for the whole cluster.
+//! `GET /v1/rutter/converge`: waits until an index is applied by everything that follows the catalog on this agent.
+//!
+//! It also waits for each sink that has one writer for the whole cluster, wherever that runs.
 
 use super::leases;
 use super::response::seconds;

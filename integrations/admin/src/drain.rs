@@ -152,7 +152,7 @@ pub async fn uses(call: Call) -> Result<Answer, Problem> {
             for lease in leases::sinks_behind(&call, index).await {
                 let name = leases::name(&lease.owner);
                 if uses.iter().all(|known| known.by != name) {
-                    uses.extend(sink_use(name, "", None));
+                    uses.push(unapplied(name));
                 }
             }
         }
@@ -213,7 +213,7 @@ fn sink_use(
     connections: Option<Result<Option<u64>, Diagnostic>>,
 ) -> Option<Use> {
     let (state, connections, text) = match connections {
-        None => ("unapplied", None, format!("{by} has not applied the change yet")),
+        None => return Some(unapplied(by)),
         Some(Ok(None | Some(0))) => return None,
         Some(Ok(Some(1))) => ("connections", Some(1), format!("{by} has 1 connection to {id}")),
         Some(Ok(Some(count))) => {
@@ -225,6 +225,13 @@ fn sink_use(
         }
     };
     Some(Use { by, state, connections, seconds: None, text })
+}
+
+/// The use by a sink that does not know yet that the instances are draining.
+fn unapplied(by: String) -> Use {
+    let text = format!("{by} has not applied the change yet");
+
+    Use { by, state: "unapplied", connections: None, seconds: None, text }
 }
 
 /// Whether clients may still get an instance from DNS, or from a response that they have kept.

@@ -6,7 +6,8 @@ use super::leases;
 use consul_api::autopilot::{Server, examine, tolerance};
 use consul_api::members::{self, is_server};
 use rutter_core::{
-    Condition, ConditionKind, DiskSpace, HolderState, LogServer, Member, MemberStatus, ServerHealth,
+    Condition, ConditionKind, DiskSpace, HolderState, LeaseReport, LogServer, Member, MemberStatus,
+    ServerHealth,
 };
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
@@ -38,6 +39,7 @@ pub(super) enum Kind {
     NoVote,
     NotInLog,
     MembersFailed,
+    Failing,
     Abandoned,
     Datacenter,
 }
@@ -70,6 +72,7 @@ impl Kind {
             Kind::NoVote => "no-vote",
             Kind::NotInLog => "not-in-log",
             Kind::MembersFailed => "members-failed",
+            Kind::Failing => "failing",
             Kind::Abandoned => "abandoned",
             Kind::Datacenter => "datacenter",
         }
@@ -122,6 +125,29 @@ pub(super) async fn report(call: &Call) -> Report {
     Report { members, servers, findings, conditions }
 }
 
+/// The finding about a source or sink that runs once for the whole cluster, if it does not work.
+fn of_lease(lease: &LeaseReport) -> Option<Finding> {
+    let name = leases::name(&lease.owner);
+
+    match &lease.state {
+        HolderState::Vacant => {
+            Some((Kind::Abandoned, format!("No node runs {name}: {}.", leases::vacancy(lease))))
+        }
+        HolderState::Working(status) if status.is_failing || lease.has_aged => {
+            let (kind, command) =
+                if lease.sink().is_some() { ("sink", "sinks") } else { ("source", "sources") };
+            let cause = leases::complaints(lease).into_iter().next()?.detail;
+
+            Some((
+                Kind::Failing,
+                format!("The {kind} {name} fails. See `rutter {command}`. Cause: {cause}."),
+            ))
+        }
+        // A silent holder loses its lease within seconds.
+        HolderState::Working(_) | HolderState::Silent | HolderState::Unreported => None,
+    }
+}
+
 /// Returns the state of the cluster; 200 whatever it is.
 pub async fn health(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
@@ -134,11 +160,7 @@ pub async fn health(call: Call) -> Result<Answer, Problem> {
         ));
     }
 
-    for lease in leases::reports(&call).await.iter().filter(|it| it.state == HolderState::Vacant) {
-        let text =
-            format!("No node runs {}: {}.", leases::name(&lease.owner), leases::vacancy(lease));
-        findings.push((Kind::Abandoned, text));
-    }
+    findings.extend(leases::reports(&call).await.iter().filter_map(of_lease));
 
     findings.sort();
     let count = |status| members.iter().filter(|member| member.status == status).count();

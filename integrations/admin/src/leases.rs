@@ -146,20 +146,18 @@ pub(super) fn vacancy(report: &LeaseReport) -> String {
     let name = name(&report.owner);
     let last =
         report.holder.as_ref().map(|node| format!("{node} ran it last, and ")).unwrap_or_default();
+    let remedy = "start a node with its block, or if it is gone for good run";
 
-    let (effect, command) = match report.owner.as_source().and_then(|scope| scope.node) {
-        _ if report.sink().is_some() => {
-            ("nothing is updated".to_owned(), format!("sinks remove {name}"))
-        }
-        node => {
-            let option = node.map(|node| format!("-node={node} ")).unwrap_or_default();
-            let effect = format!("the catalog keeps {} of its instances", report.in_catalog);
-            (effect, format!("sources remove {option}{name}"))
-        }
-    };
+    if report.sink().is_some() {
+        return format!("{last}nothing is updated; {remedy} `rutter sinks remove {name}`");
+    }
+
+    let node = report.owner.as_source().and_then(|scope| scope.node);
+    let option = node.map(|node| format!("-node={node} ")).unwrap_or_default();
+    let kept = report.in_catalog;
 
     format!(
-        "{last}{effect}; start a node with its block, or if it is gone for good run `rutter {command}`"
+        "{last}the catalog keeps {kept} of its instances; {remedy} `rutter sources remove {option}{name}`"
     )
 }
 
@@ -173,7 +171,11 @@ pub(super) async fn findings(call: &Call) -> Vec<Finding> {
     for report in reports(call).await {
         let is_sink = report.sink().is_some();
         let is_well = match &report.state {
-            HolderState::Working(status) => !status.is_failing && !report.has_aged,
+            HolderState::Working(status) => {
+                // A sink whose writes are refused keeps its lease, because another node would be refused too.
+                let is_stuck = status.behind.is_some() && !status.complaints.is_empty();
+                !status.is_failing && !is_stuck && !report.has_aged
+            }
             HolderState::Unreported => true,
             HolderState::Silent | HolderState::Vacant => false,
         };

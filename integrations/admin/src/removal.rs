@@ -126,7 +126,7 @@ fn removals(view: &View, owner: &Owner) -> Held<Vec<Command>> {
     let tenant = Tenant::DEFAULT;
     let mut commands = reconcile(view, tenant, owner, &Desired::default())?.removals;
 
-    let apps = view.apps(tenant)?.filter(|row| row.owner == *owner);
+    let apps = view.apps_of(tenant, owner)?;
     commands.extend(apps.map(|row| Command::RemoveApp(row.app.id.clone())));
 
     for key in view.ended_tasks(tenant, owner)? {

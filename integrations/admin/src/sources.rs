@@ -69,8 +69,7 @@ pub async fn sources(call: Call) -> Result<Answer, Problem> {
         let lease = of_cluster.extract_if(.., |lease| lease.owner.as_str() == own.owner).next();
 
         // The leader cannot tell more about a source that this node reads for itself.
-        let lease =
-            lease.filter(|lease| lease.owner.as_source().is_some_and(|scope| scope.node.is_none()));
+        let lease = lease.filter(|lease| lease.owner.is_source_of_cluster());
         let mut complaints = own.complaints.clone();
         if let Some(lease) = lease.as_ref().filter(|lease| !leases::is_held_here(&call, lease)) {
             complaints.extend(leases::complaints(lease));
@@ -100,12 +99,16 @@ impl Source {
         shape.holder_state = Some(leases::state_word(lease));
 
         if let (None, Some(scope)) = (&self.own, lease.owner.as_source()) {
-            let is_vacant = lease.state == HolderState::Vacant;
             shape.kind = scope.kind.to_string();
             shape.name = scope.name.to_string();
             shape.owner = lease.owner.as_str();
-            shape.state = if is_vacant { "vacant" } else { "elsewhere" };
-            shape.runs_on = shape.holder.filter(|_| !is_vacant);
+
+            if lease.state == HolderState::Vacant {
+                shape.state = "vacant";
+            } else {
+                shape.state = "elsewhere";
+                shape.runs_on = shape.holder;
+            }
         }
 
         if self.own.is_none() || shape.runs_on.is_some() {

@@ -5,6 +5,7 @@
 use super::json::{FieldPath, float, members, parse};
 use super::types::SessionShape;
 use catalog::acl::{Access, Resource};
+use catalog::why::LIVENESS;
 use catalog::{Authorizer, Command, View, Watch};
 use gocompat::duration;
 use gocompat::json::Json;
@@ -17,9 +18,6 @@ use rutter_http::streaming::{self, Rows};
 use serde_json::json as value;
 use std::sync::Arc;
 use uuid::Uuid;
-
-/// The check that the node of every agent has.
-const LIVENESS: &str = "serfHealth";
 
 const MAX_TTL: Nanos = Nanos::seconds(86_400);
 

@@ -253,8 +253,7 @@ impl Service {
         self.deployments.iter().find(is_its).filter(|_| !task.started_by.is_empty())
     }
 
-    /// Whether a deployment that this description of the service does not have has started a task. That deployment is
-    /// either newer than the description, or over.
+    /// Whether the deployment that started a task is missing here. It is then over, or newer than this description.
     pub fn lacks_deployment_of(&self, task: &Task) -> bool {
         task.started_by.starts_with("ecs-svc/")
             && !self.deployments.is_empty()

@@ -66,9 +66,9 @@ impl Mapper<'_, '_> {
         service: Option<&Service>,
     ) -> Result<Vec<Mapped>, Unknown> {
         let connect = service.and_then(|service| service.connect_of(of.task));
-        let by_connect = match connect.filter(|_| self.rules.has_service_connect) {
-            Some(connect) => self.by_connect(of, connect),
-            None => Ok(Vec::new()),
+        let by_connect = match connect {
+            Some(connect) if self.rules.has_service_connect => self.by_connect(of, connect),
+            _ => Ok(Vec::new()),
         };
 
         let mut found =
@@ -113,18 +113,19 @@ impl Mapper<'_, '_> {
         Ok(None)
     }
 
-    /// The port of a task that an earlier deployment has started. ECS describes only the newest `serviceRegistries`, whose
-    /// port is `newest`, and the task keeps its port for life.
+    /// The port of a task that an earlier deployment has started.
+    ///
+    /// A task keeps its port for life, but ECS describes only the port of the `newest` deployment.
     fn port_at_start(&self, of: Described<'_>, newest: Port, by_connect: &[Mapped]) -> Port {
         // Rows from an earlier reader do not say which of them was made for the registry.
         let is_of_connect =
             |port: u16| by_connect.iter().any(|mapped| mapped.port.number(of) == Some(port));
-        let mut others = self.last_ports.iter().filter(|port| !is_of_connect(**port));
-        let is_new = |port: &&u16| newest.number(of) == Some(**port);
-        if let Some(port) =
-            others.next().or(self.last_ports.iter().find(is_new)).or(self.last_ports.first())
-        {
-            return Port::Fixed(*port);
+        let listed = || self.last_ports.iter().copied();
+        let not_of_connect = listed().find(|port| !is_of_connect(*port));
+        let same_as_newest = listed().find(|port| newest.number(of) == Some(*port));
+
+        if let Some(port) = not_of_connect.or(same_as_newest).or(listed().next()) {
+            return Port::Fixed(port);
         }
 
         // The task was never listed, but its own definition cannot have started with a port that it lacks.

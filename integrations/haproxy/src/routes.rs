@@ -1,8 +1,10 @@
 //! The published ports of apps, and who gets what several apps want.
 //!
 //! An app that has a port or a host keeps it. Others get what is free in this order: apps that were published before,
-//! then those that are not suspended, then those with the older definition. An app that does not get everything is published with its last good
-//! definition, else not at all; the same happens if its labels are wrong, or if HAProxy refuses them.
+//! then those that are not suspended, then those with the older definition.
+//!
+//! An app that does not get everything is published with its last good definition, or not at all if it has none. The
+//! same happens if its labels are wrong, or if HAProxy refuses them.
 
 mod assigned;
 mod claims;

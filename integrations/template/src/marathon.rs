@@ -33,7 +33,9 @@ struct Task {
     is_alive: bool,
 }
 
-/// All apps, by id. Of several Marathons with the same id, all but the first by name get `@` and their name after it.
+/// All apps, by id.
+///
+/// If several Marathons have an app with one id, the first source by name keeps that id. The others get `/web@SOURCE`.
 fn apps(reading: &Reading) -> Vec<App> {
     let reading = &reading.in_datacenter("");
     let (tenant, view) = (Tenant::DEFAULT, &reading.view);
@@ -71,13 +73,14 @@ fn apps(reading: &Reading) -> Vec<App> {
     for ((id, source), mut app) in apps {
         app.tasks.sort_by(|one, other| one.mesos().id.cmp(&other.mesos().id));
 
-        if last_id.replace(id.clone()) == Some(id.clone()) {
-            let id = model::App::id_in_source(&id, &source);
+        if last_id.as_ref() == Some(&id) {
+            let long_id = model::App::id_in_source(&id, &source);
             for task in app.tasks.iter_mut().chain([&mut app.newest]) {
-                Arc::make_mut(&mut task.definition).id = id.clone();
+                Arc::make_mut(&mut task.definition).id = long_id.clone();
             }
         }
 
+        last_id = Some(id);
         listed.push(app);
     }
 

@@ -4,9 +4,7 @@ use crate::table::Finding;
 use catalog::why::{is_agent_down, is_maintenance};
 use catalog::{Health, Offer, View, drain};
 use model::vip::{Declaration, Host, Key, MAPPED_FROM, Port};
-use model::{
-    AddressSource, Instance, Mesos, MesosTask, Node, Phase, PortPlace, Row, Status, Tenant, Text,
-};
+use model::{AddressSource, Check, Instance, Node, Phase, PortPlace, Row, Status, Tenant, Text};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -79,7 +77,7 @@ impl Service {
         let mut service = Service::default();
         for offer in offers {
             let declared = offer.instance.vips();
-            let task = task(offer.instance).filter(|task| service_ports && task.app.is_some());
+            let task = offer.instance.task().filter(|task| service_ports && task.app.is_some());
             let has_nothing = declared.is_empty() && task.is_none();
             if has_nothing || view.served_instead(tenant, offer.instance).is_some() {
                 continue;
@@ -138,13 +136,6 @@ impl Service {
     }
 }
 
-fn task(instance: &Instance) -> Option<&MesosTask> {
-    match instance.mesos.as_deref()? {
-        Mesos::Task(task) => Some(task),
-        _ => None,
-    }
-}
-
 /// Whether an instance gets connections, and its weight; `None` if it does not run, or cannot be reached.
 fn judge(view: &View, tenant: Tenant, instance: &Instance) -> Option<(Standing, u32)> {
     // Mesos knows more about the agent of a task that Marathon lists too.
@@ -157,15 +148,17 @@ fn judge(view: &View, tenant: Tenant, instance: &Instance) -> Option<(Standing, 
         check.status == Status::Critical && (drain::is_drain(check) || is_maintenance(check))
     });
 
-    let is_task = task(instance).is_some();
-    let (of_agent, others): (Vec<_>, Vec<_>) =
-        view.checks_for(tenant, instance).partition(|check| is_task && is_agent_down(check));
-    let health = Health::worst(others.into_iter());
+    // A task outlives the agent of its host, so the check of that agent does not count for its health.
+    let only_yields = |check: &Check| instance.is_task() && is_agent_down(check);
+    let checks = || view.checks_for(tenant, instance);
+    let health = Health::worst(checks().filter(|check| !only_yields(check)));
+    let has_lost_agent = checks().any(|check| only_yields(check));
+
     let standing = match health {
         _ if has(Phase::Killing) => Standing::Killing,
         _ if is_taken_out => Standing::Drained,
         Health::Critical => Standing::Unhealthy,
-        _ if has(Phase::Draining) || !of_agent.is_empty() => Standing::Yielding,
+        _ if has(Phase::Draining) || has_lost_agent => Standing::Yielding,
         _ => Standing::Ready,
     };
     let weights = instance.weights;
@@ -181,7 +174,7 @@ pub fn addresses(node: &Node, instance: &Instance, port: Port) -> Vec<SocketAddr
         Vec::from_iter(ip.map(|ip| SocketAddr::new(ip.to_canonical(), port)))
     };
     let of_node = node.address.parse().ok();
-    let (task, port) = match (task(instance), port) {
+    let (task, port) = match (instance.task(), port) {
         (Some(task), Port::Announced(port)) => (task, port),
         (Some(task), Port::Number(number)) => {
             return at(task.host_addresses.first().copied().or(of_node), number);

@@ -219,12 +219,17 @@ impl SetWriter {
         }
         drop(view);
 
-        self.pass_changes(earlier, set).await.unwrap_or(false)
-            && self
-                .pass_other_tables(Some(earlier), set)
-                .await
-                .is_ok_and(|refused| refused.is_empty())
-            && self.continue_review(set)
+        if !self.pass_changes(earlier, set).await.unwrap_or(false) {
+            return false;
+        }
+
+        // Only a full pass reports what the catalog has refused.
+        let refused = self.pass_other_tables(Some(earlier), set).await;
+        if !refused.is_ok_and(|refused| refused.is_empty()) {
+            return false;
+        }
+
+        self.continue_review(set)
     }
 
     /// Writes what the source has besides nodes, instances and checks. Returns what the catalog has refused.
@@ -237,7 +242,7 @@ impl SetWriter {
         let view = reader.view();
 
         // Only a lease with a tenure shows that all servers know these tables.
-        if !self.has_tenure(&view) {
+        if !view.has_tenure(Tenant::DEFAULT, &self.owner) {
             return Ok(Vec::new());
         }
 
@@ -251,10 +256,6 @@ impl SetWriter {
 
         let reconciled = reconciler.propose(&*self.access.writer, commands, true, |_| {}).await?;
         Ok(complaints(&[], &reconciled))
-    }
-
-    fn has_tenure(&self, view: &View) -> bool {
-        view.lease(Tenant::DEFAULT, &self.owner).is_some_and(|lease| lease.tenure.is_some())
     }
 
     /// Whether the catalog has matched this set, and neither has changed since.

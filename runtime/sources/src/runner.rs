@@ -37,7 +37,7 @@ pub struct Runner {
 }
 
 /// A configured source.
-pub struct SourceJob {
+struct SourceJob {
     runner: Runner,
     open: Box<dyn Fn() -> Box<dyn Source> + Send + Sync>,
     summary: Mutex<Summary>,
@@ -82,7 +82,7 @@ impl Runner {
 
     /// Removes the instances of a source that is no longer configured, unless another node runs it.
     pub async fn withdraw(self) {
-        if self.is_of_cluster() && self.access.leases.hand_over(&self.owner).await {
+        if self.owner.is_source_of_cluster() && self.access.leases.hand_over(&self.owner).await {
             info!(source = %self.owner, "source is not configured here any more, another server runs it");
             return;
         }
@@ -92,10 +92,6 @@ impl Runner {
         set.is_withdrawal = true;
         self.publisher.publish(set);
         self.follower().run().await;
-    }
-
-    fn is_of_cluster(&self) -> bool {
-        self.owner.as_source().is_some_and(|source| source.node.is_none())
     }
 
     /// The source's rows in the catalog.
@@ -109,9 +105,8 @@ impl Runner {
                 apps: Vec::new(),
             };
 
-            if self.is_of_cluster() {
-                let apps = view.apps(Tenant::DEFAULT)?;
-                earlier.apps = apps.filter(|app| app.owner == self.owner).cloned().collect();
+            if self.owner.is_source_of_cluster() {
+                earlier.apps = view.apps_of(Tenant::DEFAULT, &self.owner)?.cloned().collect();
             }
 
             Ok(earlier)
@@ -121,7 +116,7 @@ impl Runner {
             match rutter_core::evaluate(reader, reader.view(), LOOK, read).await {
                 Ok(earlier) => return earlier,
                 // Without its rows, such a source would overwrite what the last reader knew.
-                Err(_) if self.is_of_cluster() => sleep(LOOK).await,
+                Err(_) if self.owner.is_source_of_cluster() => sleep(LOOK).await,
                 // The source of a node starts without a server too. The loss guard decides about what has ended meanwhile.
                 Err(_) => return Earlier::default(),
             }
@@ -242,7 +237,7 @@ impl Drop for Run<'_> {
         runner.progress.send_replace(Progress::default());
 
         // The checks of a node's own source go on, because only a new block or the end of the process ends its run.
-        if runner.is_of_cluster() {
+        if runner.owner.is_source_of_cluster() {
             info!(source = %runner.owner, "source stopped");
             runner.prober.run(&runner.owner, Vec::new());
         }

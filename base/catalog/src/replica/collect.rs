@@ -4,7 +4,6 @@ use super::needs::Needs;
 use super::{Changes, Position};
 use crate::interest::{Interest, Interests};
 use crate::keys::{KvRowKey, NodeKey};
-use crate::same_task::is_task;
 use crate::service_names::Listing;
 use crate::state::State;
 use crate::tables::history::PastRow;
@@ -211,7 +210,7 @@ impl Collector<'_> {
                 needs.has(Interest::Key(key.clone()))
             }
             // It may be held because of the other row of its task, whose service is not written.
-            PastRow::Row(Before::Instance(_, Some(row))) if is_task(row) => true,
+            PastRow::Row(Before::Instance(_, Some(row))) if row.is_task() => true,
             PastRow::Row(Before::Service(key, _)) => {
                 needs.interests.contains(&Interest::Service(key.clone()))
             }
@@ -340,6 +339,6 @@ pub(super) fn node_of(row: &PastRow) -> Option<NodeKey> {
 
 /// Whether two versions of an instance belong to the same interests.
 fn is_needed_alike(old: &Row<Instance>, new: &Row<Instance>) -> bool {
-    (&old.service, &old.owner, &old.address, is_task(old))
-        == (&new.service, &new.owner, &new.address, is_task(new))
+    (&old.service, &old.owner, &old.address, old.is_task())
+        == (&new.service, &new.owner, &new.address, new.is_task())
 }

@@ -12,7 +12,6 @@ use super::needs::Needs;
 use super::readable::Readable;
 use super::{Changes, Omitted, Position, Visibility};
 use crate::acl::{Access, Resource};
-use crate::same_task::is_task;
 use crate::state::State;
 use crate::tables::history::{HistoryEntry, PastRow};
 use crate::tables::{Before, Listed, RowKey, cloud_map, nodes, services, vips};
@@ -197,7 +196,7 @@ fn dependent_rows<'r>(
         let old = then().state.instance(key);
         let is_renamed = old.zip(new.as_ref()).is_some_and(|(old, new)| old.service != new.service);
         let executes = !now.to.executions.is_empty() || !then().to.executions.is_empty();
-        if executes || is_renamed || old.into_iter().chain(new).any(|it| is_task(it)) {
+        if executes || is_renamed || old.into_iter().chain(new).any(|it| it.is_task()) {
             nodes.insert(key.node_key());
         }
     }

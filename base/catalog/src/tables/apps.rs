@@ -40,6 +40,15 @@ impl View {
         Ok(own.map(|(_, row)| row))
     }
 
+    /// The apps of one source, by id.
+    pub fn apps_of<'v>(
+        &'v self,
+        tenant: Tenant,
+        source: &'v Owner,
+    ) -> Held<impl Iterator<Item = &'v Arc<Row<DefinedApp>>>> {
+        Ok(self.apps(tenant)?.filter(move |row| row.owner == *source))
+    }
+
     /// The app of a source with this id.
     pub fn app(
         &self,

@@ -77,6 +77,11 @@ impl View {
         let own = self.state().leases.iter().filter(move |((of, _), _)| *of == tenant);
         own.map(|((_, owner), lease)| (owner, lease))
     }
+
+    /// Whether the lease of a source has a [`Tenure`]. That shows that all servers read format 16.
+    pub fn has_tenure(&self, tenant: Tenant, owner: &Owner) -> bool {
+        self.state().has_tenure(tenant, owner)
+    }
 }
 
 impl State {

@@ -7,7 +7,6 @@ use super::nodes::NodeMarks;
 use super::rows::{Name, Needed, Rows, Touch, Visible, stored_in};
 use super::vips::has_labels;
 use crate::keys::{InstanceKey, NodeKey};
-use crate::same_task::is_task;
 use crate::state::{State, Tx};
 use crate::{Interest, Rejection, ServiceKey, ServiceMark, Watch};
 use model::{Instance, InstanceId, NodeName, Owner, Row, Tenant};
@@ -145,7 +144,7 @@ impl Tx<'_> {
     ) {
         self.touched.touch_instance(key, old.clone());
         let row = row.map(Arc::new);
-        let task = |row: &Option<Arc<Row<Instance>>>| row.clone().filter(|row| is_task(row));
+        let task = |row: &Option<Arc<Row<Instance>>>| row.clone().filter(|row| row.is_task());
         let changed = match (task(&old), task(&row)) {
             (Some(task), None) | (None, Some(task)) => Some(task),
             _ => None,

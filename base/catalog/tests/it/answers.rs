@@ -3,7 +3,8 @@
 use crate::logs::{CHECKS, INSTANCES, KEYS, NODES, SERVICES};
 use catalog::{KvRowKey, Lease, NodeKey, ServiceKey, View, Watch};
 use model::{
-    Check, Index, Instance, KvEntry, KvKey, Node, NodeName, Row, ServiceName, Session, Tenant,
+    Check, DefinedApp, Index, Instance, KvEntry, KvKey, Node, NodeName, Row, ServiceName, Session,
+    Tenant,
 };
 use std::sync::Arc;
 
@@ -16,6 +17,7 @@ pub struct Answer {
     values: Vec<(KvKey, Arc<Row<KvEntry>>)>,
     sessions: Vec<Arc<Row<Session>>>,
     leases: Vec<Lease>,
+    apps: Vec<Arc<Row<DefinedApp>>>,
     /// The indexes that clients get for these rows; none may ever decrease.
     pub indexes: Vec<Index>,
 }
@@ -23,6 +25,11 @@ pub struct Answer {
 impl Answer {
     /// Whether readers see the same rows. They do not see owners.
     pub fn same(&self, other: &Answer) -> bool {
+        self.has_same_indexed_rows(other) && same(&self.apps, &other.apps)
+    }
+
+    /// The same without the apps. Only sinks read them, and a sink needs no index to notice a change.
+    pub fn has_same_indexed_rows(&self, other: &Answer) -> bool {
         same(&self.nodes, &other.nodes)
             && same(&self.instances, &other.instances)
             && same(&self.checks, &other.checks)
@@ -92,6 +99,7 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
         Watch::Services(tenant) => {
             let services = view.services(*tenant).expect(HELD);
             answer.instances = services.value.into_iter().cloned().collect();
+            answer.apps = view.apps(*tenant).expect(HELD).cloned().collect();
             answer.indexes = vec![services.index];
         }
         Watch::Service(key) => {
@@ -130,7 +138,7 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
             answer.leases = view.leases(*tenant).map(|(_, lease)| lease.clone()).collect();
 
             let newest_term = answer.leases.iter().map(|lease| lease.term).max();
-            answer.indexes = vec![newest_term.unwrap_or_default()];
+            answer.indexes = vec![newest_term.unwrap_or(Index(1))];
         }
         Watch::Namespaces(_)
         | Watch::Queries(_)

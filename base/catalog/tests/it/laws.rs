@@ -8,7 +8,7 @@ use catalog::{Applied, Entry, Outcome, Touched, ValueDigest, View, Watch, apply}
 use model::{Index, Tenant};
 use std::collections::BTreeSet;
 
-pub const SEEDS: u64 = 12;
+pub const SEEDS: u64 = 15;
 pub const LENGTH: usize = 500;
 
 /// The number of the KV store among the tables of a snapshot.
@@ -71,7 +71,7 @@ fn decoded_entries_have_the_same_effect_and_servers_the_same_digest() {
 fn a_past_state_is_restored_exactly() {
     let mut compared = 0;
     for seed in 0..SEEDS {
-        let mut writer = Writer::new(seed);
+        let mut writer = Writer::of_any_kind(seed);
         let mut views = vec![writer.view.clone()];
         for _ in 0..LENGTH / 2 {
             writer.step();
@@ -133,7 +133,7 @@ fn check_past(now: &View, then: &View, seed: u64) -> bool {
 
 /// Applies a log entry by entry, and calls `check` with the rows of every watch before and after each.
 fn each_step(seed: u64, mut check: impl FnMut(&Entry, &Applied, &[(Watch, Answer, Answer)])) {
-    let mut writer = Writer::new(seed);
+    let mut writer = Writer::of_any_kind(seed);
     let watches = watches();
     let mut before: Vec<Answer> = watches.iter().map(|w| answer(&writer.view, w)).collect();
     for _ in 0..LENGTH {
@@ -165,7 +165,9 @@ fn no_index_that_a_reader_sees_ever_decreases() {
 fn every_change_increases_an_index() {
     for seed in 0..SEEDS {
         each_step(seed, |entry, _, answers| {
-            for (watch, old, new) in answers.iter().filter(|(_, old, new)| !old.same(new)) {
+            for (watch, old, new) in
+                answers.iter().filter(|(_, old, new)| !old.has_same_indexed_rows(new))
+            {
                 let moved = old.indexes.iter().zip(&new.indexes).any(|(was, is)| is > was);
                 assert!(moved, "seed {seed}: no index of {watch:?} increased: {entry:?}");
             }
@@ -213,7 +215,7 @@ fn a_batch_touches_the_keys_of_all_its_entries() {
 fn a_refused_entry_changes_only_the_index() {
     let mut refused = 0;
     for seed in 0..SEEDS {
-        let mut writer = Writer::new(seed);
+        let mut writer = Writer::of_any_kind(seed);
         for _ in 0..LENGTH {
             let before = writer.view.clone();
             let (_, applied) = writer.step();

@@ -5,14 +5,15 @@ mod operations;
 
 use catalog::{
     Applied, Claim, Command, Entry, HistoryLimits, KvCondition, KvRowKey, KvWrite, NodeKey,
-    Operation, Outcome, REQUEST_WINDOW, Rejection, Reply, TakeLease, View, apply,
+    Operation, Outcome, REQUEST_WINDOW, Rejection, Reply, TakeLease, Tenure, View, apply,
 };
 use model::{
-    Author, Behavior, Check, CheckId, Index, Instance, InstanceId, KvKey, Nanos, Node, NodeName,
-    Origin, Owner, RequestKey, ServiceCheck, ServiceName, Session, SessionId, Status, Tenant, Text,
-    Timestamp,
+    App, Author, Behavior, Check, CheckId, DefinedApp, Index, Instance, InstanceId, KvKey, Mesos,
+    Nanos, Node, NodeName, Origin, Owner, RequestKey, ServiceCheck, ServiceName, Session,
+    SessionId, Status, Tenant, Text, Timestamp,
 };
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use uuid::Uuid;
 
 pub const NODES: [&str; 5] = ["n1", "N1", "n2", "db.example", "Ökonom"];
@@ -20,7 +21,12 @@ pub const INSTANCES: [&str; 4] = ["web-1", "WEB-1", "web-2", "cache"];
 pub const SERVICES: [&str; 3] = ["web", "Web", "cache"];
 pub const CHECKS: [&str; 4] = ["serfHealth", "alive", "web-1-http", "ttl"];
 pub const KEYS: [&str; 7] = ["a", "a/b", "a/b/c", "a/bc", "b", "lock", ""];
+const APPS: [&str; 2] = ["/web", "/cache"];
+const TASK_ROWS: [&str; 2] = ["marathon:t", "mesos:t"];
 const OWNERS: [&str; 5] = ["http", "agent/n1", "agent/n2", "source/marathon/main", "leader"];
+
+/// The commands of sources make the others rarer, so the first logs do without them.
+const FIRST_SEED_WITH_SOURCES: u64 = 12;
 
 const HELD: &str = "a server holds everything";
 
@@ -61,6 +67,8 @@ pub struct Writer {
     pub dice: Dice,
     pub view: View,
     pub counts: Counts,
+    /// Whether it also writes apps, tasks of two sources, and leases with a tenure.
+    has_sources: bool,
     time: u64,
     index: u64,
     sent: Vec<(Entry, Outcome, u64)>,
@@ -68,7 +76,7 @@ pub struct Writer {
 
 /// A log of this many entries, with the counts of what occurred in it.
 pub fn log(seed: u64, length: usize) -> (Vec<(Index, Entry)>, Counts) {
-    let mut writer = Writer::new(seed);
+    let mut writer = Writer::of_any_kind(seed);
     let log = (0..length).map(|_| writer.step().0).collect();
     (log, writer.counts)
 }
@@ -80,10 +88,16 @@ impl Writer {
             dice: Dice::new(seed),
             view,
             counts: Counts::new(),
+            has_sources: false,
             time: 1_000_000,
             index: 100,
             sent: Vec::new(),
         }
+    }
+
+    /// The same, and from [`FIRST_SEED_WITH_SOURCES`] on with the commands of sources.
+    pub fn of_any_kind(seed: u64) -> Writer {
+        Writer { has_sources: seed >= FIRST_SEED_WITH_SOURCES, ..Writer::new(seed) }
     }
 
     /// Applies these commands as the next entry.
@@ -166,6 +180,10 @@ impl Writer {
     }
 
     fn single_command(&mut self) -> Command {
+        if self.has_sources && self.dice.one_in(4) {
+            return self.command_of_source();
+        }
+
         match self.dice.below(42) {
             0..4 => Command::PutNode(self.node()),
             4 => Command::EnsureNode(self.node_name()),
@@ -198,6 +216,38 @@ impl Writer {
         let lease = self.view.lease(Tenant::DEFAULT, &owner).map(|lease| lease.term);
         let holder = (!self.dice.one_in(4)).then(|| self.node_name());
         TakeLease { holder, expected: lease, tenure: None }
+    }
+
+    fn command_of_source(&mut self) -> Command {
+        match self.dice.below(7) {
+            0 => Command::PutApp(Box::new(self.app())),
+            1 => Command::RemoveApp(self.dice.pick(&APPS).into()),
+            2..5 => Command::PutInstance(Box::new(self.task())),
+            5 => Command::EndTask(self.node_name(), self.dice.pick(&TASK_ROWS).into()),
+            _ => {
+                let tenure = Tenure { is_vacant: self.dice.one_in(4), ..Tenure::default() };
+                Command::TakeLease(TakeLease { tenure: Some(tenure), ..self.take_lease() })
+            }
+        }
+    }
+
+    fn app(&mut self) -> DefinedApp {
+        let app = App { id: self.dice.pick(&APPS).into(), ..App::default() };
+
+        DefinedApp {
+            app: Arc::new(app),
+            service: self.dice.pick(&SERVICES).into(),
+            is_suspended: self.dice.one_in(2),
+            ..DefinedApp::default()
+        }
+    }
+
+    /// One of the two rows of a task. Both sources give it the same service.
+    fn task(&mut self) -> Instance {
+        let id = self.dice.pick(&TASK_ROWS).into();
+        let mut task = Instance { id, service: "web".into(), ..self.instance() };
+        task.mesos = Some(Arc::new(Mesos::Task(Box::default())));
+        task
     }
 
     fn node_name(&mut self) -> NodeName {
@@ -505,7 +555,7 @@ fn refusal_name(refusal: &Rejection) -> &'static str {
 }
 
 /// Everything that must occur in the logs of the property tests.
-const ALL: [&str; 45] = [
+const ALL: [&str; 47] = [
     "PutNode Done",
     "EnsureNode Done",
     "PutInstance Done",
@@ -531,6 +581,8 @@ const ALL: [&str; 45] = [
     "SetHistoryLimits Done",
     "HoldInstance Done",
     "EndHolds Done",
+    "App Done",
+    "EndTask Done",
     "TakeLease Done",
     "TakeLease ConditionFailed",
     "name reserved",

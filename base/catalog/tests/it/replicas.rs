@@ -126,7 +126,7 @@ fn an_agent_answers_as_its_server_and_holds_no_other_rows() {
     let (mut continued, mut repeated) = (0, 0);
     for seed in 0..SEEDS {
         let (mut writer, mut dice, mut replica) =
-            (Writer::new(seed), Dice::new(seed), Replica::default());
+            (Writer::of_any_kind(seed), Dice::new(seed), Replica::default());
         for _ in 0..120 {
             let last = dice.one_in(2).then(|| writer.view.clone());
             (0..=dice.below([5, 40][seed as usize % 2])).for_each(|_| drop(writer.step()));

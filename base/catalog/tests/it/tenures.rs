@@ -1,7 +1,8 @@
-//! Leases with a tenure, apps and the ends of tasks keep their bytes, and a snapshot restores them.
+//! Leases with a tenure, apps and the ends of tasks keep their bytes, and a snapshot restores them. Rows age.
 
 use crate::bytes::{load, save, table};
 use crate::golden::check_bytes;
+use catalog::ageing::{self, Age};
 use catalog::format::{decode_entry, encode_entry};
 use catalog::{Command, Entry, TakeLease, Tenure, View, apply};
 use model::{App, DefinedApp, Index, Instance, Mesos, Nanos, Owner, Text, Timestamp};
@@ -73,4 +74,33 @@ fn entries_and_snapshots_keep_their_bytes() {
     check_bytes(FORMAT, "snapshot.bin", &bytes);
     assert_eq!(&load(&bytes).expect("read"), view.state());
     assert!(NEW_TABLES.into_iter().all(|number| !table(&bytes, number).is_empty()));
+}
+
+#[test]
+fn a_task_that_two_sources_list_ages_only_when_both_are_known_to_be_stale() {
+    use Age::{Fresh, Stale};
+
+    let marathon = Owner::source("marathon", "main");
+    let corrections = |view: &View, of_marathon: Age, of_mesos: Option<Age>| {
+        let age_of = |owner: &Owner| if *owner == marathon { Some(of_marathon) } else { of_mesos };
+        ageing::corrections(view, &marathon, age_of).expect("a server holds everything")
+    };
+
+    let entries = [
+        entry("mesos", vec![Command::EnsureNode("n1".into()), put_task("mesos:web.1")]),
+        entry("marathon", vec![put_task("marathon:web.1")]),
+    ];
+    let healthy = apply(&View::default(), (1..).map(Index).zip(entries)).view;
+    assert_eq!(corrections(&healthy, Stale, Some(Fresh)), []);
+    assert_eq!(corrections(&healthy, Stale, None), []);
+
+    let ageing = corrections(&healthy, Stale, Some(Stale));
+    assert!(matches!(ageing[..], [Command::PutCheck(_)]), "{ageing:?}");
+
+    let aged = apply(&healthy, [(Index(3), Entry::new(Timestamp(2_000), ageing))]).view;
+    let revival = [Command::RemoveCheck("n1".into(), "marathon:web.1:stale".into())];
+    assert_eq!(corrections(&aged, Stale, Some(Stale)), []);
+    assert_eq!(corrections(&aged, Stale, None), [], "a new leader revives nothing");
+    assert_eq!(corrections(&aged, Stale, Some(Fresh)), revival);
+    assert_eq!(corrections(&aged, Fresh, None), revival);
 }

@@ -86,7 +86,7 @@ impl Published {
         self.failure.clone().or_else(|| self.is_overdue(self.read_at).then(delay))
     }
 
-    /// When the source, or the part that was read last, was read.
+    /// The time of the last successful read, of the whole source or of any of its parts.
     pub fn newest_read(&self) -> Option<Instant> {
         self.parts_read_at.values().copied().fold(self.read_at, Option::max)
     }

@@ -1,8 +1,9 @@
 //! Whether an instance gets traffic.
 //!
 //! Any instance that is killed or in maintenance leaves: only its open connections go on. One that an operator drains
-//! gets no new connections; a task on a Mesos agent that is drained, or on a node whose own agent has died, gets them only
-//! if no other instance of the app does.
+//! gets no new connections. A task gets them only as the app's last resort if its Mesos agent is drained, or if the
+//! agent of rutter on its node has died.
+//!
 //! Otherwise health decides, unless `health_check` is off:
 //!
 //! | | gets traffic |
@@ -17,7 +18,7 @@ use catalog::ageing::is_stale_check;
 use catalog::damping::is_damping;
 use catalog::drain;
 use catalog::why::{is_agent_down, is_maintenance};
-use model::{Check, Folded, Instance, Mesos, Phase, Row, Status};
+use model::{Check, Folded, Instance, Phase, Row, Status};
 use std::sync::Arc;
 
 /// Whether an instance gets traffic.
@@ -133,7 +134,7 @@ pub fn of(
     }
 
     // A task of Mesos does not depend on the agent of rutter, unlike an instance that this agent checks.
-    let outlives_agent = matches!(row.mesos.as_deref(), Some(Mesos::Task(_)));
+    let outlives_agent = row.is_task();
     yields |= node.is_agent_down && outlives_agent && options.health_check;
     let fails_with_node = node.is_critical || node.is_agent_down && !outlives_agent;
 

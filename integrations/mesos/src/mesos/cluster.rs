@@ -10,7 +10,7 @@ use super::objects::{Record, Update};
 use super::state::{Marks, Snapshot, StateOnly};
 use super::task::{State, Task};
 use super::tasks::{Tasks, key};
-use model::{Instance, InstanceId, Mesos, Text};
+use model::{Instance, InstanceId, Text};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,7 +69,7 @@ impl Cluster {
 
     /// Notes an instance from before the start.
     pub fn resume(&mut self, row: &Instance) {
-        let Some(Mesos::Task(task)) = row.mesos.as_deref() else { return };
+        let Some(task) = row.task() else { return };
         self.earlier.push((row.id.clone(), task.id.clone()));
 
         // The master does not list the agent of an unreachable task, so only the row says where that task is.

@@ -137,7 +137,11 @@ impl Listing {
         );
         hosts.forget_unused();
         self.set.put(&MEMBERS.into(), Item { instances, complaints, ..Item::default() });
-        let may_return = |returned: &BTreeSet<Text>, row: &Instance| !matches!(row.mesos.as_deref(), Some(Mesos::Task(task)) if returned.contains(&task.agent) && returned.contains(&task.framework));
+        let may_return = |returned: &BTreeSet<Text>, row: &Instance| {
+            row.task().is_none_or(|task| {
+                !returned.contains(&task.agent) || !returned.contains(&task.framework)
+            })
+        };
         let part = cluster.is_recovering.then(|| Part {
             error: None,
             unread: Some(Unread::new(cluster.returned.clone(), may_return)),

@@ -14,7 +14,7 @@
 //! Source: Consul, "Health check configuration", `deregister_critical_service_after`; the minimum and the
 //! period are those of Consul's agent. Consul's own leader leaves such rows to `consul-esm`.
 
-use super::members::LIVENESS;
+use catalog::why::LIVENESS;
 use catalog::{CheckKey, Held, InstanceKey, NodeKey, View, Watch};
 use model::{Check, CheckId, InstanceId, NodeName, Owner, Row, Status, Tenant};
 use std::collections::{BTreeMap, BTreeSet};

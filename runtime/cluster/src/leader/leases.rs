@@ -2,8 +2,9 @@
 
 use super::Runner;
 use crate::leases::PERIOD;
-use crate::leases::board::{Expired, Verdicts};
-use catalog::{Command, ageing};
+use crate::leases::board::{Ages, Expired};
+use catalog::Command;
+use catalog::ageing::{self, Age};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
@@ -40,16 +41,17 @@ impl Runner {
     }
 
     async fn age_rows(&self) {
-        let mut applied = Verdicts::default();
+        let mut applied = Ages::new();
         let mut next_recheck = Instant::now();
 
         loop {
             let now = Instant::now();
-            let verdicts = self.board.age(&self.access.reader.view(), now);
+            let ages = self.board.age(&self.access.reader.view(), now);
 
-            let is_due = verdicts != applied || !verdicts.stale.is_empty() && now >= next_recheck;
-            if is_due && self.apply_verdicts(&verdicts).await.is_ok() {
-                applied = verdicts;
+            let is_any_stale = ages.values().any(|age| *age == Age::Stale);
+            let is_due = ages != applied || is_any_stale && now >= next_recheck;
+            if is_due && self.apply_ages(&ages).await.is_ok() {
+                applied = ages;
                 next_recheck = now + RECHECK;
             }
 
@@ -57,13 +59,13 @@ impl Runner {
         }
     }
 
-    async fn apply_verdicts(&self, verdicts: &Verdicts) -> Result<(), ()> {
-        for source in verdicts.stale.iter().chain(&verdicts.fresh) {
-            let is_stale = |owner: &_| verdicts.stale.contains(owner);
+    async fn apply_ages(&self, ages: &Ages) -> Result<(), ()> {
+        for (source, age) in ages {
+            let age_of = |owner: &_| ages.get(owner).copied();
 
             // The view of a server is complete.
-            let commands = ageing::corrections(&self.access.reader.view(), source, is_stale)
-                .unwrap_or_default();
+            let commands =
+                ageing::corrections(&self.access.reader.view(), source, age_of).unwrap_or_default();
             if commands.is_empty() {
                 continue;
             }
@@ -72,7 +74,7 @@ impl Runner {
                 self.write(some.to_vec()).await?;
             }
 
-            if is_stale(source) {
+            if *age == Age::Stale {
                 warn!(%source, checks = commands.len(), "source was not read for its stale_after");
             } else {
                 info!(%source, checks = commands.len(), "source is read again, its instances are back in use");

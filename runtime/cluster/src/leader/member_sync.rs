@@ -15,12 +15,11 @@
 //!
 //! Source: Consul, "Leader reconciliation": `handleAliveMember`, `handleFailedMember`, `handleLeftMember`.
 
-use super::members::{
-    LIVENESS, PERIOD, SERVERS, ServerRow, agent_rows, is_member, is_server, liveness,
-};
+use super::members::{PERIOD, SERVERS, ServerRow, agent_rows, is_member, is_server, liveness};
 use crate::autopilot::Settings;
 use crate::members::Members;
 use crate::tags::{ServerTags, is_client};
+use catalog::why::LIVENESS;
 use catalog::{Command, Held, NodeKey, ServiceKey, View};
 use consensus::Consensus;
 use gossip::{Member, Status};

@@ -2,6 +2,7 @@
 //!
 //! Source: Consul, "Servers register themselves"; shapes observed on Consul 1.21 (story 01).
 
+use catalog::why::LIVENESS;
 use catalog::{Command, Held, NodeKey, View};
 use model::{
     Check, CheckId, Instance, InstanceId, Node, NodeName, Owner, ServiceName, Status, Tenant, Text,
@@ -14,9 +15,6 @@ pub(crate) const PERIOD: Duration = Duration::from_secs(60);
 
 /// The service under which servers are registered.
 pub(super) const SERVERS: &str = "consul";
-
-/// The id of the check that reports whether a server is alive.
-pub(crate) const LIVENESS: &str = catalog::why::LIVENESS;
 
 /// The data with which a server is registered.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -1,7 +1,8 @@
 //! Completes the row of this node, which the leader has registered with what gossip publishes.
 
 use super::RETRY;
-use super::members::{LIVENESS, PERIOD};
+use super::members::PERIOD;
+use catalog::why::LIVENESS;
 use catalog::{Command, NodeKey, Outcome, Watch};
 use model::{Author, CheckId, Index, Node, Origin, Owner, Status, Tenant};
 use rutter_core::{CatalogAccess, Proposal, WriteError};

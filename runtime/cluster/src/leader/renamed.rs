@@ -16,7 +16,8 @@
 //!
 //! Source: Consul, `ensureNodeTxn`: the same id under another name renames the node. Decision 0000.
 
-use super::members::{LIVENESS, SERVERS, ServerRow};
+use super::members::{SERVERS, ServerRow};
+use catalog::why::LIVENESS;
 use catalog::{Command, Held, NodeKey, ServiceKey, View};
 use model::{CheckId, InstanceId, Node, NodeName, Owner, Row, ServiceName, Tenant};
 use reconcile::{Desired, reconcile};

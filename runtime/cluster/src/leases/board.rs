@@ -5,10 +5,11 @@
 
 use super::{EXPIRY, reports};
 use crate::protocol::leases::{Operation, Renewal, Reply, Standby};
+use catalog::ageing::Age;
 use catalog::{Lease, TakeLease, Tenure, View};
 use model::{Index, NodeName, Owner, Tenant, Timestamp};
 use rutter_core::JobStatus;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -41,8 +42,8 @@ pub(super) struct Entry {
     pub term: Term,
     /// When any holder succeeded last.
     pub last_success: Option<Timestamp>,
-    /// Whether the source's rows are stale; `None` until this leader has had a confirmation, or waited long enough for one.
-    pub is_stale: Option<bool>,
+    /// The age of the source's rows; `None` until this leader has had a confirmation, or waited long enough for one.
+    pub age: Option<Age>,
     /// When a holder last confirmed the source's rows, or this server began to lead.
     confirmed: Instant,
     /// When a node last said that it is on standby.
@@ -134,27 +135,25 @@ impl Board {
         expired
     }
 
-    /// Returns for each source whether its rows are stale, as far as this leader knows that.
-    pub fn age(&self, view: &View, now: Instant) -> Verdicts {
-        let mut verdicts = Verdicts::default();
+    /// Returns the age of each source's rows, as far as this leader knows it.
+    pub fn age(&self, view: &View, now: Instant) -> Ages {
+        let mut ages = Ages::new();
 
         for (owner, entry) in self.entries(view, now).iter_mut() {
             let tenure =
                 view.lease(Tenant::DEFAULT, owner).and_then(|lease| lease.tenure.as_deref());
             match tenure.and_then(|tenure| tenure.stale_after.positive()) {
-                None => entry.is_stale = Some(false),
-                Some(limit) if now >= entry.confirmed + limit => entry.is_stale = Some(true),
+                None => entry.age = Some(Age::Fresh),
+                Some(limit) if now >= entry.confirmed + limit => entry.age = Some(Age::Stale),
                 Some(_) => {}
             }
 
-            match entry.is_stale {
-                Some(true) => verdicts.stale.insert(owner.clone()),
-                Some(false) => verdicts.fresh.insert(owner.clone()),
-                None => false,
-            };
+            if let Some(age) = entry.age {
+                ages.insert(owner.clone(), age);
+            }
         }
 
-        verdicts
+        ages
     }
 
     /// Forgets everything, when this server begins or ceases to lead.
@@ -186,13 +185,7 @@ impl Board {
 }
 
 /// The sources about whose age the leader has decided.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Verdicts {
-    /// No holder has confirmed their rows for their `stale_after`.
-    pub stale: BTreeSet<Owner>,
-    /// Their rows were confirmed, or never age.
-    pub fresh: BTreeSet<Owner>,
-}
+pub(crate) type Ages = BTreeMap<Owner, Age>;
 
 impl Term {
     fn new(index: Index, now: Instant) -> Term {
@@ -212,7 +205,7 @@ impl Entry {
         Entry {
             term: Term::new(term, now),
             last_success: None,
-            is_stale: None,
+            age: None,
             confirmed: now,
             standby_seen: None,
             next_trial: now,
@@ -236,7 +229,7 @@ impl Entry {
         }
         if term.status.confirms_rows {
             self.confirmed = now.instant;
-            self.is_stale = Some(false);
+            self.age = Some(Age::Fresh);
         }
 
         if term.status.is_failing {

@@ -105,15 +105,8 @@ impl Holder {
                 Err(_) => return End::Lapsed,
             };
 
-            // The job may have missed a turn already, so a late confirmation cannot revive it.
-            let has_lapsed = !self.deadline.send_if_modified(|deadline| {
-                let is_in_time = Instant::now() < *deadline;
-                if is_in_time && is_confirmed {
-                    *deadline = sent + VALIDITY;
-                }
-                is_in_time
-            });
-            if has_lapsed {
+            let next_deadline = if is_confirmed { sent + VALIDITY } else { deadline };
+            if !self.extend_to(next_deadline) {
                 return End::Lapsed;
             }
 
@@ -123,6 +116,18 @@ impl Holder {
                 sleep(RETRY).await;
             }
         }
+    }
+
+    /// Moves the deadline. Returns false if it has passed, because the job may then have missed a turn for good.
+    fn extend_to(&self, next: Instant) -> bool {
+        // The clock is read under the lock, so that the job cannot see the old deadline pass in between.
+        self.deadline.send_if_modified(|deadline| {
+            let is_in_time = Instant::now() < *deadline;
+            if is_in_time {
+                *deadline = next;
+            }
+            is_in_time
+        })
     }
 
     /// Sends one renewal. Returns whether the leader has confirmed it.

@@ -2,6 +2,7 @@
 
 use super::board::{Entry, Moment};
 use super::is_alive;
+use catalog::ageing::Age;
 use catalog::{Lease, View};
 use model::{NodeName, Owner, Tenant};
 use rutter_core::{HolderState, LeaseReport, sink_of};
@@ -41,7 +42,7 @@ fn of_lease(
     // A lease stays in the catalog for ever, to fence off its last holder. It matters while it has left something behind.
     let in_catalog = instances_of(view, owner);
     let has_apps =
-        || view.apps(Tenant::DEFAULT).is_ok_and(|mut apps| apps.any(|app| app.owner == *owner));
+        || view.apps_of(Tenant::DEFAULT, owner).is_ok_and(|mut apps| apps.next().is_some());
     let is_abandoned_sink = sink_of(owner).is_some() && lease.holder.is_some();
     if state == HolderState::Vacant && in_catalog == 0 && !is_abandoned_sink && !has_apps() {
         return None;
@@ -55,7 +56,7 @@ fn of_lease(
         since_success: last_success
             .map(|time| Duration::from_millis(now.time_of_day.0.saturating_sub(time.0))),
         in_catalog,
-        has_aged: entry.is_some_and(|entry| entry.is_stale == Some(true)),
+        has_aged: entry.is_some_and(|entry| entry.age == Some(Age::Stale)),
     })
 }
 

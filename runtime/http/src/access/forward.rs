@@ -38,6 +38,8 @@ fn when(call: &Call) -> Option<When> {
     Some(match call.endpoint.pattern {
         "/v1/acl/token/self" | "/v1/acl/replication" => return None,
         "/v1/rutter/agents" | "/v1/rutter/shut-out/" => When::Always,
+        // An agent may not write in the name of another node's source.
+        "/v1/rutter/sources/" => When::Always,
         "/v1/query/" if call.rest.ends_with(b"/execute") => When::Distant,
         "/v1/event/fire/" => When::Distant,
         "/v1/catalog/services" if call.query.has("filter") || call.query.has("node-meta") => {

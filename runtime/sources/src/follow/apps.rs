@@ -35,7 +35,7 @@ pub(super) fn changes(
     }
 
     if earlier.is_none() {
-        let stored = view.apps(Tenant::DEFAULT)?.filter(|row| row.owner == *source);
+        let stored = view.apps_of(Tenant::DEFAULT, source)?;
         for id in stored.map(|row| &row.app.id).filter(|id| !has_app(set.item(id))) {
             compare(id, None)?;
         }

@@ -4,14 +4,14 @@
 
 use super::SetWriter;
 use catalog::{Command, Held, NodeKey, View};
-use model::{InstanceId, Mesos, NodeName, Tenant};
+use model::{InstanceId, NodeName, Tenant};
 use reconcile::Desired;
 use rutter_core::Set;
 
 impl SetWriter {
     /// Extends the removals of tasks whose end is confirmed to the other row of each task.
     pub(super) fn confirm_ends(&self, view: &View, set: &Set, removals: &mut [Command]) {
-        if !self.has_tenure(view) {
+        if !view.has_tenure(Tenant::DEFAULT, &self.owner) {
             return;
         }
 
@@ -22,7 +22,7 @@ impl SetWriter {
             }
 
             let row = view.instance(&NodeKey::new(Tenant::DEFAULT, node).instance(id));
-            if row.is_ok_and(|row| row.is_some_and(|row| is_task(row))) {
+            if row.is_ok_and(|row| row.is_some_and(|row| row.is_task())) {
                 *command = Command::EndTask(node.clone(), id.clone());
             }
         }
@@ -52,7 +52,7 @@ pub(super) fn leave_out_ended(view: &View, desired: &mut Desired) -> Held<()> {
         let key = NodeKey::new(Tenant::DEFAULT, &node.name);
 
         let mut ended = Vec::new();
-        for task in node.instances.iter().filter(|instance| is_task(instance)) {
+        for task in node.instances.iter().filter(|instance| instance.is_task()) {
             if view.has_task_ended(&key.instance(&task.id))? {
                 ended.push(task.id.clone());
             }
@@ -63,8 +63,4 @@ pub(super) fn leave_out_ended(view: &View, desired: &mut Desired) -> Held<()> {
     }
 
     Ok(())
-}
-
-fn is_task(instance: &model::Instance) -> bool {
-    matches!(instance.mesos.as_deref(), Some(Mesos::Task(_)))
 }

@@ -9,8 +9,7 @@ use crate::marathon::app::{Health, Readiness, State, Task};
 use crate::marathon::definition::Definition;
 use crate::marathon::read::Expected;
 use model::{
-    AddressSource, Check, Instance, InstanceId, Mesos, MesosTask, NO_RESULT, Phase, Row, Status,
-    Text,
+    AddressSource, Check, Instance, InstanceId, MesosTask, NO_RESULT, Phase, Row, Status, Text,
 };
 use rutter_core::Earlier;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +32,7 @@ impl Known {
         }
 
         for row in earlier.instances {
-            let Some(task) = facts(&row) else { continue };
+            let Some(task) = row.task() else { continue };
             self.set_framework(&task.framework);
             if let Some(app) = &task.app {
                 self.earlier.entry(app.id.clone()).or_default().insert(task.id.clone());
@@ -99,12 +98,12 @@ impl Known {
 impl Resumed {
     /// The addresses that the name of the task's host had.
     pub fn host_addresses(&self) -> &[IpAddr] {
-        facts(&self.row).map_or(&[], |task| &task.host_addresses)
+        self.row.task().map_or(&[], |task| &task.host_addresses)
     }
 
     /// The task as the last reader knew it. It lacks what every event and every read has, such as the host.
     pub fn task(&self) -> Option<KnownTask> {
-        let facts = facts(&self.row)?;
+        let facts = self.row.task()?;
         let health = self.health();
         let is_unhealthy = self.row.phase == Phase::Unhealthy;
 
@@ -143,13 +142,6 @@ impl Resumed {
         let id = format!("{}:{kind}", self.row.id);
 
         self.checks.iter().find(|check| check.id.as_str() == id).map(|row| &row.claim)
-    }
-}
-
-fn facts(row: &Instance) -> Option<&MesosTask> {
-    match row.mesos.as_deref()? {
-        Mesos::Task(task) => Some(task),
-        _ => None,
     }
 }
 

@@ -53,7 +53,9 @@ impl KnownTask {
         }
 
         let is_same = previous.task == task && previous.definition == definition;
-        KnownTask { task, definition, is_settled, listed: previous.listed.filter(|_| is_same) }
+        let listed = if is_same { previous.listed } else { None };
+
+        KnownTask { task, definition, is_settled, listed }
     }
 
     /// The same task with the definition that it started with, which a read contains.

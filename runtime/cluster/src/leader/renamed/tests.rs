@@ -2,9 +2,10 @@
 
 use crate::clock::Clock;
 use crate::leader::member_sync::MemberSync;
-use crate::leader::members::{LIVENESS, SERVERS, ServerRow};
+use crate::leader::members::{SERVERS, ServerRow};
 use crate::leader::sessions::SessionTimers;
 use crate::leader::{Duties, RENAMED_AT_ONCE};
+use catalog::why::LIVENESS;
 use catalog::{Acl, Claim, Command, NodeKey};
 use consensus::Leadership;
 use doubles::FakeCatalog;

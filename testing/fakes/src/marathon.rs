@@ -4,6 +4,7 @@ pub mod definition;
 mod live;
 pub mod render;
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -36,6 +37,8 @@ struct Shared {
     apps: Apps,
     events: Hub,
     name: Mutex<String>,
+    /// The recorded apps as they were before an edit gave them another version.
+    replaced: Mutex<Vec<Value>>,
 }
 
 #[derive(Debug)]
@@ -74,7 +77,8 @@ impl Marathon {
     fn start(addr: SocketAddr, seed: u64, apps: Apps) -> Result<Marathon> {
         // Marathon's heartbeats are this line end, too. A client may receive the CR on its own.
         let events = Hub::new("\r\n", HEARTBEAT);
-        let shared = Arc::new(Shared { apps, events, name: Mutex::new("marathon".to_owned()) });
+        let name = Mutex::new("marathon".to_owned());
+        let shared = Arc::new(Shared { apps, events, name, replaced: Mutex::default() });
         let of = shared.clone();
         let http = Server::start(addr, seed, Box::new(move |request| of.answer(request)))?;
         Ok(Marathon { http, shared })
@@ -114,8 +118,11 @@ impl Marathon {
         let Apps::Recorded(bytes) = &self.shared.apps else {
             panic!("a live cluster is not edited")
         };
-        let mut apps = self.shared.apps();
+        let before = self.shared.shared_apps();
+        let mut apps = Vec::clone(&before);
         change(&mut apps);
+        self.shared.keep_replaced(&before, &apps);
+
         *bytes.lock().expect("no holder panics") =
             (json!({ "apps": apps }).to_string().into(), Arc::new(apps));
     }
@@ -158,6 +165,40 @@ impl Shared {
                 Arc::new(world.apps.values().map(|app| render::app(&world, app)).collect())
             }
             Apps::Recorded(both) => Arc::clone(&both.lock().expect("no holder panics").1),
+        }
+    }
+
+    fn keep_replaced(&self, before: &[Value], after: &[Value]) {
+        let versions: HashMap<_, _> =
+            after.iter().map(|app| (app["id"].as_str(), &app["version"])).collect();
+        let is_replaced = |app: &&Value| {
+            versions.get(&app["id"].as_str()).is_some_and(|version| **version != app["version"])
+        };
+
+        let mut replaced = self.replaced.lock().expect("no holder panics");
+        replaced.extend(before.iter().filter(is_replaced).cloned());
+    }
+
+    /// `/v2/apps/ID/versions/V`. Marathon keeps at least the versions that tasks still run with.
+    fn version(&self, id: &str, version: &str) -> Reply {
+        let mut known = self.replaced.lock().expect("no holder panics").clone();
+        known.extend(self.shared_apps().iter().filter(|app| app["id"] == id).cloned());
+
+        if let Apps::Live(cluster) = &self.apps
+            && let Some(app) = cluster.world().apps.get(id)
+        {
+            known.extend(app.tasks.iter().map(|task| task.definition.clone()));
+        }
+
+        let has_version = |app: &Value| {
+            app["version"] == version || app["versionInfo"]["lastConfigChangeAt"] == version
+        };
+        match known.iter().find(|app| app["id"] == id && has_version(app)) {
+            Some(app) => {
+                let of_tasks = ["deployments", "readinessCheckResults", "tasks"];
+                Reply::json(200, &render::without(app, &of_tasks))
+            }
+            None => Reply::message(404, &format!("App '{id}' does not exist in version {version}")),
         }
     }
 
@@ -218,6 +259,10 @@ impl Shared {
     /// `/v2/apps/ID`, also with a second slash before the id, and `/v2/apps/ID/tasks`.
     fn app(&self, path: &str) -> Reply {
         let id = format!("/{}", path.trim_matches('/'));
+        if let Some((id, version)) = id.rsplit_once("/versions/") {
+            return self.version(id, version);
+        }
+
         let apps = self.shared_apps();
         let find = |id: &str| apps.iter().find(|app| app["id"] == id);
         if let Some(app) = find(&id) {

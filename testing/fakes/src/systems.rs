@@ -15,6 +15,9 @@ use std::net::Ipv4Addr;
 /// The service that [`System::break_part`] makes unreadable.
 pub const APART: &str = "apart";
 
+/// The service that has a registry of Cloud Map in ECS. It is an ordinary service in the other systems.
+pub const REGISTERED: &str = "cart";
+
 /// A task, a container or a line of a file.
 #[derive(Debug, Clone)]
 pub struct Task {
@@ -53,6 +56,14 @@ pub trait System {
     fn break_part(&mut self);
     /// Makes all reads hang, or no longer.
     fn hang(&self, hangs: bool);
+    /// Gives a service a new definition with another port, whose tasks never start.
+    ///
+    /// # Panics
+    ///
+    /// If the system has no definitions apart from its tasks.
+    fn begin_stuck_deployment(&mut self, _service: &str) {
+        panic!("this system has no deployments");
+    }
     /// Two names that become the same service, with that; `None` if the source derives no names.
     fn alike(&self) -> Option<[&'static str; 3]>;
 }

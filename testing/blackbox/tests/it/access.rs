@@ -4,6 +4,7 @@ mod agents;
 mod faults;
 mod files;
 mod hidden;
+mod leases;
 mod mesh;
 mod notices;
 mod protocols;

@@ -103,6 +103,7 @@ mod route53;
 mod runbooks;
 mod servers;
 mod simulated_power_failure;
+mod sink_contract;
 mod snapshots_under_load;
 mod source_contract;
 mod sources;

@@ -1,43 +1,106 @@
-//! The rules of `docs/manual/sources.md`, which every source keeps. A new one needs a system in `fakes::systems`, and a line
-//! in `contract!`.
+//! The rules of `docs/manual/sources.md`, which every source keeps. A new one needs a system in `fakes::systems`, and its
+//! name in `contract!`.
+
+mod leases;
+mod scenarios;
+pub mod stage;
 
 use anyhow::{Result, ensure};
-use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
-use fakes::systems::State::{Ready, Starting, Stopped};
-use fakes::systems::{self, APART, System, Task, tasks};
-use serde_json::{Value, json};
-use std::ops::Range;
-
-/// An interval after which no test is running any more.
-const NEVER: u32 = 3600;
+use fakes::systems::State::Ready;
+use fakes::systems::{self, tasks};
+use serde_json::json;
+use stage::{Stage, Weather, report, serves, with_source};
 
 macro_rules! contract {
-    ($($kind:ident)*) => {
+    ($($kind:ident $(with $lease:ident)?,)*) => {
         const KINDS: &[&str] = &[$(stringify!($kind)),*];
+
         $(mod $kind {
-            contract!(
-                $kind:
-                a_part_fails_alone_also_after_a_restart
-                a_source_that_hangs_is_not_current_and_recovers
-                a_confirmed_end_is_not_held_even_if_its_event_is_lost
-                a_rollout_with_events_never_empties_the_service
-                a_rollout_without_events_never_empties_the_service
-                two_things_with_one_name_are_reported
-            );
+            scenarios!($kind in Calm);
+
+            mod interrupted {
+                scenarios!($kind in Interrupted);
+            }
+
+            $(mod $lease {
+                rules_of_leases!($kind);
+            })?
         })*
+    };
+}
+
+macro_rules! scenarios {
+    ($kind:ident in $weather:ident) => {
+        scenarios!(
+            $kind in $weather:
+            a_part_fails_alone_also_after_a_restart
+            a_source_that_hangs_is_not_current_and_recovers
+            a_confirmed_end_is_not_held_even_if_its_event_is_lost
+            a_rollout_with_events_never_empties_the_service
+            a_rollout_without_events_never_empties_the_service
+            two_things_with_one_name_are_reported
+        );
+    };
+    ($kind:ident in $weather:ident: $($scenario:ident)*) => {
+        $(#[test]
+        #[ignore = "full tier: slow"]
+        fn $scenario() -> anyhow::Result<()> {
+            use crate::source_contract::{Weather, play, scenarios};
+
+            play(stringify!($kind), Weather::$weather, scenarios::$scenario)
+        })*
+    };
+}
+
+macro_rules! rules_of_leases {
+    ($kind:ident) => {
+        rules_of_leases!(
+            $kind:
+            a_failing_holder_is_reported_everywhere_and_hands_over
+            rows_without_a_holder_age_and_can_be_removed
+        );
     };
     ($kind:ident: $($rule:ident)*) => {
         $(#[test]
         #[ignore = "full tier: slow"]
         fn $rule() -> anyhow::Result<()> {
-            super::$rule(stringify!($kind), &mut *fakes::systems::start(stringify!($kind))?)
+            crate::source_contract::leases::$rule(stringify!($kind))
         })*
     };
 }
 
-contract!(docker ecs file kubernetes marathon mesos);
+contract! {
+    docker,
+    ecs with lease,
+    file,
+    kubernetes with lease,
+    marathon with lease,
+    mesos with lease,
+}
+
+/// Only in these systems does a task refer to a definition that can change while it runs.
+mod with_definitions {
+    mod ecs {
+        scenarios!(ecs in Interrupted: a_task_keeps_the_definition_that_started_it);
+    }
+
+    mod marathon {
+        scenarios!(marathon in Interrupted: a_task_keeps_the_definition_that_started_it);
+    }
+}
+
+fn play(
+    kind: &'static str,
+    weather: Weather,
+    scenario: fn(&mut Stage) -> Result<()>,
+) -> Result<()> {
+    let mut stage = Stage::new(kind, weather)?;
+
+    scenario(&mut stage)?;
+    stage.end_step()
+}
 
 #[test]
 fn every_source_is_under_the_contract() -> Result<()> {
@@ -50,182 +113,6 @@ fn every_source_is_under_the_contract() -> Result<()> {
         .collect();
     ensure!(named == KINDS, "{output}");
     KINDS.iter().try_for_each(|kind| systems::start(kind).map(drop))
-}
-
-fn launch(kind: &str, system: &dyn System, interval_s: u32) -> Launch {
-    let block = format!(r#"source "{kind}" "main" {{ {} }}"#, system.keys(interval_s));
-    Launch::durable()
-        .args(&["-hcl", &block])
-        .env("AWS_EC2_METADATA_DISABLED", "true")
-        .env("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true")
-        .env("NO_PROXY", "127.0.0.1")
-}
-
-/// The numbers of the tasks in a response of `/v1/health/service`.
-fn numbers(server: &Server, query: &str) -> Result<Vec<u32>> {
-    let found = server.client().get_json(&format!("/v1/health/service/{query}"))?;
-    let number = |it: &Value| {
-        it["Service"]["ID"].as_str()?.split_once("task")?.1.split(':').next()?.parse().ok()
-    };
-    let mut numbers: Vec<u32> = found.as_array().into_iter().flatten().filter_map(number).collect();
-    numbers.sort_unstable();
-    Ok(numbers)
-}
-
-fn serves(server: &Server, service: &str, expected: Range<u32>) -> Result<()> {
-    eventually(service, || {
-        let found = numbers(server, &format!("{service}?passing"))?;
-        ensure!(
-            found.iter().copied().eq(expected.clone()),
-            "{found:?} instead of {expected:?}: {}",
-            report(server, |_| true)?
-        );
-        Ok(())
-    })
-}
-
-/// Waits until this holds for the report of the source.
-fn report(server: &Server, holds: impl Fn(&Value) -> bool) -> Result<Value> {
-    eventually("the report", || {
-        let report = server.client().get_json("/v1/rutter/sources")?[0].clone();
-        ensure!(holds(&report), "{report}");
-        Ok(report)
-    })
-}
-
-fn a_part_fails_alone_also_after_a_restart(kind: &str, system: &mut dyn System) -> Result<()> {
-    system.apply(&[tasks("web", 0..4, Ready), tasks(APART, 100..102, Ready)].concat());
-    let launch = launch(kind, system, 1);
-    let server = launch.start()?;
-    serves(&server, "web", 0..4)?;
-    serves(&server, APART, 100..102)?;
-    let has_part = |report: &Value, holds: fn(&Value) -> bool| {
-        report["Parts"].as_array().into_iter().flatten().any(holds)
-    };
-
-    system.break_part();
-    report(&server, |it| has_part(it, |part| part["State"] != "current"))?;
-    system.apply(&tasks("web", 0..1, Stopped));
-    serves(&server, "web", 1..4)?;
-    server.kill()?;
-
-    system.apply(&[tasks("web", 1..2, Stopped), tasks("web", 4..5, Ready)].concat());
-    let server = launch.start()?;
-    // A row does not say which file has listed it.
-    serves(&server, "web", if kind == "file" { 1..5 } else { 2..5 })?;
-    report(&server, |it| {
-        has_part(it, |part| part["Complete"] == false && part["AgeSeconds"].is_null())
-    })?;
-    serves(&server, APART, 100..102)
-}
-
-fn a_source_that_hangs_is_not_current_and_recovers(
-    kind: &str,
-    system: &mut dyn System,
-) -> Result<()> {
-    system.apply(&tasks("web", 0..2, Ready));
-    let server = launch(kind, system, 1).start()?;
-    serves(&server, "web", 0..2)?;
-    system.hang(true);
-    report(&server, |it| it["State"] == "failing" && it["AgeSeconds"].is_number())?;
-    serves(&server, "web", 0..2)?;
-    system.hang(false);
-    system.apply(&tasks("web", 2..3, Ready));
-    serves(&server, "web", 0..3)?;
-    report(&server, |it| it["State"] == "current").map(drop)
-}
-
-fn a_confirmed_end_is_not_held_even_if_its_event_is_lost(
-    kind: &str,
-    system: &mut dyn System,
-) -> Result<()> {
-    system.apply(&tasks("web", 0..30, Ready));
-    let launch = launch(kind, system, 1);
-    let server = launch.start()?;
-    serves(&server, "web", 0..30)?;
-    system.apply(&tasks("web", 0..15, Stopped));
-    if kind == "file" {
-        // Nothing confirms that a line was meant to be removed.
-        return report(&server, |it| it["Held"] == 15).map(drop);
-    }
-    serves(&server, "web", 15..30)?;
-    let before = server.process.output();
-    server.kill()?;
-    system.apply(&tasks("web", 15..28, Stopped));
-    let server = launch.start()?;
-    serves(&server, "web", 28..30)?;
-    let output = before + &server.process.output();
-    ensure!(!output.contains("mass loss"), "{output}");
-    Ok(())
-}
-
-/// No periodic read helps, so what has no event must be read because tasks wait for it.
-fn a_rollout_with_events_never_empties_the_service(
-    kind: &str,
-    system: &mut dyn System,
-) -> Result<()> {
-    system.apply(&tasks("web", 0..20, Ready));
-    let server = launch(kind, system, NEVER).start()?;
-    blackbox::wait::until_true("the events", 4 * blackbox::wait::SOON, || system.is_followed())?;
-    roll_out(kind, &server, |tasks| {
-        system.apply(tasks);
-        tasks.iter().for_each(|task| system.announce(task));
-    })
-}
-
-fn a_rollout_without_events_never_empties_the_service(
-    kind: &str,
-    system: &mut dyn System,
-) -> Result<()> {
-    system.refuse_events();
-    system.apply(&tasks("web", 0..20, Ready));
-    let server = launch(kind, system, 1).start()?;
-    roll_out(kind, &server, |tasks| system.apply(tasks))
-}
-
-/// Replaces 20 tasks: the old ones stop in the moment in which the new ones are ready.
-fn roll_out(kind: &str, server: &Server, mut change: impl FnMut(&[Task])) -> Result<()> {
-    serves(server, "web", 0..20)?;
-    let index = || server.client().get("/v1/health/service/web")?.index();
-    let first = index()?;
-    change(&tasks("web", 20..40, Starting));
-    report(server, |it| it["InCatalog"].as_u64() >= Some(40) || kind == "file")?;
-    ensure!(numbers(server, "web?passing")? == Vec::from_iter(0..20), "unknown is not healthy");
-    change(&[tasks("web", 20..40, Ready), tasks("web", 0..20, Stopped)].concat());
-    serves(server, "web", 20..40)?;
-    for at in first..=index()? {
-        ensure!(
-            !numbers(server, &format!("web?passing&at={at}"))?.is_empty(),
-            "empty at {at}: {}",
-            server.process.output()
-        );
-    }
-    ensure!(
-        numbers(server, &format!("web?passing&at={first}"))? == Vec::from_iter(0..20),
-        "the past is read"
-    );
-    Ok(())
-}
-
-fn two_things_with_one_name_are_reported(kind: &str, system: &mut dyn System) -> Result<()> {
-    // Names that are written out are meant to be equal.
-    let [one, other, service] = system.alike().unwrap_or(["api"; 3]);
-    system.apply(&[tasks(one, 0..1, Ready), tasks(other, 1..2, Ready)].concat());
-    let server = launch(kind, system, 1).start()?;
-    serves(&server, service, 0..2)?;
-    for command in [&["sources"][..], &["doctor"], &["why", service]] {
-        eventually(command[0], || {
-            let ran = Cli::of(server.http).run(command)?;
-            let is_named = ran
-                .out
-                .lines()
-                .any(|line| [one, other, "this one name"].iter().all(|it| line.contains(it)));
-            ensure!(is_named == (one != other), "{ran:?}");
-            Ok(())
-        })?;
-    }
-    system.apply(&tasks(other, 1..2, Stopped));
-    report(&server, |it| it["Complaints"] == json!([])).map(drop)
 }
 
 #[test]
@@ -265,7 +152,8 @@ fn an_address_at_which_nothing_can_listen_is_reported() -> Result<()> {
 fn a_container_is_in_the_api_of_its_agent_and_stays_in_maintenance_over_a_restart() -> Result<()> {
     let mut system = systems::start("docker")?;
     system.apply(&tasks("web", 0..2, Ready));
-    let (launch, id) = (launch("docker", &*system, 1), "n1:task0:31000");
+    let launch = with_source(Launch::durable(), "docker", &system.keys(1));
+    let id = "n1:task0:31000";
     let server = launch.start()?;
     serves(&server, "web", 0..2)?;
     let health = |server: &Server, status| {

@@ -1,9 +1,15 @@
 //! Two clusters whose tasks have a health check, with a queue. Health has no events, and changes no version.
 
-use super::{APART, State, System, Task};
+use super::{APART, REGISTERED, State, System, Task};
 use crate::ecs::{CallFault, Ecs, REGION, arn};
 use anyhow::Result;
 use serde_json::json;
+
+/// The id of the registry of the service [`REGISTERED`].
+const REGISTRY: &str = "srv-registered";
+
+/// The port of a stuck deployment.
+const NEXT_PORT: u16 = 8081;
 
 pub struct Clusters(Ecs);
 
@@ -21,7 +27,8 @@ impl System for Clusters {
         let url = self.0.url();
         format!(
             r#"region = "{REGION}" anonymous = true endpoint = "{url}" queue_url = "{url}/1/events" clusters = ["prod", "other"]
-               interval = "{interval_s}s" services_interval = "1h" calls_per_second = 1000"#
+               interval = "{interval_s}s" services_interval = "1h" calls_per_second = 1000
+               registries {{ "{REGISTRY}" = ["prod.local/{REGISTERED}"] }}"#
         )
     }
 
@@ -29,7 +36,14 @@ impl System for Clusters {
         let mut account = self.0.account();
         for task in tasks {
             if !account.services.contains_key(&task.service) {
-                account.service(&task.service, "awsvpc");
+                let service = account.service(&task.service, "awsvpc");
+                if task.service == REGISTERED {
+                    let registry = format!(
+                        "arn:aws:servicediscovery:{REGION}:123456789012:service/{REGISTRY}"
+                    );
+                    service["serviceRegistries"] = json!([{ "registryArn": registry, "containerName": "app", "containerPort": 80 }]);
+                }
+
                 let definition =
                     account.definitions.entry(format!("{}:1", task.service)).or_default();
                 definition["containerDefinitions"][0]["healthCheck"] =
@@ -79,6 +93,25 @@ impl System for Clusters {
 
     fn hang(&self, hangs: bool) {
         super::hang(&self.0.http, "/", hangs);
+    }
+
+    fn begin_stuck_deployment(&mut self, service: &str) {
+        let mut account = self.0.account();
+
+        let mut next = account.definitions[&format!("{service}:1")].clone();
+        next["taskDefinitionArn"] = json!(arn(&format!("task-definition/{service}:2")));
+        next["containerDefinitions"][0]["portMappings"] = json!([{ "containerPort": NEXT_PORT }]);
+        account.definitions.insert(format!("{service}:2"), next);
+
+        // ECS describes the registry only as the newest deployment has it.
+        let service = account.services.entry(service.to_owned()).or_default();
+        if let Some(registry) = service["serviceRegistries"].get_mut(0) {
+            registry["containerPort"] = json!(NEXT_PORT);
+        }
+        service["deployments"] = json!([
+            { "id": "ecs-svc/2", "status": "PRIMARY" },
+            { "id": "ecs-svc/1", "status": "ACTIVE" },
+        ]);
     }
 
     fn alike(&self) -> Option<[&'static str; 3]> {

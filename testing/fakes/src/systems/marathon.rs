@@ -4,20 +4,27 @@ use super::{APART, State, System, Task};
 use crate::{Fault, Marathon};
 use anyhow::Result;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const VERSION: &str = "2024-01-05T08:00:00.001Z";
+const NEXT_VERSION: &str = "2024-01-06T08:00:00.001Z";
 
 pub struct Apps {
     fake: Marathon,
     apps: BTreeMap<String, BTreeMap<u32, Task>>,
+    /// The apps that have [`NEXT_VERSION`]. All tasks have the first one.
+    redefined: BTreeSet<String>,
     is_broken: bool,
 }
 
 impl Apps {
     pub fn start() -> Result<Apps> {
-        let mut apps =
-            Apps { fake: Marathon::recorded(1)?, apps: BTreeMap::new(), is_broken: false };
+        let mut apps = Apps {
+            fake: Marathon::recorded(1)?,
+            apps: BTreeMap::new(),
+            redefined: BTreeSet::new(),
+            is_broken: false,
+        };
         apps.apply(&[]);
         Ok(apps)
     }
@@ -29,11 +36,22 @@ impl Apps {
             .filter(|it| it.state == State::Ready)
             .map(|it| json!({ "taskId": it.id(), "ready": true }));
         let instances = if self.is_broken && name == APART { json!("many") } else { json!(20) };
-        json!({
+
+        let mut app = json!({
             "id": format!("/{name}"), "instances": instances, "version": VERSION, "portDefinitions": [{ "port": 0 }],
             "readinessChecks": [{ "name": "ready" }], "deployments": [{ "id": "d1" }],
             "readinessCheckResults": Vec::from_iter(ready), "tasks": Vec::from_iter(running),
-        })
+        });
+
+        if self.redefined.contains(name) {
+            app["version"] = json!(NEXT_VERSION);
+            app["versionInfo"] = json!({ "lastConfigChangeAt": NEXT_VERSION });
+            app["portDefinitions"] = json!([{ "port": 0, "name": "admin" }, { "port": 0 }]);
+            app["healthChecks"] = json!([{ "protocol": "MESOS_HTTP", "path": "/misspelt" }]);
+            app["readinessCheckResults"] = json!([]);
+        }
+
+        app
     }
 }
 
@@ -85,6 +103,11 @@ impl System for Apps {
 
     fn hang(&self, hangs: bool) {
         super::hang(&self.fake.http, "/v2/apps", hangs);
+    }
+
+    fn begin_stuck_deployment(&mut self, service: &str) {
+        self.redefined.insert(service.to_owned());
+        self.apply(&[]);
     }
 
     fn alike(&self) -> Option<[&'static str; 3]> {

@@ -6,6 +6,7 @@ use crate::{Fault, Mesos};
 use anyhow::Result;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 
 pub struct Master {
     fake: Mesos,
@@ -43,10 +44,14 @@ impl System for Master {
         self.tasks.extend(tasks.iter().map(|it| (it.number, it.clone())));
         let (away, here): (Vec<_>, Vec<_>) =
             self.tasks.values().partition(|it| self.is_recovering && it.service == APART);
-        // The next agent has no tasks yet.
-        let next = here.last().map(|it| Task { number: it.number + 20, ..Task::clone(it) });
-        let agents = |tasks: &[&Task], more: Option<Task>| -> Value {
-            let hosts: BTreeSet<_> = tasks.iter().copied().chain(&more).map(Task::host).collect();
+        // No event announces an agent, so the next one and the first three are there before their tasks.
+        let last = here.last().map_or(0, |task| task.number);
+        let spare = |number| Task { service: String::new(), number, state: State::Stopped }.host();
+        let spares = [0, 20, 40, last + 20].map(spare);
+
+        let agents = |tasks: &[&Task], more: &[Ipv4Addr]| -> Value {
+            let mut hosts: BTreeSet<_> = tasks.iter().map(|task| task.host()).collect();
+            hosts.extend(more);
             hosts.iter().map(|host| json!({ "id": host, "hostname": host, "pid": format!("slave(1)@{host}:5051") })).collect()
         };
         let listed = |has_ended| {
@@ -58,7 +63,7 @@ impl System for Master {
         };
         self.fake.edit(|state| {
             (state["slaves"], state["recovered_slaves"]) =
-                (agents(&here, next), agents(&away, None));
+                (agents(&here, &spares), agents(&away, &[]));
             state["frameworks"] =
                 json!([{ "id": "F0", "name": "marathon", "hostname": "10.0.0.1", "active": true }]);
             (state["frameworks"][0]["tasks"], state["frameworks"][0]["completed_tasks"]) =

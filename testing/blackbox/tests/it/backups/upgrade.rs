@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::{self, is_first_generation, rutter};
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually, while_reading};
+use blackbox::cluster::{CLIENT, Cluster, Node, TOOLS, eventually, while_reading};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
+use fakes::Marathon;
 use serde_json::{Value, json};
 
 use super::{has, put, register_web, save, while_writing};
@@ -61,6 +62,70 @@ fn three_servers_and_an_agent_are_upgraded_and_taken_back() -> Result<()> {
             let newer = Launch::durable().start()?;
             newer.client().put_ok("/v1/snapshot", backup)?;
             has(&newer, "lock", Some("held"))
+        })
+    })
+}
+
+/// The leases and the apps of format 16 appear while the agent still has the older version.
+#[test]
+#[ignore = "full tier: other programs"]
+fn three_servers_and_an_agent_follow_marathon_throughout_the_upgrade() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        let older = binary::older().unwrap_or_else(|| rutter().into());
+
+        Cluster::with_hosts(4, |cluster| {
+            let marathon = Marathon::recorded_at((CLIENT, 0).into(), 1)?;
+            let source = format!(
+                r#"-hcl=source "marathon" "main" {{ urls = [{:?}] resync = "5s" }}"#,
+                marathon.url()
+            );
+            marathon.edit(Vec::clear);
+
+            cluster.nodes[AGENT].use_client_agent();
+            for node in &mut cluster.nodes {
+                node.flags.push(source.clone());
+                node.start_by(&node.launch()?.program(&older))?;
+            }
+            cluster.settled()?;
+
+            for nth in 0..=AGENT {
+                if nth == AGENT {
+                    eventually("a lease that is renewed", || {
+                        let report = cluster.nodes[0].http().get_json("/v1/rutter/sources")?;
+                        ensure!(report[0]["HolderState"] == "working", "{report}");
+                        Ok(())
+                    })?;
+                }
+                follows_a_new_version(cluster, &marathon, nth)?;
+
+                cluster.nodes[nth].take().stop()?;
+                cluster.nodes[nth].start()?;
+                cluster.whole()?;
+            }
+
+            follows_a_new_version(cluster, &marathon, AGENT + 1)
+        })
+    })
+}
+
+/// Replaces the only app of Marathon and its task, and waits until every node has the new task in its own rows.
+fn follows_a_new_version(cluster: &Cluster, marathon: &Marathon, number: usize) -> Result<()> {
+    let version = format!("2024-01-05T08:00:0{number}.001Z");
+    let port = 31_000 + number;
+    let task = json!({
+        "id": format!("web.{number}"), "appId": "/web", "version": version,
+        "host": "10.1.0.1", "ports": [port], "state": "TASK_RUNNING",
+    });
+    let app = json!({
+        "id": "/web", "version": version, "instances": 1, "portDefinitions": [{ "port": 10_000 }], "tasks": [task],
+    });
+    marathon.edit(|apps| *apps = vec![app]);
+
+    cluster.nodes.iter().try_for_each(|node| {
+        eventually(&format!("port {port} at {}", node.name), || {
+            let entries = node.http().get_json("/v1/health/service/web?passing&stale")?;
+            ensure!(entries[0]["Service"]["Port"] == port && entries[1].is_null(), "{entries}");
+            Ok(())
         })
     })
 }

@@ -1,0 +1,72 @@
+//! The rules for a source that one node reads for the whole cluster. The server has no block for it.
+
+use super::stage::{agent_of, numbers, report, serves, with_source};
+use anyhow::{Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::commands::Cli;
+use blackbox::expect::contains;
+use blackbox::server::{Launch, Server};
+use fakes::systems::State::Ready;
+use fakes::systems::{self, tasks};
+
+/// Waits until the output of a command has these texts.
+fn says(node: &Server, command: &[&str], texts: &[&str]) -> Result<()> {
+    eventually(command[0], || contains(&Cli::of(node.http).run(command)?.out, texts))
+}
+
+/// Each agent has a system of its own, so that only one of them fails.
+pub fn a_failing_holder_is_reported_everywhere_and_hands_over(kind: &str) -> Result<()> {
+    let name = format!("{kind}/main");
+    let mut first_system = systems::start(kind)?;
+    let mut second_system = systems::start(kind)?;
+    first_system.apply(&tasks("web", 0..2, Ready));
+    second_system.apply(&tasks("web", 0..3, Ready));
+
+    let server = Launch::durable().start()?;
+    let first = with_source(agent_of(&server, "r1"), kind, &first_system.keys(1)).start()?;
+    serves(&server, "web", 0..2)?;
+
+    // Nobody could do better, so the holder keeps the lease.
+    first_system.hang(true);
+    report(&server, |report| report["Holder"] == "r1" && report["HolderState"] == "failing")?;
+    says(&server, &["doctor"], &[&name, "its holder fails"])?;
+    says(&server, &["operator", "health"], &[&name, "r1"])?;
+    serves(&server, "web", 0..2)?;
+
+    let second = with_source(agent_of(&server, "r2"), kind, &second_system.keys(1)).start()?;
+    serves(&server, "web", 0..3)?;
+    for node in [&server, &first, &second] {
+        report(node, |report| report["Holder"] == "r2" && report["HolderState"] == "working")?;
+    }
+
+    first_system.hang(false);
+    Ok(())
+}
+
+pub fn rows_without_a_holder_age_and_can_be_removed(kind: &str) -> Result<()> {
+    let name = format!("{kind}/main");
+    let remove = ["sources", "remove", &name];
+    let mut system = systems::start(kind)?;
+    system.apply(&tasks("web", 0..2, Ready));
+
+    let server = Launch::durable().start()?;
+    let keys = format!(r#"{} stale_after = "3s""#, system.keys(1));
+    let launch = with_source(agent_of(&server, "r1"), kind, &keys);
+    let reader = launch.start()?;
+    serves(&server, "web", 0..2)?;
+    contains(&Cli::of(server.http).run(&remove)?.err, &["runs on r1, so nothing was removed"])?;
+
+    reader.stop()?;
+    serves(&server, "web", 0..0)?;
+    ensure!(numbers(&server, "web")? == [0, 1], "rows that have aged stay in the catalog");
+    says(&server, &["operator", "health"], &[&format!("rutter sources remove {name}")])?;
+
+    let reader = launch.start()?;
+    serves(&server, "web", 0..2)?;
+
+    reader.stop()?;
+    eventually("the removal", || Cli::of(server.http).output(&remove))?;
+    let left = server.client().get_json("/v1/catalog/services")?;
+    ensure!(left.as_object().is_some_and(|services| services.keys().eq(["consul"])), "{left}");
+    report(&server, |report| report.is_null()).map(drop)
+}

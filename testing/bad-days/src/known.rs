@@ -4,7 +4,7 @@
 
 mod case;
 
-use crate::cast::{Orchestrator, Service};
+use crate::cast::Service;
 use crate::chronicle::{Chronicle, Trouble, Way};
 use crate::judge::{Finding, Rule, Subject};
 use case::Case;
@@ -30,79 +30,6 @@ pub fn explanation(chronicle: &Chronicle, finding: &Finding) -> Option<&'static 
 }
 
 pub static ALL: &[KnownFailure] = &[
-    // Sources and leases.
-    KnownFailure {
-        name: "failing-holder",
-        cause: "a server that cannot reach an orchestrator keeps the lease of its source or sink",
-        explains: |case| {
-            case.breaks(Rule::EndedInstancesLeave)
-                && (case.is_orchestrated() || case.is_seen_by(Way::KubernetesSink))
-                && case.follows(|trouble| matches!(trouble, Trouble::CutFromOrchestrators(_)))
-        },
-    },
-    KnownFailure {
-        name: "two-verdicts",
-        cause: "when only one of Marathon and Mesos is current, the row of the other keeps or revives an ended task",
-        explains: |case| {
-            let stalls_one_source = |trouble| match trouble {
-                Trouble::Unreachable(system) => {
-                    matches!(system, Orchestrator::Marathon | Orchestrator::Mesos)
-                }
-                Trouble::SiteDnsDown | Trouble::CutFromOrchestrators(_) => true,
-                _ => false,
-            };
-
-            (case.breaks(Rule::EndedInstancesLeave) || case.breaks(Rule::NothingReturns))
-                && case.is_of_marathon()
-                && case.follows(stalls_one_source)
-        },
-    },
-    KnownFailure {
-        name: "health-forgotten",
-        cause: "a new reader of Marathon lacks the health results that Marathon's new leader has lost too",
-        explains: |case| {
-            case.breaks(Rule::NeverEmpty)
-                && case.is_of_marathon()
-                && case.is_during("new-marathon-leader")
-                && case.follows_the_loss_of_a_server()
-        },
-    },
-    KnownFailure {
-        name: "newest-check",
-        cause: "after a takeover during a deployment, HAProxy checks old tasks as the new version says",
-        explains: |case| {
-            case.breaks(Rule::NeverEmpty)
-                && case.is_about(Service::Shop)
-                && case.is_seen_by(Way::HaProxy)
-                && case.is_during("stuck-check")
-                && case.follows_the_loss_of_a_server()
-        },
-    },
-    KnownFailure {
-        name: "newest-port",
-        cause: "running tasks of ECS get the port of the newest deployment",
-        explains: |case| case.is_about(Service::Cart) && case.is_during("stuck-port"),
-    },
-    KnownFailure {
-        name: "dead-agent-hides-tasks",
-        cause: "healthy tasks of Marathon are withheld when the agent on their machine is gone",
-        explains: |case| {
-            case.breaks(Rule::NeverEmpty)
-                && case.is_of_marathon()
-                && case.host_was_separated()
-                && !case.is_seen_by(Way::MesosDns)
-                && !case.is_seen_by(Way::HaProxy)
-        },
-    },
-    KnownFailure {
-        name: "host-name-lost",
-        cause: "while an app has no task, another app takes its host name in HAProxy for good",
-        explains: |case| {
-            case.is_about(Service::Wiki)
-                && case.is_seen_by(Way::HaProxy)
-                && case.has_lost_an_instance()
-        },
-    },
     // Trust and nodes.
     KnownFailure {
         name: "revived-by-its-node",
@@ -207,11 +134,6 @@ pub static ALL: &[KnownFailure] = &[
             case.breaks(Rule::CalmIsSilent)
                 && case.mentions("cannot write: the token does not exist")
         },
-    },
-    KnownFailure {
-        name: "silent-about-sources",
-        cause: "`operator health` does not report a source that fails",
-        explains: |case| case.is_unreported(|trouble| matches!(trouble, Trouble::Unreachable(_))),
     },
     KnownFailure {
         name: "silent-about-tokens",

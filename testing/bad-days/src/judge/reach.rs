@@ -86,13 +86,15 @@ pub(super) fn was_in_doubt(
     observer: Observer,
     span: Span,
 ) -> bool {
-    let is_reported_by_its_agent = instance.service.orchestrators().is_empty();
+    // Consul's protocols withhold everything on a node whose agent has died. Those of DC/OS keep serving its tasks.
+    let is_of_dcos = matches!(observer.way, Way::MesosDns | Way::HaProxy | Way::VirtualIp);
+    let needs_its_agent = instance.service.orchestrators().is_empty() || !is_of_dcos;
 
     let casts_doubt = |trouble: Trouble| match trouble {
         Trouble::CutOff(node) if instance.host == Some(node) => true,
         // A proxy that reaches no instance has nothing to offer.
         Trouble::CutOff(node) if observer.node == Some(node) => observer.way.is_proxy(),
-        _ => is_reported_by_its_agent && instance.host.is_some_and(|host| trouble.separates(host)),
+        _ => needs_its_agent && instance.host.is_some_and(|host| trouble.separates(host)),
     };
 
     let mut troubles = chronicle.troubles.iter();

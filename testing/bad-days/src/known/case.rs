@@ -39,10 +39,6 @@ impl Case<'_> {
         self.service() == Some(service)
     }
 
-    pub fn is_of_marathon(&self) -> bool {
-        Service::OF_MARATHON.into_iter().any(|service| self.is_about(service))
-    }
-
     pub fn is_orchestrated(&self) -> bool {
         self.service().is_some_and(|service| !service.orchestrators().is_empty())
     }
@@ -105,13 +101,6 @@ impl Case<'_> {
     pub fn host_was_separated(&self) -> bool {
         let host = self.instance().and_then(|instance| instance.host);
         host.is_some_and(|host| self.follows(|trouble| trouble.separates(host)))
-    }
-
-    /// Whether an instance of the service had ended before the finding.
-    pub fn has_lost_an_instance(&self) -> bool {
-        let has_ended =
-            |instance: &Instance| instance.ended.is_some_and(|end| end <= self.finding.at);
-        self.service().is_some_and(|service| self.chronicle.instances_of(service).any(has_ended))
     }
 
     pub fn is_unreported(&self, matches: impl FnOnce(Trouble) -> bool) -> bool {

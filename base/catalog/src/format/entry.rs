@@ -199,11 +199,7 @@ impl From<&Command> for wire::Command {
             }
             Command::EndHolds(since) => CommandKind::EndHolds(since.0),
             Command::SetTime(time) => CommandKind::SetTime(time.0),
-            Command::TakeLease(take) => CommandKind::TakeLease(wire::TakeLease {
-                holder: take.holder.as_ref().map(NodeName::to_string),
-                expected: take.expected.map(|term| term.0),
-                tenure: take.tenure.as_ref().map(Into::into),
-            }),
+            Command::TakeLease(take) => CommandKind::TakeLease(take_lease(take)),
             Command::PutApp(app) => CommandKind::PutApp(Box::new((&**app).into())),
             Command::RemoveApp(id) => CommandKind::RemoveApp(id.to_string()),
             Command::EndTask(node, id) => CommandKind::EndTask(on_node(node, id.as_str())),
@@ -240,6 +236,14 @@ impl From<&Command> for wire::Command {
             Command::Restore(restore) => CommandKind::Restore(Box::new((&**restore).into())),
         };
         wire::Command { kind: Some(kind) }
+    }
+}
+
+fn take_lease(take: &TakeLease) -> wire::TakeLease {
+    wire::TakeLease {
+        holder: take.holder.as_ref().map(NodeName::to_string),
+        expected: take.expected.map(|term| term.0),
+        tenure: take.tenure.as_ref().map(Into::into),
     }
 }
 

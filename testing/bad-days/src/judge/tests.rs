@@ -58,6 +58,11 @@ impl Day {
         Day(chronicle).serving(0..ENDED, &[STEADY, ENDING])
     }
 
+    fn by(mut self, way: Way) -> Day {
+        self.0.observations.iter_mut().for_each(|observation| observation.observer.way = way);
+        self
+    }
+
     fn serving(self, seconds: Range<u64>, ports: &[u16]) -> Day {
         self.answering(seconds, &Answer::Endpoints(ports.iter().copied().map(endpoint).collect()))
     }
@@ -130,8 +135,11 @@ fn an_instance_may_be_withheld_while_nobody_can_vouch_for_it() {
     empty(Service::Billing, Trouble::Down(Node::A2)).breaks(&[Rule::NeverEmpty]);
 
     // Marathon checks a task without the agent on its machine, but not without the network.
-    empty(Service::Shop, Trouble::Down(Node::A1)).breaks(&[Rule::NeverEmpty]);
-    empty(Service::Shop, Trouble::CutOff(Node::A1)).breaks(&[]);
+    empty(Service::Shop, Trouble::Down(Node::A1)).by(Way::MesosDns).breaks(&[Rule::NeverEmpty]);
+    empty(Service::Shop, Trouble::CutOff(Node::A1)).by(Way::MesosDns).breaks(&[]);
+
+    // Consul's names withhold everything on a node whose agent has died.
+    empty(Service::Shop, Trouble::Down(Node::A1)).breaks(&[]);
 }
 
 #[test]

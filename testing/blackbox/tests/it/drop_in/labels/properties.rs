@@ -3,6 +3,7 @@
 use super::*;
 use blackbox::edge::CONFIG;
 use blackbox::rng::Rng;
+use blackbox::server::Process;
 use std::collections::BTreeSet;
 
 /// The ports of a second HAProxy are so much higher.
@@ -58,8 +59,10 @@ fn behaviour(good: &Good, offset: u16, by_path: bool) -> Result<BTreeSet<String>
     (0..24).map(one).collect()
 }
 
-/// A HAProxy that is started with the sink's file, at other ports.
-fn fresh(text: &str) -> Result<impl Any + use<>> {
+/// Starts a HAProxy with the sink's file, at other ports, and waits until it listens.
+///
+/// If it exits instead, the error has its output at once, so that the caller has time left for another attempt.
+fn fresh(text: &str) -> Result<Process> {
     let moved = |line: &str| match line
         .rsplit_once(':')
         .map(|(start, port)| (start, port.parse::<u16>()))
@@ -76,8 +79,18 @@ fn fresh(text: &str) -> Result<impl Any + use<>> {
         &file,
         String::from_iter(text.lines().filter(|it| !it.contains("stats socket")).map(moved)),
     )?;
-    let launch = launch.args(&[file]);
-    Ok((launch.spawn()?, launch))
+    let mut haproxy = launch.args(&[file]).spawn()?;
+
+    let exit = until("its start", FOLLOWED, || match haproxy.ended()? {
+        Some(status) => Ok(Some(status)),
+        None => request(9090 + FRESH, "any", "/").map(|_| None),
+    });
+    match exit.with_context(|| haproxy.output())? {
+        Some(status) => {
+            anyhow::bail!("the second HAProxy has ended with {status}: {}", haproxy.output())
+        }
+        None => Ok(haproxy),
+    }
 }
 
 /// Every third round also changes the apps that need a reload, which would hide a difference in the others.
@@ -108,7 +121,6 @@ fn equals_its_file(runtime: &str, seed: u64) -> Result<()> {
             ensure!(std::fs::read_to_string("/etc/haproxy/domain2backend.map")?.contains(&marker));
             edge.is_current()?;
             let _fresh = fresh(&std::fs::read_to_string(CONFIG)?)?;
-            until("its start", FOLLOWED, || request(9090 + FRESH, "any", "/"))?;
             goods.iter().try_for_each(|good| {
                 let [running, fresh] =
                     [0, FRESH].map(|offset| behaviour(good, offset, good.1["name"] == "by-path"));

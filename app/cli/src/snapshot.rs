@@ -10,7 +10,7 @@ use cluster::Archive;
 use indicatif::DecimalBytes;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
-use server::snapshots::{Unverified, inspect};
+use server::snapshots::{BACKUP_SECRET_HEADER, Unverified, inspect, read_secret};
 use std::io::{self, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -54,6 +54,9 @@ struct Save {
     /// Add these to the file's name, separated by commas: version, dc, node, status
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = ["version", "dc", "node", "status"])]
     append_filename: Vec<String>,
+    /// Also save the key of the certificate authority, encrypted with the secret in this file
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
     #[command(flatten)]
     connection: ConnectionFlags,
 }
@@ -71,6 +74,9 @@ struct Restore {
     /// Restore also a snapshot of another cluster, or one that loses the protection of ACLs
     #[arg(long)]
     force: bool,
+    /// Also restore the key of the certificate authority, with the secret in this file
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
     #[command(flatten)]
     connection: ConnectionFlags,
 }
@@ -101,13 +107,26 @@ impl Snapshot {
 
 impl Save {
     async fn run(self) -> Outcome {
-        let client = self.connection.client()?;
-        let saved =
-            |it: Archive| format!("Saved and verified snapshot to index {}", it.contents.index);
-        match self.file == Path::new(STANDARD_STREAM) {
-            true => output::eprint(&saved(self.save_to_stdout(&client).await?)),
-            false => output::print(&saved(self.save_to_file(&client).await?)),
+        let client = client(&self.connection, self.secret_file.as_deref())?;
+
+        let is_piped = self.file == Path::new(STANDARD_STREAM);
+        let archive = match is_piped {
+            true => self.save_to_stdout(&client).await?,
+            false => self.save_to_file(&client).await?,
+        };
+
+        let saved = format!("Saved and verified snapshot to index {}", archive.contents.index);
+        match is_piped {
+            true => output::eprint(&saved),
+            false => output::print(&saved),
         }
+
+        if self.secret_file.is_some() && archive.sealed_key.is_none() {
+            return Err("The snapshot has the catalog, but not the key of the active root: no server has that key, or the \
+                        agent or its server is older. See `rutter operator health`, and save another snapshot."
+                .into());
+        }
+
         Ok(())
     }
 
@@ -199,7 +218,7 @@ impl Save {
 
 impl Restore {
     async fn run(self) -> Outcome {
-        let client = self.connection.client()?;
+        let client = client(&self.connection, self.secret_file.as_deref())?;
         let mut archive = Vec::new();
         let read = open(&self.file, "Reading")?.read_to_end(&mut archive);
         read.map_err(|error| unopened(&self.file, &error))?;
@@ -228,6 +247,18 @@ impl Inspect {
     }
 }
 
+/// The client, which sends the secret in a file if there is one.
+fn client(connection: &ConnectionFlags, secret_file: Option<&Path>) -> Result<Client, Failure> {
+    let client = connection.client()?;
+    let Some(path) = secret_file else { return Ok(client) };
+
+    let secret = read_secret(path).map_err(|error| {
+        format!("Error reading the secret in {}: {}", path.display(), output::file_error(&error))
+    })?;
+
+    Ok(client.with_secret(BACKUP_SECRET_HEADER, &secret.0)?)
+}
+
 /// Opens a file or standard input, and shows how much of it was read.
 fn open(path: &Path, what: &'static str) -> Result<impl Read + use<>, String> {
     let (source, length): (Box<dyn Read>, _) = if path == Path::new(STANDARD_STREAM) {
@@ -250,7 +281,7 @@ fn unopened(path: &Path, error: &io::Error) -> String {
 }
 
 /// What an archive contains, with the largest table first.
-fn report(Archive { provenance, id, size, contents }: &Archive) -> Value {
+fn report(Archive { provenance, id, size, contents, sealed_key }: &Archive) -> Value {
     let time = i64::try_from(provenance.time_ms / 1000).ok();
     let time = time.and_then(|time| jiff::Timestamp::from_second(time).ok()).unwrap_or_default();
     let mut tables: Vec<_> = contents.tables.iter().collect();
@@ -261,6 +292,7 @@ fn report(Archive { provenance, id, size, contents }: &Archive) -> Value {
         "Meta": {
             "ID": id, "Size": size, "Index": contents.index.0, "Term": provenance.term, "Version": 1,
             "Cluster": provenance.cluster.simple().to_string(), "Time": time.to_string(), "Format": contents.format,
+            "Complete": sealed_key.is_some(),
         },
         "Stats": stats.collect::<Vec<_>>(),
         "TotalSize": tables.iter().map(|(_, table)| table.bytes).sum::<u64>(),

@@ -34,7 +34,13 @@ const TOKEN: Key = Key::text_or(
     "",
 );
 
-const KEYS: &[Key] = &[PATH, INTERVAL, KEEP, TOKEN];
+const SECRET_FILE: Key = Key::text_or(
+    "secret_file",
+    "a file with one line of text; each snapshot then also has the key of the active root, encrypted with that secret",
+    "",
+);
+
+const KEYS: &[Key] = &[PATH, INTERVAL, KEEP, TOKEN, SECRET_FILE];
 
 /// Reads the block. The error is everything that is wrong with it.
 pub fn read(block: Tree) -> Result<Schedule, Vec<Diagnostic>> {
@@ -44,6 +50,9 @@ pub fn read(block: Tree) -> Result<Schedule, Vec<Diagnostic>> {
         Schedule {
             interval: settings.duration(&INTERVAL),
             token: catalog::Token::new(settings.text(&TOKEN)),
+            secret_file: Some(settings.text(&SECRET_FILE))
+                .filter(|path| !path.is_empty())
+                .map(Into::into),
             keep: settings.whole(&KEEP).unsigned_abs() as usize,
             path: errors.take(PATH, path.map(Into::into).ok_or("must not be empty".to_owned())),
         }
@@ -60,6 +69,8 @@ pub struct Schedule {
     pub keep: usize,
     /// Their directory.
     pub path: PathBuf,
+    /// The file with the secret that makes them complete.
+    pub secret_file: Option<PathBuf>,
     /// With which a client agent requests them.
     pub token: catalog::Token,
 }

@@ -22,7 +22,10 @@ pub fn node_id(config: &Config) -> anyhow::Result<Uuid> {
     check_owner(config, data)?;
     let line = format!("{}\n", config.node_id);
     if config.node_id_given {
-        files::replace(&file, line).with_context(|| format!("cannot write {shown}"))?;
+        // A client agent also starts on a full or read-only disk.
+        if !fs::read_to_string(&file).is_ok_and(|stored| stored == line) {
+            files::replace(&file, line).with_context(|| format!("cannot write {shown}"))?;
+        }
         return Ok(config.node_id);
     }
     if !file.exists() {

@@ -3,16 +3,35 @@
 mod schedule;
 
 use cluster::{Archive, ArchiveError};
+use model::acl::Secret;
 use os::files::Draft;
 use std::fs::File;
-use std::io::{self, BufReader, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::path::Path;
 
+pub use rutter_core::BACKUP_SECRET_HEADER;
 pub use schedule::Scheduled;
 
 /// Verifies a whole archive.
-pub fn inspect(file: impl io::Read) -> Result<Archive, ArchiveError> {
+pub fn inspect(file: impl Read) -> Result<Archive, ArchiveError> {
     cluster::inspect_archive(&mut BufReader::new(file))
+}
+
+/// The most bytes of the secret of a complete snapshot.
+const MAX_SECRET_BYTES: usize = 1024;
+
+/// Reads the secret of complete snapshots: the one line of a file, without the spaces and the marks of editors around it.
+pub fn read_secret(path: &Path) -> io::Result<Secret> {
+    let mut text = String::new();
+    File::open(path)?.take(4 * MAX_SECRET_BYTES as u64).read_to_string(&mut text)?;
+
+    let secret = text.trim_start_matches('\u{feff}').trim();
+    if secret.is_empty() || secret.len() > MAX_SECRET_BYTES || secret.contains(char::is_control) {
+        let problem = format!("it must have one line of text, of at most {MAX_SECRET_BYTES} bytes");
+        return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
+    }
+
+    Ok(Secret(secret.into()))
 }
 
 /// An archive that is being written. It is removed if it is dropped.
@@ -43,5 +62,27 @@ impl Write for Unverified {
 
     fn flush(&mut self) -> io::Result<()> {
         self.0.file().flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_is_the_same_however_an_editor_has_saved_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let read = |content: &str| {
+            let path = directory.path().join("secret");
+            std::fs::write(&path, content).unwrap();
+            read_secret(&path).ok().map(|secret| secret.0.to_string())
+        };
+
+        for content in ["zwölf Wörter", "zwölf Wörter\n", "\u{feff}zwölf Wörter \r\n\r\n"] {
+            assert_eq!(read(content).as_deref(), Some("zwölf Wörter"), "{content:?}");
+        }
+        for content in ["", " \n", "two\nlines", &"x".repeat(MAX_SECRET_BYTES + 1)] {
+            assert_eq!(read(content), None, "{content:?}");
+        }
     }
 }

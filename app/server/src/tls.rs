@@ -69,6 +69,13 @@ struct Applied {
     ends: ends::Ends,
 }
 
+impl Applied {
+    /// Whether there is any, from a file or from the cluster's authority.
+    fn has_certificates(&self) -> bool {
+        !self.ends.is_empty() || self.inputs.own.roots().is_some()
+    }
+}
+
 fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
@@ -106,6 +113,7 @@ impl Protection {
             config: config.tls.clone(),
             own,
             steps: config.secured.clone(),
+            is_server: config.server,
             server_name,
             ..Inputs::default()
         };
@@ -187,9 +195,14 @@ impl Protection {
         self.change(|inputs| inputs.steps = steps).map(drop)
     }
 
-    /// Uses and stores what the cluster's authority has issued. It is used also if the disk is full.
-    fn set_own(&self, own: Own) -> Result<(), String> {
-        self.change(|inputs| inputs.own = own.clone())?;
+    /// Uses what the cluster's authority has issued.
+    fn use_own(&self, own: Own) -> Result<(), String> {
+        self.change(|inputs| inputs.own = own).map(drop)
+    }
+
+    /// Stores that for the next start.
+    fn store_own(&self) -> Result<(), String> {
+        let own = self.applied().inputs.own.clone();
         self.data.as_deref().map_or(Ok(()), |data| own.store(data))
     }
 
@@ -212,7 +225,7 @@ impl Protection {
         let (mut reported, mut failed) = (Instant::now(), Failures::default());
         loop {
             tokio::time::sleep(WATCH).await;
-            if self.applied().ends.is_empty() {
+            if !self.applied().has_certificates() {
                 continue;
             }
             let this = Arc::clone(&self);

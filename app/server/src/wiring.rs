@@ -20,7 +20,6 @@ use crate::sockets::{Sockets, add_dns_tls, local_addresses, reachable};
 use crate::{identity, logs, nofile, pages, pid, sample};
 use anyhow::{Context, anyhow};
 use client::signals;
-use cluster::Client;
 use config::{Config, Inputs, Loaded};
 use net::connections::Connections;
 use protection::Secrets;
@@ -235,7 +234,7 @@ async fn start(
     let table = dns::table(&config.dns);
     let cluster = role::start((config, &loaded.own), &identity, ports, &table).await?;
     let access = cluster.access().clone();
-    let surroundings = cluster.client().map(Client::surroundings);
+    let surroundings = Some(cluster.surroundings());
     let settings = agent_settings(config, shares.probes, open_files);
     let sources =
         start_sources(config, process.extensions.setup.blocks.clone(), &settings, access.clone())?;
@@ -243,6 +242,7 @@ async fn start(
     let settings = agent::Config { surroundings, tokens: process.tokens(), ..settings };
     let agent = agent::start(settings, access).await;
     let agent = agent.context("the agent's own registrations")?;
+    cluster.report_on(&agent, process.tokens());
     let is_complete = cluster.wait_until_ready().await?;
     config_entries::start(config, cluster.access()).await;
     let registered = agent.registrar().instances();

@@ -147,6 +147,31 @@ pub enum Command {
     Restore(Box<crate::Restore>),
 }
 
+impl Command {
+    /// Whether a leader whose disk is nearly full still appends it.
+    ///
+    /// These commands take instances and credentials out of use, or keep the health of existing instances true. Refusing
+    /// them would make clients use what is dead.
+    pub fn may_use_reserve(&self) -> bool {
+        match self {
+            Command::PutCheck(_)
+            | Command::RemoveNode(_)
+            | Command::RemoveInstance(..)
+            | Command::RemoveCheck(..)
+            | Command::DestroySession(_)
+            | Command::ExpireSession(_)
+            | Command::HoldInstance(..)
+            | Command::EndHolds(_)
+            | Command::EndTask(..)
+            | Command::RemoveApp(_)
+            | Command::TakeLease(_) => true,
+            Command::Acl(change) => matches!(**change, crate::acl::Change::Remove(_)),
+            Command::CloudMap(request) => request.withdraws(),
+            _ => false,
+        }
+    }
+}
+
 /// A change of the lease of a source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TakeLease {

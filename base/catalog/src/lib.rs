@@ -37,6 +37,7 @@ mod replica;
 mod restore;
 mod same_task;
 mod service_names;
+pub mod silence;
 mod state;
 mod tables;
 pub mod timeline;
@@ -56,7 +57,7 @@ pub use keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, Service
 pub use past::{PastView, ValueDigest, Window};
 pub use rejection::{REFUSAL_TEXT, Rejection};
 pub use replica::{Changes, Exposure, Position, Replica, Topic, Visibility};
-pub use restore::{MAX_RESTORE_BYTES, Protection, Restore, RestoreStep};
+pub use restore::{MAX_RESTORE_BYTES, Protection, Restore, RestoreStep, RestoredAuthority};
 pub use service_names::ServiceTags;
 pub use state::{ServiceMark, State, TableIndexes, Tombstone};
 pub use tables::autopilot::AUTOPILOT_CREATED;

@@ -139,6 +139,11 @@ impl Changes {
         rows.chain(names).fold((self.rows() + self.history.len()) as u64, algorithms::hash::fnv1a)
     }
 
+    /// Whether these are all rows of the agent's interests, because its earlier ones cannot be continued.
+    pub fn is_whole(&self) -> bool {
+        self.is_whole
+    }
+
     /// Whether the agent learns nothing but the position.
     pub fn is_empty(&self) -> bool {
         !(self.is_whole || self.has_all_coordinates || self.has_all_names)

@@ -9,6 +9,7 @@
 //! | the index | above that of the backup too, so it may be ahead of the log by a constant offset |
 //! | leases, outcomes of requests, the time | as before: they belong to the running servers |
 //! | objects about nodes; from format 15 on, the settings of ACLs | those of the running cluster, where it has them |
+//! | the certificate authority | as the entry says: see [`RestoredAuthority`] |
 //! | history | empty, so client agents get all their rows again |
 //!
 //! Decision 0026.
@@ -44,6 +45,22 @@ pub struct Restore {
     pub number: u32,
     /// What the step does.
     pub step: RestoreStep,
+    /// Which certificate authority the cluster has afterwards.
+    pub authority: RestoredAuthority,
+}
+
+/// Which certificate authority a cluster has after a restore.
+///
+/// The sender decides that and the entry states it, so that the rule can change without changing what a log means.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum RestoredAuthority {
+    /// That of the backup, for a cluster that has none. Before format 16, every restore did this.
+    #[default]
+    OfBackup,
+    /// The one that the cluster has. Its nodes depend on its roots, and the key of an older root may be gone.
+    OfCluster,
+    /// That of the backup, for a new cluster. The roots of the new cluster stay listed, as after a rotation.
+    OfBoth,
 }
 
 impl Restore {
@@ -170,7 +187,7 @@ impl View {
 impl State {
     /// Applies a step. Returns whether the catalog was replaced.
     pub(crate) fn apply_restore(&mut self, restore: &Restore) -> Result<bool, Rejection> {
-        let Restore { id, format, number, step } = restore;
+        let Restore { id, format, number, step, authority } = restore;
         let time = self.time;
         if *number == 0 {
             self.restores.upload = Some(Arc::new(Upload { id: *id, time, pieces: Vec::new() }));
@@ -200,6 +217,7 @@ impl State {
                     return Err(refusal("it has rows on nodes that it does not have"));
                 }
                 TABLES.iter().for_each(|table| (table.keep)(self, &mut backup, *format));
+                crate::tables::authority::restore(self, &mut backup, *authority);
                 self.replace_by(backup, *origin);
                 Ok(true)
             }

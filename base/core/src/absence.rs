@@ -61,11 +61,13 @@ pub enum Absence {
     NoSuchQuery,
     /// The name is the id of a template, or the template cannot be filled in with it.
     UnusableTemplate,
+    /// The token with which this node answers DNS does not exist, so it knows of no name.
+    UnknownToken,
 }
 
 impl Absence {
     /// All variants.
-    pub const ALL: [Absence; 28] = [
+    pub const ALL: [Absence; 29] = [
         Absence::NoSuchService,
         Absence::NoSuchTag,
         Absence::NoSuchPort,
@@ -94,6 +96,7 @@ impl Absence {
         Absence::PrivateZone,
         Absence::NoSuchQuery,
         Absence::UnusableTemplate,
+        Absence::UnknownToken,
     ];
 
     /// The text for people: a clause in ASCII, without a full stop.
@@ -126,6 +129,7 @@ impl Absence {
             Absence::NoAliasTarget => "no such address was found for the target of its alias",
             Absence::NoSuchQuery => "no prepared query has this name",
             Absence::UnusableTemplate => "its query is a template that cannot use this name",
+            Absence::UnknownToken => "the token of DNS does not exist or has expired",
             Absence::PrivateZone => "its zone is private, and the client is in none of its VPCs",
         }
     }
@@ -177,6 +181,7 @@ impl Absence {
             Absence::NoSuchQuery => "no_such_query",
             Absence::UnusableTemplate => "unusable_template",
             Absence::PrivateZone => "private_zone",
+            Absence::UnknownToken => "unknown_token",
         }
     }
 }

@@ -3,21 +3,32 @@
 use crate::{BoxFuture, Credential, ReadError, Reader, Subscription, WriteError};
 use bytes::Bytes;
 use catalog::{Protection, Watch};
+use model::acl::Secret;
 use model::{Author, Index};
 use std::sync::Arc;
 use tokio::sync::mpsc::Receiver;
 
 /// Saves and restores the catalog of this node's datacenter.
 pub trait Backups: Send + Sync {
-    /// Begins an archive with every acknowledged write or, if `is_stale`, with what a server has now.
-    fn save(
-        &self,
-        credential: Credential,
-        is_stale: bool,
-    ) -> BoxFuture<'_, Result<Backup, BackupError>>;
+    /// Begins an archive.
+    fn save(&self, request: SaveRequest) -> BoxFuture<'_, Result<Backup, BackupError>>;
 
     /// Replaces the catalog by an archive, once all of it is verified. Returns the catalog's new index.
     fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>>;
+}
+
+/// The header of HTTP with the secret that protects the key of the active root in an archive.
+pub const BACKUP_SECRET_HEADER: &str = "x-rutter-backup-secret";
+
+/// Which archive to save.
+#[derive(Debug, Clone)]
+pub struct SaveRequest {
+    /// The rights of whoever saves it.
+    pub credential: Credential,
+    /// Whether it has what a server has now. Otherwise it has every acknowledged write, and needs a leader.
+    pub is_stale: bool,
+    /// With a secret, the archive also has the key of the active root, which is encrypted with it.
+    pub secret: Option<Secret>,
 }
 
 /// An archive that is written while it is read. Dropping it cancels that.
@@ -42,6 +53,8 @@ pub struct RestoreRequest {
     pub credential: Credential,
     /// Whether an archive of another cluster replaces the data of this one.
     pub force: bool,
+    /// The secret with which the archive was saved. Without it, the key of the root is not restored.
+    pub secret: Option<Secret>,
     /// Called once the archive is verified, before anything changes.
     pub check: ProtectionCheck,
 }

@@ -80,8 +80,8 @@ pub trait Wan: Send + Sync {
     /// Makes a failed member one that has left, or forgets it. Returns false if no member has this name.
     fn force_leave(&self, name: &str, prune: bool) -> bool;
 
-    /// What needs an operator's attention, each as a sentence.
-    fn problems(&self) -> Vec<String>;
+    /// What needs an operator's attention.
+    fn problems(&self) -> Vec<crate::Condition>;
 
     /// The state of the replication of ACLs, as the leader of the own datacenter has it.
     fn replication(&self) -> BoxFuture<'_, Result<Replication, MembershipError>>;

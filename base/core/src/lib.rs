@@ -43,10 +43,12 @@ mod waiters;
 mod writer;
 
 pub use absence::Absence;
-pub use backups::{Backup, BackupError, Backups, RestoreRequest, Restores};
+pub use backups::{
+    BACKUP_SECRET_HEADER, Backup, BackupError, Backups, RestoreRequest, Restores, SaveRequest,
+};
 pub use balanced::{BalancedApp, BalancedTask};
 pub use certificates::{AuthorityChange, CertificateError, Certificates, Issued, NodeCertificate};
-pub use conditions::{Condition, ConditionKind};
+pub use conditions::{Condition, ConditionKind, Urgency};
 pub use consumers::{Consumers, Position};
 pub use credential::{Credential, Denied};
 pub use datacenters::{CatalogAccess, Datacenters, Replication, Site, SiteGossip, Wan, WanMember};
@@ -61,7 +63,7 @@ pub use lifecycle::{Lifecycle, ReloadError};
 pub use logged::LoggedDiagnostics;
 pub use membership::{
     DiskSpace, LEAVE_LIMIT, LogServer, Member, MemberStatus, Membership, MembershipError,
-    ServerHealth, ServerRef, Surroundings,
+    ServerHealth, ServerRef, Standing, Surroundings,
 };
 pub use monitor::{LogLevel, LogLines, LogMonitor, TooManyMonitors};
 pub use names::{
@@ -88,7 +90,7 @@ pub use source::{
     ServiceRef, Set, Source, SourceReport, Sources, Unread, publishing,
 };
 pub use subscribers::{Subscriber, Subscribers};
-pub use tokens::{AgentTokens, TokenUse};
+pub use tokens::{AgentTokens, TokenInUse, TokenUse};
 pub use vips::{LocalEndpoint, LocalFront, LocalVips};
 pub use waiters::{Subscription, Waiters};
 pub use writer::{Committed, Proposal, WriteError, Writer};

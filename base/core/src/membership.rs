@@ -34,7 +34,7 @@ pub enum MemberStatus {
     Failed,
 }
 
-/// What a client agent's anti-entropy depends on.
+/// What the anti-entropy of a node depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Surroundings {
     /// The number of members.
@@ -42,6 +42,20 @@ pub struct Surroundings {
     /// The index at which the leader registered this node; `None` while it has not. After a new registration, the catalog
     /// has none of the node's services.
     pub registered: Option<Index>,
+    /// The index at which the leader recorded that this node has failed; `None` while it takes the node for alive.
+    pub failed_at: Option<Index>,
+    /// How often this agent had to fetch all its rows again, as after a restore, a recovery or a move to another cluster.
+    pub histories: u64,
+}
+
+/// What a client agent tells the other members about its registrations.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Standing {
+    /// The [`Surroundings::failed_at`] after which the agent has corrected all its rows. The leader serves the
+    /// instances of a failed node again only then.
+    pub vouched: Option<Index>,
+    /// Why the agent cannot write its data directory.
+    pub disk_fault: Option<String>,
 }
 
 /// A server of the replicated log.

@@ -1,6 +1,6 @@
 //! Reads the catalog.
 
-use crate::{BoxFuture, Consumers, KeyVersions, Subscription};
+use crate::{BoxFuture, Consumers, KeyVersions, Subscription, TokenInUse};
 use catalog::{Held, Interest, NotHeld, Token, View, Watch};
 use model::Index;
 use std::sync::Arc;
@@ -135,8 +135,9 @@ pub trait Reader: Send + Sync {
     /// On a client agent: has its server send the token of a client, and the rows that this may read.
     fn present(&self, _token: &Token) {}
 
-    /// The same for the configured tokens of a part of this process, until it replaces them.
-    fn configure_tokens(&self, _part: &str, _tokens: Vec<Token>) {}
+    /// The same for the configured tokens of a part of this process, until it replaces them. On every node, it also has
+    /// them reported when they end.
+    fn configure_tokens(&self, _part: &str, _tokens: Vec<TokenInUse>) {}
 
     /// The current leader.
     fn leadership(&self) -> Leadership;

@@ -51,7 +51,33 @@ impl Reconciler {
     ///
     /// Several entries are proposed at once, so that they share a sync of the log. Removals wait until
     /// everything before them is applied: what replaces an instance is there before it is removed.
+    ///
+    /// If the leader's disk is nearly full, the result is that error, but removals and failed checks are
+    /// applied nevertheless. Otherwise one new instance would keep all dead ones in use.
     pub async fn propose(
+        &self,
+        writer: &dyn Writer,
+        commands: Vec<Command>,
+        finds_refused: bool,
+        mut done: impl FnMut(&Command),
+    ) -> Result<Reconciled, WriteError> {
+        let is_mixed = !commands.iter().all(Command::may_use_reserve);
+        let mut withdrawals = Vec::new();
+        if is_mixed {
+            withdrawals.extend(commands.iter().filter(|command| withdraws(command)).cloned());
+        }
+
+        let proposed = self.propose_all(writer, commands, finds_refused, &mut done).await;
+
+        if matches!(proposed, Err(WriteError::DiskFull { .. })) {
+            // The check of a new instance is rejected without that instance, and must not take the others with it.
+            self.propose_all(writer, withdrawals, true, &mut done).await?;
+        }
+
+        proposed
+    }
+
+    async fn propose_all(
         &self,
         writer: &dyn Writer,
         commands: Vec<Command>,
@@ -123,6 +149,14 @@ impl Reconciler {
         };
         let result = writer.propose(proposal).await;
         (batch, result)
+    }
+}
+
+/// Whether a command takes an instance out of use.
+fn withdraws(command: &Command) -> bool {
+    match command {
+        Command::PutCheck(check) => check.status == model::Status::Critical,
+        other => removes(other),
     }
 }
 

@@ -45,6 +45,22 @@ impl TokenUse {
     }
 }
 
+/// A token that a part of this process depends on. Servers report it before it expires, and when it is gone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TokenInUse {
+    /// The token.
+    pub token: Token,
+    /// What it is used for, such as "the service web".
+    pub purpose: String,
+}
+
+impl TokenInUse {
+    /// A token with its purpose.
+    pub fn new(token: Token, purpose: impl Into<String>) -> TokenInUse {
+        TokenInUse { token, purpose: purpose.into() }
+    }
+}
+
 /// The present tokens of an agent. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct AgentTokens(watch::Sender<[Token; TokenUse::ALL.len()]>);
@@ -58,6 +74,16 @@ impl AgentTokens {
             token => token,
         }
         .clone()
+    }
+
+    /// The tokens of these uses, each with the key of the configuration as its purpose.
+    pub fn in_use(&self, uses: &[TokenUse]) -> Vec<TokenInUse> {
+        let all = self.0.borrow();
+        let in_use = |of: &TokenUse| {
+            TokenInUse::new(all[*of as usize].clone(), format!("acl.tokens.{}", of.names()[0]))
+        };
+
+        uses.iter().map(in_use).collect()
     }
 
     /// Whether this is the recovery token.

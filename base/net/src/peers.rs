@@ -76,6 +76,12 @@ pub trait Answer: Send + Sync {
     fn admit(&self, _client: &Identity) -> Result<(), String> {
         Ok(())
     }
+
+    /// Whether this is a server of the own log, and connects from its known address. Only such a server is accepted with
+    /// a certificate that has ended.
+    fn is_server_of_log(&self, _client: &Identity, _from: IpAddr) -> bool {
+        false
+    }
 }
 
 /// The keys of which both ends of a connection must know one, their TLS, and this end's identity. Without keys, nothing is

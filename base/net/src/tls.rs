@@ -1,18 +1,21 @@
 //! TLS. This file is for clients of other programs: which certificates they accept, and errors with Go's texts.
 //!
 //! Our own ports have a [`Tls`] (`port`), which gets `settings` with `certificates`; `refusal` explains failures.
+//! `ended` and `rejections` let nodes repair their certificates.
 
 mod certificates;
+mod ended;
 mod listed;
 mod port;
 mod refusal;
+mod rejections;
 mod settings;
 
 pub use certificates::{Certificates, Identity, NodeCertificate};
 pub(crate) use port::drain;
 pub use port::{Connection, Expected, HANDSHAKE, HANDSHAKE_LIMIT, Presented, Role, Tls};
 pub use refusal::Refusal;
-pub use settings::{BetweenNodes, Prepared, Settings, has_suite};
+pub use settings::{BetweenNodes, OwnCertificate, Prepared, Settings, has_suite};
 
 use crate::dial::call_text;
 use listed::Listed;

@@ -6,6 +6,7 @@
 #![expect(unsafe_code, reason = "no library makes these system calls as we need them")]
 
 pub mod child;
+pub mod disk;
 pub mod files;
 mod memory;
 mod program_pages;

@@ -8,6 +8,7 @@
 mod certificate;
 mod issue;
 mod key;
+mod sealed;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -25,6 +26,12 @@ pub enum Error {
     /// The input is not a key of a supported algorithm.
     #[error("no unencrypted ECDSA, RSA or Ed25519 key found")]
     NotAKey,
+    /// The input is not a key that [`Key::seal`] has encrypted.
+    #[error("the encrypted key is damaged, or of a newer version")]
+    NotSealed,
+    /// The key was encrypted with another secret.
+    #[error("the secret is not the one with which the key was encrypted")]
+    WrongSecret,
     /// The certificate may not sign others.
     #[error("the certificate is not that of an authority")]
     NotAnAuthority,

@@ -10,6 +10,7 @@ pub use merges::{can_merge, merges};
 use catalog::timeline::{Subject, Version};
 use catalog::{Authorizer, Held, Interest, Offer, View};
 use model::{Check, Folded, Index, Instance, Nanos, Owner, Row, Status, Tenant, Timestamp};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -35,7 +36,7 @@ pub struct Finding {
     /// What is wrong.
     pub text: String,
     /// What to do.
-    pub advice: &'static str,
+    pub advice: Cow<'static, str>,
 }
 
 /// How certain it is that clients are affected.
@@ -52,7 +53,7 @@ impl Finding {
     pub fn new(kind: &'static str, text: impl Into<String>, advice: &'static str) -> Finding {
         let [service, node, instance] = Default::default();
         let (severity, text) = (Severity::Problem, text.into());
-        Finding { severity, kind, service, node, instance, text, advice }
+        Finding { severity, kind, service, node, instance, text, advice: advice.into() }
     }
 
     /// The same as a note, if the condition holds.

@@ -2,11 +2,11 @@
 //!
 //! The rules about rows are in `reconcile::doctor`. Those about DNS query the code that answers packets.
 
-use super::health::{self, Kind, Report};
+use super::findings::{self, Viewer};
 use catalog::{Authorizer, Held, View};
 use consul_api::{blocking::with_meta, params};
 use reconcile::doctor::{Finding, Severity, examine};
-use rutter_core::{ConditionKind, NameQuestion, Names};
+use rutter_core::{Condition, ConditionKind, NameQuestion, Names, Urgency};
 use rutter_http::answer::{Answer, json};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
@@ -38,9 +38,12 @@ pub async fn doctor(call: Call) -> Result<Answer, Problem> {
     // It contacts all members, so it is for operators.
     let pool = call.context.pool.as_ref().filter(|_| is_own && rights.operator_read());
     let of_members = async {
-        let (of_clocks, report) = tokio::join!(pool?.clocks(), health::report(&call));
-        let mut findings = of_cluster(report, clocks(of_clocks));
-        findings.retain(|it| it.node.is_empty() || rights.node_read(&it.node));
+        let viewer = Viewer::of(&call);
+        let (of_clocks, report) = tokio::join!(pool?.clocks(), findings::report(&viewer));
+
+        let mut findings = clocks(of_clocks);
+        findings.retain(|it| rights.node_read(&it.node));
+        findings.extend(report.findings.into_iter().filter_map(of_cluster));
         Some(findings)
     };
     let (view, of_members) = match tokio::join!(options.view(reader), of_members) {
@@ -161,22 +164,21 @@ fn size(names: &dyn Names, view: &View, name: &str) -> Option<Finding> {
     (by_udp.records < by_tcp).then(|| Finding::new("answer-size", text, advice))
 }
 
-/// Adds the servers that are missing, and the faults between nodes.
-fn of_cluster(report: Report, mut findings: Vec<Finding>) -> Vec<Finding> {
-    for (kind, text) in report.findings {
-        if matches!(kind, Kind::NoLeader | Kind::ServerDown | Kind::ServerSilent | Kind::Datacenter)
-        {
-            findings.push(Finding::new(kind.word(), text, "see `rutter operator health`"));
-        }
+/// A finding of the cluster's list, unless `doctor` has a more detailed one for the same fault.
+fn of_cluster(condition: Condition) -> Option<Finding> {
+    // It compares the clocks of all members, and lists sources and sinks also for a token that is no operator's.
+    if matches!(
+        condition.kind,
+        ConditionKind::Clock | ConditionKind::Failing | ConditionKind::Abandoned
+    ) {
+        return None;
     }
-    // The clocks of all members are among the findings already.
-    for it in report.conditions.into_iter().filter(|it| it.kind != ConditionKind::Clock) {
-        findings.push(Finding {
-            node: it.node,
-            ..Finding::new(it.kind.word(), it.text, it.kind.advice())
-        });
-    }
-    findings
+
+    let advice = condition.remedy().to_owned().into();
+    let Condition { kind, node, text, .. } = condition;
+    let finding = Finding { node, advice, ..Finding::new(kind.word(), text, "") };
+
+    Some(finding.note_if(kind.urgency() == Urgency::Note))
 }
 
 /// The members whose clock differs from the median of all.

@@ -2,28 +2,36 @@
 //!
 //! `sources`, `sinks`, `doctor`, `health`, `converge` and `drain` all use this, so they say the same on every node.
 
+use crate::findings::Viewer;
+use catalog::View;
 use model::{Index, NodeName, Owner, Tenant};
 use reconcile::doctor::Finding;
-use rutter_core::{Diagnostic, HolderState, JobStatus, LeaseReport, sink_of};
+use rutter_core::{
+    Condition, ConditionKind, Diagnostic, HolderState, JobStatus, LeaseReport, sink_of,
+};
 use rutter_http::call::Call;
 
 /// Requests the leader's reports, as far as the caller may see them.
 ///
 /// If the leader does not respond, the holders in this node's catalog count as silent. Unknown is not healthy.
 pub(super) async fn reports(call: &Call) -> Vec<LeaseReport> {
-    let access = call.here();
+    reports_for(&Viewer::of(call)).await
+}
+
+/// The same for any viewer.
+pub(super) async fn reports_for(viewer: &Viewer<'_>) -> Vec<LeaseReport> {
+    let access = viewer.context.datacenters.here();
     let has_leader = access.reader.contact().0;
     let reports =
-        if has_leader { access.leases.reports(call.credential()).await.ok() } else { None };
-    let reports = reports.unwrap_or_else(|| without_leader(call));
+        if has_leader { access.leases.reports(viewer.credential.clone()).await.ok() } else { None };
+    let reports = reports.unwrap_or_else(|| without_leader(&access.reader.view()));
 
-    let rights = call.authorizer();
+    let rights = &viewer.rights;
     let may_read_agent = |node: &str| rights.agent_read(node) || rights.operator_read();
     reports.into_iter().filter_map(|report| report.as_seen_by(may_read_agent)).collect()
 }
 
-fn without_leader(call: &Call) -> Vec<LeaseReport> {
-    let view = call.here().reader.view();
+fn without_leader(view: &View) -> Vec<LeaseReport> {
     let held = view.leases(Tenant::DEFAULT).filter(|(_, lease)| lease.holder.is_some());
 
     held.map(|(owner, lease)| LeaseReport {
@@ -128,7 +136,10 @@ pub(super) fn complaints(report: &LeaseReport) -> Vec<Diagnostic> {
             vec![Diagnostic { cause: "its holder is silent", detail }]
         }
         HolderState::Vacant => {
-            vec![Diagnostic { cause: "no node runs it", detail: vacancy(report) }]
+            vec![Diagnostic {
+                cause: "no node runs it",
+                detail: format!("{}; {}", left_behind(report), remedy_of_vacancy(report)),
+            }]
         }
     };
 
@@ -141,24 +152,58 @@ pub(super) fn complaints(report: &LeaseReport) -> Vec<Diagnostic> {
     complaints
 }
 
-/// Says what a job without a node has left behind, and what an operator can do.
-pub(super) fn vacancy(report: &LeaseReport) -> String {
-    let name = name(&report.owner);
+/// What a job without a node has left behind.
+fn left_behind(report: &LeaseReport) -> String {
     let last =
         report.holder.as_ref().map(|node| format!("{node} ran it last, and ")).unwrap_or_default();
-    let remedy = "start a node with its block, or if it is gone for good run";
 
-    if report.sink().is_some() {
-        return format!("{last}nothing is updated; {remedy} `rutter sinks remove {name}`");
+    match report.sink() {
+        Some(_) => format!("{last}nothing is updated"),
+        None => format!("{last}the catalog keeps {} of its instances", report.in_catalog),
+    }
+}
+
+/// What an operator can do about such a job.
+fn remedy_of_vacancy(report: &LeaseReport) -> String {
+    let name = name(&report.owner);
+    let node = report.owner.as_source().and_then(|scope| scope.node);
+
+    let command = match (report.sink(), node) {
+        (Some(_), _) => format!("sinks remove {name}"),
+        (None, Some(node)) => format!("sources remove -node={node} {name}"),
+        (None, None) => format!("sources remove {name}"),
+    };
+
+    format!("start a node with its block, or if it is gone for good run `rutter {command}`")
+}
+
+/// The finding about a source or sink that runs once for the whole cluster, if it does not work.
+pub(super) fn condition(report: &LeaseReport) -> Option<Condition> {
+    let name = name(&report.owner);
+
+    let status = match &report.state {
+        HolderState::Working(status) => status,
+        HolderState::Vacant => {
+            let text = format!("no node runs {name}: {}", left_behind(report));
+            return Some(
+                ConditionKind::Abandoned.about("", text).with_remedy(remedy_of_vacancy(report)),
+            );
+        }
+        // A silent holder loses its lease within seconds.
+        HolderState::Silent | HolderState::Unreported => return None,
+    };
+
+    // A sink whose writes are refused keeps its lease, because another node would be refused too.
+    let is_stuck = status.behind.is_some() && !status.complaints.is_empty();
+    if !status.is_failing && !is_stuck && !report.has_aged {
+        return None;
     }
 
-    let node = report.owner.as_source().and_then(|scope| scope.node);
-    let option = node.map(|node| format!("-node={node} ")).unwrap_or_default();
-    let kept = report.in_catalog;
+    let kind = if report.sink().is_some() { "sink" } else { "source" };
+    let cause = complaints(report).into_iter().next()?.detail;
+    let finding = ConditionKind::Failing.about("", format!("the {kind} {name} fails: {cause}"));
 
-    format!(
-        "{last}the catalog keeps {kept} of its instances; {remedy} `rutter sources remove {option}{name}`"
-    )
+    Some(finding.with_remedy(format!("see `rutter {kind}s`")))
 }
 
 /// The sources and sinks that fail on another node, and those that no node runs, for `doctor`.
@@ -170,15 +215,7 @@ pub(super) async fn findings(call: &Call) -> Vec<Finding> {
     let mut findings = Vec::new();
     for report in reports(call).await {
         let is_sink = report.sink().is_some();
-        let is_well = match &report.state {
-            HolderState::Working(status) => {
-                // A sink whose writes are refused keeps its lease, because another node would be refused too.
-                let is_stuck = status.behind.is_some() && !status.complaints.is_empty();
-                !status.is_failing && !is_stuck && !report.has_aged
-            }
-            HolderState::Unreported => true,
-            HolderState::Silent | HolderState::Vacant => false,
-        };
+        let is_well = report.state != HolderState::Silent && condition(&report).is_none();
 
         // The sources of this node have findings of their own.
         if is_well || !is_sink && is_held_here(call, &report) {

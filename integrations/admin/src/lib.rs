@@ -9,6 +9,7 @@ mod converge;
 mod digest;
 mod doctor;
 mod drain;
+mod findings;
 mod flapping;
 mod health;
 mod hidden;
@@ -46,6 +47,7 @@ use rutter_http::{act, wait};
 /// What it adds to the program.
 pub static INTEGRATION: Integration = Integration {
     routes: ROUTES,
+    task: Some(findings::count_for_ever),
     web_page: Some(WebPage { file: ui::file, report_hidden: hidden::notice }),
     ..Integration::new("admin")
 };

@@ -164,12 +164,19 @@ pub async fn examine(call: &Call) -> Result<Vec<Server>, Problem> {
     must_read(call)?;
     call.here().reader.current(Consistency::Default).await?;
     let (all, (limits, _)) = (servers(call).await?, in_effect(call, true).await?);
-    let leader = all.iter().find(|one| one.server.is_leader);
-    let (index, term) = leader.map_or((0, 0), |leader| (leader.last_index, leader.last_term));
     let members = call
         .site
         .as_ref()
         .map_or_else(|| members::of_datacenter(&call.context), |site| site.membership.members());
+
+    Ok(judge(all, &members, &limits))
+}
+
+/// Decides which of the servers are healthy, by what they and gossip report.
+pub fn judge(all: Vec<ServerHealth>, members: &[Member], limits: &Autopilot) -> Vec<Server> {
+    let leader = all.iter().find(|one| one.server.is_leader);
+    let (index, term) = leader.map_or((0, 0), |leader| (leader.last_index, leader.last_term));
+
     let health = |known: ServerHealth| {
         let name = known.server.name.as_deref();
         let member = members.iter().find(|member| Some(&*member.name) == name).cloned();
@@ -179,7 +186,7 @@ pub async fn examine(call: &Call) -> Result<Vec<Server>, Problem> {
             && limits.keeps_up(known.last_contact, behind);
         Server { known, member, behind, is_healthy }
     };
-    Ok(all.into_iter().map(health).collect())
+    all.into_iter().map(health).collect()
 }
 
 /// How many servers may fail before the others are no majority.

@@ -80,6 +80,7 @@ pub use mesh_guards::{config_entry, tags as mesh_tags};
 pub struct Consul {
     routes: Routes,
     web_page: Option<WebPage>,
+    tasks: Vec<integration::Task>,
 }
 
 impl Consul {
@@ -87,7 +88,9 @@ impl Consul {
     pub fn with(integrations: &[&integration::Integration]) -> Arc<dyn Dialect> {
         let more = integrations.iter().map(|it| it.routes).collect();
         let web_page = integrations.iter().find_map(|it| it.web_page);
-        Arc::new(Consul { routes: Routes::joined(routes::ROUTES, more), web_page })
+        let tasks = integrations.iter().filter_map(|it| it.task).collect();
+
+        Arc::new(Consul { routes: Routes::joined(routes::ROUTES, more), web_page, tasks })
     }
 }
 
@@ -99,6 +102,10 @@ impl Dialect for Consul {
     fn start(&self, shared: &Arc<Shared>) {
         if let Some(pool) = shared.context.pool.clone() {
             tokio::spawn(event::receive(Arc::clone(shared), pool));
+        }
+
+        for task in &self.tasks {
+            tokio::spawn(shared.ending.clone().run_until_cancelled_owned(task(Arc::clone(shared))));
         }
     }
 

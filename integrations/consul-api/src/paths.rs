@@ -38,7 +38,7 @@ pub fn correct_acl_policy(answer: &mut Answer, context: &Context) {
 
 /// Finds the endpoint of a request.
 pub fn route(
-    Consul { routes, web_page }: &Consul,
+    Consul { routes, web_page, .. }: &Consul,
     context: &Context,
     request: &Request,
 ) -> Routing {

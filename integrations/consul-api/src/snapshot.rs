@@ -9,7 +9,11 @@ use super::params;
 use exposure::Exposure;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
-use rutter_core::{BackupError, Backups, Consistency, RestoreRequest};
+use model::acl::Secret;
+use rutter_core::{
+    BACKUP_SECRET_HEADER, BackupError, Backups, ConditionKind, Consistency, RestoreRequest,
+    SaveRequest,
+};
 use rutter_http::answer::{Answer, Content, Stream};
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -24,7 +28,10 @@ const MAX_ARCHIVE: usize = catalog::MAX_RESTORE_BYTES + (catalog::MAX_RESTORE_BY
 pub async fn save(call: Call) -> Result<Answer, Problem> {
     let options = params::read_options(&call)?;
     let is_stale = options.consistency.is_none();
-    let mut backup = backups(&call)?.save(call.credential(), is_stale).await?;
+    let backups = backups(&call)?;
+    let request = SaveRequest { credential: call.credential(), is_stale, secret: secret(&call)? };
+    let mut backup = backups.save(request).await?;
+
     // Until the first piece, an error can still be the response.
     let first = backup.pieces.recv().await.transpose()?;
     let (index, contact) = (backup.index, options.contact(&*call.here().reader));
@@ -63,15 +70,49 @@ pub async fn restore(mut call: Call) -> Result<Answer, Problem> {
         author: call.author(),
         credential: call.credential(),
         force,
+        secret: secret(&call)?,
         check,
     });
     let (received, restored) = tokio::join!(call.request.stream(MAX_ARCHIVE, sender), restoring);
     // If the body broke off, that is why the archive is incomplete.
     restored.map_err(|error| received.err().map_or(error.into(), Problem::from))?;
-    let Ok(Exposure { effect, .. }) = exposure.await else { return Ok(Answer::empty()) };
-    warn!(effect, "snapshot restored with less protection");
-    Ok(Answer::empty()
-        .with(HeaderName::from_static("x-rutter-warning"), HeaderValue::from_static(effect)))
+
+    let mut warnings = Vec::new();
+    if let Ok(Exposure { effect, .. }) = exposure.await {
+        warn!(effect, "snapshot restored with less protection");
+        warnings.push(effect.to_owned());
+    }
+    warnings.extend(missing_key(&call).await);
+
+    Ok(match HeaderValue::from_str(&warnings.join(" ")) {
+        Ok(text) if !text.is_empty() => {
+            Answer::empty().with(HeaderName::from_static("x-rutter-warning"), text)
+        }
+        _ => Answer::empty(),
+    })
+}
+
+/// The warning if the restored authority lacks its key, so that the operator learns it now and not in three days.
+async fn missing_key(call: &Call) -> Option<String> {
+    // A client agent that does not hold the authority cannot tell whether there is one.
+    if matches!(call.here().reader.view().authority(), Ok(None)) {
+        return None;
+    }
+
+    let conditions = call.membership()?.conditions(call.credential()).await;
+    let missing = conditions.into_iter().find(|it| it.kind == ConditionKind::RootKeyMissing)?;
+
+    Some(format!("The snapshot is restored, but {}. Remedy: {}.", missing.text, missing.remedy()))
+}
+
+/// The secret that protects the key of the active root in an archive.
+fn secret(call: &Call) -> Result<Option<Secret>, Problem> {
+    let Some(value) = call.request.head.headers.get(BACKUP_SECRET_HEADER) else { return Ok(None) };
+
+    match std::str::from_utf8(value.as_bytes()) {
+        Ok(text) if !text.is_empty() => Ok(Some(Secret(text.into()))),
+        _ => Err(Problem::bad("the header X-Rutter-Backup-Secret must have a text in UTF-8")),
+    }
 }
 
 /// An archive has all secrets, and a restore replaces them.

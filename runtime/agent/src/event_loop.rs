@@ -7,6 +7,7 @@
 
 mod aliases;
 mod changes;
+mod disk;
 mod observations;
 
 use crate::alias::Aliases;
@@ -20,9 +21,10 @@ use crate::sync::{self, CatalogTags, Failure, MAX_RETRY, Report, Syncer, is_want
 use crate::time::Moment;
 use algorithms::backoff::Jitter;
 use aliases::{Round, TargetRows};
+use disk::DiskState;
 use model::{Author, CheckId, Folded, Status};
 use reconcile::Conflict;
-use rutter_core::{CatalogAccess, RegisterError, Restores, Surroundings};
+use rutter_core::{CatalogAccess, RegisterError, Restores, Standing, Surroundings};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -132,11 +134,20 @@ pub struct EventLoop {
     tasks: JoinSet<Task>,
     probes: HashMap<Id, (Folded, u64)>,
     conflicts: BTreeSet<Conflict>,
-    /// Receives the error message with which the process must exit.
-    fatal: watch::Sender<Option<String>>,
+    outputs: Outputs,
+    disk: DiskState,
     /// Why the store no longer accepts operations.
     broken: Option<String>,
     store_is_gone: bool,
+}
+
+/// What the agent tells the rest of the process.
+#[derive(Clone, Default)]
+pub struct Outputs {
+    /// The error message with which the process must exit.
+    pub fatal: watch::Sender<Option<String>>,
+    /// What the other members must know.
+    pub standing: watch::Sender<Standing>,
 }
 
 struct Storing {
@@ -169,7 +180,7 @@ impl EventLoop {
         store: Store,
         publish: watch::Sender<Local>,
         metrics: Arc<Metrics>,
-        fatal: watch::Sender<Option<String>>,
+        outputs: Outputs,
     ) -> EventLoop {
         let now = Moment::default();
         let mut event_loop = EventLoop {
@@ -195,7 +206,8 @@ impl EventLoop {
             tasks: JoinSet::new(),
             probes: HashMap::new(),
             conflicts: BTreeSet::new(),
-            fatal,
+            outputs,
+            disk: DiskState::default(),
             broken: None,
             store_is_gone: false,
         };
@@ -275,6 +287,7 @@ impl EventLoop {
             self.aliases.next_due(),
             self.waiting.front().map(|waiting| waiting.until),
             self.report_due,
+            self.disk.rewrite_due,
         ] {
             due = other.map_or(due, |other| other.min(due));
         }
@@ -337,6 +350,9 @@ impl EventLoop {
         if self.report_due.is_some_and(|due| due <= now) {
             self.store_reports();
         }
+        if self.disk.rewrite_due.is_some_and(|due| due <= now) {
+            self.rewrite_if_unwritable();
+        }
     }
 
     fn task_ended(&mut self, ended: Result<(Id, Task), JoinError>) {
@@ -375,6 +391,9 @@ impl EventLoop {
                 debug!(commands = report.commands, "catalog synced");
                 let has_new_conflicts = self.note_conflicts(report.conflicts, report.everything);
                 self.copy_tags(report.tags);
+                if report.vouched.is_some() {
+                    self.outputs.standing.send_modify(|standing| standing.vouched = report.vouched);
+                }
                 let up_to = self.syncer.succeeded(now, &mut self.jitter);
                 if !self.conflicts.is_empty() {
                     self.syncer.retry_conflicts(has_new_conflicts, now);
@@ -436,6 +455,7 @@ impl EventLoop {
 
     async fn close(mut self) {
         self.tasks.shutdown().await;
+        self.rewrite_if_unwritable();
         self.store_reports();
         let store = self.store;
         // Joins the store's thread, which first syncs pending writes.
@@ -447,7 +467,7 @@ impl EventLoop {
     }
 }
 
-/// The next change of a client agent's surroundings; `None` at once on a server.
+/// The next change of the surroundings; `None` at once if there are none.
 async fn next(surroundings: &mut Option<watch::Receiver<Surroundings>>) -> Option<Surroundings> {
     let surroundings = surroundings.as_mut()?;
     surroundings.changed().await.ok()?;

@@ -2,7 +2,7 @@
 
 use crate::checks::MAX_PROBES;
 use crate::counters::{AgentCollector, Metrics};
-use crate::event_loop::{EventLoop, Request};
+use crate::event_loop::{EventLoop, Outputs, Request};
 use crate::local::{Local, Operation};
 use crate::store::{Done, StartError, Store};
 use crate::time::WallTime;
@@ -10,7 +10,8 @@ use model::acl::Secret;
 use model::{Author, Check, CheckId, Folded, Instance, InstanceId, NodeName, Registration, Status};
 use prometheus_client::registry::Registry;
 use rutter_core::{
-    AgentTokens, BoxFuture, CatalogAccess, ExistingChecks, RegisterError, Registrar, Surroundings,
+    AgentTokens, BoxFuture, CatalogAccess, ExistingChecks, RegisterError, Registrar, Standing,
+    Surroundings,
 };
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -42,8 +43,8 @@ pub struct Config {
     /// length; default 1 minute. A longer time delays the correction of rows that others changed; a
     /// shorter one reads all rows of this node more often.
     pub full_sync_interval: Duration,
-    /// On a client agent: the interval grows with the number of members, and all registrations are compared when the
-    /// node is registered again.
+    /// The interval grows with the number of members, and all registrations are compared when the node is registered
+    /// again.
     pub surroundings: Option<watch::Receiver<Surroundings>>,
     /// The most bytes of one registration, as it is stored; default 1 MiB. With a higher limit,
     /// registrations may exceed the size of a log entry (4 MiB by default) and then never appear in
@@ -157,9 +158,12 @@ fn launch(
     let (publish, published) = watch::channel(local.clone());
     let metrics = Arc::new(Metrics::default());
     let stop = CancellationToken::new();
-    let (died, fatal) = watch::channel(None);
+    let outputs = Outputs::default();
+    let fatal = outputs.fatal.subscribe();
+    let standing = outputs.standing.subscribe();
+    let died = outputs.fatal.clone();
     let counted = Arc::clone(&metrics);
-    let event_loop = EventLoop::new(config, access, local, store, publish, counted, died.clone());
+    let event_loop = EventLoop::new(config, access, local, store, publish, counted, outputs);
     let work = tokio::spawn(event_loop.run(request_receiver, report_receiver, done, stop.clone()));
     let task = tokio::spawn(async move {
         if let Err(lost) = work.await {
@@ -167,7 +171,7 @@ fn launch(
         }
     });
     let registrar = Arc::new(Handle { requests, reports, published });
-    Agent { registrar, metrics, stop, fatal, task: Mutex::new(Some(task)) }
+    Agent { registrar, metrics, stop, fatal, standing, task: Mutex::new(Some(task)) }
 }
 
 /// A running agent.
@@ -176,6 +180,7 @@ pub struct Agent {
     metrics: Arc<Metrics>,
     stop: CancellationToken,
     fatal: watch::Receiver<Option<String>>,
+    standing: watch::Receiver<Standing>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -188,6 +193,11 @@ impl Agent {
     /// Updates the registrations from the agent's files.
     pub fn files(&self) -> Files {
         Files(Arc::clone(&self.registrar))
+    }
+
+    /// What the other members must know about this agent, and its changes.
+    pub fn standing(&self) -> watch::Receiver<Standing> {
+        self.standing.clone()
     }
 
     /// Registers the agent's metrics; `docs/manual/metrics.md` lists them.

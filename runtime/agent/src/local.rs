@@ -40,6 +40,23 @@ pub enum Operation {
     TtlState(TtlState),
 }
 
+impl Operation {
+    /// Whether the agent applies it also if its store cannot be written.
+    ///
+    /// A withdrawal that a restart undoes is a smaller harm than a dead instance that stays in use. A definition needs no
+    /// store, because the next start reads its file again.
+    pub fn works_without_store(&self) -> bool {
+        match self {
+            Operation::Deregister(_)
+            | Operation::DeregisterCheck(_)
+            | Operation::Define(_)
+            | Operation::DefineCheck(..) => true,
+            Operation::RegisterCheck(check, _) => catalog::why::is_maintenance(check),
+            Operation::Register(..) | Operation::TtlState(_) => false,
+        }
+    }
+}
+
 /// The last report on a TTL check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TtlState {

@@ -5,6 +5,9 @@
 //! has grown to several times the size of its contents, it is compacted: written again, synced and
 //! renamed. Reports on TTL checks are written without waiting for a sync, because clients repeat
 //! them, and if one is lost, its check only becomes critical sooner.
+//!
+//! A full or read-only disk makes the store *unwritable*. The agent then withdraws instances in memory only, so the file
+//! is outdated, and nothing is appended to it until a compaction has replaced it.
 
 mod frame;
 mod record;
@@ -82,8 +85,14 @@ pub enum Done {
         /// Whether they are on disk.
         result: Result<(), Loss>,
     },
-    /// The store was compacted.
+    /// A compaction has ended. If it failed, the file is as it was.
     Compacted,
+    /// The file cannot be written for this reason. It accepts no operations until it was compacted.
+    Unwritable(String),
+    /// It accepts operations again.
+    Writable,
+    /// The file system has become full or read-only, or with `None` is so no longer. No write may have failed yet.
+    NoRoom(Option<String>),
     /// The disk failed. The store accepts no further operations.
     Broken(String),
 }

@@ -94,10 +94,14 @@ impl Syncer {
         }
     }
 
-    /// Takes note of the cluster. If the node was registered anew, everything is compared immediately.
-    pub fn surrounded(&mut self, surroundings: Surroundings, now: Moment) {
-        let before = std::mem::replace(&mut self.surroundings, surroundings);
-        if surroundings.registered.is_some() && surroundings.registered != before.registered {
+    /// Takes note of the cluster. If the catalog may have other rows of this node now, or the leader waits until this
+    /// agent has corrected them, everything is compared immediately.
+    pub fn surrounded(&mut self, new: Surroundings, now: Moment) {
+        let old = std::mem::replace(&mut self.surroundings, new);
+
+        let is_registered_anew = new.registered.is_some() && new.registered != old.registered;
+        let has_failed = new.failed_at.is_some() && new.failed_at != old.failed_at;
+        if is_registered_anew || has_failed || new.histories != old.histories {
             self.compare_now(now);
         }
     }

@@ -72,6 +72,8 @@ pub struct Client {
     idle: Option<Idle>,
     /// A command says only once that its results may be incomplete.
     noted: Once,
+    /// A further header with a secret, which is sent wherever the token is.
+    secret: Option<(&'static str, HeaderValue)>,
 }
 
 /// Why a request failed; the messages are those of Consul's client.
@@ -103,12 +105,17 @@ impl Client {
             true => Some(tls::Config::read(&settings.tls)?),
             false => None,
         };
-        Ok(Client { settings, config, idle: None, noted: Once::new() })
+        Ok(Client { settings, config, idle: None, noted: Once::new(), secret: None })
     }
 
     /// Makes the client reuse connections. Thousands of requests would otherwise use up the local ports.
     pub fn reusing_connections(self) -> Client {
         Client { idle: Some(Idle::default()), ..self }
+    }
+
+    /// Makes the client send a secret in a header of this name. Like the token, it follows no redirect to another host.
+    pub fn with_secret(self, header: &'static str, secret: &str) -> Result<Client, String> {
+        Ok(Client { secret: Some((header, secret_header(secret, "secret")?)), ..self })
     }
 
     /// For a command whose own output says that results may be hidden.
@@ -344,6 +351,11 @@ impl Client {
             {
                 headers.insert("x-rutter-explain-token", secret_header(other, "token")?);
             }
+        }
+        if let Some((name, secret)) = &self.secret
+            && to.is_trusted
+        {
+            headers.insert(*name, secret.clone());
         }
         if let Some((user, password)) = self.settings.auth.as_ref().filter(|_| to.is_trusted) {
             let basic = format!("Basic {}", STANDARD.encode(format!("{user}:{password}")));

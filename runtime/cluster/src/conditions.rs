@@ -2,6 +2,7 @@
 //!
 //! A server tries its connection to each other one when it is requested to, so no finding outlives its cause.
 
+use crate::leader::silence;
 use crate::log::all;
 use crate::members::Members;
 use crate::network::{Kind, Messenger};
@@ -43,10 +44,16 @@ pub(crate) async fn of_this(members: &Members) -> Vec<Condition> {
         let name = shown.name.unwrap_or(shown.address);
         links.extend(messenger.map(|it| of_link(members, it, server, name)));
     }
-    let mut conditions: Vec<_> = join_all(links).await.into_iter().flatten().collect();
+
+    let (of_links, of_root) = tokio::join!(join_all(links), members.signer.condition());
+    let mut conditions: Vec<_> = of_links.into_iter().flatten().chain(of_root).collect();
     conditions.extend(members.clock.conditions(own, status.is_leader));
     let listed = members.watch().borrow().clone();
     conditions.extend(members.agents.conditions(&listed, status.cluster_id));
+    conditions.extend(members.agents.of_own_tokens(own));
+    conditions.extend(silence::conditions(members));
+    conditions.extend(of_disks(&listed));
+    conditions.extend(of_tls(members));
     conditions.extend(members.clones.as_ref().and_then(|clones| clones.condition()));
     conditions.extend(members.gossip.iter().chain(&members.wan).flat_map(|it| of_gossip(it, own)));
     conditions.extend(
@@ -85,6 +92,46 @@ async fn of_link(
         "a round trip from {own} to {name} takes {took} ms, and a heartbeat has {allowed} ms"
     );
     Some(ConditionKind::SlowLink.about(&name, text))
+}
+
+/// The client agents that have published a fault of their disk.
+pub(crate) fn of_disks(listed: &[gossip::Member]) -> impl Iterator<Item = Condition> {
+    let alive = listed.iter().filter(|member| member.status == gossip::Status::Alive);
+
+    alive.filter_map(|member| {
+        let fault = crate::tags::disk_fault(member)?;
+        let text = format!(
+            "{} cannot write its data directory ({fault}), so it refuses new registrations, and withdrawn ones may \
+             return if it restarts",
+            member.name
+        );
+        Some(ConditionKind::AgentDisk.about(&member.name, text))
+    })
+}
+
+/// ACLs protect nothing from a machine that can pass for a server.
+fn of_tls(members: &Members) -> Option<Condition> {
+    let tls = members.tls.as_ref()?;
+    let is_reachable = members.gossip.is_some() && !members.own.address.ip().is_loopback();
+    if !is_reachable || !members.agents.has_acls() || tls.verifies_servers() {
+        return None;
+    }
+
+    let own = &members.own.name;
+    let text = format!(
+        "the cluster has ACLs, but {own} does not verify the certificates of servers, so any machine that may gossip can \
+         join as a server and read all secrets"
+    );
+    let condition = ConditionKind::UnverifiedTls.about(own, text);
+
+    // `operator secure` leaves the TLS of configured files alone.
+    Some(match tls.outgoing() {
+        (false, _) => condition,
+        (true, _) => condition.with_remedy(
+            "set verify_incoming and verify_server_hostname in tls.internal_rpc on all servers, and run `rutter reload` \
+             on each",
+        ),
+    })
 }
 
 /// The kind of a failed request to a server.

@@ -23,6 +23,7 @@ use crate::options::SiteOptions;
 use gossip::Member;
 use model::Node;
 use rutter_core::Site;
+use rutter_core::{Condition, ConditionKind};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -89,7 +90,7 @@ impl Sites {
         });
         let (mut known, twins) = (lock(&self.twins), order::twins(members));
         for problem in twins.iter().filter(|it| !known.contains(it)) {
-            tracing::error!(problem, "datacenters of one name");
+            tracing::error!(problem, remedy = TWINS_REMEDY, "datacenters of one name");
         }
         *known = twins;
     }
@@ -107,27 +108,35 @@ impl Sites {
         let _ = self.list.subscribe().wait_for(|now| !Arc::ptr_eq(now, since)).await;
     }
 
-    fn problems(&self) -> Vec<String> {
-        let mut problems = lock(&self.twins).clone();
+    fn problems(&self) -> Vec<Condition> {
+        let twins = lock(&self.twins).clone();
+        let mut problems =
+            Vec::from_iter(twins.into_iter().map(|text| problem(text, TWINS_REMEDY)));
+
         for (name, (site, _)) in lock(&self.followed).iter() {
             if site.site.access.reader.following() == rutter_core::Following::Lost {
-                let cause = Some(site.failure())
-                    .filter(|it| !it.is_empty())
-                    .map(|it| format!(" ({it})"))
-                    .unwrap_or_default();
-                problems.push(format!("no server of the datacenter {name} responds{cause}; check the link to its ports 8300 and 8302"));
+                let cause = match site.failure() {
+                    none if none.is_empty() => none,
+                    failure => format!(" ({failure})"),
+                };
+                let text = format!("no server of the datacenter {name} responds{cause}");
+                problems.push(problem(text, "check the link to its ports 8300 and 8302"));
             }
+
             if let Some(apart) = site.clocks_apart().filter(|apart| *apart >= CLOCKS_APART) {
-                let seconds = apart.as_secs();
-                problems.push(format!("the clock of the datacenter {name} differs by {seconds} s, so tokens expire at different times; set the clocks"));
+                let text = format!(
+                    "the clock of the datacenter {name} differs by {} s, so tokens expire at different times",
+                    apart.as_secs()
+                );
+                problems.push(problem(text, "set the clocks"));
             }
         }
-        let primary = self.options.primary.as_ref().filter(|name| self.get(name).is_none());
-        problems.extend(primary.map(|name| {
-            format!(
-                "the primary datacenter {name} is not joined; run `rutter join -wan` on a server"
-            )
-        }));
+
+        if let Some(name) = self.options.primary.as_ref().filter(|name| self.get(name).is_none()) {
+            let text = format!("the primary datacenter {name} is not joined");
+            problems.push(problem(text, "run `rutter join -wan ADDRESS` on a server"));
+        }
+
         problems
     }
 
@@ -135,4 +144,12 @@ impl Sites {
     pub fn stop(&self) {
         lock(&self.followed).clear();
     }
+}
+
+/// What an operator does about two clusters with one name.
+const TWINS_REMEDY: &str = "give the others another -datacenter";
+
+/// A finding about other datacenters.
+fn problem(text: String, remedy: &str) -> Condition {
+    ConditionKind::Datacenter.about("", text).with_remedy(remedy)
 }

@@ -15,8 +15,10 @@ pub(crate) mod members;
 pub(crate) mod own_node;
 mod registration;
 mod renamed;
+pub(crate) mod room;
 pub(crate) mod servers;
 pub(crate) mod sessions;
+pub(crate) mod silence;
 pub(crate) mod tombstones;
 
 use crate::clock::{COMPARISON_WAIT, Clock};
@@ -25,7 +27,6 @@ use catalog::{Command, Watch};
 use consensus::Leadership;
 use critical::{Critical, Overdue};
 use damping::Damping;
-use gossip::Member;
 use member_sync::{MemberSync, Unknown};
 use model::{Author, Origin, Owner, Tenant};
 use rutter_core::{CatalogAccess, Consistency, Proposal, Restores, Subscription};
@@ -212,6 +213,7 @@ impl Runner {
         self.sessions.pause();
         let subscription = self.access.reader.subscribe(&[Watch::Sessions(Tenant::DEFAULT)]);
         let mut members = self.member_sync.members.clone();
+        let mut silent = self.member_sync.silent.clone();
         let mut unknown = Unknown::default();
         let now = Instant::now();
         let mut schedule = Schedule {
@@ -235,6 +237,10 @@ impl Runner {
             tokio::select! {
                 () = sessions_changed => continue,
                 () = next_change(&mut members) => schedule.members = Instant::now(),
+                () = next_change(&mut silent) => {
+                    unknown.invalidate();
+                    schedule.members = Instant::now();
+                }
                 () = critical_duty.nodes_changed() => {
                     critical_duty.recheck_at = Some(critical_duty.last_recheck + critical::PAUSE);
                     continue;
@@ -351,8 +357,8 @@ impl Runner {
     }
 }
 
-/// Waits for a change of the members; for ever if this server is always alone.
-async fn next_change(members: &mut watch::Receiver<Arc<Vec<Member>>>) {
+/// Waits for a change of what is known about the members; for ever if this server is always alone.
+async fn next_change<T>(members: &mut watch::Receiver<T>) {
     if members.changed().await.is_err() {
         std::future::pending().await
     }

@@ -12,6 +12,8 @@
 //! | what a server does with the members: as the leader, and otherwise | `leader/servers`, `leader/member_sync`; `following` |
 //! | the configuration of autopilot, and the health of servers | `autopilot`, `health` |
 //! | two servers with one identity; faults between nodes, for operators | `clones`; `conditions` |
+//! | agents that no server hears from; tokens that end | `leader/silence`; `tokens_in_use` |
+//! | why the leader hands over when its disk is full | `leader/room` |
 //! | the time of day and that of the log | `clock` |
 //! | events, keys, and when a node writes its coordinate | `pool`, `coordinates` |
 //! | a client agent, and what a server does for it | `client/`; `agents/` |
@@ -66,6 +68,7 @@ mod sim;
 mod sizes;
 mod start;
 mod tags;
+mod tokens_in_use;
 mod transport;
 mod writer;
 

@@ -8,6 +8,7 @@
 use crate::clock::Clock;
 use crate::in_flight::InFlight;
 use crate::metrics::Metrics;
+use crate::tokens_in_use::TokensInUse;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use catalog::{Acl, Entry, State, Touched, View, apply, format, replay};
@@ -29,6 +30,8 @@ pub(crate) struct Published {
     pub waiters: Waiters,
     pub marks: KeyVersions,
     pub consumers: Consumers,
+    /// On a server: the tokens that its own parts depend on.
+    pub tokens_in_use: Mutex<TokensInUse>,
     /// Whether this server has never had the whole catalog.
     pub is_incomplete: AtomicBool,
     /// Whether it has not caught up with a leader since its start.
@@ -51,6 +54,7 @@ impl Published {
             waiters,
             marks,
             consumers,
+            tokens_in_use: Mutex::default(),
             is_incomplete,
             is_recovering,
             replay,

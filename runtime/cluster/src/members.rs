@@ -66,7 +66,13 @@ pub(crate) struct Members {
     pub port: Port,
     /// What this server has found about its agents.
     pub agents: crate::agents::findings::Findings,
-    /// Executes the requests that they pass on, once the HTTP API runs.
+    /// While this server leads: the agents that no server hears from. `None` until it has asked all servers.
+    pub silent: watch::Sender<Option<crate::leader::silence::Silent>>,
+    /// The TLS between nodes; `None` if this server is always alone.
+    pub tls: Option<net::tls::Tls>,
+    /// The certificate authority.
+    pub signer: Arc<crate::authority::Signer>,
+    /// Executes the requests that agents pass on, once the HTTP API runs.
     pub api: std::sync::OnceLock<Arc<dyn rutter_core::ServerApi>>,
     pub autopilot: Arc<Settings>,
     /// Held during a change of the log's servers, also by the leader's duty.

@@ -146,6 +146,9 @@ impl Handler for Operator {
             if kind == Kind::Conditions {
                 return crate::protocol::conditions::encode(conditions::of_this(&members).await);
             }
+            if kind == Kind::Followers {
+                return crate::protocol::conditions::encode_followers(members.agents.followers());
+            }
             if let Some(state) = health::answer(&members, &request) {
                 return state;
             }

@@ -11,7 +11,7 @@ use net::peers::{Answer, Identity, Peer, Secrets, Server};
 use net::tls::Role;
 use rutter_core::BoxFuture;
 use std::io;
-use std::net::TcpListener;
+use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -110,7 +110,7 @@ pub(crate) struct Answers {
     pub consensus: Consensus,
     /// For [`Kind::Write`], [`Kind::Read`], [`Kind::Renew`] and [`Kind::Lease`].
     pub forward: Arc<dyn Handler>,
-    /// For [`Kind::Operate`] and [`Kind::Conditions`].
+    /// For [`Kind::Operate`], [`Kind::Conditions`] and [`Kind::Followers`].
     pub servers: Arc<dyn Handler>,
     /// For [`Kind::Agent`].
     pub agents: Arc<dyn AgentHandler>,
@@ -142,7 +142,9 @@ impl Answer for Answers {
             Kind::Write | Kind::Read | Kind::Renew | Kind::Lease => {
                 self.forward.answer(kind, request)
             }
-            Kind::Operate | Kind::Conditions => self.servers.answer(kind, request),
+            Kind::Operate | Kind::Conditions | Kind::Followers => {
+                self.servers.answer(kind, request)
+            }
             Kind::Clock => self.clock.answer(kind, request),
             Kind::Claim => self.clones.answer(kind, request),
             Kind::RootKey => self.root_keys.answer(kind, request),
@@ -162,5 +164,17 @@ impl Answer for Answers {
             )),
             _ => Ok(()),
         }
+    }
+
+    fn is_server_of_log(&self, client: &Identity, from: IpAddr) -> bool {
+        let status = self.consensus.status();
+        let Some(server) = crate::log::all(&status).find(|it| Some(it.id) == client.log) else {
+            return false;
+        };
+
+        let published = self.addresses.living(server.id);
+        let mut addresses = published.iter().chain([&server.address]);
+
+        addresses.any(|address| address.parse().is_ok_and(|it: SocketAddr| it.ip() == from))
     }
 }

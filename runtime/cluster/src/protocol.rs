@@ -39,10 +39,13 @@ pub(crate) enum Kind {
     Conditions = 15,
     /// A request about leases.
     Lease = 16,
+    /// A request for the client agents that follow the receiver.
+    Followers = 17,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 11] = [
+    pub const ALL: [Kind; 12] = [
+        Kind::Followers,
         Kind::Lease,
         Kind::Clock,
         Kind::Claim,

@@ -12,10 +12,10 @@ use consensus::planted::{self, Bug};
 use model::{Index, Timestamp};
 use rutter_core::{
     BoxFuture, Consistency, Consumers, KeyVersions, Leadership, LogPosition, ReadError,
-    Subscription,
+    Subscription, TokenInUse,
 };
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Acquire;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 /// The reader of a server, whose view is complete.
@@ -73,6 +73,14 @@ impl rutter_core::Reader for Reader {
 
     fn is_complete(&self) -> bool {
         !self.published.is_incomplete.load(Acquire)
+    }
+
+    fn configure_tokens(&self, part: &str, tokens: Vec<TokenInUse>) {
+        self.published
+            .tokens_in_use
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .set(part, tokens);
     }
 
     fn marks(&self) -> Option<&KeyVersions> {

@@ -15,9 +15,9 @@ use crate::error::StartError;
 use crate::forward::{self, Connected};
 use crate::in_flight::InFlight;
 use crate::joining::failure_of;
-use crate::leader::Duties;
 use crate::leader::damping::Damping;
 use crate::leader::member_sync::MemberSync;
+use crate::leader::{Duties, own_node, room, silence};
 use crate::local_state::LocalState;
 use crate::machine::{Machine, Published};
 use crate::member_counts::MemberCounts;
@@ -35,7 +35,9 @@ use consensus::{Consensus, Limits, Origin, Timing};
 use model::NodeName;
 use net::peers::{Identity, Peers};
 use prometheus_client::registry::Registry;
-use rutter_core::{Backups, BoxFuture, CatalogAccess, Membership, Projection, Waiters};
+use rutter_core::{
+    Backups, BoxFuture, CatalogAccess, Membership, Projection, Surroundings, Waiters,
+};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Release;
 use std::time::Duration;
@@ -50,6 +52,7 @@ pub struct Cluster {
     access: CatalogAccess,
     duties: Arc<Duties>,
     own_node: watch::Sender<model::Node>,
+    surroundings: watch::Receiver<Surroundings>,
     damping: Damping,
     core: Core,
     members: Arc<Members>,
@@ -157,13 +160,14 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let (node, largest) = (server.node.name.clone(), limits.max_entry_bytes);
     let connected = core.connect(consensus.clone(), messenger.clone(), largest, node);
     let (autopilot, forgotten_after) = managing(network.as_ref(), &connected.access);
-    let backups = Arc::new(ServerBackups::new(&connected.access, consensus.clone()));
     let catalog = (connected.access.clone(), core.clock());
     let signer = Signer::new(authority, data, catalog, consensus.clone(), messenger.clone());
+    let backups =
+        Arc::new(ServerBackups::new(&connected.access, consensus.clone(), Arc::clone(&signer)));
     let certificates = signer.local(server.node.name.to_string());
     let feeds = Arc::new(Feeds::new(Arc::clone(&connected.access.reader), consensus.clone()));
     let transport = Transport {
-        agents: Findings::new(Arc::clone(&connected.access.reader), Arc::clone(&feeds)),
+        agents: Findings::new(Arc::clone(&core.published), Arc::clone(&feeds)),
         signer: Arc::clone(&signer),
         consensus: &consensus,
         server: &server,
@@ -187,6 +191,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     tasks.push(tokio::spawn(Arc::clone(&signer).maintain()));
     tasks.push(tokio::spawn(end_recovery(Arc::clone(&members), Arc::clone(&core.published))));
     tasks.push(tokio::spawn(core.metrics.clone().count_leaders(consensus.leadership())));
+    let surroundings = follow_nodes(&members, &connected.access, &server.node, &mut tasks);
     let member_sync = MemberSync::new(server, acl_setup, &members, forgotten_after);
     let (access, leadership, own_node) =
         (connected.access, consensus.leadership(), member_sync.own_node.clone());
@@ -203,6 +208,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let (duties, tasks) = (Arc::new(duties), Arc::new(tasks));
     Ok(Cluster {
         own_node,
+        surroundings,
         wan,
         certificates,
         signer,
@@ -217,6 +223,23 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         failure,
         tasks,
     })
+}
+
+/// Starts the tasks that watch this node, its disk and the client agents. Returns what the node's own agent depends on.
+fn follow_nodes(
+    members: &Arc<Members>,
+    access: &CatalogAccess,
+    own: &model::Node,
+    tasks: &mut Vec<JoinHandle<()>>,
+) -> watch::Receiver<Surroundings> {
+    let (publish, surroundings) = watch::channel(Surroundings::default());
+    let reader = || Arc::clone(&access.reader);
+
+    tasks.push(tokio::spawn(own_node::follow_registration(reader(), own.clone(), publish)));
+    tasks.push(tokio::spawn(silence::follow(Arc::clone(members), reader())));
+    tasks.push(tokio::spawn(room::follow(Arc::clone(members))));
+
+    surroundings
 }
 
 /// How this server manages the others as their leader, and for how long it keeps the rows of one that is missing.
@@ -304,6 +327,11 @@ impl Cluster {
         &self.access
     }
 
+    /// What anti-entropy depends on, and its changes.
+    pub fn surroundings(&self) -> watch::Receiver<Surroundings> {
+        self.surroundings.clone()
+    }
+
     /// The state of the log.
     pub fn status(&self) -> consensus::Status {
         self.consensus.status()
@@ -341,7 +369,7 @@ impl Cluster {
 
     /// Replaces the metadata of this node.
     pub fn set_node_meta(&self, meta: Option<model::TextMap>) {
-        crate::leader::own_node::set_meta(&self.own_node, meta);
+        own_node::set_meta(&self.own_node, meta);
     }
 
     /// Replaces the settings of flap damping, which apply while this server is the leader.

@@ -1,4 +1,4 @@
-//! What servers publish about themselves through gossip.
+//! What nodes publish about themselves through gossip.
 //!
 //! Consul's tags come from the configuration. This crate adds:
 //!
@@ -9,11 +9,14 @@
 //! | `rutter_former` | the cluster's ID before a recovery, on the server that was recovered |
 //! | `rutter_format` | the newest format of log entries that it reads |
 //! | `rutter_removed` | an operator has removed the server, which may not join again with its data |
+//! | `rutter_vouched` | of a client agent: the index of its recorded failure after which it has corrected its rows, or 0 |
+//! | `rutter_disk` | of a client agent: why it cannot write its data directory |
 //!
 //! Tags with the prefix `rutter_` are not shown to clients.
 
 use gossip::{Member, Tags};
-use rutter_core::MemberStatus;
+use model::Index;
+use rutter_core::{MemberStatus, Standing};
 use std::net::SocketAddr;
 use std::str::FromStr;
 
@@ -91,6 +94,31 @@ impl ServerTags {
             put("rutter_removed", "1".to_owned());
         }
     }
+}
+
+/// The most characters of the tag `rutter_disk`. All tags of a member must fit into one datagram.
+const MAX_DISK_FAULT: usize = 60;
+
+/// The tags of a client agent with its standing.
+pub(crate) fn with_standing(configured: &Tags, standing: &Standing) -> Tags {
+    let mut tags = configured.clone();
+    tags.insert("rutter_vouched".to_owned(), standing.vouched.unwrap_or_default().to_string());
+
+    if let Some(fault) = &standing.disk_fault {
+        tags.insert("rutter_disk".to_owned(), fault.chars().take(MAX_DISK_FAULT).collect());
+    }
+
+    tags
+}
+
+/// The recorded failure after which a client agent has corrected its rows; `None` if its version does not say.
+pub(crate) fn vouched(member: &Member) -> Option<Index> {
+    number(&member.tags, "rutter_vouched").map(Index)
+}
+
+/// Why a client agent cannot write its data directory.
+pub(crate) fn disk_fault(member: &Member) -> Option<&str> {
+    member.tags.get("rutter_disk").map(String::as_str)
 }
 
 /// Whether a member is a client agent.

@@ -104,7 +104,7 @@ impl Transport<'_> {
         let own = self.own_member(network.as_ref());
         let (node, access) = (self.server.node.clone(), &connected.access);
         let Some((mut network, clones)) = network.zip(self.clones.clone()) else {
-            let members = Arc::new(self.members(own, None, None));
+            let members = Arc::new(self.members(own, None, None, None));
             let sites = Sites::new(SiteOptions::default(), node, Way::Direct(Default::default()));
             return Ok((ServerWan::new(sites, members, access), Vec::new(), failure));
         };
@@ -119,7 +119,7 @@ impl Transport<'_> {
         let (gossip, wan) = start_gossip(&own, &mut network)?;
         info!(node = own.name, address = %own.address, "member joined");
         let signer = Arc::clone(&self.signer);
-        let members = Arc::new(self.members(own, gossip.clone(), wan));
+        let members = Arc::new(self.members(own, gossip.clone(), wan, Some(network.tls.clone())));
         let sites = Sites::new(of_sites.unwrap_or_default(), node, Way::Direct(secrets.clone()));
         let wan = ServerWan::new(sites, Arc::clone(&members), access);
         let answers = Answers {
@@ -166,7 +166,13 @@ impl Transport<'_> {
         Ok((wan, tasks, failure))
     }
 
-    fn members(self, own: Member, gossip: Option<Gossip>, wan: Option<Gossip>) -> Members {
+    fn members(
+        self,
+        own: Member,
+        gossip: Option<Gossip>,
+        wan: Option<Gossip>,
+        tls: Option<net::tls::Tls>,
+    ) -> Members {
         Members {
             consensus: self.consensus.clone(),
             gossip,
@@ -181,6 +187,9 @@ impl Transport<'_> {
             kept: self.kept,
             port: Port::default(),
             agents: self.agents,
+            silent: watch::Sender::default(),
+            tls,
+            signer: self.signer,
             api: Default::default(),
             autopilot: self.autopilot,
             changing: Arc::default(),

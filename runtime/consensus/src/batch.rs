@@ -95,7 +95,9 @@ impl Batcher {
         let waiting = Waiting { proposal, answer };
         match (self.lock().as_mut(), priority) {
             (Some(queues), Priority::Urgent) => queues.urgent.push_back(waiting),
-            (Some(queues), Priority::Usual) => queues.usual.push_back(waiting),
+            (Some(queues), Priority::Withdrawal | Priority::Usual) => {
+                queues.usual.push_back(waiting)
+            }
             (None, _) => return Err(Rejected::NotLeader(None)),
         }
         self.wake.notify_one();

@@ -259,6 +259,12 @@ pub fn claim(directory: &Path) -> Result<Lock, StartError> {
     })?;
     let path = directory.join("lock");
     let open = os::files::private().read(true).write(true).create(true).truncate(false).open(&path);
+    // A client agent also runs on a read-only disk, and a lock needs no right to write.
+    let open = open.or_else(|error| match error.kind() {
+        io::ErrorKind::ReadOnlyFilesystem => File::open(&path).map_err(|_| error),
+        _ => Err(error),
+    });
+
     let fail = |source| StartError::Io { doing: "lock", path: path.clone(), source };
     let file = open.map_err(fail)?;
     match file.try_lock() {

@@ -8,6 +8,10 @@ use std::path::PathBuf;
 
 use crate::fsm::FsmError;
 
+/// What an operator does about a damaged data directory. A backup would lose the newest writes, so it comes last.
+const REPLACE_DATA: &str = "move the data directory aside and start this server again, and the other servers of its \
+                            cluster send it their data. Only if none of them has the data, restore a backup";
+
 /// Why a server did not start. Nothing changed, except that a torn tail of the log may have been
 /// truncated.
 #[derive(Debug, thiserror::Error)]
@@ -38,8 +42,7 @@ pub enum StartError {
     },
     /// A file with the identity or the state is corrupt.
     #[error(
-        "{} is damaged: {problem}; restore the data directory from a backup, or move it aside to \
-         start empty (its data is then lost)", .file.display()
+        "{} is damaged: {problem}; {REPLACE_DATA}", .file.display()
     )]
     Damaged {
         /// The file.
@@ -49,8 +52,7 @@ pub enum StartError {
     },
     /// No usable snapshot reaches up to the start of the log.
     #[error(
-        "no usable snapshot in {}: the log continues from index {log_from}, and {problem}; restore \
-         the data directory from a backup, or move it aside to start empty (its data is then lost)",
+        "no usable snapshot in {}: the log continues from index {log_from}, and {problem}; {REPLACE_DATA}",
         .directory.display()
     )]
     Gap {

@@ -10,12 +10,14 @@ use std::sync::{Arc, Mutex};
 
 use crate::error::ProposeError;
 
-/// Whether a command may use the reserved part of the queue.
+/// Whether a command may use the reserved part of the queue, and the reserve of the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Priority {
-    /// Rejected only if the queue is completely full.
+    /// It may use both, and overtakes the commands that wait.
     Urgent,
-    /// Rejected if only the reserved part is free.
+    /// It may use the reserve of the disk, and keeps its place in the queue.
+    Withdrawal,
+    /// It may use neither.
     Usual,
 }
 
@@ -58,7 +60,7 @@ impl Queue {
     ) -> Result<Arc<Ticket>, ProposeError> {
         let kept = |all: usize| match priority {
             Priority::Urgent => 0,
-            Priority::Usual => all / RESERVE,
+            Priority::Withdrawal | Priority::Usual => all / RESERVE,
         };
         let (entries, most) = (kept(self.most_entries), kept(self.most_bytes));
         let mut held = self.lock();

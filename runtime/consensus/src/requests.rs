@@ -65,7 +65,7 @@ impl<H: Host> Running<H> {
         }
         // Another leader's disk may have space.
         if let Some(space) = self.shared.space.as_ref().filter(|_| self.leader_term().is_some()) {
-            space.admit(bytes, self.started.elapsed())?;
+            space.admit(bytes, priority, self.started.elapsed())?;
         }
         self.queue.admit(bytes, priority)
     }

@@ -3,7 +3,8 @@
 //! If the log cannot be written because the disk is full, the process must restart, and a restart
 //! needs some space, too. So proposals are rejected if less than the reserve is free. Half of the
 //! reserve may be used for a snapshot, because that frees space afterwards; the other half is for
-//! the log. In addition, a file of reserved space is kept, which can be removed.
+//! the log. Commands that withdraw something are accepted until only a quarter of the reserve is left.
+//! In addition, a file of reserved space is kept, which can be removed.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -14,10 +15,13 @@ use tracing::warn;
 
 use crate::disk::Disk;
 use crate::error::ProposeError;
+use crate::queue::Priority;
 
 /// The free space is measured again after this time or this number of written bytes.
 const STALE_AFTER: Duration = Duration::from_millis(20);
 const STALE_BYTES: u64 = 1 << 20;
+/// One of this many parts of the reserve stays free even of withdrawals, so that the server can restart.
+const KEPT_SHARE: u64 = 4;
 /// The reserve file's part of the reserve, and its largest size.
 const FILE_SHARE: u64 = 8;
 const FILE_MOST: u64 = 8 << 20;
@@ -47,8 +51,13 @@ impl Space {
         Some((self.disk.free().ok().filter(|free| *free < u64::MAX)?, self.reserve))
     }
 
-    /// Returns an error if less than the reserve is free. `now` is the time of any monotonic clock.
-    pub(crate) fn admit(&self, bytes: usize, now: Duration) -> Result<(), ProposeError> {
+    /// Returns an error if too little is free for a command of this priority. `now` is the time of any monotonic clock.
+    pub(crate) fn admit(
+        &self,
+        bytes: usize,
+        priority: Priority,
+        now: Duration,
+    ) -> Result<(), ProposeError> {
         if self.reserve == 0 {
             return Ok(());
         }
@@ -63,7 +72,12 @@ impl Space {
                 }
             }
         }
-        if measured.free < self.reserve {
+
+        let needed = match priority {
+            Priority::Usual => self.reserve,
+            Priority::Urgent | Priority::Withdrawal => self.reserve / KEPT_SHARE,
+        };
+        if measured.free < needed {
             return Err(ProposeError::DiskFull { free: measured.free, needed: self.reserve });
         }
         measured.written += bytes as u64;

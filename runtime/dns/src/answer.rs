@@ -489,6 +489,9 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// NXDOMAIN with the SOA: neither the name exists nor any below it (RFC 8020).
     fn no_such_name(mut self, why: Absence) -> Reply {
+        if self.context.encoded.has_unknown_token {
+            return self.fail_for_token();
+        }
         if self.context.encoded.zones.has_apex_below(&self.question.name) && self.rules.has_parents
         {
             return self.no_data(Absence::OnlyBelow);
@@ -508,6 +511,9 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// NODATA with the SOA: the name exists, but has no records of the queried type.
     fn no_data(mut self, why: Absence) -> Reply {
+        if self.context.encoded.has_unknown_token {
+            return self.fail_for_token();
+        }
         if why == Absence::OnlyBelow && !self.rules.has_parents {
             return self.no_such_name(why);
         }
@@ -515,6 +521,12 @@ impl<'a> Answer<'a, '_, '_> {
             self.put_soa(Section::Authority);
         }
         self.nothing(rcode::NOERROR, why)
+    }
+
+    /// SERVFAIL, for which a resolver tries another server or keeps its last answer. It would cache a denial.
+    #[cold]
+    fn fail_for_token(self) -> Reply {
+        self.nothing(rcode::SERVFAIL, Absence::UnknownToken)
     }
 
     /// Whether the response has no SOA record if there are no records of the queried type.

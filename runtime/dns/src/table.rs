@@ -126,6 +126,15 @@ impl Projection for Table {
             true => encoder.next(&self.current.load(), view, touched),
             false => encoder.whole(view),
         };
+
+        // Before its first contact with a server, a client agent knows no token, which is no fault.
+        let has_ended =
+            |before: &View| before.index().0 > 0 && !encoder.rights(before).is_unknown();
+        if next.has_unknown_token && before.is_some_and(has_ended) {
+            let hint = "set acl.tokens.dns to a valid token";
+            tracing::warn!(hint, "the token of DNS no longer exists, so queries fail");
+        }
+
         publisher.view = Some(Arc::clone(view));
         self.replace(&mut publisher, next);
     }

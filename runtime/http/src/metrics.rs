@@ -12,7 +12,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
-use rutter_core::WriteError;
+use rutter_core::{Condition, ConditionKind, WriteError};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -28,6 +28,7 @@ pub struct Metrics {
     rejected: Rejected,
     denied: Family<DenialLabels, Counter>,
     over_quota: Family<QuotaLabels, Counter>,
+    findings: Family<FindingLabels, Gauge>,
 }
 
 /// The counters for responses with status 200, by endpoint and method. They are looked up once, because a
@@ -62,6 +63,7 @@ impl Default for Metrics {
             rejected: Rejected::default(),
             denied: Family::default(),
             over_quota: Family::default(),
+            findings: Family::default(),
         }
     }
 }
@@ -98,6 +100,12 @@ struct DenialLabels {
 struct QuotaLabels {
     quota: String,
     limit: &'static str,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct FindingLabels {
+    kind: &'static str,
+    urgency: &'static str,
 }
 
 /// Why a blocking query woke.
@@ -141,9 +149,24 @@ impl Metrics {
             "Wakeups of blocking queries by result",
             self.woken.clone(),
         );
+        registry.register(
+            "findings",
+            "On a server: what needs attention in the cluster, by kind",
+            self.findings.clone(),
+        );
         self.cache.register(registry);
         let (traffic, rejected) = (self.traffic.clone(), self.rejected.clone());
         registry.register_collector(Box::new(Connections { traffic, rejected }));
+    }
+
+    /// Sets the gauge of each kind of finding to their number in this list.
+    pub fn set_findings(&self, findings: &[Condition]) {
+        for kind in ConditionKind::ALL.iter().filter(|kind| kind.is_fault()) {
+            let labels = FindingLabels { kind: kind.word(), urgency: kind.urgency().word() };
+            let count = findings.iter().filter(|it| it.kind == *kind).count();
+
+            self.findings.get_or_create(&labels).set(count as i64);
+        }
     }
 
     /// Counts a request that was rejected temporarily. The server in `net` counts its own rejections.

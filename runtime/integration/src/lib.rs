@@ -11,7 +11,7 @@ use gocompat::settings::{Diagnostic, Key};
 use gocompat::tree::Tree;
 use rutter_http::dialect::{Route, WebPage};
 use std::ffi::OsString;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 pub use extension::{Extension, OwnPorts, Parts, Port, Served, Setup};
 
@@ -39,6 +39,9 @@ pub fn blocks() -> impl Iterator<Item = &'static Block> + Clone {
     each(|it| it.block.as_slice())
 }
 
+/// Starts a task with what the endpoints of the agent share.
+pub type Task = fn(Arc<rutter_http::call::Shared>) -> rutter_core::BoxFuture<'static, ()>;
+
 /// The parts of an integration.
 pub struct Integration {
     /// The name of its crate.
@@ -55,6 +58,8 @@ pub struct Integration {
     pub programs: &'static [Program],
     /// Its endpoints on the agent's HTTP port, which have the errors and headers of Consul's API.
     pub routes: &'static [Route],
+    /// Its task beside those endpoints, which runs as long as they are served.
+    pub task: Option<Task>,
     /// Its web page on that port.
     pub web_page: Option<WebPage>,
     /// Its subcommands of `rutter import`.
@@ -78,6 +83,7 @@ impl Integration {
             join_providers: &[],
             programs: &[],
             routes: &[],
+            task: None,
             web_page: None,
             importers: &[],
             block: None,

@@ -15,7 +15,7 @@ use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
 use rutter_core::{
     Applied, BoxFuture, Candidacy, Consistency, Diagnostic, LoggedDiagnostics, Position, Reader,
-    RunsOn, Sink, SinkAccess, SinkReport, Sinks, Sources, Subscription,
+    RunsOn, Sink, SinkAccess, SinkReport, Sinks, Sources, Subscription, TokenInUse,
 };
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
@@ -102,6 +102,7 @@ impl Running {
         for one in ended {
             info!(sink = label(&one.configured), "sink ended, what it updated stays as it is");
             one.metrics.remove();
+            self.reader.configure_tokens(&label(&one.configured), Vec::new());
         }
         *followed = kept;
         leases::free_others(wanted, &self.tools);
@@ -264,7 +265,9 @@ struct Runner {
 impl Runner {
     async fn run(mut self, first_reads: BoxFuture<'static, ()>) {
         let mut logged = LoggedDiagnostics::default();
-        self.reader.configure_tokens(&self.label, vec![self.rights.own().clone()]);
+        let token = TokenInUse::new(self.rights.own().clone(), format!("the sink {}", self.label));
+        self.reader.configure_tokens(&self.label, vec![token]);
+
         let mut complaints = self.sink.begin().await;
         self.log(&mut logged, &complaints);
         let detail = "it is applied when they have been; see `rutter sources`".to_owned();

@@ -352,7 +352,10 @@ impl SetWriter {
         let services = cloud_map::join(set.items());
         let mut refused = self.prepare(&mut view, set.cloud_map.as_ref(), &services).await?;
         let named = tokens::named_in(set);
-        reader.configure_tokens(&format!("{} definitions", self.owner), named.clone());
+        let purpose = format!("the definitions of {}", self.owner);
+        let in_use =
+            named.iter().map(|token| rutter_core::TokenInUse::new(token.clone(), &purpose));
+        reader.configure_tokens(&purpose, in_use.collect());
         view = rutter_core::with_tokens(&*reader, view, &named).await?;
         let (permitted, denied) =
             (!named.is_empty()).then(|| tokens::permitted(&view, set)).unzip();

@@ -113,7 +113,10 @@ impl Running {
 
     fn start(&self, owner: Owner, configured: Option<Configured>, token: Token) -> Followed {
         let access = self.access.acting_as(Credential::configured(&token));
-        access.reader.configure_tokens(owner.as_str(), vec![token]);
+        // A source whose block was removed only withdraws its rows, and does not depend on its token for long.
+        let in_use =
+            configured.as_ref().map(|_| rutter_core::TokenInUse::new(token, owner.as_str()));
+        access.reader.configure_tokens(owner.as_str(), Vec::from_iter(in_use));
 
         let prober = Arc::clone(&self.prober);
         let runner = Runner::new(access.clone(), prober, Arc::clone(&self.this), owner.clone());

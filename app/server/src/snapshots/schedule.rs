@@ -6,13 +6,14 @@
 
 use super::Unverified;
 use anyhow::Context;
+use cluster::Archive;
 use config::Schedule;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use rutter_core::{Backup, Backups};
+use rutter_core::{Backup, Backups, Credential, SaveRequest};
 use std::fs;
 use std::io::Write;
 use std::path::PathBuf;
@@ -90,23 +91,47 @@ impl Scheduled {
     }
 
     async fn save(&self, backups: &dyn Backups) -> anyhow::Result<()> {
-        let (this, backup) = (
-            self.clone(),
-            backups.save(rutter_core::Credential::configured(&self.schedule.token), false).await?,
-        );
+        // The file is read each time, so that an operator can replace the secret without a restart.
+        let secret = self.schedule.secret_file.as_deref().map(|path| {
+            super::read_secret(path).with_context(|| format!("the secret in {}", path.display()))
+        });
+
+        // A snapshot without the key is far better than none, so that failure is reported after it is saved.
+        let request = SaveRequest {
+            credential: Credential::configured(&self.schedule.token),
+            is_stale: false,
+            secret: secret.as_ref().and_then(|read| read.as_ref().ok()).cloned(),
+        };
+        let backup = backups.save(request).await?;
+
+        let this = self.clone();
         let written = spawn_blocking(move || this.write(backup)).await?;
-        written.with_context(|| self.schedule.path.display().to_string())
+        let archive = written.with_context(|| self.schedule.path.display().to_string())?;
+
+        if let Some(read) = secret
+            && archive.sealed_key.is_none()
+        {
+            self.failures.inc();
+            let error =
+                read.err().map_or("no server has it, or the server is older".to_owned(), |it| {
+                    format!("{it:#}")
+                });
+            warn!(error, "the scheduled snapshot lacks the key of the active root");
+        }
+
+        Ok(())
     }
 
     /// Writes and verifies a file, and then removes the oldest ones. Blocks.
-    fn write(&self, mut backup: Backup) -> anyhow::Result<()> {
+    fn write(&self, mut backup: Backup) -> anyhow::Result<Archive> {
         let (directory, now) = (&self.schedule.path, Timestamp::now());
         os::files::create_directory(directory)?;
         let mut file = Unverified::beside(&directory.join(format!(".{}", self.node)))?;
         while let Some(piece) = backup.pieces.blocking_recv() {
             file.write_all(&piece?)?;
         }
-        let mut cluster = file.verify()?.provenance.cluster.simple().to_string();
+        let archive = file.verify()?;
+        let mut cluster = archive.provenance.cluster.simple().to_string();
         cluster.truncate(CLUSTER_DIGITS);
         let path = directory.join(format!("{}-{}-{cluster}.snap", self.node, now.strftime(TIME)));
         file.keep_as(&path)?;
@@ -118,7 +143,7 @@ impl Scheduled {
         for old in others.rev().skip(self.schedule.keep - 1) {
             fs::remove_file(&old.path).context("an old snapshot cannot be removed")?;
         }
-        Ok(())
+        Ok(archive)
     }
 
     /// The files of this node, oldest first.

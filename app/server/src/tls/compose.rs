@@ -5,7 +5,7 @@ use super::files::Files;
 use super::issued::Own;
 use config::steps::{Step, Steps};
 use config::tls::{Port, TlsConfig};
-use net::tls::{BetweenNodes, Settings};
+use net::tls::{BetweenNodes, OwnCertificate, Settings};
 
 /// Everything that the settings depend on.
 #[derive(Debug, Clone, Default)]
@@ -15,6 +15,7 @@ pub(super) struct Inputs {
     pub files: [Files; 3],
     pub own: Own,
     pub steps: Steps,
+    pub is_server: bool,
     pub server_name: String,
     /// The seconds by which the cluster's time is ahead of this machine's clock.
     pub clock_correction_s: i64,
@@ -45,9 +46,18 @@ pub(super) fn settings(inputs: &Inputs, now: u64) -> [Settings; 4] {
     let (https, is_secured) = (for_clients(&config.https, https), steps.has(Step::Certificates));
     let http = if is_secured { https.clone() } else { Settings::default() };
     let mut between = of(&config.nodes, nodes);
-    if is_secured {
-        between.identity = issued.clone();
+    let own_certificate = match is_secured || nodes.identity.is_none() && config.auto.requests {
+        true if inputs.is_server => OwnCertificate::IssuedToServer,
+        true => OwnCertificate::IssuedToAgent,
+        false => OwnCertificate::Configured,
+    };
+    match own_certificate {
+        // The other servers accept it even after its end, because they may need each other to get new ones.
+        OwnCertificate::IssuedToServer => between.identity = own.identity(),
+        OwnCertificate::IssuedToAgent => between.identity.clone_from(&issued),
+        OwnCertificate::Configured => {}
     }
+
     between.verifies_incoming |= steps.has(Step::RequireTls);
     between.between_nodes = Some(BetweenNodes {
         verifies_outgoing: config.verifies_outgoing || steps.has(Step::UseTls),
@@ -56,6 +66,7 @@ pub(super) fn settings(inputs: &Inputs, now: u64) -> [Settings; 4] {
         issues_certificates: config.auto.allows
             || config.auto.requests
             || steps.has(Step::Authority),
+        own_certificate,
     });
     [Settings { accepts_plain: true, ..http }, https, for_clients(&config.dns, dns), between]
 }

@@ -1,4 +1,5 @@
-//! Gets this node's certificate from the cluster's authority, and the next one when that is due or the roots change.
+//! Gets this node's certificate from the cluster's authority, and the next one when that is due, when the roots change,
+//! or when another node rejects it.
 
 use super::{Own, Protection};
 use algorithms::Backoff;
@@ -15,6 +16,10 @@ const PAUSES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_
 
 /// From this pause on, failures are logged. The first ones are usual while a node joins.
 const LOGGED_PAUSE: Duration = Duration::from_secs(2);
+
+/// The first and the longest pause between a rejection and the renewal. It grows, because the fault may be that of the
+/// other node, which no new certificate mends.
+const REJECTION_PAUSES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(30));
 
 /// What a node needs to request its certificate.
 #[derive(Clone)]
@@ -43,44 +48,80 @@ impl Renewal {
         Renewal { protection, authority, dns_names: auto.dns_names.clone(), addresses }
     }
 
-    /// Requests a certificate, and uses it.
+    /// Requests a certificate, uses it, and stores it.
     pub async fn renew(&self) -> Result<NodeCertificate, String> {
-        let new = self.authority.node(self.dns_names.clone(), self.addresses.clone()).await;
-        let new = new.map_err(|error| error.to_string())?;
-        self.set(Own::from(&new)).await?;
-        info!(serial = new.issued.serial, "this node has a new certificate");
+        let new = self.request().await?;
+        self.blocking(Protection::store_own).await?;
+
         Ok(new)
     }
 
-    async fn set(&self, own: Own) -> Result<(), String> {
+    /// Requests a certificate, and uses it.
+    async fn request(&self) -> Result<NodeCertificate, String> {
+        let new = self.authority.node(self.dns_names.clone(), self.addresses.clone()).await;
+        let new = new.map_err(|error| error.to_string())?;
+
+        let own = Own::from(&new);
+        self.blocking(move |protection| protection.use_own(own)).await?;
+        info!(serial = new.issued.serial, "this node has a new certificate");
+
+        Ok(new)
+    }
+
+    /// Runs something that reads or writes files.
+    async fn blocking(
+        &self,
+        work: impl FnOnce(&Protection) -> Result<(), String> + Send + 'static,
+    ) -> Result<(), String> {
         let protection = Arc::clone(&self.protection);
-        tokio::task::spawn_blocking(move || protection.set_own(own))
+        tokio::task::spawn_blocking(move || work(&protection))
             .await
             .map_err(|error| error.to_string())?
     }
 
     /// Renews for ever; first at once, unless there is a current one.
     pub async fn run(self, mut current: Option<NodeCertificate>) {
+        let mut after_rejection = REJECTION_PAUSES;
+
         loop {
-            if let Some(NodeCertificate { issued, roots_index, .. }) = &current {
-                // An agent follows the authority from its first use.
-                repeat(|| async {
-                    self.authority.authority().await.map_err(|error| error.to_string())
-                })
-                .await;
+            if let Some(current) = &current {
                 tokio::select! {
-                    () = self.authority.due(issued) => {}
-                    () = self.authority.roots_changed(*roots_index) => {}
+                    () = self.outdated(current) => after_rejection.reset(),
+                    () = self.protection.ports.nodes.rejected() => {
+                        warn!("another node does not accept this node's certificate; requesting a new one");
+                        tokio::time::sleep(after_rejection.next_wait()).await;
+                    }
                 }
             }
-            let renew = || async {
+
+            let request = || async {
                 // The old certificate may have ended meanwhile.
-                let protection = Arc::clone(&self.protection);
-                let _logged_elsewhere =
-                    tokio::task::spawn_blocking(move || protection.change(|_| {})).await;
-                self.renew().await
+                let _logged_elsewhere = self.blocking(|it| it.change(|_| {}).map(drop)).await;
+                self.request().await
             };
-            current = Some(repeat(renew).await);
+            current = Some(repeat(request).await);
+
+            // After a restart with the older file, the node requests the next certificate anyway.
+            if let Err(error) = self.blocking(Protection::store_own).await {
+                warn!(error, "this node's certificate is in use, but not stored");
+            }
+        }
+    }
+
+    /// Waits until a certificate is due, or the roots have changed.
+    async fn outdated(&self, NodeCertificate { issued, roots_index, .. }: &NodeCertificate) {
+        let roots_changed = async {
+            // An agent follows the authority from its first use.
+            repeat(|| async {
+                self.authority.authority().await.map_err(|error| error.to_string())
+            })
+            .await;
+            self.authority.roots_changed(*roots_index).await;
+        };
+
+        tokio::select! {
+            () = self.authority.due(issued) => {}
+            () = roots_changed => {}
         }
     }
 
@@ -91,7 +132,10 @@ impl Renewal {
                 let authority =
                     self.authority.authority().await.map_err(|error| error.to_string())?;
                 let roots = authority.roots.iter().map(|root| root.certificate.as_str()).collect();
-                self.set(Own { roots, ..Own::default() }).await.map(|()| authority.modified)
+                let own = Own { roots, ..Own::default() };
+
+                self.blocking(move |it| it.use_own(own).and_then(|()| it.store_own())).await?;
+                Ok(authority.modified)
             });
             self.authority.roots_changed(index.await).await;
         }

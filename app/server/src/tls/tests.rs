@@ -3,7 +3,7 @@
 use super::compose::{Inputs, settings};
 use super::{Own, ends, now};
 use config::steps::{Step, Steps};
-use net::tls::{Role, Tls};
+use net::tls::{Presented, Refusal, Role, Tls};
 use pki::{Algorithm, Issuer, Key, Purpose, Terms};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -47,8 +47,17 @@ fn node(root: &Issuer, name: &str, seconds_left: i64, steps: usize) -> Inputs {
     }
 }
 
-/// The client's clock may be behind.
 async fn role(client: &Inputs, behind: u64, server: &Inputs) -> Result<Role, String> {
+    let (tls, presented) = present(client, behind, server).await;
+    presented.and_then(|it| tls.role(&it)).map_err(|refusal| refusal.to_string())
+}
+
+/// The TLS of the server, and what it has seen of a client whose clock may be behind.
+async fn present(
+    client: &Inputs,
+    behind: u64,
+    server: &Inputs,
+) -> (Tls, Result<Presented, Refusal>) {
     let [client, server] = [(client, now() - behind), (server, now())].map(|(inputs, now)| {
         let ([.., between], tls) = (settings(inputs, now), Tls::default());
         tls.set(between.prepare().unwrap());
@@ -62,9 +71,8 @@ async fn role(client: &Inputs, behind: u64, server: &Inputs) -> Result<Role, Str
     };
     let (_open, accepted) =
         tokio::join!(dial, server.accept_node(listener.accept().await.unwrap().0));
-    accepted
-        .and_then(|(_, presented)| server.role(&presented))
-        .map_err(|refusal| refusal.to_string())
+
+    (server, accepted.map(|(_, presented)| presented))
 }
 
 #[tokio::test]
@@ -105,6 +113,18 @@ async fn each_step_works_with_the_one_before() {
     }
 }
 
+#[tokio::test]
+async fn a_server_is_no_applicant_if_certificates_become_required_during_its_handshake() {
+    let root = root();
+    let (tls, presented) =
+        present(&node(&root, SERVER, 60, 3), 0, &node(&root, SERVER, 60, 3)).await;
+
+    let [.., requiring] = settings(&node(&root, SERVER, 60, 4), now());
+    tls.set(requiring.prepare().unwrap());
+
+    assert!(matches!(tls.role(&presented.unwrap()), Err(Refusal::NoCertificate)));
+}
+
 #[test]
 fn the_end_of_a_file_is_that_of_its_certificate() {
     let mut inputs = node(&root(), SERVER, -60, 0);
@@ -122,4 +142,30 @@ fn an_error_of_the_files_is_logged_once_and_not_after_its_repair() {
     let attempts = [Some("a"), Some("a"), None, None, Some("a"), Some("b"), Some("b"), Some("b")];
     let logged = attempts.map(|error| failures.note(error.map(str::to_owned)).is_some());
     assert_eq!(logged, [false, true, false, false, false, false, true, false]);
+}
+
+#[tokio::test]
+async fn an_ended_certificate_of_a_server_gives_no_role_by_itself() {
+    let (root, foreign) = (root(), root());
+    let server = Inputs { is_server: true, ..node(&root, SERVER, 60, 4) };
+
+    // Whether the client is a server of the log is decided later, and only for the first of these.
+    for (signer, id, expected) in [
+        (&root, "agent/server/dc/dc1", "EndedServer"),
+        (&root, "agent/client/dc/dc1/id/a1", "Expired"),
+        (&root, "ns/default/dc/dc1/svc/agent/server/dc/dc1", "Expired"),
+        (&foreign, "agent/server/dc/dc1", "UnknownAuthority"),
+    ] {
+        let key = Key::generate(Algorithm::P256).unwrap();
+        let uri = Some(format!("spiffe://t.consul/{id}"));
+        let terms = Terms { uri, dns_names: vec![SERVER.to_owned()], ..terms("node", -60) };
+        let chain = signer.sign(&terms, &key.public()).unwrap().pem();
+        let client =
+            Inputs { own: Own { chain, key: key.pem(), ..server.own.clone() }, ..server.clone() };
+
+        let (tls, presented) = present(&client, 0, &server).await;
+        let found = presented.as_ref().map_or_else(|it| format!("{it:?}"), |it| format!("{it:?}"));
+        assert_eq!(found, expected, "{id}");
+        assert!(presented.and_then(|it| tls.role(&it)).is_err(), "{id}");
+    }
 }

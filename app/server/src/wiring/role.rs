@@ -8,11 +8,14 @@ use config::CONSUL_VERSION;
 use config::{Config, Own};
 use net::connections::Connections;
 use prometheus_client::registry::Registry;
-use rutter_core::{BoxFuture, CatalogAccess, Membership, Projection};
+use rutter_core::{
+    AgentTokens, BoxFuture, CatalogAccess, Membership, Projection, Reader, Surroundings, TokenUse,
+};
 use rutter_http::Identity;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
@@ -44,7 +47,7 @@ pub struct Ports {
     /// Limits the connections of agents.
     pub connections: Connections,
     /// What a client agent presents to servers.
-    pub tokens: rutter_core::AgentTokens,
+    pub tokens: AgentTokens,
 }
 
 /// The size limit of a log entry: the largest value and the largest transaction must fit.
@@ -189,6 +192,17 @@ fn setups(
     (acl, authority)
 }
 
+/// For ever: names the configured tokens that a server depends on. It needs no token for its own requests.
+async fn name_tokens(reader: Arc<dyn Reader>, tokens: AgentTokens) {
+    loop {
+        let changed = tokens.changed();
+        let uses = [TokenUse::Default, TokenUse::Dns, TokenUse::Registration];
+        reader.configure_tokens("acl.tokens", tokens.in_use(&uses));
+
+        changed.await;
+    }
+}
+
 /// Calls the method of the same name of a server or a client agent.
 macro_rules! either {
     ($role:expr, $method:ident($($argument:expr),*)) => {
@@ -227,6 +241,22 @@ impl Role {
     /// The interfaces to the catalog.
     pub fn access(&self) -> &CatalogAccess {
         either!(self, access())
+    }
+
+    /// What the anti-entropy of this node depends on.
+    pub fn surroundings(&self) -> watch::Receiver<Surroundings> {
+        either!(self, surroundings())
+    }
+
+    /// From now on, lets the findings see the state of this node's agent and its tokens.
+    pub fn report_on(&self, agent: &agent::Agent, tokens: AgentTokens) {
+        match self {
+            // A client agent presents its tokens to its server anyway.
+            Role::Client(client) => client.publish_standing(agent.standing()),
+            Role::Server(server) => {
+                _ = tokio::spawn(name_tokens(Arc::clone(&server.access().reader), tokens))
+            }
+        }
     }
 
     /// The members of the datacenter and the servers of the log.

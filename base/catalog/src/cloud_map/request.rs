@@ -36,6 +36,16 @@ pub struct Request {
     pub quotas: Quotas,
 }
 
+impl Request {
+    /// Whether it only removes an instance, or reports the health of one.
+    pub(crate) fn withdraws(&self) -> bool {
+        matches!(
+            self.change,
+            Change::Deregister(..) | Change::SetHealth { .. } | Change::Probed { .. }
+        )
+    }
+}
+
 /// A change of Cloud Map's resources. Namespaces and services are named by their ids.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {

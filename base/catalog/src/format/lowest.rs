@@ -8,7 +8,7 @@ use crate::restore::Restores;
 use crate::state::State;
 use crate::tables::Before;
 use crate::tables::history::PastRow;
-use crate::{AnyRow, Cause, Command, Entry, Outcome, Rejection, Reply};
+use crate::{AnyRow, Cause, Command, Entry, Outcome, Rejection, Reply, RestoredAuthority};
 use model::{Index, Instance, Mesos};
 
 /// The format since which there are named ports.
@@ -44,6 +44,9 @@ const NODE_ACCESS: u32 = 15;
 /// The format since which leases are renewed, apps have rows, and the end of a task counts for both its rows.
 const TENURES: u32 = 16;
 
+/// The format since which a restore can keep the roots of the certificate authority.
+const KEPT_AUTHORITY: u32 = 16;
+
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
     let header = if entry.first_tried.is_some() || entry.fence.is_some() { SERVERS } else { 1 };
@@ -70,6 +73,9 @@ fn of_command(command: &Command) -> u32 {
         Command::SetTime(_) => SET_TIME,
         Command::PutAuthority(..) => AUTHORITY,
         Command::PutAutopilot(..) => AUTOPILOT,
+        Command::Restore(restore) if restore.authority != RestoredAuthority::OfBackup => {
+            KEPT_AUTHORITY.max(restore.format)
+        }
         Command::Restore(restore) => RESTORES.max(restore.format),
         Command::Transact(operations) => {
             highest(operations.iter().filter_map(|one| one.does.as_deref()).map(of_command))

@@ -6,8 +6,8 @@ use super::rows::{Name, Rows, Visible, stored_in};
 use crate::entry::Reply;
 use crate::replica::Readable;
 use crate::state::{State, Tx};
-use crate::{Held, Interest, View, Watch};
-use model::authority::Authority;
+use crate::{Held, Interest, RestoredAuthority, View, Watch};
+use model::authority::{Authority, Root};
 use model::{Index, Row, Tenant};
 use std::sync::Arc;
 
@@ -34,6 +34,34 @@ impl Rows for Table {
             (row.settings.shown.len() + roots.sum::<usize>()) as u64
         })
     }
+}
+
+/// Gives a backup the authority that the cluster has after its restore.
+pub(crate) fn restore(running: &State, backup: &mut State, choice: RestoredAuthority) {
+    let Some(own) = Table::get(running, &()) else { return };
+
+    let row = match (choice, Table::get(backup, &())) {
+        (RestoredAuthority::OfBackup, _) => return,
+        (RestoredAuthority::OfCluster, _) | (RestoredAuthority::OfBoth, None) => own,
+        (RestoredAuthority::OfBoth, Some(saved)) => {
+            let now = (running.time.0 / 1000).cast_signed();
+            let former = |root: &Root| {
+                let listed_until = root.listed_until.unwrap_or(now + 2 * root.longest_leaf);
+                Root { listed_until: Some(listed_until), ..root.clone() }
+            };
+
+            let only_own =
+                own.roots.iter().filter(|root| saved.roots.iter().all(|it| it.id != root.id));
+            let roots = only_own.map(former).chain(saved.roots.iter().cloned()).collect();
+
+            Arc::new(Row {
+                claim: Authority { roots, ..saved.claim.clone() },
+                ..Row::clone(&saved)
+            })
+        }
+    };
+
+    Table::put(backup, &(), Some(row));
 }
 
 impl View {

@@ -19,9 +19,6 @@ use model::{CheckId, Folded, Index, Node, NodeName, Owner, Row, Status, Tenant};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The folded id of the check that reports whether a node's agent is alive.
-const LIVENESS_CHECK: &str = "serfhealth";
-
 /// Nodes by name; maintains the index by id.
 pub(crate) struct Nodes;
 
@@ -241,7 +238,7 @@ impl Tx<'_> {
     }
 
     fn is_alive(&self, key: &NodeKey) -> bool {
-        let liveness = key.check(&CheckId::from(LIVENESS_CHECK));
+        let liveness = key.check(&CheckId::from(crate::why::LIVENESS));
         self.state.check(&liveness).is_some_and(|check| check.status != Status::Critical)
     }
 

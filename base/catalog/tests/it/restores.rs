@@ -8,11 +8,12 @@ use catalog::format::{
     decode_entry, decode_outcome, encode_entry, encode_outcome, format_of, inspect_snapshot,
 };
 use catalog::{
-    Command, Entry, KvCondition, KvRowKey, KvWrite, Outcome, Rejection, Restore, RestoreStep, View,
-    apply,
+    Command, Entry, KvCondition, KvRowKey, KvWrite, Outcome, Rejection, Restore, RestoreStep,
+    RestoredAuthority, View, apply,
 };
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
+use model::authority::{Authority, Root};
 use model::{Index, KvKey, Tenant, Timestamp};
 use std::io::Write;
 use uuid::Uuid;
@@ -39,7 +40,13 @@ fn steps(id: u128, snapshot: &[u8]) -> Vec<Entry> {
     let steps = (0..).zip(pieces.chain([RestoreStep::Finish(ORIGIN)]));
     steps
         .map(|(number, step)| {
-            entry(Command::Restore(Box::new(Restore { id, format, number, step })))
+            entry(Command::Restore(Box::new(Restore {
+                id,
+                format,
+                number,
+                step,
+                authority: RestoredAuthority::OfBackup,
+            })))
         })
         .collect()
 }
@@ -170,4 +177,48 @@ fn entries_and_snapshots_keep_their_bytes() {
     let loaded = view.replaced_by(load(&bytes).expect("read"));
     assert_eq!(loaded.state(), view.state());
     assert!(matches!(run(&loaded, steps[2..].to_vec()).1, Outcome::Done(_)));
+}
+
+/// A catalog whose authority has roots with these names, the active one last.
+fn with_roots(names: &str) -> View {
+    let root =
+        |name: char| Root { id: name.to_string().into(), longest_leaf: 60, ..Root::default() };
+    let authority = Authority { roots: names.chars().map(root).collect(), ..Authority::default() };
+
+    match names {
+        "" => run(&View::default(), [put("a")]).0,
+        _ => run(&View::default(), [entry(Command::PutAuthority(Box::new(authority), Index(0)))]).0,
+    }
+}
+
+#[test]
+fn the_entry_decides_which_roots_a_cluster_has_after_a_restore() {
+    use RestoredAuthority::{OfBackup, OfBoth, OfCluster};
+
+    for (running, saved, choice, expected, format) in [
+        ("bc", "a", OfBackup, "a", 13),
+        ("bc", "a", OfCluster, "bc", 16),
+        ("bc", "", OfCluster, "bc", 16),
+        ("n", "ab", OfBoth, "nab", 16),
+        ("a", "ab", OfBoth, "ab", 16),
+        ("n", "", OfBoth, "n", 16),
+        ("", "a", OfBoth, "a", 16),
+    ] {
+        let mut entries = steps(1, &save(&with_roots(saved).for_backup()));
+        for entry in &mut entries {
+            let [Command::Restore(restore)] = &mut entry.commands[..] else { panic!("not a step") };
+            restore.authority = choice;
+
+            let bytes = encode_entry(entry);
+            assert_eq!((format_of(&bytes), decode_entry(&bytes).as_ref()), (format, Ok(&*entry)));
+        }
+
+        let (after, _) = run(&with_roots(running), entries);
+        let roots = &after.authority().expect("held").expect("an authority").roots;
+        let names = String::from_iter(roots.iter().map(|root| root.id.as_str()));
+        assert_eq!(names, expected, "{running} {saved} {choice:?}");
+
+        // The root of the new cluster must leave the list in time.
+        assert_eq!(roots[0].listed_until.is_some(), expected == "nab");
+    }
 }

@@ -47,7 +47,12 @@ pub(super) async fn handshake(
     target: &Target,
 ) -> Result<(Link, Proven), Rejection> {
     let (own, distant) = ((secrets.identity)(), secrets.distant.as_ref());
-    let expected = distant.map_or(Expected::Server, |it| Expected::Distant(&it.server_name));
+    let expected = match (distant, target.log) {
+        (Some(distant), _) => Expected::Distant(&distant.server_name),
+        (None, Some(_)) => Expected::ServerOfLog,
+        (None, None) => Expected::Server,
+    };
+    let address = stream.peer_addr()?;
     let datacenter = distant.map_or(&own.datacenter, |it| &it.datacenter);
     let steps = async {
         prepare(&stream)?;
@@ -60,5 +65,11 @@ pub(super) async fn handshake(
         Ok((Link::new(stream, greeted.knows_rests && own.log.is_none()), (greeted.secret, tls)))
     };
     let done = timeout(HANDSHAKE_TIMEOUT, steps).await;
-    done.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, NO_HANDSHAKE))?
+    let done = done.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, NO_HANDSHAKE))?;
+
+    if let Err(Rejection::Tls(refusal)) = &done {
+        secrets.tls.note_failure(address, refusal);
+    }
+
+    done
 }

@@ -5,9 +5,9 @@ use super::frames::{Frame, MAX_MESSAGE_BYTES};
 use super::greetings::{Greeting, Greetings};
 use super::handshake::{self, Rejection};
 use super::link::{Event, Link, PING_PERIOD, REST, prepare};
-use super::{Answer, BUDGET, BoxFuture, Peer, Secrets, cost, identity};
+use super::{Answer, BUDGET, BoxFuture, Identity, Peer, Secrets, cost, identity};
 use crate::connections::Connections;
-use crate::tls::Presented;
+use crate::tls::{Presented, Refusal, Role};
 use bytes::Bytes;
 use std::collections::HashMap;
 use std::io;
@@ -126,13 +126,16 @@ impl Shared {
         let greeting = async {
             prepare(&stream)?;
             let (mut stream, presented) = tls.accept_node(stream).await?;
-            match tls.role(&presented) {
+            match self.role(&presented) {
                 Ok(role) => {
                     let greeted = handshake::as_server(&mut stream, &self.secrets).await?;
                     let own = (self.secrets.identity)();
-                    let admit = |node: &_| self.answer.admit(node);
+                    let admit = |node: &_| self.admit(node, &presented, client.ip());
                     let node = match greeted.has_identity {
                         true => Some(identity::as_server(&mut stream, &own, admit).await?),
+                        false if presented == Presented::EndedServer => {
+                            return Err(Refusal::Expired.into());
+                        }
                         false => None,
                     };
                     let may_rest =
@@ -161,8 +164,10 @@ impl Shared {
         };
         let is_removed = || {
             !self.secrets.accepts(secret.as_ref())
-                || !tls.role(&presented).is_ok_and(|now| now >= role)
-                || node.as_ref().is_some_and(|node| self.answer.admit(node).is_err())
+                || !self.role(&presented).is_ok_and(|now| now >= role)
+                || node
+                    .as_ref()
+                    .is_some_and(|node| self.admit(node, &presented, client.ip()).is_err())
         };
         let certificate =
             if let Presented::Node(it) = &presented { Some(it.clone()) } else { None };
@@ -170,6 +175,22 @@ impl Shared {
             Arc::new(Peer { role, address: client.ip(), identity: node.clone(), certificate });
         let Err(error) = answer_all(link, (&self.answer, &peer), is_removed).await;
         debug!(%client, %error, "connection of a server ended");
+    }
+
+    /// What a client may request, provided that its identity is admitted.
+    fn role(&self, presented: &Presented) -> Result<Role, Refusal> {
+        match presented {
+            Presented::EndedServer => Ok(Role::Server),
+            other => self.secrets.tls.role(other),
+        }
+    }
+
+    fn admit(&self, client: &Identity, presented: &Presented, from: IpAddr) -> Result<(), String> {
+        if *presented == Presented::EndedServer && !self.answer.is_server_of_log(client, from) {
+            return Err("the certificate of the connecting server has ended, and it is no server of the log".to_owned());
+        }
+
+        self.answer.admit(client)
     }
 
     fn rejected(&self) -> std::sync::MutexGuard<'_, HashMap<IpAddr, String>> {

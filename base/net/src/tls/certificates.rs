@@ -3,6 +3,7 @@
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// Certificates in PEM, with the name of their file or origin for messages.
@@ -75,6 +76,34 @@ fn end_of(certificate: &CertificateDer<'_>) -> Option<u64> {
     }
 }
 
+/// The same trick gives the first second of the validity.
+fn start_of(certificate: &CertificateDer<'_>) -> Option<u64> {
+    let early = UnixTime::since_unix_epoch(Duration::ZERO);
+    let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
+
+    match parsed.verify_for_usage(&[], &[], &[], early, webpki::KeyUsage::server_auth(), None, None)
+    {
+        Err(webpki::Error::CertNotValidYet { not_before, .. }) => Some(not_before.as_secs()),
+        _ => None,
+    }
+}
+
+/// The seconds since 1970 in which a certificate is valid.
+pub(super) fn validity(certificate: &CertificateDer<'_>) -> Option<RangeInclusive<u64>> {
+    Some(start_of(certificate)?..=end_of(certificate)?)
+}
+
+/// Whether it has the SPIFFE id that the cluster's authority gives only to servers.
+pub(super) fn is_of_issued_server(certificate: &CertificateDer<'_>) -> bool {
+    let is_server = |uri: &str| {
+        let path = uri.strip_prefix("spiffe://").and_then(|rest| rest.split_once('/'));
+        path.is_some_and(|(_, path)| path.starts_with("agent/server/dc/"))
+    };
+
+    webpki::EndEntityCert::try_from(certificate)
+        .is_ok_and(|parsed| parsed.valid_uri_names().any(is_server))
+}
+
 pub(super) fn has_name(certificate: &CertificateDer<'_>, name: &str) -> bool {
     let parsed =
         webpki::EndEntityCert::try_from(certificate).ok().zip(ServerName::try_from(name).ok());
@@ -118,15 +147,8 @@ impl NodeCertificate {
                 Some(name.strip_suffix(&suffix).filter(|it| *it != "*")?.to_owned())
             })
         };
-        // As in `end_of`.
-        let (early, usage) =
-            (UnixTime::since_unix_epoch(Duration::ZERO), webpki::KeyUsage::server_auth());
-        let not_before = match parsed
-            .and_then(|it| it.verify_for_usage(&[], &[], &[], early, usage, None, None).err())
-        {
-            Some(webpki::Error::CertNotValidYet { not_before, .. }) => not_before.as_secs(),
-            _ => 0,
-        };
+        let not_before = start_of(der).unwrap_or(0);
+
         NodeCertificate { agent: by_id.or_else(by_name), not_before, der: der.clone().into_owned() }
     }
 

@@ -1,8 +1,10 @@
 //! TLS on a port, with settings that can be replaced while it serves. Established connections keep their keys.
 
 use super::certificates::{NodeCertificate, has_name, is_of_service, names};
+use super::ended::has_ended;
 use super::refusal::Refusal;
-use super::settings::{BetweenNodes, Prepared};
+use super::rejections::Rejections;
+use super::settings::{BetweenNodes, OwnCertificate, Prepared};
 use rustls::pki_types::ServerName;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -41,6 +43,7 @@ struct Shared {
     prepared: RwLock<Option<Arc<Prepared>>>,
     refusals: AtomicU64,
     logged: Mutex<HashMap<&'static str, Instant>>,
+    rejections: Rejections,
 }
 
 /// What the other end of a connection between nodes has presented.
@@ -48,12 +51,16 @@ struct Shared {
 pub enum Presented {
     /// No TLS.
     Plain,
-    /// No certificate, or none was requested.
+    /// No certificate, because this port did not request one when the handshake began.
+    Unasked,
+    /// No certificate, although one was requested.
     Nothing,
     /// The certificate of a node.
     Node(NodeCertificate),
     /// A certificate with the name of the servers.
     Server,
+    /// The same from the cluster's authority, which has ended. It admits only a server of the own log.
+    EndedServer,
 }
 
 /// Whom a node dials.
@@ -63,6 +70,8 @@ pub enum Expected<'e> {
     Node,
     /// A server of the own datacenter.
     Server,
+    /// A server of the own log, whose certificate from the cluster's authority may have ended.
+    ServerOfLog,
     /// A server with this name, of another datacenter.
     Distant(&'e str),
 }
@@ -135,19 +144,26 @@ impl Tls {
         if stream.peek(&mut first).await? == 0 || first != [HANDSHAKE] {
             return Ok((Box::new(stream), Presented::Plain));
         }
-        let prepared = self.prepared().filter(|prepared| prepared.server.is_some());
-        let Some(prepared) = prepared else {
+        let configured = self.prepared().and_then(|it| Some((it.server.clone()?, it)));
+        let Some((config, prepared)) = configured else {
             // Anything that is not TLS shows the other end the cause.
             let _sent = stream.try_write(b"rutter has no certificate\n");
             drain(&stream).await;
             return Err(Refusal::NoTlsHere);
         };
-        let stream = self.accept(stream).await?;
+        let stream = TlsAcceptor::from(config).accept(stream).await?;
         let name =
             prepared.settings.between_nodes.as_ref().map_or("", |between| &between.server_name);
         let presented = match stream.get_ref().1.peer_certificates().and_then(<[_]>::first) {
-            None => Presented::Nothing,
+            None if prepared.settings.verifies_incoming => Presented::Nothing,
+            None => Presented::Unasked,
             Some(certificate) if is_of_service(certificate) => return Err(Refusal::OfService),
+            Some(certificate) if has_ended(certificate, prepared.settings.now()) => {
+                if !has_name(certificate, name) || !prepared.settings.tolerates_ended_servers() {
+                    return Err(Refusal::Expired);
+                }
+                Presented::EndedServer
+            }
             Some(certificate) if has_name(certificate, name) => Presented::Server,
             Some(certificate) => Presented::Node(NodeCertificate::new(certificate, name)),
         };
@@ -163,13 +179,25 @@ impl Tls {
         };
         match presented {
             Presented::Plain => Err(Refusal::Plain),
+            Presented::EndedServer => Err(Refusal::Expired),
             Presented::Nothing if between.issues_certificates => Ok(Role::Applicant),
-            Presented::Nothing => Err(Refusal::NoCertificate),
+            // A server that was not asked must connect again. As an applicant, it would stay connected for ever, and
+            // all its requests would be refused.
+            Presented::Nothing | Presented::Unasked => Err(Refusal::NoCertificate),
             Presented::Node(it) if between.verifies_server_name || it.agent.is_some() => {
                 Ok(Role::Agent)
             }
             Presented::Node(_) | Presented::Server => Ok(Role::Server),
         }
+    }
+
+    /// Whether only a node with the certificate of a server may act as one.
+    pub fn verifies_servers(&self) -> bool {
+        self.prepared().is_some_and(|it| {
+            let between = it.settings.between_nodes.as_ref();
+            it.settings.verifies_incoming
+                && between.is_some_and(|between| between.verifies_server_name)
+        })
     }
 
     /// Whether own connections use TLS, and which certificate they present. One that was made otherwise should be
@@ -183,20 +211,53 @@ impl Tls {
         (prepared.is_some(), hash)
     }
 
+    /// Whether this node has yet to get its certificate, and with it the roots, from the cluster's authority.
+    pub fn is_applicant(&self) -> bool {
+        self.prepared().is_some_and(|it| it.applicant.is_some() && it.settings.identity.is_none())
+    }
+
+    /// Notes why a connection to a node has failed, in case that node has rejected this one's certificate.
+    pub fn note_failure(&self, node: SocketAddr, refusal: &Refusal) {
+        if let (Refusal::Rejected(_), Some(certificate)) = (refusal, self.issued_certificate()) {
+            self.0.rejections.add(node, certificate);
+        }
+    }
+
+    /// Waits until another node has rejected the certificate that this node has from the cluster's authority.
+    pub async fn rejected(&self) {
+        self.0.rejections.wait(|| self.issued_certificate()).await;
+    }
+
+    /// The hash of this node's certificate, if that is from the cluster's authority.
+    fn issued_certificate(&self) -> Option<u64> {
+        let own = self.prepared()?.settings.between_nodes.as_ref()?.own_certificate;
+        if own == OwnCertificate::Configured {
+            return None;
+        }
+
+        self.outgoing().1
+    }
+
     /// Makes the handshake with another node, if own connections use TLS.
     pub async fn connect(
         &self,
         stream: TcpStream,
         expected: Expected<'_>,
     ) -> Result<Connection, Refusal> {
-        let prepared = self.prepared();
-        let dialling = prepared
-            .as_ref()
-            .and_then(|it| it.client.clone().zip(it.settings.between_nodes.as_ref()));
-        let Some((config, BetweenNodes { server_name, verifies_server_name, .. })) = dialling
+        let Some(prepared) = self.prepared() else { return Ok(Box::new(stream)) };
+        let dialling = prepared.client.clone().zip(prepared.settings.between_nodes.as_ref());
+        let Some((mut config, BetweenNodes { server_name, verifies_server_name, .. })) = dialling
         else {
             return Ok(Box::new(stream));
         };
+
+        if let (Some(applicant), Some(certificate)) =
+            (&prepared.applicant, self.issued_certificate())
+            && self.0.rejections.has(stream.peer_addr()?, certificate)
+        {
+            config = Arc::clone(applicant);
+        }
+
         let server_name = if let Expected::Distant(name) = expected { name } else { server_name };
         let name = ServerName::try_from(server_name.to_owned());
         let name = name.or_else(|_| stream.peer_addr().map(|address| address.ip().into()))?;
@@ -208,6 +269,12 @@ impl Tls {
         })?;
         match stream.get_ref().1.peer_certificates().and_then(<[_]>::first) {
             Some(certificate) if is_of_service(certificate) => Err(Refusal::OfService),
+            Some(certificate)
+                if expected != Expected::ServerOfLog
+                    && has_ended(certificate, prepared.settings.now()) =>
+            {
+                Err(Refusal::Expired)
+            }
             Some(certificate)
                 if expected != Expected::Node
                     && *verifies_server_name

@@ -1,7 +1,9 @@
 //! The settings of TLS on one port, and the configurations of rustls that are made from them.
 
 use super::certificates::{Certificates, Identity};
+use super::ended::AlsoEnded;
 use super::listed::Listed;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::UnixTime;
 use rustls::server::WebPkiClientVerifier;
@@ -44,6 +46,20 @@ pub struct BetweenNodes {
     pub verifies_server_name: bool,
     /// Whether a node without a certificate may connect to request one.
     pub issues_certificates: bool,
+    /// Where this node's certificate comes from.
+    pub own_certificate: OwnCertificate,
+}
+
+/// Where the certificate of a node comes from, which decides what it does when another node rejects it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum OwnCertificate {
+    /// From a file, which only an operator can replace.
+    #[default]
+    Configured,
+    /// From the cluster's authority. A server signs the next one itself.
+    IssuedToServer,
+    /// From the cluster's authority. A client agent connects without it to request the next one.
+    IssuedToAgent,
 }
 
 /// Settings with their configurations.
@@ -52,16 +68,24 @@ pub struct Prepared {
     pub(super) settings: Settings,
     pub(super) server: Option<Arc<ServerConfig>>,
     pub(super) client: Option<Arc<ClientConfig>>,
+    /// The same without a certificate, for a node that may request one.
+    pub(super) applicant: Option<Arc<ClientConfig>>,
 }
 
 /// This machine's clock and so many seconds.
 #[derive(Debug)]
 struct Corrected(i64);
 
+impl Corrected {
+    fn now(&self) -> UnixTime {
+        let seconds = UnixTime::now().as_secs().saturating_add_signed(self.0);
+        UnixTime::since_unix_epoch(Duration::from_secs(seconds))
+    }
+}
+
 impl TimeProvider for Corrected {
     fn current_time(&self) -> Option<UnixTime> {
-        let seconds = UnixTime::now().as_secs().saturating_add_signed(self.0);
-        Some(UnixTime::since_unix_epoch(Duration::from_secs(seconds)))
+        Some(self.now())
     }
 }
 
@@ -81,7 +105,7 @@ impl Settings {
     pub fn prepare(self) -> Result<Prepared, String> {
         let dials = self.between_nodes.as_ref().is_some_and(|between| between.verifies_outgoing);
         if self.identity.is_none() && self.authorities.is_empty() && !dials {
-            return Ok(Prepared { settings: self, server: None, client: None });
+            return Ok(Prepared { settings: self, server: None, client: None, applicant: None });
         }
         let mut provider = aws_lc_rs::default_provider();
         let is_listed =
@@ -101,8 +125,28 @@ impl Settings {
         let own =
             self.identity.as_ref().map(|identity| certified(identity, &provider)).transpose()?;
         let server = own.clone().map(|own| self.server(own, &roots, &provider)).transpose()?;
+        let may_apply = self
+            .between_nodes
+            .as_ref()
+            .is_some_and(|it| it.own_certificate == OwnCertificate::IssuedToAgent);
+        let applicant = (dials && may_apply)
+            .then(|| self.client(None, roots.clone(), Arc::clone(&provider)))
+            .transpose()?;
         let client = dials.then(|| self.client(own, roots, provider)).transpose()?;
-        Ok(Prepared { settings: self, server, client })
+
+        Ok(Prepared { settings: self, server, client, applicant })
+    }
+
+    /// The time by which certificates are judged.
+    pub(super) fn now(&self) -> UnixTime {
+        Corrected(self.clock_correction_s).now()
+    }
+
+    /// Whether this is a server that depends on the cluster's authority, and so on the other servers.
+    pub(super) fn tolerates_ended_servers(&self) -> bool {
+        self.between_nodes
+            .as_ref()
+            .is_some_and(|it| it.own_certificate == OwnCertificate::IssuedToServer)
     }
 
     /// For a client of other programs, with this identity. It trusts these authorities, and those of the system.
@@ -151,7 +195,12 @@ impl Settings {
             // What a node without a certificate may do is decided after the handshake.
             verifier = verifier.allow_unauthenticated();
         }
-        let verifier = verifier.build().map_err(|_| "verify_incoming needs ca_file or ca_path")?;
+        let mut verifier =
+            verifier.build().map_err(|_| "verify_incoming needs ca_file or ca_path")?;
+        if self.tolerates_ended_servers() {
+            verifier = Arc::new(AlsoEnded(verifier));
+        }
+
         Ok(Arc::new(builder.with_client_cert_verifier(verifier).with_cert_resolver(own)))
     }
 
@@ -164,13 +213,18 @@ impl Settings {
         let verifier = Listed::new(roots, Arc::clone(&provider));
         let verifier =
             verifier.map_err(|_| "verify_outgoing needs ca_file or ca_path")?.for_any_name();
+        let mut verifier: Arc<dyn ServerCertVerifier> = Arc::new(verifier);
+        if self.tolerates_ended_servers() {
+            verifier = Arc::new(AlsoEnded(verifier));
+        }
+
         let builder = ClientConfig::builder_with_details(
             provider,
             Arc::new(Corrected(self.clock_correction_s)),
         )
         .with_protocol_versions(self.versions());
         let builder = builder.map_err(|error| error.to_string())?;
-        let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+        let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
         let mut config = match own {
             Some(own) => builder.with_client_cert_resolver(own),
             None => builder.with_no_client_auth(),

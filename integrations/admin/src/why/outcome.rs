@@ -152,6 +152,7 @@ impl DnsOutcomes {
                 let default_name = self.default_name.as_ref();
                 let remedy = match absence {
                     Absence::Unreachable | Absence::NotReady => "query again".to_owned(),
+                    Absence::UnknownToken => "set acl.tokens.dns to a valid token".to_owned(),
                     _ => default_name.map_or_else(String::new, |name| format!("query {name}")),
                 };
                 CauseShape::plain(absence.name(), absence.text(), remedy)

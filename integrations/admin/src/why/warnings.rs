@@ -1,10 +1,14 @@
-//! The findings of `doctor` about what sources have made of a service, and about what subscribers do not get.
+//! The findings of `doctor` about what sources have made of a service, about what subscribers do not get, and about results
+//! of checks that no longer arrive.
 
 use super::ReadInput;
 use super::outcome::JudgedInstance;
 use crate::{sources, subscribers};
-use catalog::ServiceKey;
-use model::Folded;
+use catalog::why::LIVENESS;
+use catalog::{NodeKey, ServiceKey};
+use model::{Folded, NodeName};
+use rutter_core::ConditionKind;
+use std::collections::BTreeSet;
 
 /// The most warnings for one name.
 const MOST: usize = 10;
@@ -26,5 +30,27 @@ pub(super) fn of(input: &ReadInput, service: &str, judged: &[JudgedInstance<'_>]
         "" => format!("{}; {}", it.text, it.advice),
         id => format!("{id} on {}: {}; {}", it.node, it.text, it.advice),
     });
-    texts.collect()
+    old_results(input, judged).into_iter().chain(texts).collect()
+}
+
+/// How old the results are of the instances on nodes that no server hears from.
+fn old_results(input: &ReadInput, judged: &[JudgedInstance<'_>]) -> Vec<String> {
+    let now = match input.view.is_past() {
+        true => input.view.time(),
+        false => input.call.here().reader.now(),
+    };
+
+    let warning = |node: &NodeName| {
+        let key = NodeKey::new(input.tenant(), node).check(&LIVENESS.into());
+        let since = catalog::silence::since(input.view.check(&key).ok()??)?;
+        let seconds = now.0.saturating_sub(since.0) / 1000;
+
+        Some(format!(
+            "the results of the checks on {node} are at least {seconds} s old, because no server hears from its agent; {}",
+            ConditionKind::AgentSilent.advice()
+        ))
+    };
+
+    let nodes = BTreeSet::from_iter(judged.iter().map(|it| &it.offer.node.name));
+    nodes.into_iter().filter_map(warning).take(MOST).collect()
 }

@@ -326,8 +326,11 @@ async fn a_missing_server_is_named_with_the_cause() {
         face.json("/v1/rutter/health").await["Findings"].to_string()
     };
     let dead = texts(&[(Unreachable, "refused"), (NoUdp, "silent"), (Unreachable, "again")]).await;
-    assert!(dead.contains("force-leave n3`. Cause: refused.") && !dead.contains("again"), "{dead}");
-    assert!(dead.contains("silent. Remedy: allow UDP"), "{dead}");
+    assert!(
+        dead.contains("n3 is down (refused). Remedy: start it") && !dead.contains("again"),
+        "{dead}"
+    );
+    assert!(dead.contains("Silent. Remedy: allow UDP"), "{dead}");
     let running = texts(&[(Rejected, "expired")]).await;
-    assert!(running.contains("expired. Remedy") && !running.contains("force-leave"), "{running}");
+    assert!(running.contains("Expired. Remedy") && !running.contains("force-leave"), "{running}");
 }

@@ -45,6 +45,8 @@ impl EventLoop {
         author: Option<Author>,
         reply: Option<Reply>,
     ) {
+        self.rewrite_if_unwritable();
+
         self.tickets += 1;
         self.store.append(payload, self.tickets);
         self.storing.push_back(Storing { ticket: self.tickets, operation, author, reply });
@@ -114,6 +116,9 @@ impl EventLoop {
         match done {
             Done::Compacted => self.compaction = Compaction::No,
             Done::Appended { up_to, result } => self.appended(up_to, &result),
+            Done::Unwritable(why) => self.store_is_unwritable(why),
+            Done::Writable => self.store_is_writable(),
+            Done::NoRoom(why) => self.room_changed(why),
             Done::Broken(why) => self.store_broke(why),
         }
         self.metrics.store_syncs.store(self.store.syncs(), Ordering::Relaxed);
@@ -136,7 +141,7 @@ impl EventLoop {
     /// Without a store, no change can be acknowledged, so the process must exit.
     fn store_broke(&mut self, why: String) {
         if self.broken.is_none() {
-            self.fatal.send_replace(Some(format!(
+            self.outputs.fatal.send_replace(Some(format!(
                 "the agent's store failed ({why}); acknowledged registrations are kept: check the \
                 disk of the data directory, then restart"
             )));
@@ -148,6 +153,8 @@ impl EventLoop {
         let Storing { operation, author, reply, .. } = storing;
         match stored {
             Ok(()) => {}
+            Err(Loss::NotWritten(_))
+                if self.broken.is_none() && operation.works_without_store() => {}
             Err(Loss::NotWritten(why)) => {
                 return answer(reply, Err(RegisterError::Store(why.clone())));
             }

@@ -148,21 +148,31 @@ fn continuous_lazy_writes_are_synced_nevertheless() {
 }
 
 #[test]
-fn a_store_that_cannot_be_written_reports_why() {
+fn a_store_that_cannot_be_written_reports_why_and_works_again_after_a_compaction() {
     let directory = tempfile::tempdir().unwrap();
     drop(Store::open(directory.path()).unwrap());
     let handle = File::open(directory.path().join(FILE)).unwrap();
     let whole = handle.metadata().unwrap().len();
     let location = StoreFile { directory: directory.path().into(), file: FILE, disk: Disk::REAL };
-    let writer = Writer::new(location, handle, whole, Arc::default()).unwrap();
+    let writer = Writer::new(location, Ok(handle), whole, Arc::default()).unwrap();
     let (jobs, waiting) = mpsc::channel();
     let (answers, mut done) = unbounded_channel();
-    for ticket in 1..=2 {
-        jobs.send(Job::Append { payload: vec![0], ticket: Some(ticket) }).unwrap();
-    }
+
+    let append = |id, ticket| Job::Append { payload: encode(&register(id)), ticket: Some(ticket) };
+    jobs.send(append("refused", 1)).unwrap();
+    jobs.send(Job::Compact { payloads: vec![encode(&register("kept"))] }).unwrap();
+    jobs.send(append("later", 2)).unwrap();
     drop(jobs);
     writer.run(&waiting, &answers);
-    let Some(Done::Broken(why)) = done.blocking_recv() else { panic!("no failure reported") };
+
+    let Some(Done::Unwritable(why)) = done.blocking_recv() else { panic!("no failure reported") };
     assert!(why.contains("Bad file descriptor"), "{why}");
-    assert_eq!(done.blocking_recv(), Some(not_kept(2, Loss::NotWritten(why))));
+
+    let rest = Vec::from_iter(std::iter::from_fn(|| done.try_recv().ok()));
+    let appended = Done::Appended { up_to: 2, result: Ok(()) };
+    assert_eq!(
+        rest,
+        [not_kept(1, Loss::NotWritten(why)), Done::Compacted, Done::Writable, appended]
+    );
+    assert_eq!(held(directory.path()), [register("kept"), register("later")]);
 }

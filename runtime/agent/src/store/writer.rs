@@ -25,6 +25,11 @@ const BATCH_DELAY: Duration = Duration::from_micros(200);
 /// The size at which a batch is written without waiting for more.
 const BATCH_BYTES: usize = 1 << 20;
 
+/// How often an idle writer looks at its file system, so that a fault is reported before a registration fails.
+const ROOM_PERIOD: Duration = Duration::from_secs(20);
+/// With less free space, the file system counts as full.
+const MIN_ROOM: u64 = 256 << 10;
+
 /// A job for the writer.
 pub enum Job {
     /// Append an operation.
@@ -90,13 +95,35 @@ pub struct StoreFile {
 pub struct OpenedFile {
     /// Its contents.
     pub bytes: Vec<u8>,
-    /// The file, opened for appending.
-    pub handle: File,
+    /// The file, opened for appending; or why the disk does not allow that.
+    pub handle: io::Result<File>,
+}
+
+/// Whether an error means that the disk is full or read-only. That passes, and the agent works meanwhile.
+fn is_unwritable(error: &io::Error) -> bool {
+    use io::ErrorKind::{QuotaExceeded, ReadOnlyFilesystem, StorageFull};
+
+    matches!(error.kind(), StorageFull | QuotaExceeded | ReadOnlyFilesystem)
 }
 
 impl StoreFile {
-    /// Opens the file; creates it and its directory if they do not exist.
+    /// Opens the file. On a full or read-only disk it is only read, if it exists.
     pub fn open(&self) -> io::Result<OpenedFile> {
+        let error = match self.open_for_appending() {
+            Err(error) if is_unwritable(&error) => error,
+            opened => return opened,
+        };
+
+        let bytes = match std::fs::read(self.directory.join(self.file)) {
+            Err(missing) if missing.kind() == io::ErrorKind::NotFound => frame::HEADER.to_vec(),
+            read => read?,
+        };
+
+        Ok(OpenedFile { bytes, handle: Err(error) })
+    }
+
+    /// Opens the file; creates it and its directory if they do not exist.
+    fn open_for_appending(&self) -> io::Result<OpenedFile> {
         os::files::create_directory(&self.directory)?;
         let path = self.directory.join(self.file);
         if !path.exists() {
@@ -111,7 +138,7 @@ impl StoreFile {
         let mut bytes = Vec::new();
         let mut handle = File::options().read(true).append(true).open(&path)?;
         handle.read_to_end(&mut bytes)?;
-        Ok(OpenedFile { bytes, handle })
+        Ok(OpenedFile { bytes, handle: Ok(handle) })
     }
 
     /// Replaces the file; returns it, opened for appending, and its length. The caller syncs the directory.
@@ -135,7 +162,8 @@ impl StoreFile {
 /// The state of the writer.
 pub struct Writer {
     location: StoreFile,
-    handle: File,
+    /// The file; or why it cannot be written, until a compaction has replaced it.
+    handle: Result<File, String>,
     length: u64,
     /// The end of the last operation; only frames without payload follow.
     data: u64,
@@ -146,32 +174,45 @@ pub struct Writer {
     previous_waiting: usize,
     /// Why nothing more can be written.
     broken: Option<String>,
+    /// What the agent was last told about `broken`, `handle` and the file system.
+    reported: Reported,
     metrics: Arc<Metrics>,
+}
+
+#[derive(Default)]
+struct Reported {
+    is_broken: bool,
+    is_unwritable: bool,
+    no_room: Option<String>,
 }
 
 impl Writer {
     /// Takes a file whose first `whole` bytes are intact, and truncates the torn tail.
     pub fn new(
         location: StoreFile,
-        handle: File,
+        handle: io::Result<File>,
         whole: u64,
         metrics: Arc<Metrics>,
     ) -> io::Result<Writer> {
-        let found = handle.metadata()?.len();
-        if found > whole {
-            info!(bytes = found - whole, "truncated the torn tail of the agent's store");
-            handle.set_len(whole)?;
+        if let Ok(file) = &handle {
+            let found = file.metadata()?.len();
+            if found > whole {
+                info!(bytes = found - whole, "truncated the torn tail of the agent's store");
+                file.set_len(whole)?;
+            }
+            (location.disk.sync_data)(file)?;
         }
-        (location.disk.sync_data)(&handle)?;
+
         let mut writer = Writer {
             location,
-            handle,
+            handle: handle.map_err(|error| error.to_string()),
             length: whole,
             data: whole,
             synced: whole,
             lazy_until: None,
             previous_waiting: 0,
             broken: None,
+            reported: Reported::default(),
             metrics,
         };
         writer.limit(whole);
@@ -182,26 +223,24 @@ impl Writer {
     /// Runs until all senders are dropped.
     pub fn run(mut self, jobs: &Receiver<Job>, answers: &UnboundedSender<Done>) {
         let mut next = None;
-        let mut is_reported = false;
+        let mut room_due = Instant::now();
         loop {
             if self.lazy_until.is_some_and(|until| until <= Instant::now()) {
                 self.sync_and_mark();
             }
-            if let Some(why) = self.broken.as_ref().filter(|_| !is_reported) {
-                is_reported = true;
-                // If the receiver is gone, the agent is shutting down.
-                let _ = answers.send(Done::Broken(why.clone()));
+            if room_due <= Instant::now() {
+                room_due = Instant::now() + ROOM_PERIOD;
+                self.report_room(answers);
             }
-            let job = match (next.take(), self.lazy_until) {
-                (Some(job), _) => job,
-                (None, Some(until)) => match jobs.recv_timeout(until - Instant::now()) {
+            self.report(answers);
+
+            let wake_at = self.lazy_until.map_or(room_due, |until| until.min(room_due));
+            let job = match next.take() {
+                Some(job) => job,
+                None => match jobs.recv_timeout(wake_at - Instant::now()) {
                     Ok(job) => job,
                     Err(RecvTimeoutError::Timeout) => continue,
                     Err(RecvTimeoutError::Disconnected) => break,
-                },
-                (None, None) => match jobs.recv() {
-                    Ok(job) => job,
-                    Err(_) => break,
                 },
             };
             next = match job {
@@ -216,6 +255,43 @@ impl Writer {
         }
         if self.needs_sync() {
             self.sync_and_mark();
+        }
+    }
+
+    /// Tells the agent what has changed about the file. If the receiver is gone, the agent is shutting down.
+    fn report(&mut self, answers: &UnboundedSender<Done>) {
+        if let Some(why) = &self.broken
+            && !self.reported.is_broken
+        {
+            self.reported.is_broken = true;
+            let _ = answers.send(Done::Broken(why.clone()));
+        }
+
+        if self.handle.is_err() == self.reported.is_unwritable {
+            return;
+        }
+
+        self.reported.is_unwritable = self.handle.is_err();
+        match &self.handle {
+            Ok(_) => {
+                let _ = answers.send(Done::Writable);
+                self.report_room(answers);
+            }
+            Err(why) => _ = answers.send(Done::Unwritable(why.clone())),
+        }
+    }
+
+    /// The same for the file system.
+    fn report_room(&mut self, answers: &UnboundedSender<Done>) {
+        let no_room = match os::disk::room(&self.location.directory) {
+            Ok(free) if free < MIN_ROOM => Some("its file system is full".to_owned()),
+            Err(error) if is_unwritable(&error) => Some("its file system is read-only".to_owned()),
+            Ok(_) | Err(_) => None,
+        };
+
+        if no_room != self.reported.no_room {
+            self.reported.no_room.clone_from(&no_room);
+            let _ = answers.send(Done::NoRoom(no_room));
         }
     }
 
@@ -264,6 +340,12 @@ impl Writer {
         }
         if let Some(up_to) = ticket {
             let result = written.and_then(|()| self.sync());
+
+            // The agent must know that the file is outdated before it accepts the next change.
+            if self.handle.is_err() {
+                self.report(answers);
+            }
+
             // If the receiver is gone, the agent is shutting down.
             let _ = answers.send(Done::Appended { up_to, result });
         }
@@ -281,14 +363,18 @@ impl Writer {
         }
         let mut bytes = Vec::with_capacity(payload.len() + 64);
         frame::write(&mut bytes, self.length, self.synced, payload);
-        if let Err(failure) = self.handle.write_all(&bytes) {
+        let handle = self.handle.as_mut().map_err(|why| Loss::NotWritten(why.clone()))?;
+        if let Err(failure) = handle.write_all(&bytes) {
             warn!(error = %failure, "agent's store could not be written");
-            if let Err(worse) = self.handle.set_len(self.length) {
-                // An incomplete frame is truncated at the next start.
-                self.fail(format!("{failure}, and the file cannot be truncated: {worse}"));
-            }
+
+            // If this fails too, the incomplete frame is truncated at the next start. Nothing is appended after it.
+            let _ = handle.set_len(self.length);
+            self.handle = Err(failure.to_string());
+            self.lazy_until = None;
+
             return Err(Loss::NotWritten(failure.to_string()));
         }
+
         self.length += bytes.len() as u64;
         if !payload.is_empty() {
             self.data = self.length;
@@ -303,11 +389,12 @@ impl Writer {
         }
         self.lazy_until = None;
         self.metrics.syncs.fetch_add(1, Ordering::Relaxed);
-        if let Err(failure) = (self.location.disk.sync_data)(&self.handle) {
+        let handle = self.handle.as_ref().map_err(|why| Loss::NotWritten(why.clone()))?;
+        if let Err(failure) = (self.location.disk.sync_data)(handle) {
             // The kernel may have dropped the pages, so another sync could succeed without having
             // written them. What may not be on disk is truncated, if the disk still allows that.
-            let cut = self.handle.set_len(self.synced);
-            let _ = cut.and_then(|()| (self.location.disk.sync_data)(&self.handle));
+            let cut = handle.set_len(self.synced);
+            let _ = cut.and_then(|()| (self.location.disk.sync_data)(handle));
             self.fail(failure.to_string());
             return Err(Loss::Unknown(failure.to_string()));
         }
@@ -325,7 +412,7 @@ impl Writer {
     }
 
     fn needs_sync(&self) -> bool {
-        self.synced < self.data && self.broken.is_none()
+        self.synced < self.data && self.broken.is_none() && self.handle.is_ok()
     }
 
     fn fail(&mut self, why: String) {
@@ -345,7 +432,7 @@ impl Writer {
         }
         match self.write_compacted(payloads) {
             Ok((handle, length, directory)) => {
-                self.handle = handle;
+                self.handle = Ok(handle);
                 (self.length, self.synced, self.data) = (length, length, length);
                 self.lazy_until = None;
                 self.limit(length);
@@ -354,7 +441,10 @@ impl Writer {
                 }
             }
             Err(failure) => {
-                warn!(error = %failure, "agent's store not compacted");
+                // An unwritable store is tried again every few seconds, and its cause is logged already.
+                if self.handle.is_ok() {
+                    warn!(error = %failure, "agent's store not compacted");
+                }
                 self.limit(self.length);
             }
         }
@@ -362,6 +452,8 @@ impl Writer {
 
     /// Writes and renames a new file. Everything that is needed after the rename is opened before.
     fn write_compacted(&self, payloads: &[Vec<u8>]) -> io::Result<(File, u64, File)> {
+        // It is missing if the disk was full at the first start.
+        os::files::create_directory(&self.location.directory)?;
         let directory = File::open(&self.location.directory)?;
         let (handle, length) = self.location.replace(payloads)?;
         Ok((handle, length, directory))

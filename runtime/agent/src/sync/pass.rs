@@ -1,14 +1,14 @@
 //! A single pass: reads a view, computes the changes and proposes them.
 
 use super::plan::{CatalogTags, plan};
-use super::tokens::{LeftOut, Tokens};
+use super::tokens::{Frozen, LeftOut, Tokens};
 use super::{FRESH_RETRY, MAX_RETRY, Pass, Scope};
 use crate::local::Local;
-use catalog::{Command, Token, View};
-use model::{Author, Folded, Origin, Owner};
+use catalog::{Command, NodeKey, Token, View};
+use model::{Author, Folded, Index, Origin, Owner, Tenant};
 use reconcile::Conflict;
 use rutter_core::{
-    CatalogAccess, Consistency, ReadError, Reader, Reconciler, WriteError, evaluate,
+    CatalogAccess, Consistency, ReadError, Reader, Reconciled, Reconciler, WriteError, evaluate,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,6 +34,8 @@ pub struct Report {
     pub conflicts: Vec<Conflict>,
     /// Tags to copy from the catalog.
     pub tags: Vec<CatalogTags>,
+    /// The recorded failure of this node after which all its rows are correct now.
+    pub vouched: Option<Index>,
 }
 
 /// Why a pass failed. It is retried.
@@ -81,17 +83,26 @@ pub async fn run(
         access.reader.view()
     };
     let mut report = Report { everything: pass.scope.everything, ..Report::default() };
+    let mut frozen = Frozen::default();
     if view.acl_settings().is_some() {
         let tokens = Tokens { local: &local, of_files: of_files.secret() };
         view = with_tokens(&*access.reader, view, tokens, &pass.scope).await?;
-        let find = |view: &View| tokens.left_out(view, &reconciler.owner, &pass.scope);
-        let left_out = evaluate(&*access.reader, Arc::clone(&view), HOLD_LIMIT, find).await?;
-        report.refused += left_out.len();
+
+        let judge = |view: &View| judge_tokens(view, tokens, &reconciler.owner, &pass.scope);
+        let left_out;
+        (left_out, frozen) =
+            evaluate(&*access.reader, Arc::clone(&view), HOLD_LIMIT, judge).await?;
+
+        // A token can come back, as by a restore, so the comparison is repeated soon.
+        report.refused += left_out.len() + usize::from(!frozen.is_empty());
         left_out.into_iter().for_each(|it| leave_out(&mut local, &mut pass.scope, it));
     }
+
     for attempt in 1..=ATTEMPTS {
         let planned = evaluate(&*access.reader, view, HOLD_LIMIT, |view| {
-            plan(view, &local, &reconciler.owner, &pass.scope)
+            let mut planned = plan(view, &local, &reconciler.owner, &pass.scope)?;
+            planned.commands = frozen.restrict(view, planned.commands)?;
+            Ok(planned)
         })
         .await?;
         report.conflicts = planned.conflicts;
@@ -106,14 +117,11 @@ pub async fn run(
         report.commands += proposed.commands;
         report.entries += proposed.entries;
         report.refused += proposed.refused.len() + proposed.denied.len();
-        if let Some((_, error)) = proposed.denied.first() {
-            warn!(%error, rows = proposed.denied.len(), "server refuses registrations; give them or the agent a token");
-        }
-        for (_, refusal) in &proposed.refused {
-            warn!(error = %refusal, "catalog rejected a row, retrying later");
-        }
-        for (_, error) in &proposed.too_large {
-            error!(%error, "registration is too large for the log");
+        log_refusals(&proposed);
+
+        // A row that is rejected in the end must not keep all other instances of the node out of use.
+        if pass.scope.everything {
+            report.vouched = planned.failed_at;
         }
         if !proposed.is_stale {
             break;
@@ -125,6 +133,38 @@ pub async fn run(
     Ok(report)
 }
 
+/// The registrations that their tokens keep out of the catalog, and those that stay there without their token.
+fn judge_tokens(
+    view: &View,
+    tokens: Tokens<'_>,
+    owner: &Owner,
+    scope: &Scope,
+) -> catalog::Held<(Vec<LeftOut>, Frozen)> {
+    let node = NodeKey::new(Tenant::DEFAULT, tokens.local.node());
+    let mut frozen = Frozen::default();
+    let mut left_out = Vec::new();
+
+    for candidate in tokens.left_out(view, owner, scope)? {
+        if !frozen.adopt(view, &node, owner, &candidate)? {
+            left_out.push(candidate);
+        }
+    }
+
+    Ok((left_out, frozen))
+}
+
+fn log_refusals(proposed: &Reconciled) {
+    if let Some((_, error)) = proposed.denied.first() {
+        warn!(%error, rows = proposed.denied.len(), "server refuses registrations; give them or the agent a token");
+    }
+    for (_, refusal) in &proposed.refused {
+        warn!(error = %refusal, "catalog rejected a row, retrying later");
+    }
+    for (_, error) in &proposed.too_large {
+        error!(%error, "registration is too large for the log");
+    }
+}
+
 /// A view that has the tokens of the definitions, if they exist. Alias checks read with those of all registrations.
 async fn with_tokens(
     reader: &dyn Reader,
@@ -132,12 +172,12 @@ async fn with_tokens(
     tokens: Tokens<'_>,
     scope: &Scope,
 ) -> Result<Arc<View>, ReadError> {
-    // Servers report an agent that has a service without a token for it.
-    if scope.everything || view.is_filtered() && !scope.instances.is_empty() {
-        let all = Scope { everything: true, ..Scope::default() };
-        reader.configure_tokens("registrations", tokens.of_scope(&all, false));
+    // Servers report the tokens that end. The results of checks change none, and are by far the most passes.
+    if scope.everything || !scope.instances.is_empty() {
+        reader.configure_tokens("registrations", tokens.in_use());
     }
-    rutter_core::with_tokens(reader, view, &tokens.of_scope(scope, true)).await
+
+    rutter_core::with_tokens(reader, view, &tokens.of_files_in(scope)).await
 }
 
 /// Makes this pass treat a registration as removed.

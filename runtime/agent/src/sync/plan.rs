@@ -1,8 +1,9 @@
 //! Computes the commands that make the catalog match the registrations on this node. Pure.
 
 use crate::local::{Local, LocalCheck};
+use catalog::why::{LIVENESS, is_agent_down};
 use catalog::{CheckKey, Command, Held, InstanceKey, NodeKey, View};
-use model::{Check, CheckDefinition, Folded, Instance, Owner, Tenant, Text};
+use model::{Check, CheckDefinition, Folded, Index, Instance, Owner, Tenant, Text};
 use reconcile::{Conflict, Contested, Desired, DesiredNode, additions, reconcile};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -53,12 +54,18 @@ pub struct Plan {
     pub conflicts: Vec<Conflict>,
     /// Tags in the catalog that override the registered ones.
     pub tags: Vec<CatalogTags>,
+    /// The index at which the leader recorded that this node has failed, if the view has it as failed.
+    pub failed_at: Option<Index>,
 }
 
 /// Compares registrations with a view. Returns an error if rows must be fetched first.
 pub fn plan(view: &View, local: &Local, owner: &Owner, scope: &Scope) -> Held<Plan> {
     let node = NodeKey::new(Tenant::DEFAULT, local.node());
-    let mut planner = Planner { view, local, owner, scope, node, tags: Vec::new() };
+    let liveness = view.check(&node.check(&LIVENESS.into()))?;
+    let failed_at = liveness.filter(|row| is_agent_down(row)).map(|row| row.modified);
+
+    let has_failed = failed_at.is_some();
+    let mut planner = Planner { view, local, owner, scope, node, has_failed, tags: Vec::new() };
     let (instances, checks) = (planner.instances()?, planner.checks()?);
     let here = DesiredNode { name: local.node().clone(), address: Text::EMPTY, instances, checks };
     let wanted = Desired { nodes: vec![here] };
@@ -72,7 +79,7 @@ pub fn plan(view: &View, local: &Local, owner: &Owner, scope: &Scope) -> Held<Pl
     if !scope.everything {
         planner.removals(&mut commands)?;
     }
-    Ok(Plan { commands, conflicts: found.conflicts, tags: planner.tags })
+    Ok(Plan { commands, conflicts: found.conflicts, tags: planner.tags, failed_at })
 }
 
 struct Planner<'p> {
@@ -81,6 +88,7 @@ struct Planner<'p> {
     owner: &'p Owner,
     scope: &'p Scope,
     node: NodeKey,
+    has_failed: bool,
     tags: Vec<CatalogTags>,
 }
 
@@ -140,7 +148,8 @@ impl Planner<'_> {
             Box::new(CheckDefinition { deregister_critical_service_after: limit, ..only })
         });
         let Some(existing) = existing else { return check };
-        if held.unproven {
+        // A restart is usually brief, so the last status still holds. After a failure of the node, it proves nothing.
+        if held.unproven && !self.has_failed {
             check.status = existing.status.clone();
             check.output = existing.output.clone();
         } else if !changed && check.status == existing.status {

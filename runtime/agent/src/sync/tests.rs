@@ -583,7 +583,7 @@ fn the_interval_grows_each_time_the_cluster_doubles() {
     let (minute, now) = (Duration::from_secs(60), Moment::default());
     for (members, minutes) in [(0, 1), (128, 1), (129, 2), (256, 2), (257, 3), (5000, 7)] {
         let mut syncer = Syncer::new(now, minute);
-        syncer.surrounded(Surroundings { members, registered: None }, now);
+        syncer.surrounded(Surroundings { members, ..Surroundings::default() }, now);
         assert_eq!(syncer.scaled_interval(), minute * minutes, "{members}");
         let next = next_full_pass(&mut syncer, now);
         assert!((minute * minutes..minute * minutes * 2).contains(&next), "{members}: {next:?}");
@@ -593,7 +593,11 @@ fn the_interval_grows_each_time_the_cluster_doubles() {
 #[test]
 fn a_node_that_is_registered_anew_compares_everything_also_during_a_pass() {
     let (minute, now) = (Duration::from_secs(60), Moment::default());
-    let registered = |index| Surroundings { members: 2, registered: Some(Index(index)) };
+    let registered = |index| Surroundings {
+        members: 2,
+        registered: Some(Index(index)),
+        ..Surroundings::default()
+    };
     let mut syncer = Syncer::new(now, minute);
     assert!(syncer.begin(now).is_some());
     syncer.surrounded(registered(5), now);

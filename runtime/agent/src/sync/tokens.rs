@@ -2,18 +2,19 @@
 //!
 //! | registration | is left out |
 //! |---|---|
-//! | from a file, with a token | unless that token may register it |
+//! | from a file, with a token | if that token may not register it |
 //! | of a client | if it would replace another owner's row that its token may not write |
 //!
-//! So a client's service outlives its token, as far as the agent's own permissions reach.
+//! The end of a token is not the end of an instance. If the token of a definition no longer exists, the rows that the
+//! catalog has of it are [`Frozen`]: they stay as they are, and only the results of their checks are written.
 
 use super::Scope;
 use crate::local::{Local, Operation};
 use catalog::acl::{Access, Lack, Resource};
 use catalog::{Authorizer, Command, Held, NodeKey, Token, View};
 use model::acl::Secret;
-use model::{Folded, Owner, Tenant};
-use rutter_core::Denied;
+use model::{Check, Folded, Owner, Tenant};
+use rutter_core::{Denied, TokenInUse};
 use std::collections::BTreeSet;
 
 /// The registrations of this node with their tokens.
@@ -27,15 +28,107 @@ pub struct Tokens<'t> {
 /// A registration that is left out: the operation that removes it, and why.
 pub type LeftOut = (Operation, Denied);
 
+/// The rows that stay in the catalog although their token no longer exists, by case-folded ID.
+#[derive(Debug, Default)]
+pub struct Frozen {
+    instances: BTreeSet<Folded>,
+    checks: BTreeSet<Folded>,
+}
+
+impl Frozen {
+    /// Freezes the row of a registration that would be left out, if this agent has written it and only its token has
+    /// ended. Returns whether it has done so.
+    pub fn adopt(
+        &mut self,
+        view: &View,
+        node: &NodeKey,
+        owner: &Owner,
+        (operation, why): &LeftOut,
+    ) -> Held<bool> {
+        if *why != Denied::UnknownToken {
+            return Ok(false);
+        }
+
+        let (row_owner, ids, id) = match operation {
+            Operation::Deregister(id) => (
+                view.instance(&node.instance(id))?.map(|row| &row.owner),
+                &mut self.instances,
+                id.fold(),
+            ),
+            Operation::DeregisterCheck(id) => {
+                (view.check(&node.check(id))?.map(|row| &row.owner), &mut self.checks, id.fold())
+            }
+            _ => return Ok(false),
+        };
+
+        let is_registered = row_owner == Some(owner);
+        if is_registered {
+            ids.insert(id);
+        }
+
+        Ok(is_registered)
+    }
+
+    /// Whether no row is frozen.
+    pub fn is_empty(&self) -> bool {
+        self.instances.is_empty() && self.checks.is_empty()
+    }
+
+    /// Reduces the commands about frozen rows to the results of their checks.
+    pub fn restrict(&self, view: &View, commands: Vec<Command>) -> Held<Vec<Command>> {
+        let mut allowed = Vec::with_capacity(commands.len());
+
+        for command in commands {
+            match command {
+                Command::PutInstance(instance) if self.instances.contains(&instance.id.fold()) => {}
+                Command::PutCheck(new) if self.checks.contains(&new.id.fold()) => {
+                    let key = NodeKey::new(Tenant::DEFAULT, &new.node).check(&new.id);
+                    let Some(old) = view.check(&key)? else { continue };
+
+                    let result =
+                        Check { status: new.status, output: new.output, ..old.claim.clone() };
+                    if result != old.claim {
+                        allowed.push(Command::PutCheck(Box::new(result)));
+                    }
+                }
+                other => allowed.push(other),
+            }
+        }
+
+        Ok(allowed)
+    }
+}
+
 impl<'t> Tokens<'t> {
-    /// The different tokens of the registrations in a scope; with `only_files`, of those from files.
-    pub fn of_scope(self, scope: &Scope, only_files: bool) -> Vec<Token> {
+    /// The different tokens of all registrations, each with the first that uses it.
+    pub fn in_use(self) -> Vec<TokenInUse> {
+        let of_instances = self.local.instances().filter_map(|(id, instance)| {
+            Some((self.of_instance(id)?.1, "service", instance.id.as_str()))
+        });
+        let of_checks = self
+            .local
+            .checks()
+            .filter_map(|(id, held)| Some((self.of_check(id)?.1, "check", held.check.id.as_str())));
+
+        let mut seen = BTreeSet::new();
+        let mut in_use = Vec::new();
+        for (secret, kind, id) in of_instances.chain(of_checks) {
+            if seen.insert(secret.0.as_str()) {
+                in_use.push(TokenInUse::new(Token::new(&secret.0), format!("the {kind} {id}")));
+            }
+        }
+
+        in_use
+    }
+
+    /// The different tokens of the definitions from files in a scope.
+    pub fn of_files_in(self, scope: &Scope) -> Vec<Token> {
         let (instances, checks) = self.ids(scope);
         let all = instances
             .iter()
             .map(|id| self.of_instance(id))
             .chain(checks.iter().map(|id| self.of_check(id)));
-        distinct(all.flatten().filter(|(is_defined, _)| *is_defined || !only_files))
+        distinct(all.flatten().filter(|(is_defined, _)| *is_defined))
     }
 
     /// The different tokens of the registrations that these commands write.

@@ -10,12 +10,12 @@ use crate::protocol::authority::{Operation as OfAuthority, Signing};
 use crate::protocol::federation::Operation as OfSites;
 use catalog::acl::{Access, Change, Resource};
 use catalog::{Command, Outcome, Reply, View, format};
-use model::acl::Kind;
+use model::acl::{Kind, Secret};
 use model::{Author, Folded, Origin, Owner, SessionId, Tenant, Timestamp};
 use prost::Message;
 use rutter_core::{
     ApiResponse, Backup, Backups, Committed, Consistency, Credential, Membership, Proposal,
-    ServerRef, WriteError,
+    SaveRequest, ServerRef, WriteError,
 };
 use std::sync::atomic::Ordering::Relaxed;
 use uuid::Uuid;
@@ -48,7 +48,10 @@ impl Agents {
             }
             Operation::ReleaseName(()) => self.release_name(sender).await,
             Operation::Save(save) => {
-                let backup = self.backups.save(OWN, save.is_stale).await?;
+                let secret =
+                    save.secret.and_then(|mut it| it.secrets.pop()).map(|it| Secret(it.into()));
+                let request = SaveRequest { credential: OWN, is_stale: save.is_stale, secret };
+                let backup = self.backups.save(request).await?;
                 let index = backup.index.0;
                 self.backups.pages.keep(save.id, backup);
                 Ok(Response { index, ..Response::default() })
@@ -60,8 +63,7 @@ impl Agents {
             }
             Operation::AdmitBackup(origin) => {
                 let origin = Uuid::from_slice(&origin).map_err(|_| Failure::too_new())?;
-                self.backups.admit(origin).await?;
-                Ok(Response::default())
+                Ok(Response::admitting(self.backups.admit(origin).await?))
             }
             Operation::ListServers(()) => {
                 let servers = self.members.servers_at_leader(OWN).await?;

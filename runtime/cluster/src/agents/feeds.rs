@@ -12,11 +12,12 @@ use crate::protocol::agents::{
     Cause, Failure, Follow, HEARTBEAT, LARGE_BYTES, Relayed, Response, Server, decode_interests,
     encode_interests, millis,
 };
+use crate::protocol::conditions::follower_key;
 use bytes::Bytes;
-use catalog::{Interest, Interests, Position, Token, format};
+use catalog::{Interest, Interests, Position, format};
 use consensus::Consensus;
 use model::Index;
-use rutter_core::{Consistency, Reader};
+use rutter_core::{Consistency, Reader, TokenInUse};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -103,6 +104,30 @@ impl Feeds {
     /// The agents that follow this server, or did so until some seconds ago.
     pub(super) fn subscribers(&self) -> MutexGuard<'_, HashMap<u64, Subscriber>> {
         self.subscribers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The keys of the agents of this datacenter that have a request here, or have just had one.
+    pub(super) fn followers(&self) -> Vec<u64> {
+        // A feed is locked while its request waits.
+        let is_in_use = |feed: &tokio::sync::Mutex<Feed>| match feed.try_lock() {
+            Ok(feed) => feed.used.elapsed() < HEARTBEAT || feed.has_unsent(),
+            Err(_) => true,
+        };
+        let in_use: Vec<u64> = self
+            .lock()
+            .iter()
+            .filter(|(_, feed)| is_in_use(feed))
+            .map(|(agent, _)| *agent)
+            .collect();
+
+        let subscribers = self.subscribers();
+        let senders = in_use.iter().filter_map(|agent| subscribers.get(agent)).map(|it| &it.sender);
+        let key = |sender: &Sender| match sender.name.as_str() {
+            "" => follower_key(&sender.peer.address.to_string()),
+            name => follower_key(name),
+        };
+
+        senders.filter(|sender| !sender.is_relayed && !sender.is_server).map(key).collect()
     }
 
     /// For ever: wakes the agents that changes concern.
@@ -382,6 +407,6 @@ pub(super) struct Subscriber {
     pub sender: Sender,
     pub interests: Interests,
     /// Those of its configuration and its registrations.
-    pub tokens: Arc<Vec<Token>>,
+    pub tokens: Arc<Vec<TokenInUse>>,
     pub noted: Instant,
 }

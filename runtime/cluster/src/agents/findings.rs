@@ -5,11 +5,14 @@
 use super::feeds::{Feeds, Subscriber};
 use super::sender::{Sender, rules};
 use super::writes::node_of;
-use catalog::{Exposure, Interest, View, Visibility};
+use crate::machine::Published;
+use crate::tokens_in_use;
+use catalog::{Exposure, Interest, Token, View, Visibility};
 use model::{Folded, Owner, Tenant};
-use rutter_core::{Condition, ConditionKind, Reader};
+use rutter_core::{Condition, ConditionKind};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::atomic::Ordering::Acquire;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -44,14 +47,38 @@ type Refusals = BTreeMap<(IpAddr, Topic, String), (String, Instant)>;
 
 /// The findings of one server.
 pub(crate) struct Findings {
-    reader: Arc<dyn Reader>,
+    published: Arc<Published>,
     feeds: Arc<Feeds>,
     refusals: Mutex<Refusals>,
 }
 
 impl Findings {
-    pub fn new(reader: Arc<dyn Reader>, feeds: Arc<Feeds>) -> Findings {
-        Findings { reader, feeds, refusals: Mutex::default() }
+    pub fn new(published: Arc<Published>, feeds: Arc<Feeds>) -> Findings {
+        Findings { published, feeds, refusals: Mutex::default() }
+    }
+
+    /// Whether the cluster has ACLs.
+    pub fn has_acls(&self) -> bool {
+        self.published.view.load().acl_settings().is_some()
+    }
+
+    /// The keys of the agents that follow this server now.
+    pub fn followers(&self) -> Vec<u64> {
+        self.feeds.followers()
+    }
+
+    /// The findings about the tokens that this server uses itself, under its name.
+    pub fn of_own_tokens(&self, node: &str) -> Vec<Condition> {
+        // Until it has caught up, a server may lack the newest tokens.
+        if self.published.is_recovering.load(Acquire) {
+            return Vec::new();
+        }
+
+        let view = self.published.view.load_full();
+        let now = self.published.clock.time_of_day();
+        let tokens = self.published.tokens_in_use.lock().unwrap_or_else(PoisonError::into_inner);
+
+        tokens.iter().filter_map(|used| tokens_in_use::condition(&view, node, used, now)).collect()
     }
 
     /// Notes that a request was refused for this cause.
@@ -78,7 +105,7 @@ impl Findings {
 
     /// All findings now.
     pub fn conditions(&self, listed: &[gossip::Member], cluster: Option<u128>) -> Vec<Condition> {
-        let view = self.reader.view();
+        let view = self.published.view.load_full();
         let clients = listed
             .iter()
             .filter(|it| crate::tags::is_client(it) && it.status == gossip::Status::Alive);
@@ -117,7 +144,15 @@ impl Findings {
             .iter()
             .map(|it| ((name(&it.sender.name, it.sender.peer.address), it.sender.is_relayed), it))
             .collect();
+
+        let now = self.published.clock.time_of_day();
         for ((node, _), follower) in subscribers {
+            // The servers of another datacenter report on its nodes.
+            if !follower.sender.is_relayed && !follower.sender.is_server {
+                let ending = |used| tokens_in_use::condition(&view, &node, used, now);
+                conditions.extend(follower.tokens.iter().filter_map(ending));
+            }
+
             conditions.extend(
                 follower
                     .needs(&view)
@@ -146,7 +181,7 @@ impl Subscriber {
         }
         let Some(node) = sender.node(view).filter(|_| !sender.is_server) else { return Vec::new() };
         let mut visibility = Visibility::new(view, Exposure::OwnNode, Some(node.clone()));
-        self.tokens.iter().for_each(|token| visibility.add_token(view, token));
+        self.tokens.iter().for_each(|it| visibility.add_token(view, &it.token));
         let has_token = sender.own.as_ref().is_some_and(|token| !token.is_anonymous());
         let beyond = if rules.are_trusted {
             ConditionKind::AgentTrusted
@@ -159,7 +194,10 @@ impl Subscriber {
             false => ConditionKind::AgentWithoutToken,
         };
         let mut needs = BTreeMap::new();
-        if !sender.tokens.iter().any(|token| view.authorizer(token).node_write(node.as_str())) {
+        // A token that no longer exists has a finding of its own, with the better remedy.
+        let has_lost_token = sender.own.as_ref().is_some_and(|it| view.authorizer(it).is_unknown());
+        let may_write = |token: &Token| view.authorizer(token).node_write(node.as_str());
+        if !has_lost_token && !sender.tokens.iter().any(may_write) {
             needs.insert(on_own_node, "has no token that may write its node".to_owned());
         }
         for owner in self.owners(view, &node) {
@@ -173,6 +211,12 @@ impl Subscriber {
                 } else {
                     beyond
                 };
+
+                // An instance that the agent has registered validly stays without a token, and so needs none.
+                if kind == ConditionKind::AgentRefused && owner.as_agent().is_some() {
+                    continue;
+                }
+
                 needs.entry(kind).or_insert_with(|| {
                     format!("has no token that may write all services of {owner}")
                 });

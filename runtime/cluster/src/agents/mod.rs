@@ -31,7 +31,7 @@ mod writes;
 use crate::backups::ServerBackups;
 use crate::members::Members;
 use crate::network::AgentHandler;
-use crate::protocol::agents::{Cause, Failure, Operation, Request, Response};
+use crate::protocol::agents::{Cause, Failure, Follow, Operation, Request, Response};
 use crate::protocol::authority::Operation::Sign;
 use crate::writer::Writer;
 use bytes::Bytes;
@@ -77,6 +77,12 @@ impl Agents {
             request.operation.as_ref().and_then(topic).filter(|topic| {
                 sender.is_older || sender.own.is_some() || *topic == Topic::Snapshot
             });
+
+        // The agent repeats a refused write with its new tokens. If that fails too, it is reported again.
+        if let Some(Operation::Follow(Follow { configured: Some(_), .. })) = &request.operation {
+            self.members.agents.allowed(&sender, Topic::Write);
+        }
+
         let result = self.authorize_and_execute(&sender, request).await;
         let is_shut_out = || {
             self.access

@@ -45,6 +45,7 @@ pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Resu
                 sender.require(view, Resource::Service, &it.service, Write)
             }
             Some(OfAuthority::Configure(_)) => require(Resource::Operator, Write),
+            Some(OfAuthority::KeepKey(_)) => require(Resource::Acl, Write),
             None | Some(OfAuthority::Create(()) | OfAuthority::Sign(_)) => Ok(()),
         },
         Operation::Sites(request) => match &request.operation {

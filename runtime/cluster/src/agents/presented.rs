@@ -5,18 +5,22 @@ use crate::protocol::agents::{Cause, Failure, Follow, Relayed, Tokens};
 use catalog::{Exposure, Interests, Token, View, Visibility};
 use model::Folded;
 use net::peers::Peer;
+use rutter_core::TokenInUse;
 use std::sync::Arc;
 
 /// The most tokens of each kind, and the most bytes of their secrets together.
 const MAX_TOKENS: usize = 2 * crate::protocol::agents::MAX_TOKENS;
 const MAX_BYTES: usize = 16 << 20;
 
+/// The most characters that are kept of what a token is used for.
+const MAX_PURPOSE: usize = 256;
+
 /// What a feed knows about the rights of its agent.
 #[derive(Default)]
 pub(super) struct Presented {
     of_clients: Vec<Token>,
     bytes: usize,
-    pub configured: Arc<Vec<Token>>,
+    pub configured: Arc<Vec<TokenInUse>>,
     failovers: Relayed,
     /// The last visibility, while tokens and queries were only added since.
     latest: Option<Latest>,
@@ -58,7 +62,11 @@ impl Presented {
         }
         self.of_clients.extend(request.tokens.iter().flat_map(Tokens::read));
         if let Some(tokens) = &request.configured {
-            self.configured = Arc::new(tokens.read().collect());
+            let purposes = request.purposes.iter().map(|it| it.chars().take(MAX_PURPOSE).collect());
+            let purposes = purposes.chain(std::iter::repeat("its configuration".to_owned()));
+            let in_use =
+                tokens.read().zip(purposes).map(|(token, purpose)| TokenInUse { token, purpose });
+            self.configured = Arc::new(in_use.collect());
         }
         self.failovers = failovers;
         Ok(())
@@ -100,7 +108,7 @@ impl Presented {
             if !sender.is_older && !sender.is_relayed {
                 visibility.add_exclusions(view);
             }
-            self.configured.iter().for_each(|token| visibility.add_token(view, token));
+            self.configured.iter().for_each(|it| visibility.add_token(view, &it.token));
             for (secret, service) in
                 self.failovers.tokens.secrets.iter().zip(&self.failovers.services)
             {

@@ -4,14 +4,14 @@
 //!
 //! | it may | when |
 //! |---|---|
-//! | remove its own rows, and report its own checks as critical | always: a lost token must not keep dead instances in use |
+//! | remove its own rows, and report the results of its own checks | always: a lost token must neither keep dead instances in use, nor healthy ones out of use |
 //! | write its node with instances and checks | it has no `acl.tokens.agent`, and the cluster does not require one |
 //! | write all that sources and sinks do | agents are trusted, unless its token is invalid |
 
 use super::sender::Sender;
 use catalog::acl::{Forbidden, quotas};
 use catalog::{Authorizer, Claim, Command, Entry, NodeKey, Outcome, Reply, Token, View};
-use model::{Folded, NodeName, Origin, Owner, Status, Tenant, Text};
+use model::{Folded, NodeName, Origin, Owner, Tenant, Text};
 use rutter_core::Denied;
 use std::cell::LazyCell;
 use std::net::SocketAddr;
@@ -112,7 +112,7 @@ fn is_own_right(
 ) -> bool {
     let Some(node) = node.filter(|_| entry.claim == Claim::Reconcile) else { return false };
     let (rules, is_of_node) = (sender.rules(view), node_of(&entry.owner).is_some());
-    if is_of_node && withdraws(view, &entry.owner, command) {
+    if is_of_node && maintains(view, &entry.owner, command) {
         return true;
     }
     match &sender.own {
@@ -129,15 +129,15 @@ fn is_own_right(
     }
 }
 
-/// Whether a command only takes rows of this owner out of use.
-fn withdraws(view: &View, owner: &Owner, command: &Command) -> bool {
+/// Whether a command only removes rows of this owner, or reports the result of one of its checks.
+fn maintains(view: &View, owner: &Owner, command: &Command) -> bool {
     match command {
         Command::RemoveInstance(..) | Command::RemoveCheck(..) => true,
-        Command::PutCheck(new) if new.status == Status::Critical => {
-            let old = view.check(&NodeKey::new(Tenant::DEFAULT, &new.node).check(&new.id));
-            old.ok()
-                .flatten()
-                .is_some_and(|old| old.owner == *owner && old.instance == new.instance)
+        Command::PutCheck(new) => {
+            let key = NodeKey::new(Tenant::DEFAULT, &new.node).check(&new.id);
+            let Ok(Some(old)) = view.check(&key) else { return false };
+
+            old.owner == *owner && old.instance == new.instance
         }
         _ => false,
     }

@@ -6,11 +6,12 @@
 //! | what every node does: its cache of certificates, and when they are due | here |
 //! | what a server does: signing, rotating, keeping the active key | `signer` |
 //! | what a certificate states, and which names are refused | `terms` |
-//! | the next list of roots | `rotation` |
+//! | the next list of roots; what links a certificate to each of them | `rotation`; `chain` |
 //! | the files of the keys, and how keys reach other servers | `keys`, `exchange` |
 //!
 //! Decision 0029.
 
+mod chain;
 mod exchange;
 mod keys;
 mod metrics;

@@ -119,7 +119,12 @@ fn algorithm(kind: KeyKind) -> Algorithm {
     }
 }
 
-fn terms(authority: &Authority, now: i64, not_after: i64) -> Result<Terms, CertificateError> {
+/// What a root states, or a link to one.
+pub(super) fn terms(
+    authority: &Authority,
+    now: i64,
+    not_after: i64,
+) -> Result<Terms, CertificateError> {
     // 53 bits, because clients read `SerialNumber` as a number of JSON.
     let serial = (pki::random_serial().map_err(unavailable)? >> 75).max(1);
     Ok(Terms {

@@ -1,5 +1,6 @@
 //! What a server does as the authority. Every server signs with its own copy of the key, also without a leader.
 
+use super::chain;
 use super::exchange::{Exchange, NotFetched};
 use super::keys::Keys;
 use super::rotation::{self, BACKDATED_SECONDS};
@@ -14,7 +15,8 @@ use model::authority::{Authority, Root, Settings};
 use model::{Author, Index, Origin, Owner, Row};
 use pki::{Certificate, Issuer, Key, PublicKey, Terms};
 use rutter_core::{
-    AuthorityChange, BoxFuture, CatalogAccess, CertificateError, Consistency, Credential, Proposal,
+    AuthorityChange, BoxFuture, CatalogAccess, CertificateError, Condition, ConditionKind,
+    Consistency, Credential, Proposal,
 };
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -74,6 +76,35 @@ impl Signer {
         self.stored().is_some_and(|row| row.active().is_some_and(lacks))
     }
 
+    /// The finding if this server lacks the key of the active root, and does not get it from the others now.
+    pub async fn condition(&self) -> Option<Condition> {
+        let is_enabled = self.setup.is_enabled.load(std::sync::atomic::Ordering::Relaxed);
+        let authority = self.stored().filter(|_| is_enabled)?;
+        let root = authority.active()?;
+
+        let (cause, remedy) = match self.exchange.fetch(&root.key).await.err()? {
+            NotFetched::Lost => (
+                "no server has the key of the active root".to_owned(),
+                format!("{FORCE}, or restore a complete snapshot with its secret"),
+            ),
+            NotFetched::Unreached(servers) => (
+                format!(
+                    "only the servers at {} may have the key of the active root",
+                    servers.join(", ")
+                ),
+                format!("start them, or if they are gone for good {FORCE}"),
+            ),
+        };
+
+        let text = format!("{cause}, so the certificate authority cannot sign with that root");
+        Some(ConditionKind::RootKeyMissing.about("", text).with_remedy(remedy))
+    }
+
+    /// Stores the key of a root on a majority of the servers. It is removed after a day unless a root needs it.
+    pub async fn keep_key(&self, key: Key) -> Result<(), CertificateError> {
+        self.exchange.spread(key).await.map_err(unavailable)
+    }
+
     /// The time of day in seconds since 1970.
     async fn now(&self) -> i64 {
         let _else_by_this_clock = tokio::time::timeout(COMPARISON_WAIT, self.clock.known()).await;
@@ -94,15 +125,23 @@ impl Signer {
         operation: Operation,
         requester: Requester,
     ) -> Result<Signed, CertificateError> {
-        let mut authority = self.created().await?;
-        match operation {
-            Operation::Create(()) => {}
-            Operation::Sign(signing) => return self.sign(&authority, &signing, requester).await,
-            Operation::Configure(change) => {
-                let change = change.read().ok_or_else(|| refused("unreadable settings"))?;
-                authority = self.change(Some(change)).await?;
+        let authority = match operation {
+            Operation::Create(()) => self.created().await?,
+            Operation::Sign(signing) => {
+                return self.sign(&*self.created().await?, &signing, requester).await;
             }
-        }
+            Operation::Configure(change) => {
+                self.created().await?;
+                let change = change.read().ok_or_else(|| refused("unreadable settings"))?;
+                self.change(Some(change)).await?
+            }
+            // The restore that follows brings the authority, so none is created for it.
+            Operation::KeepKey(pem) => {
+                let key = Key::from_pem(pem.secrets.concat().as_bytes()).map_err(refused)?;
+                return self.keep_key(key).await.map(|()| Signed::default());
+            }
+        };
+
         Ok(Signed { index: authority.modified.0, ..Signed::default() })
     }
 
@@ -187,14 +226,14 @@ impl Signer {
     }
 
     /// The active root with its key.
-    async fn issuer(&self, authority: &Authority) -> Result<Issuer, CertificateError> {
+    pub async fn issuer(&self, authority: &Authority) -> Result<Issuer, CertificateError> {
         let root = authority.active().ok_or_else(|| unavailable("the authority has no root"))?;
         let key = self.exchange.fetch(&root.key).await.map_err(|cause| {
             let file = format!("ca/{}.pem", root.key);
             unavailable(match cause {
                 NotFetched::Lost => format!(
-                    "the key of the active root is lost: no server has {file} in its data directory, and snapshots do \
-                     not contain it. Put the file back and restart that server, or {FORCE}"
+                    "the key of the active root is lost: no server has {file} in its data directory. Restore a \
+                     complete snapshot with its secret, put the file back and restart that server, or {FORCE}"
                 ),
                 NotFetched::Unreached(servers) => format!(
                     "this server lacks the key of the active root ({file}), and did not get it from {}. Start them, or \
@@ -203,10 +242,32 @@ impl Signer {
                 ),
             })
         })?;
-        let certificate =
-            Certificate::from_pem(root.certificate.as_bytes()).map_err(unavailable)?;
-        Issuer::new(certificate, Key::from_pem(key.as_bytes()).map_err(unavailable)?)
-            .map_err(unavailable)
+
+        issuer_with(root, &key).map_err(unavailable)
+    }
+
+    /// A root with its key, if that is on this server.
+    fn local_issuer(&self, root: &Root) -> Option<Issuer> {
+        issuer_with(root, &self.exchange.keys.get(&root.key)?).ok()
+    }
+
+    /// The root that signs a certificate, with its position in the list.
+    ///
+    /// If the key of the active root is missing, a node gets its certificate from the newest listed root whose key is
+    /// here. Otherwise the cluster would lose its leader, which it needs in order to get a new root.
+    async fn signing_root(
+        &self,
+        authority: &Authority,
+        is_for_node: bool,
+    ) -> Result<(usize, Issuer), CertificateError> {
+        match self.issuer(authority).await {
+            Ok(issuer) => Ok((authority.roots.len() - 1, issuer)),
+            Err(missing) if is_for_node => {
+                let mut listed = authority.roots.iter().enumerate().rev();
+                listed.find_map(|(at, root)| Some((at, self.local_issuer(root)?))).ok_or(missing)
+            }
+            Err(missing) => Err(missing),
+        }
     }
 
     async fn sign(
@@ -217,22 +278,41 @@ impl Signer {
     ) -> Result<Signed, CertificateError> {
         let names = terms::names(signing, requester, &self.setup, &authority.trust_domain())?;
         let subject = PublicKey::from_der(&signing.public_key).map_err(refused)?;
-        let (issuer, now) = (self.issuer(authority).await?, self.now().await);
-        let Some(root) = authority.active().filter(|root| root.not_after > now) else {
+        let is_for_node = signing.service.is_empty();
+        let (position, issuer) = self.signing_root(authority, is_for_node).await?;
+
+        let now = self.now().await;
+        let root_end = authority.roots[position].not_after;
+        if root_end <= now {
             return Err(unavailable(format!("the active root has expired; {ROTATE}")));
-        };
+        }
+
         let terms = Terms {
             serial: pki::random_serial().map_err(unavailable)?,
             not_before: now - BACKDATED_SECONDS,
-            not_after: now.saturating_add(authority.settings.leaf_lifetime).min(root.not_after),
+            not_after: now.saturating_add(authority.settings.leaf_lifetime).min(root_end),
             ..names
         };
-        let chain =
-            issuer.sign(&terms, &subject).map_err(refused)?.pem() + root.cross_signed.as_str();
-        let uri = terms.uri.unwrap_or_default();
-        let roots = authority.roots.iter().filter(|_| signing.service.is_empty());
-        let roots = roots.map(|root| root.certificate.as_str()).collect();
-        Ok(Signed { chain, uri, root: root.id.to_string(), index: authority.modified.0, roots })
+        let mut chain = issuer.sign(&terms, &subject).map_err(refused)?.pem();
+        chain.extend(chain::stored_links(authority, position));
+
+        let mut roots = String::new();
+        if is_for_node {
+            let issuer_of = |root: &Root| self.local_issuer(root);
+            chain += &chain::direct_links(authority, position, issuer_of, now..terms.not_after);
+            roots.extend(authority.roots.iter().map(|root| root.certificate.as_str()));
+        }
+
+        // The receiver renews as soon as another root than this one is active, also if a former root has signed.
+        let root = authority.active().map(|root| root.id.to_string()).unwrap_or_default();
+
+        Ok(Signed {
+            chain,
+            uri: terms.uri.unwrap_or_default(),
+            root,
+            index: authority.modified.0,
+            roots,
+        })
     }
 
     /// For ever: gets the key of the active root, warns of its end, and as the leader replaces it and removes former ones.
@@ -299,8 +379,10 @@ impl Signer {
 
     /// Removes former roots and their keys. Returns the time until the next root is to be removed.
     async fn prune(&self, authority: Arc<Row<Authority>>, now: i64) -> Duration {
-        let is_leader = self.access.reader.leadership().is_leader;
-        if let Some(next) = rotation::pruned(&authority, now).filter(|_| is_leader)
+        // While the key of the active root is missing, the nodes depend on a former one.
+        let may_remove = self.access.reader.leadership().is_leader && !self.lacks_key();
+        if may_remove
+            && let Some(next) = rotation::pruned(&authority, now)
             && let Err(error) = self.write(next, authority.modified).await
         {
             warn!(%error, "former roots not removed");
@@ -316,6 +398,10 @@ impl Signer {
             left => Duration::from_secs(left.unsigned_abs()),
         })
     }
+}
+
+fn issuer_with(root: &Root, key: &str) -> Result<Issuer, pki::Error> {
+    Issuer::new(Certificate::from_pem(root.certificate.as_bytes())?, Key::from_pem(key.as_bytes())?)
 }
 
 impl Server for Signer {

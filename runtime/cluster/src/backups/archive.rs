@@ -2,7 +2,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `meta.json` | Consul's fields, and under `Rutter` the cluster and the time |
+//! | `meta.json` | Consul's fields, and under `Rutter` the cluster, the time, and perhaps the encrypted key of the active root |
 //! | `state.bin` | a snapshot of the catalog, in our own format |
 //! | `SHA256SUMS` | the sums of both, as `sha256sum` prints them |
 //!
@@ -51,6 +51,16 @@ pub struct Archive {
     pub size: u64,
     /// The tables of the state.
     pub contents: Contents,
+    /// The key of the active root, encrypted by the operator's secret. It is empty if the archive was saved with a
+    /// secret and the cluster had no authority, and `None` if the archive is not complete.
+    pub sealed_key: Option<String>,
+}
+
+/// What `meta.json` says.
+struct Meta {
+    provenance: Provenance,
+    id: String,
+    sealed_key: Option<String>,
 }
 
 /// Why an archive cannot be used. The texts begin like Consul's.
@@ -87,7 +97,12 @@ impl From<io::Error> for ArchiveError {
 }
 
 /// Writes the archive of a view. The state is encoded twice, because its size comes first.
-pub(super) fn write(view: &View, provenance: Provenance, out: &mut dyn Write) -> io::Result<()> {
+pub(super) fn write(
+    view: &View,
+    provenance: Provenance,
+    sealed_key: Option<String>,
+    out: &mut dyn Write,
+) -> io::Result<()> {
     let Provenance { cluster, term, time_ms } = provenance;
     let mut counted = Counted(0);
     format::write_snapshot(view, &mut counted)?;
@@ -95,11 +110,17 @@ pub(super) fn write(view: &View, provenance: Provenance, out: &mut dyn Write) ->
     if size > tar::MAX_FILE_BYTES {
         return Err(io::Error::other("the catalog is larger than the 8 GiB of an archive"));
     }
-    let meta = json!({
+    let mut meta = json!({
         "Version": 1, "ID": format!("{term}-{index}-{time_ms}"), "Index": index, "Term": term,
         "Peers": null, "Configuration": { "Servers": [] }, "ConfigurationIndex": 0, "Size": size,
         "Rutter": { "Cluster": cluster.simple().to_string(), "UnixMilliseconds": time_ms },
     });
+
+    // Not a file of its own, because older versions and Consul's tools refuse an archive with a further file.
+    if let Some(key) = sealed_key {
+        meta["Rutter"]["SealedKey"] = key.into();
+    }
+
     let meta = format!("{meta}\n");
     let mut out = GzEncoder::new(out, Compression::fast());
     let small = |out: &mut GzEncoder<_>, name, text: &str| {
@@ -150,7 +171,7 @@ pub(super) fn read(source: &mut dyn Read, copy: &mut dyn Write) -> Result<Archiv
     // The checksum of gzip is at the very end.
     io::copy(&mut source.take(MAX_SMALL_FILE), &mut io::sink())?;
     let missing = |name| ArchiveError::Damaged(format!("it has no file {name}"));
-    let ((provenance, id), meta) = meta.ok_or_else(|| missing(META))?;
+    let (Meta { provenance, id, sealed_key }, meta) = meta.ok_or_else(|| missing(META))?;
     let ((contents, sum), size) = state.ok_or_else(|| missing(STATE))?;
     let sums = sums.ok_or_else(|| missing(SUMS))?;
     let sums = String::from_utf8_lossy(&sums);
@@ -159,7 +180,7 @@ pub(super) fn read(source: &mut dyn Read, copy: &mut dyn Write) -> Result<Archiv
             return Err(ArchiveError::Damaged(format!("hash check failed for {name:?}")));
         }
     }
-    Ok(Archive { provenance, id, size, contents })
+    Ok(Archive { provenance, id, size, contents, sealed_key })
 }
 
 /// Checks the header of gzip, with the errors of Go's library.
@@ -186,14 +207,16 @@ fn read_small(source: &mut dyn Read, size: u64) -> Result<Vec<u8>, ArchiveError>
     Ok(bytes)
 }
 
-fn parse_meta(text: &[u8]) -> Result<(Provenance, String), ArchiveError> {
+fn parse_meta(text: &[u8]) -> Result<Meta, ArchiveError> {
     let damaged = || ArchiveError::Damaged(format!("its {META} is invalid"));
     let meta: Value = serde_json::from_slice(text).map_err(|_| damaged())?;
     let (id, term) = meta["ID"].as_str().zip(meta["Term"].as_u64()).ok_or_else(damaged)?;
     let own = meta.get("Rutter").ok_or(ArchiveError::OfConsul)?;
     let cluster = own["Cluster"].as_str().and_then(|text| text.parse().ok());
     let (cluster, time_ms) = cluster.zip(own["UnixMilliseconds"].as_u64()).ok_or_else(damaged)?;
-    Ok((Provenance { cluster, term, time_ms }, id.to_owned()))
+    let sealed_key = own["SealedKey"].as_str().map(str::to_owned);
+
+    Ok(Meta { provenance: Provenance { cluster, term, time_ms }, id: id.to_owned(), sealed_key })
 }
 
 fn read_state(

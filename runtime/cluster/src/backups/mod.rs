@@ -15,19 +15,24 @@ mod pages;
 pub(crate) mod restoring;
 mod tar;
 
+use crate::authority::Signer;
 use bytes::Bytes;
+use catalog::{RestoredAuthority, View};
 use consensus::Consensus;
 use model::Index;
+use model::acl::Secret;
 use pages::Pages;
-use restoring::Restorer;
+use pki::Key;
+use restoring::{Destination, Restorer};
 use rutter_core::{
     Backup, BackupError, Backups, BoxFuture, CatalogAccess, Consistency, Credential, ReadError,
-    Reader, RestoreRequest,
+    Reader, RestoreRequest, SaveRequest,
 };
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
 use std::time::SystemTime;
 use tokio::sync::{Semaphore, mpsc};
+use tracing::warn;
 use uuid::Uuid;
 
 pub use archive::{Archive, ArchiveError, Provenance, inspect_archive};
@@ -42,6 +47,7 @@ const PIECE_BYTES: usize = 256 << 10;
 pub(crate) struct ServerBackups {
     reader: Arc<dyn Reader>,
     consensus: Consensus,
+    signer: Arc<Signer>,
     saves: Arc<Semaphore>,
     restorer: Restorer,
     /// The archives that client agents are fetching.
@@ -49,30 +55,37 @@ pub(crate) struct ServerBackups {
 }
 
 impl ServerBackups {
-    pub fn new(access: &CatalogAccess, consensus: Consensus) -> ServerBackups {
+    pub fn new(access: &CatalogAccess, consensus: Consensus, signer: Arc<Signer>) -> ServerBackups {
         ServerBackups {
             reader: Arc::clone(&access.reader),
             consensus,
+            signer,
             saves: Arc::new(Semaphore::new(MAX_SAVES)),
             restorer: Restorer::new(Arc::clone(&access.writer)),
             pages: Pages::default(),
         }
     }
 
-    /// Refuses the archive of another cluster if it would replace what clients have written to this one.
+    /// Refuses the archive of another cluster if it would replace what clients have written to this one. Otherwise
+    /// decides which certificate authority the cluster has after the restore.
     ///
     /// So a new cluster accepts any archive, and afterwards the others of the same origin.
-    pub async fn admit(&self, origin: Uuid) -> Result<(), BackupError> {
+    pub async fn admit(&self, origin: Uuid) -> Result<RestoredAuthority, BackupError> {
         let view = self.reader.current(Consistency::Default).await?;
         let own = self.cluster()?;
+
+        // Without an authority there is nothing to keep, and the restore needs no newer format.
+        let has_authority = matches!(view.authority(), Ok(Some(_)));
+        let admitted =
+            |choice| Ok(if has_authority { choice } else { RestoredAuthority::OfBackup });
+
         if origin == own || view.restored_from() == Some(origin) {
-            return Ok(());
+            return admitted(RestoredAuthority::OfCluster);
         }
-        let Some(data) =
-            tokio::task::spawn_blocking(move || view.data_of_clients()).await.map_err(refused)?
-        else {
-            return Ok(());
-        };
+
+        let data = tokio::task::spawn_blocking(move || view.data_of_clients()).await;
+        let Some(data) = data.map_err(refused)? else { return admitted(RestoredAuthority::OfBoth) };
+
         Err(BackupError::Refused(format!(
             "the snapshot is of another cluster ({}, and this is {}), and this cluster has {data} of its own; nothing \
              changed. To replace all its data, use `rutter snapshot restore -force` or /v1/snapshot?force",
@@ -85,12 +98,20 @@ impl ServerBackups {
         self.consensus.status().cluster_id.map(Uuid::from_u128).ok_or(ReadError::NoLeader)
     }
 
-    async fn begin(&self, is_stale: bool) -> Result<Backup, BackupError> {
+    async fn begin(
+        &self,
+        SaveRequest { is_stale, secret, .. }: SaveRequest,
+    ) -> Result<Backup, BackupError> {
         let permit = Arc::clone(&self.saves).try_acquire_owned().map_err(|_| BackupError::Busy)?;
         let view = match is_stale && self.reader.is_complete() {
             true => self.reader.view(),
             false => self.reader.current(Consistency::Consistent).await?,
         };
+        let sealed_key = match secret {
+            Some(secret) => self.sealed_key(&view, secret).await?,
+            None => None,
+        };
+
         let time_ms = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
         let term = self.consensus.status().term;
         let provenance = Provenance { cluster: self.cluster()?, term, time_ms };
@@ -98,7 +119,7 @@ impl ServerBackups {
         let (index, view) = (view.index(), view.for_backup());
         tokio::task::spawn_blocking(move || {
             let mut out = BufWriter::with_capacity(PIECE_BYTES, Sending(&sender));
-            if let Err(error) = archive::write(&view, provenance, &mut out) {
+            if let Err(error) = archive::write(&view, provenance, sealed_key, &mut out) {
                 // Usually the error is that the receiver has gone.
                 let _ = sender.blocking_send(Err(refused(error)));
             }
@@ -106,15 +127,41 @@ impl ServerBackups {
         });
         Ok(Backup { index, pieces })
     }
+
+    /// The value of [`Archive::sealed_key`]. If the key is lost, the catalog is saved without it.
+    async fn sealed_key(&self, view: &View, secret: Secret) -> Result<Option<String>, BackupError> {
+        let Ok(Some(authority)) = view.authority() else { return Ok(Some(String::new())) };
+
+        let key = match self.signer.issuer(authority).await {
+            Ok(issuer) => issuer.into_key(),
+            Err(error) => {
+                warn!(%error, "the snapshot is saved without the key of the active root");
+                return Ok(None);
+            }
+        };
+
+        let sealed = tokio::task::spawn_blocking(move || key.seal(&secret.0)).await;
+        sealed.map_err(refused)?.map(Some).map_err(refused)
+    }
+}
+
+impl Destination for ServerBackups {
+    async fn admit(&self, _: Credential, origin: Uuid) -> Result<RestoredAuthority, BackupError> {
+        self.admit(origin).await
+    }
+
+    async fn keep_key(&self, _: Credential, key: Key) -> Result<(), BackupError> {
+        self.signer.keep_key(key).await.map_err(refused)
+    }
 }
 
 impl Backups for ServerBackups {
-    fn save(&self, _: Credential, is_stale: bool) -> BoxFuture<'_, Result<Backup, BackupError>> {
-        Box::pin(self.begin(is_stale))
+    fn save(&self, request: SaveRequest) -> BoxFuture<'_, Result<Backup, BackupError>> {
+        Box::pin(self.begin(request))
     }
 
     fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>> {
-        Box::pin(self.restorer.restore(request, |origin| self.admit(origin)))
+        Box::pin(self.restorer.restore(request, self))
     }
 }
 

@@ -6,17 +6,21 @@
 use super::archive::{self, Archive, ArchiveError};
 use super::refused;
 use bytes::{Buf, Bytes};
-use catalog::{Claim, Command, MAX_RESTORE_BYTES, Outcome, Protection, Restore, RestoreStep};
+use catalog::{
+    Claim, Command, MAX_RESTORE_BYTES, Outcome, Protection, Restore, RestoreStep, RestoredAuthority,
+};
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
+use model::acl::Secret;
 use model::{Author, Index, Owner, RequestKey, Tenant};
+use pki::Key;
 use rutter_core::{BackupError, Credential, Proposal, RestoreRequest, WriteError, Writer};
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, sleep};
-use tracing::info;
+use tracing::{info, warn};
 use uuid::Uuid;
 
 /// The size of a piece. Other writes wait for at most one.
@@ -26,6 +30,23 @@ const PIECE_BYTES: usize = 512 << 10;
 /// longer.
 const TIMEOUT: Duration = Duration::from_millis(catalog::REQUEST_WINDOW * 3 / 4);
 const PAUSE: Duration = Duration::from_millis(200);
+
+/// What a restore needs from a server besides writes.
+pub(crate) trait Destination: Sync {
+    /// Checks that an archive of the cluster with this ID may replace the catalog, and decides about the authority.
+    fn admit(
+        &self,
+        credential: Credential,
+        origin: Uuid,
+    ) -> impl Future<Output = Result<RestoredAuthority, BackupError>> + Send;
+
+    /// Stores the key of a root on a majority of the servers.
+    fn keep_key(
+        &self,
+        credential: Credential,
+        key: Key,
+    ) -> impl Future<Output = Result<(), BackupError>> + Send;
+}
 
 /// Restores one archive at a time.
 pub(crate) struct Restorer {
@@ -38,39 +59,79 @@ impl Restorer {
         Restorer { writer, running: Semaphore::new(1) }
     }
 
-    /// Restores an archive if `admit` accepts the cluster that has written it.
-    pub async fn restore<F: Future<Output = Result<(), BackupError>>>(
+    /// Restores an archive if the destination accepts the cluster that has written it.
+    pub async fn restore(
         &self,
-        RestoreRequest { pieces, author, credential, force, check }: RestoreRequest,
-        admit: impl FnOnce(Uuid) -> F,
+        RestoreRequest { pieces, author, credential, force, secret, check }: RestoreRequest,
+        destination: &impl Destination,
     ) -> Result<Index, BackupError> {
         let _running = self.running.try_acquire().map_err(|_| BackupError::Busy)?;
         let received = tokio::task::spawn_blocking(move || receive(pieces)).await;
         let (archive, protection, pieces) = received.map_err(refused)?.map_err(refused)?;
+
         let origin = archive.provenance.cluster;
         let keeps_settings = check(protection)?;
-        if !force {
-            admit(origin).await?;
+        let authority = match destination.admit(credential.clone(), origin).await {
+            // The cluster is in use, so its nodes and services depend on its roots.
+            Err(BackupError::Refused(_)) if force => RestoredAuthority::OfCluster,
+            admitted => admitted?,
+        };
+
+        // The key comes first, so that its root is never without it.
+        if let Some(key) = unseal(&archive, secret).await? {
+            destination.keep_key(credential.clone(), key).await?;
         }
-        let (id, stored) = (Uuid::new_v4(), archive.contents.format);
-        let mut format = if keeps_settings { stored.max(Restore::KEEPS_SETTINGS) } else { stored };
-        let steps = pieces.into_iter().map(RestoreStep::Piece).chain([RestoreStep::Finish(origin)]);
+
+        let stored = archive.contents.format;
+        let with_settings =
+            if keeps_settings { stored.max(Restore::KEEPS_SETTINGS) } else { stored };
+        let mut steps =
+            pieces.into_iter().map(RestoreStep::Piece).chain([RestoreStep::Finish(origin)]);
+        let step = steps.next().expect("the last step exists");
+        let best =
+            Restore { id: Uuid::new_v4(), format: with_settings, number: 0, step, authority };
+
+        let first = self.begin(best, stored, &author, &credential).await?;
         let mut index = Index(0);
-        for (number, step) in (0..).zip(steps) {
-            let restore = Restore { id, format, number, step };
-            index = match self.write(restore.clone(), &author, &credential).await {
-                // During an upgrade. The leader then writes the settings again.
-                Err(BackupError::Write(WriteError::Unsupported(_)))
-                    if number == 0 && format != stored =>
-                {
-                    format = stored;
-                    self.write(Restore { format, ..restore }, &author, &credential).await?
-                }
-                written => written?,
-            };
+        for (number, step) in (1..).zip(steps) {
+            index =
+                self.write(Restore { number, step, ..first.clone() }, &author, &credential).await?;
         }
+
         info!(snapshot = archive.id, index = index.0, peer = %author.remote, "snapshot restored");
         Ok(index)
+    }
+
+    /// Writes the first piece, and returns it as it was accepted.
+    ///
+    /// During an upgrade, older servers cannot keep the authority, or even the settings of ACLs. The restore is then
+    /// done as their version does it, in at least the `stored` format of the backup.
+    async fn begin(
+        &self,
+        mut first: Restore,
+        stored: u32,
+        author: &Author,
+        credential: &Credential,
+    ) -> Result<Restore, BackupError> {
+        loop {
+            let error = match self.write(first.clone(), author, credential).await {
+                Ok(_) => return Ok(first),
+                Err(error @ BackupError::Write(WriteError::Unsupported(_))) => error,
+                Err(other) => return Err(other),
+            };
+
+            if first.authority != RestoredAuthority::OfBackup {
+                warn!(
+                    "not all servers are upgraded, so the restore replaces the certificate authority too"
+                );
+                first.authority = RestoredAuthority::OfBackup;
+            } else if first.format != stored {
+                // The leader writes the settings again.
+                first.format = stored;
+            } else {
+                return Err(error);
+            }
+        }
     }
 
     async fn write(
@@ -118,6 +179,19 @@ impl Restorer {
             sleep(PAUSE).await;
         }
     }
+}
+
+/// The key of the active root, if the archive has it and the operator has given the secret.
+async fn unseal(archive: &Archive, secret: Option<Secret>) -> Result<Option<Key>, BackupError> {
+    let sealed = archive.sealed_key.clone().filter(|key| !key.is_empty());
+    let Some((sealed, secret)) = sealed.zip(secret) else { return Ok(None) };
+
+    let key = tokio::task::spawn_blocking(move || Key::unseal(&sealed, &secret.0)).await;
+    let unopened = |error| {
+        refused(format!("the key in the snapshot cannot be read: {error}; nothing changed"))
+    };
+
+    key.map_err(refused)?.map(Some).map_err(unopened)
 }
 
 /// Verifies an archive, and returns its state in compressed pieces. Blocks.

@@ -2,12 +2,17 @@
 
 use super::Shared;
 use super::link::Reached;
-use crate::backups::restoring::Restorer;
+use crate::backups::restoring::{Destination, Restorer};
 use crate::forward::route::TIMEOUT;
-use crate::protocol::agents::{Operation, Save};
+use crate::protocol::agents::{Operation, Save, Tokens};
+use crate::protocol::authority;
 use bytes::Bytes;
+use catalog::RestoredAuthority;
 use model::Index;
-use rutter_core::{Backup, BackupError, Backups, BoxFuture, Credential, ReadError, RestoreRequest};
+use pki::Key;
+use rutter_core::{
+    Backup, BackupError, Backups, BoxFuture, Credential, ReadError, RestoreRequest, SaveRequest,
+};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -24,13 +29,17 @@ pub(super) struct ClientBackups {
 }
 
 impl ClientBackups {
-    async fn begin(&self, credential: Credential, is_stale: bool) -> Result<Backup, BackupError> {
+    async fn begin(
+        &self,
+        SaveRequest { credential, is_stale, secret }: SaveRequest,
+    ) -> Result<Backup, BackupError> {
         let shared = Arc::clone(&self.shared);
         shared.link.rounds(Reached::Server, Instant::now() + TIMEOUT, |_| {}).await;
         // All pieces come from this server, also if the agent follows another one meanwhile.
         let server = shared.link.contact.borrow().server.clone().ok_or(ReadError::NoLeader)?;
         let id = super::replicator::random();
-        let save = (Operation::Save(Save { id, is_stale }), credential);
+        let secret = secret.map(|secret| Tokens { secrets: vec![secret.0.to_string()] });
+        let save = (Operation::Save(Save { id, is_stale, secret }), credential);
         let index = Index(shared.link.send(&server, save, PIECE_LIMIT).await?.index);
         let (sender, pieces) = mpsc::channel(1);
         tokio::spawn(async move {
@@ -52,27 +61,36 @@ impl ClientBackups {
         });
         Ok(Backup { index, pieces })
     }
+}
 
-    async fn admit(&self, credential: Credential, origin: Uuid) -> Result<(), BackupError> {
+impl Destination for ClientBackups {
+    async fn admit(
+        &self,
+        credential: Credential,
+        origin: Uuid,
+    ) -> Result<RestoredAuthority, BackupError> {
         let request = |_| {
             (Operation::AdmitBackup(Bytes::copy_from_slice(origin.as_bytes())), credential.clone())
         };
-        self.shared.link.call_repeatedly(request).await?;
+
+        Ok(self.shared.link.call_repeatedly(request).await?.restored_authority())
+    }
+
+    async fn keep_key(&self, credential: Credential, key: Key) -> Result<(), BackupError> {
+        let operation = Some(authority::Operation::KeepKey(Tokens { secrets: vec![key.pem()] }));
+        let request = (Operation::Authority(authority::Request { operation }), credential);
+
+        self.shared.link.call_repeatedly(|_| request.clone()).await?;
         Ok(())
     }
 }
 
 impl Backups for ClientBackups {
-    fn save(
-        &self,
-        credential: Credential,
-        is_stale: bool,
-    ) -> BoxFuture<'_, Result<Backup, BackupError>> {
-        Box::pin(self.begin(credential, is_stale))
+    fn save(&self, request: SaveRequest) -> BoxFuture<'_, Result<Backup, BackupError>> {
+        Box::pin(self.begin(request))
     }
 
     fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>> {
-        let credential = request.credential.clone();
-        Box::pin(self.restorer.restore(request, |origin| self.admit(credential, origin)))
+        Box::pin(self.restorer.restore(request, self))
     }
 }

@@ -3,6 +3,7 @@
 use super::Shared;
 use crate::following::Remembered;
 use crate::joining::SearchState;
+use crate::leader::own_node::OwnNode;
 use crate::local_state::LocalState;
 use crate::network::OwnIdentity;
 use crate::protocol::agents::Operation;
@@ -64,12 +65,18 @@ impl ClientMembers {
     pub async fn follow(self: Arc<Self>, surroundings: watch::Sender<Surroundings>) {
         let (mut members, mut own) = (self.gossip.members(), self.shared.own.subscribe());
         let mut cluster = self.shared.cluster.subscribe();
+        let mut histories = self.shared.histories.subscribe();
         let mut remembered = Remembered::default();
         cluster.mark_changed();
         loop {
             let now = Arc::clone(&members.borrow_and_update());
-            let registered = own.borrow_and_update().registered;
-            let new = Surroundings { members: now.len(), registered };
+            let OwnNode { registered, failed_at, .. } = *own.borrow_and_update();
+            let new = Surroundings {
+                members: now.len(),
+                registered,
+                failed_at,
+                histories: *histories.borrow_and_update(),
+            };
             surroundings.send_if_modified(|old| std::mem::replace(old, new) != new);
             let others = remembered.update(self.shared.node.name.as_str(), &now);
             drop(now);
@@ -81,6 +88,7 @@ impl ClientMembers {
             tokio::select! {
                 changed = members.changed() => if changed.is_err() { return },
                 _ = own.changed() => {}
+                _ = histories.changed() => {}
                 _ = cluster.changed() => {
                     self.affiliate();
                     let (kept, id) = (Arc::clone(&self.kept), self.shared.cluster());
@@ -149,6 +157,7 @@ impl Membership for ClientMembers {
                 (self.shared.node.name.as_str(), self.shared.link.contact.borrow().clone());
             let mut conditions = crate::conditions::of_gossip(&self.gossip, own);
             conditions.extend(self.shared.published.clock.conditions(own, false));
+            conditions.extend(crate::conditions::of_disks(&self.now()));
             if contact.server.is_some() {
                 conditions.extend(self.log.conditions(credential).await);
                 return conditions;

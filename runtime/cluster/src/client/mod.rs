@@ -52,6 +52,7 @@ use crate::machine::Published;
 use crate::network::OwnIdentity;
 use crate::network::secrets;
 use crate::options::ClientOptions;
+use crate::tags::with_standing;
 use cache::Cache;
 use catalog::{Interest, Interests, NodeKey};
 use consensus::DirectoryLock;
@@ -62,7 +63,7 @@ use model::{Node, Tenant};
 use net::peers::{Identity, Peers};
 use prometheus_client::registry::Registry;
 use replicator::Replicator;
-use rutter_core::{Backups, BoxFuture, CatalogAccess, Membership, Surroundings, Waiters};
+use rutter_core::{Backups, BoxFuture, CatalogAccess, Membership, Standing, Surroundings, Waiters};
 use saved::Saved;
 use std::path::Path;
 use std::sync::Arc;
@@ -84,6 +85,8 @@ pub struct Client {
     wan: Arc<Learning>,
     saved: Option<Arc<Saved>>,
     surroundings: watch::Receiver<Surroundings>,
+    /// The tags of its configuration.
+    tags: gossip::Tags,
     /// Why the configured nodes were not joined.
     failure: watch::Receiver<Option<String>>,
     tasks: Arc<Vec<JoinHandle<()>>>,
@@ -103,6 +106,8 @@ struct Shared {
     cluster: watch::Sender<Option<u128>>,
     /// What the catalog has of this node.
     own: watch::Sender<OwnNode>,
+    /// How often a server has sent all rows, because it could not continue those of this agent.
+    histories: watch::Sender<u64>,
     metrics: metrics::Metrics,
     /// The name of the datacenter, if it is not this node's own.
     site: Option<String>,
@@ -119,6 +124,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let kept = Arc::new(LocalState::open(data.clone())?);
     let remembered = kept.members_to_rejoin(options.rejoins);
     let own = Some((Arc::clone(&kept), network.tls.clone()));
+    let tags = network.tags.clone();
     let (gossip, peers, identity) = connect(network, options.sockets)?;
     let published = Arc::new(Published::new(acl, projections, Waiters::default()));
     let mut pinned = options.pinned;
@@ -175,6 +181,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
         members,
         saved,
         surroundings,
+        tags,
         failure,
         tasks,
         _lock,
@@ -191,7 +198,11 @@ fn connect(
     identity.store(Arc::new(Identity { datacenter, node, ..Identity::default() }));
     let peers = Peers::new(secrets(&network.keys, &network.tls, &identity));
     info!(node = network.name, address = %network.advertise, "member joined");
-    Ok((gossip::start(gossip::Options { is_open: false, ..network }, sockets)?, peers, identity))
+
+    let tags = with_standing(&network.tags, &Standing::default());
+    let gossip = gossip::start(gossip::Options { is_open: false, tags, ..network }, sockets)?;
+
+    Ok((gossip, peers, identity))
 }
 
 /// The ID of a cluster as servers send it.
@@ -259,6 +270,23 @@ impl Client {
         self.surroundings.clone()
     }
 
+    /// Tells the other members the standing of this node's agent, until that agent ends.
+    pub fn publish_standing(&self, mut standing: watch::Receiver<Standing>) {
+        let gossip = self.gossip();
+        let configured = self.tags.clone();
+        let mut published = Standing::default();
+
+        tokio::spawn(async move {
+            while let Ok(new) = standing.wait_for(|it| *it != published).await.map(|it| it.clone())
+            {
+                if let Err(error) = gossip.set_tags(with_standing(&configured, &new)) {
+                    warn!(%error, "this agent cannot publish what the leader must know of it");
+                }
+                published = new;
+            }
+        });
+    }
+
     /// Adds interests that are held although nobody requests them.
     pub fn pin(&self, interests: Interests) {
         let shared = Arc::clone(&self.shared);
@@ -320,6 +348,7 @@ impl Shared {
             link,
             cluster,
             own,
+            histories: watch::Sender::default(),
             metrics,
             site,
         })

@@ -154,7 +154,7 @@ impl rutter_core::Reader for Reader {
         }
     }
 
-    fn configure_tokens(&self, part: &str, tokens: Vec<Token>) {
+    fn configure_tokens(&self, part: &str, tokens: Vec<rutter_core::TokenInUse>) {
         if self.0.link.tokens.configure(part, tokens) {
             self.0.link.wake();
         }

@@ -469,7 +469,11 @@ impl Replicator {
                 return Err(Failure::new(Cause::NoFeed, "the server must send all rows"));
             }
             cache.cluster = cluster;
+            let is_new_history = changes.is_whole();
             cache.apply(changes, &wanted);
+            if is_new_history {
+                shared.histories.send_modify(|count| *count += 1);
+            }
             if !wanted.is_empty() {
                 shared.fetched.notify_one();
             }

@@ -5,11 +5,12 @@
 
 use crate::protocol::agents::MAX_TOKENS;
 use crate::protocol::agents::{Follow, Statement, Tokens};
+use crate::tokens_in_use::TokensInUse;
 use catalog::{Token, View};
 use model::acl::{Kind, SecretDigest};
 use model::{Author, Tenant};
-use rutter_core::{AgentTokens, Credential, TokenUse};
-use std::collections::{BTreeMap, HashMap};
+use rutter_core::{AgentTokens, Credential, TokenInUse, TokenUse};
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Tokens that do not exist are dropped when there may be this many, except those of the last requests.
@@ -36,7 +37,7 @@ struct Lists {
     /// Those that the server lacks; `None` if it needs all again.
     unsent: Option<Vec<Token>>,
     /// The configured tokens by the part of the process, and whether the server has them.
-    configured: BTreeMap<String, Vec<Token>>,
+    configured: TokensInUse,
     is_configured_sent: bool,
 }
 
@@ -88,17 +89,15 @@ impl Presenter {
     }
 
     /// Replaces the configured tokens of a part; returns whether they are other ones.
-    pub fn configure(&self, part: &str, mut tokens: Vec<Token>) -> bool {
-        tokens.retain(|token| !token.is_anonymous());
+    pub fn configure(&self, part: &str, tokens: Vec<TokenInUse>) -> bool {
         let lists = &mut *self.lock();
-        let old = lists.configured.get(part).into_iter().flatten();
-        if old.map(Token::digest).eq(tokens.iter().map(Token::digest)) {
-            return false;
+
+        let has_changed = lists.configured.set(part, tokens);
+        if has_changed {
+            lists.is_configured_sent = false;
         }
-        lists.configured.insert(part.to_owned(), tokens);
-        lists.configured.retain(|_, tokens| !tokens.is_empty());
-        lists.is_configured_sent = false;
-        true
+
+        has_changed
     }
 
     /// Takes over the agent's own tokens, and calls `changed` each time, for ever.
@@ -106,10 +105,9 @@ impl Presenter {
         let Some(agent) = &self.agent else { return std::future::pending().await };
         loop {
             let next = agent.changed();
-            for of in [TokenUse::Default, TokenUse::Dns, TokenUse::Agent, TokenUse::Registration] {
-                if self.configure(of.names()[0], vec![agent.get(of)]) {
-                    changed();
-                }
+            let uses = [TokenUse::Default, TokenUse::Dns, TokenUse::Agent, TokenUse::Registration];
+            if self.configure("acl.tokens", agent.in_use(&uses)) {
+                changed();
             }
             next.await;
         }
@@ -125,7 +123,9 @@ impl Presenter {
             Some(unsent) => (!unsent.is_empty()).then(|| Tokens::of(&unsent)),
         };
         let is_sent = std::mem::replace(&mut lists.is_configured_sent, true) && !request.is_first;
-        request.configured = (!is_sent).then(|| Tokens::of(lists.configured.values().flatten()));
+        if !is_sent {
+            lists.add_configured_to(request);
+        }
         request.waits &= request.tokens.is_none() && request.configured.is_none();
     }
 
@@ -134,13 +134,14 @@ impl Presenter {
         let lists = self.lock();
         request.replaces_tokens = true;
         request.tokens = Some(Tokens::of(lists.used.values().map(|(token, _)| token)));
-        request.configured = Some(Tokens::of(lists.configured.values().flatten()));
+        lists.add_configured_to(request);
     }
 
     /// Whether a token is in use that the rows of the last run have, and that the server was not sent yet.
     pub fn has_unsent(&self, view: &View) -> bool {
         let lists = self.lock();
-        let configured = lists.configured.values().flatten().filter(|_| !lists.is_configured_sent);
+        let configured =
+            lists.configured.iter().map(|it| &it.token).filter(|_| !lists.is_configured_sent);
         lists
             .unsent
             .iter()
@@ -155,6 +156,11 @@ impl Presenter {
 }
 
 impl Lists {
+    fn add_configured_to(&self, request: &mut Follow) {
+        request.configured = Some(Tokens::of(self.configured.iter().map(|it| &it.token)));
+        request.purposes = self.configured.iter().map(|it| it.purpose.clone()).collect();
+    }
+
     fn make_room(&mut self, view: &View) {
         let (before, recent) = (self.used.len(), self.added.saturating_sub(MANY_UNKNOWN / 2));
         self.used.retain(|_, (token, used)| *used > recent || !view.authorizer(token).is_unknown());

@@ -92,7 +92,7 @@ impl Wan for Learning {
         false
     }
 
-    fn problems(&self) -> Vec<String> {
+    fn problems(&self) -> Vec<rutter_core::Condition> {
         self.sites.problems()
     }
 

@@ -79,8 +79,7 @@ pub(super) fn twins(members: &[Member]) -> Vec<String> {
     let sentence = |(name, clusters): (&str, BTreeMap<u128, &str>)| {
         let servers: BTreeSet<&str> = clusters.into_values().collect();
         format!(
-            "{} are in different clusters that are all named {name}, and each node uses only one of them; give the \
-             others another -datacenter",
+            "the servers {} are in different clusters that are all named {name}, and each node uses only one of them",
             Vec::from_iter(servers).join(" and ")
         )
     };
@@ -147,7 +146,7 @@ mod tests {
         assert_eq!(used(std::slice::from_ref(&first)), ["n1"]);
         let both = [first.clone(), second.clone()];
         assert_eq!(used(&both), ["n1"]);
-        assert!(twins(&both)[0].starts_with("n1.dc2 and n2.dc2 are in different clusters"));
+        assert!(twins(&both)[0].contains("n1.dc2 and n2.dc2 are in different clusters"));
         let replaced = [Member { status: Status::Failed, ..first }, second];
         assert_eq!((used(&replaced), twins(&replaced)), (vec!["n2".to_owned()], Vec::new()));
     }

@@ -335,9 +335,10 @@ impl Wan for ServerWan {
         self.members.wan.as_ref().is_some_and(|wan| wan.force_leave(name, prune))
     }
 
-    fn problems(&self) -> Vec<String> {
+    fn problems(&self) -> Vec<rutter_core::Condition> {
         let unjoined = self.search.causes().map(|causes| {
-            format!("another datacenter cannot be joined ({causes}); check its servers, and -retry-join-wan")
+            let text = format!("another datacenter cannot be joined ({causes})");
+            super::problem(text, "check its servers, and -retry-join-wan")
         });
         // An outdated address matters only while a datacenter is missing.
         let sites = self.sites.sites();

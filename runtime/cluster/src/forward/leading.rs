@@ -180,7 +180,14 @@ pub(crate) fn priority(commands: &[Command]) -> Priority {
             Command::PutCheck(_) | Command::ExpireSession(_) | Command::DestroySession(_)
         )
     };
-    if commands.iter().all(is_urgent) { Priority::Urgent } else { Priority::Usual }
+
+    if commands.iter().all(is_urgent) {
+        Priority::Urgent
+    } else if commands.iter().all(Command::may_use_reserve) {
+        Priority::Withdrawal
+    } else {
+        Priority::Usual
+    }
 }
 
 /// A failed read or renewal had no effect, so the sender may repeat it.

@@ -3,6 +3,9 @@
 //! | a member | its rows |
 //! |---|---|
 //! | is alive | its node, a passing liveness check and, for a server, an instance of service `consul` |
+//! | is alive, and has another ID than its node | the same, after everything that the former machine registered is removed |
+//! | is a client agent that is alive again | critical until the agent has corrected its rows |
+//! | is a client agent that no server hears from | passing, with a note that says since when (`silence`) |
 //! | has failed | the liveness check is critical, and so are all services on the node |
 //! | has left | removed, with everything that its agent registered |
 //! | was forgotten by gossip, `reconnect_timeout` after it failed | removed |
@@ -15,15 +18,18 @@
 //!
 //! Source: Consul, "Leader reconciliation": `handleAliveMember`, `handleFailedMember`, `handleLeftMember`.
 
-use super::members::{PERIOD, SERVERS, ServerRow, agent_rows, is_member, is_server, liveness};
+use super::members::{
+    PERIOD, SERVERS, ServerRow, agent_rows, has_predecessor, is_member, is_server, liveness,
+};
+use super::silence::Silent;
 use crate::autopilot::Settings;
 use crate::members::Members;
-use crate::tags::{ServerTags, is_client};
+use crate::tags::{ServerTags, is_client, vouched};
 use catalog::why::LIVENESS;
 use catalog::{Command, Held, NodeKey, ServiceKey, View};
 use consensus::Consensus;
 use gossip::{Member, Status};
-use model::{CheckId, Folded, Node, NodeName, Owner, Row, ServiceName, Tenant, Text};
+use model::{Check, CheckId, Folded, Node, NodeName, Owner, Row, ServiceName, Tenant, Text};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
@@ -48,6 +54,8 @@ pub(crate) struct MemberSync {
     pub acl: super::acl::AclSetup,
     /// All members, with this server; empty if it is alone.
     pub members: watch::Receiver<Arc<Vec<Member>>>,
+    /// The agents that no server hears from; `None` while that is not known.
+    pub silent: watch::Receiver<Option<Silent>>,
     /// The log, with its servers; `None` if this server is always alone.
     pub log: Option<Consensus>,
     /// How the log's servers are managed; `None` if this server is always alone.
@@ -77,6 +85,8 @@ pub(crate) struct Agent {
     pub node: Node,
     /// The name under which the catalog has its ID, if that is another one.
     pub former: Option<NodeName>,
+    /// Its liveness check; `None` if that stays as it is.
+    pub liveness: Option<Check>,
 }
 
 /// What a leader remembers of nodes that are no members.
@@ -102,7 +112,7 @@ struct Digest {
 impl Digest {
     fn of(member: &Member) -> Digest {
         let hasher = BuildHasherDefault::<DefaultHasher>::default();
-        let tags = (member.tags.get("id"), is_client(member));
+        let tags = (member.tags.get("id"), is_client(member), vouched(member));
         let state = hasher.hash_one((tags, member.address, member.status as u8));
         Digest { name: hasher.hash_one(&member.name), state }
     }
@@ -153,6 +163,7 @@ impl MemberSync {
             own,
             acl,
             members: members.watch(),
+            silent: members.silent.subscribe(),
             log: Some(members.consensus.clone()),
             autopilot: Some(Arc::clone(&members.autopilot)),
             forgotten_after,
@@ -170,6 +181,7 @@ impl MemberSync {
             own,
             acl: Default::default(),
             members,
+            silent: watch::channel(None).1,
             log: None,
             autopilot: None,
             forgotten_after,
@@ -186,11 +198,13 @@ impl MemberSync {
     pub fn expected(&self, view: &View, unknown: &mut Unknown, now: Instant) -> Held<Expected> {
         let members = self.now();
         let cluster = self.log.as_ref().and_then(|log| log.status().cluster_id);
+        let silent = self.silent.borrow().clone();
+        let knowledge = Knowledge { members: &members, silent: silent.as_ref() };
         if let Some(changed) = unknown.changed(&members, now).filter(|_| members.len() > FEW) {
             unknown.seen.extend(changed.iter().map(|member| Folded::new(&member.name)));
-            return compare(&self.own_row(), changed, &members, cluster, view);
+            return compare(&self.own_row(), changed, knowledge, cluster, view);
         }
-        let mut expected = compare(&self.own_row(), members.iter(), &members, cluster, view)?;
+        let mut expected = compare(&self.own_row(), members.iter(), knowledge, cluster, view)?;
         let own = self.own.node.name.fold();
         let known = members.iter().map(|member| Folded::new(&member.name)).chain([own]);
         add_unknown(&mut expected, &known.collect(), view, unknown, (now, self.forgotten_after))?;
@@ -217,11 +231,18 @@ impl MemberSync {
     }
 }
 
+/// What the leader knows about all members.
+#[derive(Clone, Copy)]
+struct Knowledge<'k> {
+    members: &'k [Member],
+    silent: Option<&'k Silent>,
+}
+
 /// Compares the catalog with those of the chosen members that may be in this cluster.
 fn compare<'m>(
     own: &ServerRow,
     chosen: impl IntoIterator<Item = &'m Member>,
-    members: &[Member],
+    knowledge: Knowledge<'_>,
     cluster: Option<u128>,
     view: &View,
 ) -> Held<Expected> {
@@ -239,7 +260,7 @@ fn compare<'m>(
                 let (node, version) = (node_of(member, view)?, tags.version.as_str().into());
                 expected.alive.push(ServerRow { node, port: tags.port, version });
             }
-            (Status::Alive, None) => expected.agents.extend(agent(member, members, view)?),
+            (Status::Alive, None) => expected.agents.extend(agent(member, knowledge, view)?),
             (Status::Failed, _) if is_passing(&name, view)? => expected.failed.push(name),
             (Status::Left, _) if is_member(view, &name) || is_server(&name, view)? => {
                 expected.gone.push(name);
@@ -251,24 +272,57 @@ fn compare<'m>(
 }
 
 /// What is to be written for a client agent that is alive, if anything.
-fn agent(member: &Member, members: &[Member], view: &View) -> Held<Option<Agent>> {
+fn agent(member: &Member, knowledge: Knowledge<'_>, view: &View) -> Held<Option<Agent>> {
     let node = node_of(member, view)?;
-    if agent_rows(&node, view)?.is_empty() {
+    let liveness = liveness_of(member, &node, knowledge.silent, view)?;
+    if agent_rows(&node, liveness.as_ref(), view)?.is_empty() {
         return Ok(None);
     }
+
     let holder = node.id.map(|id| view.node_by_id(Tenant::DEFAULT, id)).transpose()?.flatten();
     let Some(holder) = holder.filter(|key| key.node != node.name.fold()) else {
-        return Ok(Some(Agent { node, former: None }));
+        return Ok(Some(Agent { node, former: None, liveness }));
     };
     let is_holder =
         |one: &Member| one.status == Status::Alive && Folded::new(&one.name) == holder.node;
-    if members.iter().any(is_holder) {
+    if knowledge.members.iter().any(is_holder) {
         let advice = rutter_core::ConditionKind::Clone.advice();
         warn!(node = member.name, other = %holder.node, advice, "member not registered: two have the same ID");
         return Ok(None);
     }
     let former = view.node(holder)?.value.map(|row| row.name.clone());
-    Ok(Some(Agent { node, former }))
+    Ok(Some(Agent { node, former, liveness }))
+}
+
+/// The liveness check of a client agent that is alive; `None` if the one in the catalog must stay.
+fn liveness_of(
+    member: &Member,
+    node: &Node,
+    silent: Option<&Silent>,
+    view: &View,
+) -> Held<Option<Check>> {
+    let passing = liveness(&node.name, model::Status::Passing);
+    let key = NodeKey::new(Tenant::DEFAULT, &node.name).check(&passing.id);
+    let old = view.check(&key)?.filter(|row| row.owner == Owner::leader());
+    let Some(old) = old else { return Ok(Some(passing)) };
+    if has_predecessor(node, view)? {
+        return Ok(Some(passing));
+    }
+
+    // Instances may have ended while the node was away. An older agent cannot say when it has removed them.
+    let has_failed = old.status == model::Status::Critical;
+    if has_failed && vouched(member).is_some_and(|index| index != old.modified) {
+        return Ok(None);
+    }
+
+    let silent_since = match silent {
+        Some(silent) => silent.get(&member.name).copied(),
+        None => catalog::silence::since(old),
+    };
+    Ok(Some(match silent_since {
+        Some(since) => catalog::silence::mark(passing, since),
+        None => passing,
+    }))
 }
 
 /// Adds the nodes that were registered as members and are none: first as failed, later as gone.
@@ -370,8 +424,14 @@ mod tests {
     fn check(names: &[&str], status: Status, cluster: u128, expected: &str) {
         let catalog = catalog(names);
         let members = [member("b", status, cluster)];
-        let found = compare(&server("a"), &members, &members, Some(CLUSTER), &catalog.view())
-            .expect("held");
+        let found = compare(
+            &server("a"),
+            &members,
+            Knowledge { members: &members, silent: None },
+            Some(CLUSTER),
+            &catalog.view(),
+        )
+        .expect("held");
         let alive = found.alive.iter().skip(1).map(|row| format!("alive {}", row.node.name));
         let failed = found.failed.iter().map(|name| format!("failed {name}"));
         let gone = found.gone.iter().map(|name| format!("gone {name}"));
@@ -396,15 +456,25 @@ mod tests {
         let id = |number| model::NodeId::from_u128(number);
         let catalog = catalog(&["a"]);
         let node = Node { id: Some(id(1)), ..server("c").node };
-        catalog.write_as(Owner::leader(), agent_rows(&node, &catalog.view()).expect("held"));
+        let passing = liveness(&node.name, model::Status::Passing);
+        catalog.write_as(
+            Owner::leader(),
+            agent_rows(&node, Some(&passing), &catalog.view()).expect("held"),
+        );
         let client = |&(name, number, status): &(&str, u128, Status)| {
             let tags = [("role", "node".to_owned()), ("id", id(number).to_string())];
             let tags = tags.map(|(name, value)| (name.to_owned(), value)).into();
             Member { tags, ..member(name, status, CLUSTER) }
         };
         let members: Vec<Member> = agents.iter().map(client).collect();
-        let found = compare(&server("a"), &members, &members, Some(CLUSTER), &catalog.view())
-            .expect("held");
+        let found = compare(
+            &server("a"),
+            &members,
+            Knowledge { members: &members, silent: None },
+            Some(CLUSTER),
+            &catalog.view(),
+        )
+        .expect("held");
         let alive = found.agents.iter().map(|one| match &one.former {
             Some(former) => format!("{former} renamed {}", one.node.name),
             None => format!("alive {}", one.node.name),
@@ -422,6 +492,32 @@ mod tests {
         check_agents(&[("c", 2, Status::Alive)], "alive c");
         check_agents(&[("c", 1, Status::Failed), ("d", 1, Status::Alive)], "c renamed d, failed c");
         check_agents(&[("c", 1, Status::Alive), ("d", 1, Status::Alive)], "");
+    }
+
+    #[test]
+    fn a_failed_agent_is_served_again_when_it_has_vouched_for_its_rows() {
+        let catalog = catalog(&["a"]);
+        let node = Node { id: Some(model::NodeId::from_u128(1)), ..server("c").node };
+        catalog.write_as(Owner::leader(), vec![Command::PutNode(node.clone()), fail(&node.name)]);
+        let view = catalog.view();
+        let failed_at = view.index().0;
+
+        for (tag, id, is_served) in [
+            (None, 1, true),
+            (Some(0), 1, false),
+            (Some(failed_at + 1), 1, false),
+            (Some(failed_at), 1, true),
+            // A new machine has no rows to correct.
+            (Some(0), 2, true),
+        ] {
+            let tags = tag.map(|index| ("rutter_vouched".to_owned(), index.to_string()));
+            let member =
+                Member { tags: tags.into_iter().collect(), ..member("c", Status::Alive, CLUSTER) };
+            let node = Node { id: Some(model::NodeId::from_u128(id)), ..node.clone() };
+
+            let liveness = liveness_of(&member, &node, None, &view).expect("held");
+            assert_eq!(liveness.is_some(), is_served, "{tag:?} {id}");
+        }
     }
 
     #[test]
@@ -453,8 +549,14 @@ mod tests {
         let catalog = catalog(&["a", "b"]);
         catalog.write_as(Owner::leader(), vec![fail(&"b".into())]);
         let members = [member("b", Status::Failed, CLUSTER)];
-        let found = compare(&server("a"), &members, &members, Some(CLUSTER), &catalog.view())
-            .expect("held");
+        let found = compare(
+            &server("a"),
+            &members,
+            Knowledge { members: &members, silent: None },
+            Some(CLUSTER),
+            &catalog.view(),
+        )
+        .expect("held");
         assert!(found.failed.is_empty());
     }
 

@@ -92,10 +92,9 @@ impl ServerRow {
     }
 }
 
-/// The commands that register a client agent as alive; none if its rows are up to date.
-pub(super) fn agent_rows(node: &Node, view: &View) -> Held<Vec<Command>> {
+/// The commands that register a client agent, with this liveness check if any; none if its rows are up to date.
+pub(super) fn agent_rows(node: &Node, liveness: Option<&Check>, view: &View) -> Held<Vec<Command>> {
     let key = NodeKey::new(Tenant::DEFAULT, &node.name);
-    let check = liveness(&node.name, Status::Passing);
     let mut commands = Vec::new();
     if view.node(&key)?.value.is_none_or(|row| row.claim != *node) {
         commands.extend(release_name(node, view)?);
@@ -106,11 +105,24 @@ pub(super) fn agent_rows(node: &Node, view: &View) -> Held<Vec<Command>> {
     if server.is_some_and(|row| row.owner == Owner::leader()) {
         commands.push(Command::RemoveInstance(node.name.clone(), InstanceId::from(SERVERS)));
     }
-    let alive = view.check(&key.check(&check.id))?;
-    if alive.is_none_or(|row| row.claim != check || row.owner != Owner::leader()) {
-        commands.push(Command::PutCheck(Box::new(check)));
+
+    if let Some(check) = liveness {
+        let old = view.check(&key.check(&check.id))?;
+        if old.is_none_or(|row| row.claim != *check || row.owner != Owner::leader()) {
+            commands.push(Command::PutCheck(Box::new(check.clone())));
+        }
     }
+
     Ok(commands)
+}
+
+/// Whether the catalog has another machine as the member with this node's name.
+pub(super) fn has_predecessor(node: &Node, view: &View) -> Held<bool> {
+    let row = view.node_row(&NodeKey::new(Tenant::DEFAULT, &node.name))?;
+    let has_other_id =
+        row.is_some_and(|row| row.id.is_some() && node.id.is_some() && row.id != node.id);
+
+    Ok(has_other_id && is_member(view, &node.name))
 }
 
 /// The command that frees the name of a member, if a node with another id and a client's liveness check has it, as after

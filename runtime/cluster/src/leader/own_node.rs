@@ -5,7 +5,8 @@ use super::members::PERIOD;
 use catalog::why::LIVENESS;
 use catalog::{Command, NodeKey, Outcome, Watch};
 use model::{Author, CheckId, Index, Node, Origin, Owner, Status, Tenant};
-use rutter_core::{CatalogAccess, Proposal, WriteError};
+use rutter_core::{CatalogAccess, Proposal, Reader, Surroundings, WriteError};
+use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::warn;
@@ -17,6 +18,8 @@ pub(crate) struct OwnNode {
     pub registered: Option<Index>,
     /// Whether the leader takes it for alive.
     pub is_alive: bool,
+    /// The index at which the leader recorded its failure, while that lasts.
+    pub failed_at: Option<Index>,
 }
 
 /// Keeps the row complete and publishes its state, for ever.
@@ -33,6 +36,8 @@ pub(crate) async fn follow(
         let own = &wanted.borrow_and_update().clone();
         let view = access.reader.view();
         let liveness = view.check(&key.check(&CheckId::from(LIVENESS))).ok().flatten();
+        let failed_at =
+            liveness.filter(|row| row.status == Status::Critical).map(|row| row.modified);
         let liveness = liveness.map(|row| (row.created, row.status == Status::Passing));
         let row = view.node(&key).ok().and_then(|row| row.value);
         let is_complete = row.is_some_and(|row| row.claim == *own);
@@ -42,6 +47,7 @@ pub(crate) async fn follow(
         let now = OwnNode {
             registered: liveness.filter(|_| is_complete || is_denied).map(|(created, _)| created),
             is_alive: liveness.is_some_and(|(_, is_passing)| is_passing),
+            failed_at,
         };
         state.send_if_modified(|before| std::mem::replace(before, now) != now);
         let is_done = is_complete
@@ -60,6 +66,30 @@ pub(crate) async fn follow(
             _ = timeout(if is_done { PERIOD } else { RETRY }, subscription.changed()) => {}
             Ok(()) = wanted.changed() => {}
         }
+    }
+}
+
+/// On a server, for ever: publishes when the leader has given the node of this name to this machine.
+///
+/// The leader removes the instances of a predecessor first, so the agent must then compare its own again.
+pub(crate) async fn follow_registration(
+    reader: Arc<dyn Reader>,
+    own: Node,
+    surroundings: watch::Sender<Surroundings>,
+) {
+    let key = NodeKey::new(Tenant::DEFAULT, &own.name);
+    let subscription = reader.subscribe(&[Watch::Node(key.clone())]);
+
+    loop {
+        let view = reader.view();
+        let row = view.node_row(&key).ok().flatten();
+        let registered = row.filter(|row| row.id == own.id).map(|row| row.created);
+        drop(view);
+
+        surroundings.send_if_modified(|old| {
+            std::mem::replace(&mut old.registered, registered) != registered
+        });
+        subscription.changed().await;
     }
 }
 

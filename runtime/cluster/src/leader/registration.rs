@@ -4,16 +4,18 @@
 //! correct the rest themselves.
 
 use super::member_sync::{Agent, Unknown, fail};
-use super::members::{ServerRow, agent_rows};
+use super::members::{ServerRow, agent_rows, has_predecessor};
 use super::own_node::{self, OwnNode};
 use super::renamed::FormerName;
 use super::{RENAMED_AT_ONCE, Runner};
-use catalog::View;
+use catalog::acl::Change;
+use catalog::{Command, View};
 use futures_util::future::join_all;
-use model::NodeName;
+use model::acl::Kind;
+use model::{NodeName, Tenant};
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tracing::info;
+use tracing::{info, warn};
 
 /// How many client agents are registered at a time, so that their entries share a sync.
 const AGENTS_AT_ONCE: usize = 64;
@@ -47,20 +49,56 @@ impl Runner {
     }
 
     /// Registers a client agent under its present name, and removes its former one.
-    async fn register_agent(&self, Agent { node, former }: &Agent) -> Result<(), ()> {
+    async fn register_agent(&self, Agent { node, former, liveness }: &Agent) -> Result<(), ()> {
         if let Some(former) = former {
             self.remove(former.clone()).await?;
             info!(node = %node.name, %former, "node renamed");
         }
-        let commands = agent_rows(node, &self.access.reader.view()).unwrap_or_default();
+
+        if has_predecessor(node, &self.access.reader.view()) == Ok(true) {
+            self.free_name(&node.name).await?;
+            self.remove(node.name.clone()).await?;
+            info!(node = %node.name, "a new machine has the name of a former one, and starts without its instances");
+        }
+
+        let view = self.access.reader.view();
+        let commands = agent_rows(node, liveness.as_ref(), &view).unwrap_or_default();
+        drop(view);
         self.write(commands).await?;
-        info!(node = %node.name, "member alive");
+
+        let silent_since = liveness.as_ref().and_then(catalog::silence::since);
+        match silent_since {
+            Some(_) => {
+                warn!(node = %node.name, "member gossips, but reaches no server; its results are old")
+            }
+            None => info!(node = %node.name, "member alive"),
+        }
         Ok(())
+    }
+
+    /// Lets the next machine with a name get a certificate for it, unless the cluster has ACLs.
+    ///
+    /// Without ACLs, whoever can gossip can also run `force-leave`, so waiting for an operator protects nothing. With
+    /// them, the new machine proves its right by a token for the node.
+    async fn free_name(&self, node: &NodeName) -> Result<(), ()> {
+        let view = self.access.reader.view();
+        let is_enrolled = view.acl(Tenant::DEFAULT).enrolment(node.as_str()).is_some();
+        if !is_enrolled || view.acl_settings().is_some() {
+            return Ok(());
+        }
+
+        let removal = Change::Remove(Kind::Enrolment.key(node.as_str()));
+        self.write(vec![Command::Acl(removal.into())]).await
     }
 
     /// Registers a server under its present name, and removes its former names.
     async fn register(&self, server: &ServerRow) -> Result<(), ()> {
         let view = self.access.reader.view();
+        if has_predecessor(&server.node, &view) == Ok(true) {
+            // Sessions stay, because a restore onto new servers promises them to their holders.
+            self.remove_instances(&FormerName(server.node.name.clone()), &view).await?;
+        }
+
         let is_former = |node: &_| self.member_sync.is_former_name(server, node);
         let former = FormerName::all(&view, is_former).unwrap_or_default();
         let mut commands = Vec::new();
@@ -102,6 +140,11 @@ impl Runner {
         for commands in name.sessions(view).unwrap_or_default().chunks(RENAMED_AT_ONCE) {
             self.write(commands.to_vec()).await?;
         }
+
+        self.remove_instances(name, view).await
+    }
+
+    async fn remove_instances(&self, name: &FormerName, view: &View) -> Result<(), ()> {
         for (owner, commands) in name.registrations(view).unwrap_or_default() {
             for commands in commands.chunks(RENAMED_AT_ONCE) {
                 self.write_as(owner.clone(), commands.to_vec()).await?;

@@ -1,7 +1,7 @@
 //! The messages between a client agent and a server, as protobuf: fields that the receiver does not know are skipped.
 
 use bytes::Bytes;
-use catalog::{Interest, Position, format};
+use catalog::{Interest, Position, RestoredAuthority, format};
 use model::{Index, Timestamp};
 use prost::{Message, Oneof};
 use rutter_core::{DiskSpace, LogServer, ServerHealth, ServerRef};
@@ -126,6 +126,9 @@ pub(crate) struct Save {
     pub id: u64,
     #[prost(bool, tag = "2")]
     pub is_stale: bool,
+    /// The secret with which the key of the active root is encrypted. An older server saves no key.
+    #[prost(message, optional, tag = "3")]
+    pub secret: Option<Tokens>,
 }
 
 /// Requests the changes since a position. Interests are in the catalog's format.
@@ -186,6 +189,9 @@ pub(crate) struct Follow {
     /// A wanted interest whose rows have a larger estimated size is not added. Older versions accept any size.
     #[prost(uint64, optional, tag = "20")]
     pub max_bytes: Option<u64>,
+    /// What each of the `configured` tokens is used for. Older versions do not say.
+    #[prost(string, repeated, tag = "21")]
+    pub purposes: Vec<String>,
 }
 
 impl Follow {
@@ -283,6 +289,31 @@ pub(crate) struct Response {
     /// With changes: the wanted interests that were not added because of their size.
     #[prost(bytes = "vec", repeated, tag = "15")]
     pub large: Vec<Vec<u8>>,
+    /// If a backup is admitted: whether the cluster keeps its own roots, and whether it gets those of the backup too.
+    #[prost(bool, tag = "16")]
+    pub keeps_roots: bool,
+    #[prost(bool, tag = "17")]
+    pub adds_roots: bool,
+}
+
+impl Response {
+    /// The response that admits a backup.
+    pub fn admitting(authority: RestoredAuthority) -> Response {
+        Response {
+            keeps_roots: authority != RestoredAuthority::OfBackup,
+            adds_roots: authority == RestoredAuthority::OfBoth,
+            ..Response::default()
+        }
+    }
+
+    /// What such a response has decided. An older server keeps no roots.
+    pub fn restored_authority(&self) -> RestoredAuthority {
+        match (self.keeps_roots, self.adds_roots) {
+            (false, _) => RestoredAuthority::OfBackup,
+            (true, false) => RestoredAuthority::OfCluster,
+            (true, true) => RestoredAuthority::OfBoth,
+        }
+    }
 }
 
 /// A server of the log. With changes, only its address and its vote are sent.

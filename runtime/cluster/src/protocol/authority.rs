@@ -10,7 +10,7 @@ use rutter_core::{AuthorityChange, CertificateError};
 /// A request.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
-    #[prost(oneof = "Operation", tags = "1, 2, 3")]
+    #[prost(oneof = "Operation", tags = "1, 2, 3, 4")]
     pub operation: Option<Operation>,
 }
 
@@ -23,6 +23,9 @@ pub(crate) enum Operation {
     Sign(Signing),
     #[prost(message, tag = "3")]
     Configure(Change),
+    /// Stores the key of a root from a backup, as PEM.
+    #[prost(message, tag = "4")]
+    KeepKey(super::values::Tokens),
 }
 
 /// Requests the certificate of a service, or that of a node if `service` is empty.

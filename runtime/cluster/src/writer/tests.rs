@@ -272,6 +272,10 @@ fn results_of_checks_and_ends_of_sessions_are_urgent() {
     for usual in [vec![node("n"), check()], vec![acquire], vec![release], vec![plain]] {
         assert_eq!(priority(&usual), Priority::Usual, "{usual:?}");
     }
+
+    let removal = || Command::RemoveInstance("n".into(), "web".into());
+    assert_eq!(priority(&[check(), removal()]), Priority::Withdrawal);
+    assert_eq!(priority(&[node("n"), removal()]), Priority::Usual);
 }
 
 #[tokio::test]

@@ -31,7 +31,7 @@ impl Waiting {
         priority: Priority,
     ) -> Result<SemaphorePermit<'_>, WriteError> {
         let weight = (bytes + OVERHEAD).min(MAX_BYTES - MAX_BYTES / RESERVE);
-        let reserved = if priority == Priority::Usual { MAX_BYTES / RESERVE } else { 0 };
+        let reserved = if priority == Priority::Urgent { 0 } else { MAX_BYTES / RESERVE };
         if self.0.available_permits() < weight + reserved {
             return Err(WriteError::Busy);
         }

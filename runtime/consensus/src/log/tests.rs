@@ -104,7 +104,7 @@ fn check_refused(root: &Path, words: &str) {
     let Err(refused) = open(root) else { panic!("opened; expected: {words}") };
     let text = refused.to_string();
     assert!(text.contains(words), "{text}");
-    assert!(text.contains("restore the data directory from a backup"), "{text}");
+    assert!(text.contains("move the data directory aside"), "{text}");
 }
 
 #[test]

@@ -71,7 +71,7 @@ async fn a_gap_between_snapshot_and_log_is_an_error() {
     let Err(refused) = start(Some(directory.path()), small()).await else { panic!("started") };
     assert!(matches!(refused, StartError::Gap { .. }), "{refused}");
     let text = refused.to_string();
-    assert!(text.contains("restore the data directory from a backup"), "{text}");
+    assert!(text.contains("move the data directory aside"), "{text}");
 
     for file in &files {
         fs::remove_file(file).unwrap();

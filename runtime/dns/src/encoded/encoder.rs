@@ -198,6 +198,7 @@ impl Encoder {
         encoded.zones = self.zones(view);
         let readable = ReadableView::new(view, self);
         encoded.may_hide = !readable.authorizer.reads_registry();
+        encoded.has_unknown_token = readable.authorizer.is_unknown();
         for row in view.nodes(TENANT).map(|nodes| nodes.value).unwrap_or_default() {
             self.put_node(&mut encoded, &readable, row);
         }
@@ -217,6 +218,7 @@ impl Encoder {
         (encoded.index, encoded.zones) = (view.index(), self.zones(view));
         let readable = ReadableView::new(view, self);
         encoded.may_hide = !readable.authorizer.reads_registry();
+        encoded.has_unknown_token = readable.authorizer.is_unknown();
         self.put_service(&mut encoded, &readable, scheme, &Folded::new(key))?;
         Ok(encoded)
     }

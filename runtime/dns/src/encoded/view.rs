@@ -35,6 +35,8 @@ pub(crate) struct EncodedView {
     pub has_all_nodes: bool,
     /// Whether the token of DNS may not read all services and nodes.
     pub may_hide: bool,
+    /// Whether that token does not exist. Then no row is visible, and no name may be denied.
+    pub has_unknown_token: bool,
     /// An address of which it has all names, although it is not complete.
     pub held_address: Option<IpAddr>,
     /// The index of the catalog view.
@@ -143,6 +145,7 @@ impl EncodedView {
             index: Index(0),
             enough_near: None,
             may_hide: false,
+            has_unknown_token: false,
             query: None,
             datacenter: datacenter.to_ascii_lowercase().into_bytes().into(),
             hasher: hasher.clone(),

@@ -21,14 +21,25 @@ impl Shell {
     /// is sent.
     pub(super) async fn connect(&self, to: SocketAddr) -> io::Result<(Connection, Challenge)> {
         let (stream, challenge) = open(to).await?;
-        match self.tls.connect(stream, Expected::Node).await {
-            Ok(stream) => Ok((stream, challenge)),
-            Err(Refusal::NoTlsThere) if self.keys.ring().is_strict() => open(to)
-                .await
-                .map(|(stream, challenge)| (Box::new(stream) as Connection, challenge)),
-            Err(Refusal::Io(error)) => Err(error),
-            Err(refusal) => Err(io::Error::other(refusal)),
+        let refusal = match self.tls.connect(stream, Expected::Node).await {
+            Ok(stream) => return Ok((stream, challenge)),
+            Err(Refusal::Io(error)) => return Err(error),
+            Err(refusal) => refusal,
+        };
+
+        let has_no_use_for_tls = match refusal {
+            Refusal::NoTlsThere => true,
+            // A new agent learns the roots that have signed the certificates of other agents only after it has joined.
+            Refusal::UnknownAuthority => self.tls.is_applicant(),
+            _ => false,
+        };
+        if has_no_use_for_tls && self.keys.ring().is_strict() {
+            let (stream, challenge) = open(to).await?;
+            return Ok((Box::new(stream), challenge));
         }
+
+        self.tls.note_failure(to, &refusal);
+        Err(io::Error::other(refusal))
     }
 
     /// Accepts another node. One that lacks TLS or a certificate is returned with the refusal, which it should learn.

@@ -117,7 +117,7 @@ impl Shell {
         };
         let response = self.call_within(allowance, (with, expected), &ring, state).await;
         let (head, response) = response.map_err(|error| match error {
-            CallError::Read(ReadError::Io(error)) => of_connection(error),
+            CallError::Read(ReadError::Io(error)) => self.of_connection(with, error),
             CallError::Read(ReadError::Unreadable(reason)) => {
                 JoinError::Refused(format!("{KEYS_DIFFER}: {reason}"))
             }
@@ -142,6 +142,17 @@ impl Shell {
             Rejection::Refused(reason) => JoinError::Refused(reason),
             Rejection::Itself => JoinError::Itself,
         })
+    }
+
+    /// A fault of TLS does not pass by itself. With TLS 1.3, a rejected certificate shows only at the first read.
+    fn of_connection(&self, with: SocketAddr, error: io::Error) -> JoinError {
+        match error.downcast::<net::tls::Refusal>().unwrap_or_else(Into::into) {
+            net::tls::Refusal::Io(error) => JoinError::Io(error),
+            refusal => {
+                self.tls.note_failure(with, &refusal);
+                JoinError::Refused(refusal.to_string())
+            }
+        }
     }
 
     async fn learn_response(self: &Arc<Self>, response: &[u8]) -> Result<(), Rejection> {
@@ -302,14 +313,6 @@ impl Shell {
         let draft =
             self.with(|protocol, _| protocol.begin_answer(&merge, || allowance.try_enlarge()));
         Ok(self.complete(draft).await)
-    }
-}
-
-/// A fault of TLS does not pass by itself.
-fn of_connection(error: io::Error) -> JoinError {
-    match error.downcast::<net::tls::Refusal>().unwrap_or_else(Into::into) {
-        net::tls::Refusal::Io(error) => JoinError::Io(error),
-        refusal => JoinError::Refused(refusal.to_string()),
     }
 }
 

@@ -26,7 +26,10 @@ impl Outside {
             .await
             .ok_or_else(|| format!("there is no path to the datacenter {name:?}"))?;
         let (reader, token) = (&site.access.reader, self.rights.token());
-        reader.configure_tokens(&self.label, vec![token.clone()]);
+        let in_use =
+            rutter_core::TokenInUse::new(token.clone(), format!("the sink {}", self.label));
+        reader.configure_tokens(&self.label, vec![in_use]);
+
         let watched = rows.iter().filter(|it| !matches!(it, Interest::Coordinates(_)));
         let changes = reader
             .subscribe(&Vec::from_iter(watched.flat_map(Interest::watches).chain([token.watch()])));

@@ -1,8 +1,8 @@
 //! The messages of restores, since format 12.
 
 use super::{uuid, uuid_bytes};
-use crate::RestoreStep;
 use crate::format::error::Fault;
+use crate::{RestoreStep, RestoredAuthority};
 use bytes::Bytes;
 use prost::{Message, Oneof};
 
@@ -16,6 +16,9 @@ pub(in crate::format) struct Restore {
     pub number: u32,
     #[prost(oneof = "Step", tags = "4, 5")]
     pub step: Option<Step>,
+    /// Since format 16; see the conversions below.
+    #[prost(uint32, tag = "6")]
+    pub authority: u32,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -43,19 +46,39 @@ impl From<&crate::Restore> for Restore {
             RestoreStep::Piece(bytes) => Step::Piece(bytes.clone()),
             RestoreStep::Finish(origin) => Step::Finish(uuid_bytes(origin)),
         };
-        let (format, number) = (restore.format, restore.number);
-        Restore { id: uuid_bytes(&restore.id), format, number, step: Some(step) }
+        let authority = match restore.authority {
+            RestoredAuthority::OfBackup => 0,
+            RestoredAuthority::OfCluster => 1,
+            RestoredAuthority::OfBoth => 2,
+        };
+
+        Restore {
+            id: uuid_bytes(&restore.id),
+            format: restore.format,
+            number: restore.number,
+            step: Some(step),
+            authority,
+        }
     }
 }
 
 impl TryFrom<Restore> for crate::Restore {
     type Error = Fault;
 
-    fn try_from(Restore { id, format, number, step }: Restore) -> Result<crate::Restore, Fault> {
+    fn try_from(
+        Restore { id, format, number, step, authority }: Restore,
+    ) -> Result<crate::Restore, Fault> {
         let step = match step.ok_or(Fault::Unknown("step of a restore"))? {
             Step::Piece(bytes) => RestoreStep::Piece(bytes),
             Step::Finish(origin) => RestoreStep::Finish(uuid(&origin)?),
         };
-        Ok(crate::Restore { id: uuid(&id)?, format, number, step })
+        let authority = match authority {
+            0 => RestoredAuthority::OfBackup,
+            1 => RestoredAuthority::OfCluster,
+            2 => RestoredAuthority::OfBoth,
+            _ => return Err(Fault::Unknown("authority of a restore")),
+        };
+
+        Ok(crate::Restore { id: uuid(&id)?, format, number, step, authority })
     }
 }

@@ -1,0 +1,96 @@
+//! Protects a private key by a secret that a person has chosen, so that the key can be part of a backup.
+//!
+//! The text is `pbkdf2-sha256.aes-256-gcm:ITERATIONS:BASE64`. Its bytes are a salt, a nonce, and the key's PEM with the
+//! tag of the cipher. The iterations are stated, so that a later version can raise them and still open older backups.
+//!
+//! Source: RFC 8018; OWASP, "Password Storage Cheat Sheet", for the number of iterations.
+
+use crate::{Error, Key};
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::pbkdf2::{self, PBKDF2_HMAC_SHA256};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use std::num::NonZeroU32;
+
+const SCHEME: &str = "pbkdf2-sha256.aes-256-gcm";
+const SALT_BYTES: usize = 16;
+
+const ITERATIONS: NonZeroU32 = NonZeroU32::new(600_000).expect("it is not zero");
+
+/// A text with more iterations is refused, because it would keep a server busy for minutes.
+const MAX_ITERATIONS: u32 = 20_000_000;
+
+impl Key {
+    /// Encrypts the key. That takes a fraction of a second on purpose, and so does each guess of the secret.
+    pub fn seal(&self, secret: &str) -> Result<String, Error> {
+        let failed = |_| Error::Signing("the key cannot be encrypted".to_owned());
+
+        let mut salt = [0; SALT_BYTES];
+        let mut nonce = [0; NONCE_LEN];
+        aws_lc_rs::rand::fill(&mut salt).map_err(failed)?;
+        aws_lc_rs::rand::fill(&mut nonce).map_err(failed)?;
+
+        let mut bytes = self.pem().into_bytes();
+        cipher(secret, &salt, ITERATIONS)
+            .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut bytes)
+            .map_err(failed)?;
+
+        let encoded = STANDARD.encode([&salt[..], &nonce, &bytes].concat());
+        Ok(format!("{SCHEME}:{ITERATIONS}:{encoded}"))
+    }
+
+    /// Decrypts what [`Key::seal`] has returned.
+    pub fn unseal(sealed: &str, secret: &str) -> Result<Key, Error> {
+        let [SCHEME, iterations, encoded] = Vec::from_iter(sealed.split(':'))[..] else {
+            return Err(Error::NotSealed);
+        };
+        let iterations =
+            iterations.parse().ok().filter(|it: &NonZeroU32| it.get() <= MAX_ITERATIONS);
+        let iterations = iterations.ok_or(Error::NotSealed)?;
+
+        let bytes = STANDARD.decode(encoded).map_err(|_| Error::NotSealed)?;
+        let (salt, rest) = bytes.split_at_checked(SALT_BYTES).ok_or(Error::NotSealed)?;
+        let (nonce, encrypted) = rest.split_first_chunk().ok_or(Error::NotSealed)?;
+
+        let mut encrypted = encrypted.to_vec();
+        let pem = cipher(secret, salt, iterations)
+            .open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), &mut encrypted)
+            .map_err(|_| Error::WrongSecret)?;
+
+        Key::from_pem(pem)
+    }
+}
+
+fn cipher(secret: &str, salt: &[u8], iterations: NonZeroU32) -> LessSafeKey {
+    let mut key = [0; 32];
+    pbkdf2::derive(PBKDF2_HMAC_SHA256, iterations, salt, secret.as_bytes(), &mut key);
+
+    LessSafeKey::new(
+        UnboundKey::new(&AES_256_GCM, &key).expect("the key has the length of the cipher"),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Algorithm;
+
+    #[test]
+    fn only_its_secret_opens_a_sealed_key() {
+        let key = Key::generate(Algorithm::P256).unwrap();
+        let sealed = key.seal("correct horse").unwrap();
+        let opened = |sealed: &str, secret| Key::unseal(sealed, secret).map(|key| key.pem());
+
+        assert_eq!(opened(&sealed, "correct horse"), Ok(key.pem()));
+        assert_eq!(opened(&sealed, "wrong horse"), Err(Error::WrongSecret));
+
+        for damaged in [
+            "",
+            &sealed[..40],
+            &sealed.replace(":600000:", ":0:"),
+            &sealed.replace(":600000:", ":4000000000:"),
+        ] {
+            assert_eq!(opened(damaged, "correct horse"), Err(Error::NotSealed), "{damaged}");
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! Finds the client agents that gossip, but that no server hears from.
+//!
+//! Such an agent cannot report its checks, so the catalog keeps old results. Each server knows only its own followers,
+//! so the leader collects their lists. `member_sync` writes the result into the nodes' liveness checks.
+
+use crate::log::all;
+use crate::members::Members;
+use crate::network::Kind;
+use crate::protocol::conditions::{decode_followers, follower_key};
+use crate::tags::is_client;
+use bytes::Bytes;
+use catalog::why::LIVENESS;
+use catalog::{NodeKey, View};
+use futures_util::future::join_all;
+use gossip::{Member, Status};
+use model::{CheckId, Tenant, Timestamp};
+use rutter_core::{Condition, ConditionKind, Reader};
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// The time between two rounds.
+const PERIOD: Duration = Duration::from_secs(4);
+
+/// The time for the list of another server.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// After this many rounds without it, an agent is silent. One that only moves to another server is back sooner.
+const ROUNDS: usize = 3;
+
+/// A further round is granted for each of this many members, because a large fleet moves one agent after the other.
+const MEMBERS_PER_ROUND: usize = 1000;
+
+/// The silent agents by name, each with the time at which a server last heard from it.
+pub(crate) type Silent = BTreeMap<String, Timestamp>;
+
+/// The agents that were missing in the last round, by name.
+#[derive(Debug, Default)]
+struct Missing(BTreeMap<String, Absence>);
+
+#[derive(Debug, Clone, Copy)]
+struct Absence {
+    since: Timestamp,
+    rounds_left: usize,
+}
+
+impl Missing {
+    /// Counts a round in which the servers had these followers. Returns the agents that are silent now.
+    fn count_round(
+        &mut self,
+        members: &[Member],
+        followers: &HashSet<u64>,
+        view: &View,
+        now: Timestamp,
+    ) -> Silent {
+        let before = std::mem::take(&mut self.0);
+        let rounds = ROUNDS + members.len() / MEMBERS_PER_ROUND;
+
+        for member in members.iter().filter(|member| is_missing(member, followers)) {
+            let absence = match (before.get(&member.name), recorded(view, member)) {
+                (Some(known), _) => {
+                    Absence { rounds_left: known.rounds_left.saturating_sub(1), ..*known }
+                }
+                // An earlier leader has found it, and knew better since when.
+                (None, Some(since)) => Absence { since, rounds_left: 0 },
+                (None, None) => Absence { since: now, rounds_left: rounds },
+            };
+            self.0.insert(member.name.clone(), absence);
+        }
+
+        let silent = self.0.iter().filter(|(_, absence)| absence.rounds_left == 0);
+        silent.map(|(name, absence)| (name.clone(), absence.since)).collect()
+    }
+}
+
+fn is_missing(member: &Member, followers: &HashSet<u64>) -> bool {
+    member.status == Status::Alive
+        && is_client(member)
+        && !followers.contains(&follower_key(&member.name))
+        && !followers.contains(&follower_key(&member.address.ip().to_string()))
+}
+
+/// Since when the catalog has a member as silent.
+fn recorded(view: &View, member: &Member) -> Option<Timestamp> {
+    let node = NodeKey::new(Tenant::DEFAULT, &member.name.as_str().into());
+    let liveness = view.check(&node.check(&CheckId::from(LIVENESS))).ok()??;
+
+    catalog::silence::since(liveness)
+}
+
+/// For ever: while this server leads, publishes the silent agents in [`Members::silent`].
+pub(crate) async fn follow(members: Arc<Members>, reader: Arc<dyn Reader>) {
+    let mut leadership = members.consensus.leadership();
+
+    while leadership.wait_for(|now| now.is_leader).await.is_ok() {
+        tokio::select! {
+            () = lead(&members, &*reader) => {}
+            _ = leadership.wait_for(|now| !now.is_leader) => {}
+        }
+        members.silent.send_replace(None);
+    }
+}
+
+async fn lead(members: &Members, reader: &dyn Reader) {
+    let mut missing = Missing::default();
+
+    loop {
+        sleep(PERIOD).await;
+
+        let Some(followers) = followers_of_all(members).await else { continue };
+        let now = members.clock.time_of_day();
+        let silent = Some(missing.count_round(&members.now(), &followers, &reader.view(), now));
+
+        members.silent.send_if_modified(|old| {
+            let is_new = *old != silent;
+            *old = silent;
+            is_new
+        });
+    }
+}
+
+/// The followers of all living servers; `None` if one does not list them, because any agent may follow that one.
+async fn followers_of_all(members: &Members) -> Option<HashSet<u64>> {
+    let mut followers = HashSet::from_iter(members.agents.followers());
+    if !members.now().iter().any(is_client) {
+        return Some(followers);
+    }
+
+    let status = members.consensus.status();
+    let alive = members.alive();
+    let others = all(&status).filter(|it| it.id != status.node_id && alive.contains(&it.id));
+    let lists = others.map(async |server| {
+        let call = members.messenger.as_ref()?.call(server.clone(), Kind::Followers, Bytes::new());
+        decode_followers(timeout(TIMEOUT, call).await.ok()?.ok()?)
+    });
+
+    for list in join_all(lists).await {
+        followers.extend(list?);
+    }
+
+    Some(followers)
+}
+
+/// The findings about the silent agents; none unless this server leads.
+pub(crate) fn conditions(members: &Members) -> Vec<Condition> {
+    let now = members.clock.time_of_day();
+    let condition = |(name, since): (&String, &Timestamp)| {
+        let seconds = now.0.saturating_sub(since.0) / 1000;
+        let text = format!(
+            "{name} gossips, but no server has heard from it for {seconds} s, so the results of its checks are old"
+        );
+        ConditionKind::AgentSilent.about(name, text)
+    };
+
+    members.silent.borrow().iter().flatten().map(condition).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn agent(name: &str, host: u8, status: Status) -> Member {
+        let tags = [("role".to_owned(), "node".to_owned())].into();
+        Member {
+            name: name.to_owned(),
+            id: 1,
+            address: ([10, 0, 0, host], 8301).into(),
+            tags,
+            status,
+        }
+    }
+
+    #[test]
+    fn an_agent_is_silent_after_several_rounds_in_a_row_without_it() {
+        let members = [
+            agent("Follows", 1, Status::Alive),
+            agent("nameless", 2, Status::Alive),
+            agent("dead", 3, Status::Failed),
+            agent("cut-off", 4, Status::Alive),
+        ];
+        let mut missing = Missing::default();
+        let mut round = |number: usize, more: &[&str]| {
+            let followers = ["follows", "10.0.0.2"].iter().chain(more).map(|it| follower_key(it));
+            missing.count_round(
+                &members,
+                &followers.collect(),
+                &View::default(),
+                Timestamp(number as u64),
+            )
+        };
+
+        assert_eq!(round(0, &[]), Silent::new());
+        assert_eq!(round(1, &["cut-off"]), Silent::new());
+        for number in 2..2 + ROUNDS {
+            assert_eq!(round(number, &[]), Silent::new(), "round {number}");
+        }
+
+        assert_eq!(round(9, &[]), Silent::from([("cut-off".to_owned(), Timestamp(2))]));
+        assert_eq!(round(10, &["cut-off"]), Silent::new());
+    }
+}

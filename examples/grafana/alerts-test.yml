@@ -5,6 +5,9 @@ tests:
   - name: healthy
     interval: 1m
     input_series:
+      - {series: 'up{job="r",instance="a"}', values: 1x60}
+      - {series: 'up{job="another-program",instance="a"}', values: 0x60}
+      - {series: 'rutter_findings{job="r",instance="a",kind="server-down",urgency="problem"}', values: 0x53 1 0x5}
       - {series: 'rutter_leader{job="r",instance="a"}', values: 1x60}
       - {series: 'rutter_leader{job="r",instance="b"}', values: 0x60}
       - {series: 'rutter_quorum_margin{job="r",instance="a"}', values: 1x60}
@@ -20,6 +23,47 @@ tests:
       - {series: 'rutter_snapshot_scheduled_last_success_timestamp_seconds{job="r",instance="a"}', values: 60x60}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 55m, exp_samples: []}
+  - name: RutterServersGone, also if their targets vanish with them
+    interval: 1m
+    input_series:
+      - {series: 'rutter_leader{job="r",instance="a"}', values: 1x10 stale}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterServersGone",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterServersGone, also if they have never answered
+    interval: 1m
+    input_series:
+      - {series: 'up{job="rutter",instance="a"}', values: 0x10}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterServersGone",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterNodeDown
+    interval: 1m
+    input_series:
+      - {series: 'up{job="r",instance="a"}', values: 1x10 0x20}
+      - {series: 'rutter_leader{job="r",instance="a"}', values: 0x10 stale}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterNodeDown",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterProblem
+    interval: 1m
+    input_series:
+      - {series: 'rutter_findings{job="r",instance="a",kind="token-gone",urgency="problem"}', values: 1x10}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterProblem",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterNeedsAttention
+    interval: 1m
+    input_series:
+      - {series: 'rutter_findings{job="r",instance="a",kind="token-expires",urgency="note"}', values: 1x20}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterNeedsAttention",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]
   - name: RutterNoLeader
     interval: 1m
     input_series:

@@ -2,6 +2,42 @@
 groups:
   - name: rutter
     rules:
+      # A dead server exports nothing, so these two rules rest on what Prometheus itself knows. They recognise a job by
+      # its name, or by the metrics that it has had within a day.
+      - alert: RutterServersGone
+        expr: >-
+          max by (job) (up{job=~"rutter.*"}) == 0
+          or (count by (job) (count_over_time(rutter_leader[1d])) unless count by (job) (rutter_leader))
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No server answers Prometheus. If they are down, writes fail and agents serve old data.
+          description: Start the servers. If they run, the page of targets in Prometheus has the cause.
+      - alert: RutterNodeDown
+        expr: >-
+          up{job=~"rutter.*"} == 0
+          or (up == 0 and on (job, instance) count_over_time(rutter_leader[1d]))
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer Prometheus."
+          description: Start it. If it runs, the page of targets in Prometheus has the cause.
+      - alert: RutterProblem
+        expr: >-
+          max by (job, kind) (rutter_findings{urgency="problem"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster has a problem of the kind {{ $labels.kind }}.
+          description: Run `rutter operator health`, which names the nodes and the remedy.
+      - alert: RutterNeedsAttention
+        expr: >-
+          max by (job, kind) (rutter_findings{urgency="note"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster has a finding of the kind {{ $labels.kind }}.
+          description: Run `rutter operator health`, which names the nodes and the remedy.
       - alert: RutterNoLeader
         expr: >-
           sum by (job) (rutter_leader) == 0

@@ -134,20 +134,21 @@ fn names_and_labels_are_found_in_a_query() {
     assert_eq!(labels, ["code", "instance", "le", "route"]);
 }
 
-/// A Prometheus that scrapes one server, ended when this value is dropped.
+/// A Prometheus that scrapes servers, ended when this value is dropped.
 struct Prometheus {
     child: Child,
     at: SocketAddr,
 }
 
 impl Prometheus {
-    fn start(directory: &Path, server: SocketAddr, path: &str) -> Result<Prometheus> {
+    fn start(directory: &Path, servers: &[SocketAddr], path: &str) -> Result<Prometheus> {
+        let targets = serde_json::to_string(servers)?;
         let at = TcpListener::bind((own_loopback(), 0))?.local_addr()?;
         let config = directory.join("prometheus.yml");
         let text = format!(
             "global: {{scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms}}\n\
              rule_files: ['*.rules']\nscrape_configs:\n- \
-             {{job_name: rutter, metrics_path: {path}, static_configs: [{{targets: ['{server}']}}]}}\n"
+             {{job_name: rutter, metrics_path: {path}, static_configs: [{{targets: {targets}}}]}}\n"
         );
         std::fs::write(&config, text)?;
         let log = std::fs::File::create(directory.join("prometheus.log"))?;
@@ -171,6 +172,18 @@ impl Prometheus {
         ensure!(json["status"] == "success", "{expression}: {json}");
         Ok(json["data"]["result"].as_array().cloned().unwrap_or_default())
     }
+
+    /// Waits until an expression has a sample.
+    fn holds(&self, expression: &str) -> Result<()> {
+        until(expression, EVALUATED, || {
+            ensure!(
+                !self.query(expression)?.is_empty(),
+                "the alerts are {:?}",
+                self.query("ALERTS")?
+            );
+            Ok(())
+        })
+    }
 }
 
 impl Drop for Prometheus {
@@ -187,7 +200,7 @@ fn prometheus_has_data_for_every_panel() -> Result<()> {
     require(&tools);
     let server = super::metrics::busy()?;
     let directory = tempfile::tempdir()?;
-    let prometheus = Prometheus::start(directory.path(), server.http, "/metrics")?;
+    let prometheus = Prometheus::start(directory.path(), &[server.http], "/metrics")?;
     let mut left = queries()?;
     until("data for every query", EVALUATED, || {
         disturb(&server)?;
@@ -222,14 +235,41 @@ fn alerts_on_the_names_of_consul_fire_when_a_server_is_killed() -> Result<()> {
         directory.path().join("consul.rules"),
         serde_json::json!({ "groups": [{ "name": "consul", "rules": listed }] }).to_string(),
     )?;
-    let prometheus = Prometheus::start(directory.path(), one.http, "/v1/agent/metrics")?;
-    let holds = |query: &str| {
-        until(query, EVALUATED, || {
-            ensure!(!prometheus.query(query)?.is_empty());
-            Ok(())
-        })
-    };
-    holds("consul_autopilot_failure_tolerance == 1 unless on() count_over_time(ALERTS[10s])")?;
+    let prometheus = Prometheus::start(directory.path(), &[one.http], "/v1/agent/metrics")?;
+    prometheus.holds(
+        "consul_autopilot_failure_tolerance == 1 unless on() count_over_time(ALERTS[10s])",
+    )?;
     leader.kill()?;
-    holds("count(count_over_time(ALERTS{alertstate='firing'}[10s])) == 3")
+    prometheus.holds("count(count_over_time(ALERTS{alertstate='firing'}[10s])) == 3")
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn the_shipped_alerts_fire_for_each_server_that_dies_and_after_the_last() -> Result<()> {
+    require(&["prometheus"]);
+    let servers = blackbox::cluster::three_on_loopback()?;
+
+    // The rules are the shipped ones, but they do not wait for minutes.
+    let directory = tempfile::tempdir()?;
+    let rules = std::fs::read_to_string(workspace().join("examples/grafana/alerts.yml"))?;
+    let at_once =
+        Vec::from_iter(rules.lines().filter(|line| !line.trim_start().starts_with("for:")));
+    std::fs::write(directory.path().join("shipped.rules"), at_once.join("\n"))?;
+
+    let targets = servers.each_ref().map(|server| server.http);
+    let prometheus = Prometheus::start(directory.path(), &targets, "/metrics")?;
+    let firing = |labels: &str| format!("ALERTS{{alertstate='firing',{labels}}}");
+    prometheus.holds("count(rutter_leader) == 3 unless on() ALERTS{severity='critical'}")?;
+
+    let [first, second, third] = servers;
+    first.kill()?;
+    prometheus.holds(&firing(&format!("alertname='RutterNodeDown',instance='{}'", targets[0])))?;
+    prometheus.holds(&firing("alertname='RutterProblem',kind='server-down'"))?;
+
+    second.kill()?;
+    prometheus.holds(&firing("alertname='RutterProblem',kind='no-leader'"))?;
+
+    third.kill()?;
+    prometheus.holds(&firing("alertname='RutterServersGone'"))?;
+    prometheus.holds(&format!("count({}) == 3", firing("alertname='RutterNodeDown'")))
 }

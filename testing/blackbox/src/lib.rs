@@ -15,6 +15,7 @@ pub mod edge;
 pub mod example;
 pub mod expect;
 pub mod files;
+pub mod findings;
 pub mod golang;
 pub mod golden;
 pub mod history;

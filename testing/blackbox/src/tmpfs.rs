@@ -79,6 +79,18 @@ impl Tmpfs {
         Ok(())
     }
 
+    /// Changes an option of the mount, for example to `ro` or `rw`.
+    pub fn remount(&self, option: &str) -> Result<()> {
+        let words = self.enter();
+        let mut command = Command::new(&words[0]);
+        command
+            .args(&words[1..])
+            .args(["mount", "-o", &format!("remount,{option}")])
+            .arg(self.inside());
+
+        crate::tools::printed(command).map(drop)
+    }
+
     /// Removes `ballast`.
     pub fn empty(&self) -> Result<()> {
         Ok(std::fs::remove_file(self.outside().join("ballast"))?)

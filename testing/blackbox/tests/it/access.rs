@@ -1,6 +1,7 @@
 //! Access control in the real program: what tokens may do on every path, and what happens when they end.
 
 mod agents;
+mod endings;
 mod faults;
 mod files;
 mod hidden;

@@ -12,8 +12,13 @@ use serde_json::{Value, json};
 const MIB: u64 = 1 << 20;
 
 fn small() -> Result<Tmpfs> {
+    disk_of(48 * MIB)
+}
+
+/// A private disk of this size. The test is skipped if there can be none.
+pub(crate) fn disk_of(bytes: u64) -> Result<Tmpfs> {
     tools::require(&["unshare", "nsenter", "dig"]);
-    match Tmpfs::mount(48 * MIB) {
+    match Tmpfs::mount(bytes) {
         Ok(small) => Ok(small),
         Err(error) => tools::skip(format!("no small disk: {error:#}")),
     }

@@ -75,6 +75,7 @@ mod flipped_bits;
 mod full_disk;
 mod go_api;
 mod haproxy;
+mod healing;
 mod history;
 mod import_consul;
 mod kubernetes;

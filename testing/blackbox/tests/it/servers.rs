@@ -17,7 +17,6 @@ mod reads;
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::{Node, eventually};
-use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::http::Response;
 use serde_json::json;
@@ -44,24 +43,6 @@ fn has(at: &Node, key: &str, value: &str) -> Result<()> {
 /// Waits until a node has logged all these texts.
 fn logs(node: &Node, words: &[&str]) -> Result<()> {
     eventually("a message", || contains(&node.server().process.output(), words))
-}
-
-/// Waits until both `operator health` and `doctor` print all these texts, and returns what the first does.
-fn diagnoses(cli: &Cli, words: &[&str]) -> Result<String> {
-    eventually("the findings", || {
-        let health = cli.run(&["operator", "health"])?.out;
-        contains(&health, words)?;
-        contains(&cli.run(&["doctor"])?.out, words).map(|()| health)
-    })
-}
-
-/// Waits until `operator health` does not print this text.
-fn ceases(cli: &Cli, word: &str) -> Result<()> {
-    eventually("the end of a finding", || {
-        let health = cli.run(&["operator", "health"])?.out;
-        ensure!(health.starts_with("Leader") && !health.contains(word), "{health}");
-        Ok(())
-    })
 }
 
 /// Requires Consul's response of a server without a leader.

@@ -4,6 +4,7 @@ use super::{Caller, ROOT, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
+use blackbox::findings::Finding;
 use blackbox::server::Launch;
 
 #[test]
@@ -31,5 +32,8 @@ fn a_protected_snapshot_enters_an_open_cluster_only_by_force() -> Result<()> {
             ensure!(health["Findings"][0]["Kind"] == "unprotected", "{health}");
         }
         Ok(())
-    })
+    })?;
+
+    let with_its_token = Cli::of(new.http).env("CONSUL_HTTP_TOKEN", ROOT);
+    Finding::wait_for(&with_its_token, "unprotected", &[])?.ends_by_its_command()
 }

@@ -3,6 +3,7 @@
 use super::{Caller, ROOT, agent_of, finds, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
+use blackbox::findings::Finding;
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 
@@ -142,9 +143,11 @@ fn tokens_are_required_after_a_dry_run_that_lists_who_has_none() -> Result<()> {
     root.finds_on("bare", &["db", "web"])?;
 
     let late = agent_of(&server, "late", web).listen()?;
-    root.sees("/v1/rutter/health", "late cannot write")?;
+    let finding = Finding::wait_for(&root.cli(), "agent-refused", &["late cannot write"])?;
     root.finds_on("late", &[])?;
-    root.at(&late).assign("agent", &own)?;
+
+    finding
+        .ends_by("give it a token with that permission", || root.at(&late).assign("agent", &own))?;
     root.finds_on("late", &["web"])
 }
 

@@ -8,6 +8,7 @@ use crate::older_data::fixture;
 use anyhow::{Result, ensure};
 use blackbox::binary;
 use blackbox::files::copy_directory;
+use blackbox::findings::Finding;
 use blackbox::server::Launch;
 use serde_json::json;
 
@@ -49,11 +50,18 @@ fn agents_of_an_upgraded_cluster_are_trusted_until_that_is_ended() -> Result<()>
 
     let _agent = agent_of(&server, "c1", &blocks).listen()?;
     root.finds_on("c1", &["web"])?;
-    root.sees("/v1/rutter/health", "c1 has no token that may write all services")?;
+    let finding = Finding::wait_for(
+        &root.cli(),
+        "agent-trusted",
+        &["c1 has no token that may write all services"],
+    )?;
     let end = ["operator", "agents", "-trust=false"];
     ensure!(root.cli().run(&end)?.code == 1);
-    root.change(&own, r#"node "c1" { policy = "write" } service "web" { policy = "write" }"#)?;
-    root.cli().output(&end)?;
+
+    finding.ends_by("give them tokens, then run `rutter operator agents -trust=false`", || {
+        root.change(&own, r#"node "c1" { policy = "write" } service "web" { policy = "write" }"#)?;
+        root.cli().output(&end)
+    })?;
     ensure!(!root.get("/v1/rutter/health")?.text().contains("agent-trusted"));
     Ok(())
 }

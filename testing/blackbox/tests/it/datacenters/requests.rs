@@ -195,5 +195,5 @@ fn a_second_cluster_of_one_name_and_a_wrong_clock_are_reported() -> Result<()> {
     );
     own.client().put_ok("/v1/kv/key?dc=dc2", "an hour ahead")?;
     far.client().put_ok("/v1/kv/other?dc=dc1", "an hour behind")?;
-    reports(&own, "the clock of the datacenter dc2 differs by 3")
+    reports(&own, "clock of the datacenter dc2 differs by 3")
 }

@@ -38,7 +38,7 @@ fn a_failed_server_is_replaced_and_no_removal_loses_the_majority() -> Result<()>
     let name = first.client().get_json("/v1/agent/self")?["Config"]["NodeName"].take();
     let (name, address) = (name.as_str().unwrap_or_default(), first.server.to_string());
     third.kill()?;
-    reports(&cli, "is down. Start it")?;
+    reports(&cli, "Remedy: start it")?;
     for words in [
         &["leave"][..],
         &["force-leave", name],

@@ -5,10 +5,11 @@ use std::time::UNIX_EPOCH;
 use anyhow::{Context, Result, ensure};
 use blackbox::clock::{DAY, WallClock};
 use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
+use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
 use serde_json::{Value, json};
 
-use super::{ceases, diagnoses, logs, write};
+use super::{logs, write};
 
 const ROOT: &str = "11111111-1111-1111-1111-111111111111";
 
@@ -97,9 +98,11 @@ fn a_leader_and_an_agent_with_wrong_clocks_use_the_time_of_the_others() -> Resul
                 }
             }
             logs(&cluster.nodes[0], &["this clock differs"])?;
-            diagnoses(&cluster.nodes[1].cli(), &["n1", "34560000 s ahead", "synchronize"])?;
-            clocks[0].set(0)?;
-            ceases(&cluster.nodes[1].cli(), "clock")
+            let finding =
+                Finding::wait_for(&cluster.nodes[1].cli(), "clock", &["n1", "34560000 s ahead"])?;
+            finding.ends_by("synchronize the clocks of all hosts", || {
+                clocks.iter().try_for_each(|clock| clock.set(0))
+            })
         })
     })
 }
@@ -114,9 +117,9 @@ fn an_operator_brings_the_time_of_a_cluster_back_from_the_future() -> Result<()>
             let token = token_for_an_hour(&cluster.nodes[3])?;
             clocks.iter().try_for_each(|clock| clock.set(0))?;
             let cli = cluster.nodes[3].cli();
-            diagnoses(&cli, &["the cluster's time is 259", "rutter operator reset-time"])?;
+            let finding = Finding::wait_for(&cli, "log-time", &["cluster's time is 259"])?;
             std::thread::scope(|scope| {
-                let reset = scope.spawn(|| cli.output(&["operator", "reset-time"]));
+                let reset = scope.spawn(|| finding.ends_by_its_command());
                 while !reset.is_finished() {
                     cluster
                         .nodes
@@ -125,7 +128,6 @@ fn an_operator_brings_the_time_of_a_cluster_back_from_the_future() -> Result<()>
                 }
                 reset.join().expect("it does not panic")
             })?;
-            ceases(&cli, "clock")?;
             is_in(&read_self(&cluster.nodes[3], &token)?["ExpirationTime"], 3600)?;
             for nth in 0..3 {
                 make_leader(cluster, nth)?;

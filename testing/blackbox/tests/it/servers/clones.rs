@@ -6,10 +6,11 @@ use anyhow::{Context, Result, ensure};
 use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
 use blackbox::expect::contains;
 use blackbox::files::copy_directory;
+use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 
-use super::{diagnoses, has, logs, write};
+use super::{has, logs, write};
 
 const IS_CLONE: &str = "this server is a clone of";
 const JOIN: &str = "-retry-join=10.0.77.1";
@@ -66,7 +67,11 @@ fn clones_of_a_single_server_stop_and_become_new_servers_by_the_remedy() -> Resu
             // It has no address to join.
             cluster.nodes[1].flags = vec!["-bootstrap".into()];
             is_refused(&cluster.nodes[1].launch()?, &[IS_CLONE, "n1 at 10.0.77.1:8300"])?;
-            diagnoses(&cluster.nodes[0].cli(), &["n2 at 10.0.77.2:8300 is a clone"])?;
+            let finding = Finding::wait_for(
+                &cluster.nodes[0].cli(),
+                "clone",
+                &["n2 at 10.0.77.2:8300 is a clone"],
+            )?;
             // Its configuration is a copy too.
             cluster.nodes[2].flags = vec!["-advertise=10.0.77.1".into(), "-node=n1".into()];
             cluster.cut(2, 0)?;
@@ -74,13 +79,18 @@ fn clones_of_a_single_server_stop_and_become_new_servers_by_the_remedy() -> Resu
             cluster.heal()?;
             stops(&mut cluster.nodes[2])?;
 
-            cluster.nodes[0].take().stop()?;
-            for clone in &mut cluster.nodes[1..] {
-                is_refused(&clone.launch()?, &[IS_CLONE, "move its data directory away"])?;
-                clone.move_data_away()?;
-                clone.flags = vec![JOIN.into()];
-            }
-            cluster.start_all()?;
+            finding.ends_by(
+                "move its data directory away, and start it without -bootstrap",
+                || {
+                    cluster.nodes[0].take().stop()?;
+                    for clone in &mut cluster.nodes[1..] {
+                        is_refused(&clone.launch()?, &[IS_CLONE, "move its data directory away"])?;
+                        clone.move_data_away()?;
+                        clone.flags = vec![JOIN.into()];
+                    }
+                    cluster.start_all()
+                },
+            )?;
             has(&cluster.nodes[2], "key", "1")
         })
     })
@@ -121,7 +131,12 @@ fn a_clone_that_does_not_reach_its_original_is_accepted_by_no_other_server() -> 
             cluster.cut(3, 2)?;
             cluster.nodes[3].start()?;
             logs(&cluster.nodes[3], &["has the identity of the one at 10.0.77.3:8300"])?;
-            diagnoses(&cluster.nodes[0].cli(), &["n4 at 10.0.77.4:8301 was rejected as a clone"])?;
+            // The clone stops by itself, so no remedy is needed.
+            drop(Finding::wait_for(
+                &cluster.nodes[0].cli(),
+                "clone",
+                &["n4 at 10.0.77.4:8301 was rejected as a clone"],
+            )?);
             ensure!(cluster.nodes[3].leader()?.is_empty(), "the clone has a leader");
             write(&cluster.nodes[2], "key", "1")?;
             cluster.heal()?;
@@ -166,10 +181,16 @@ fn a_removed_server_returns_by_the_remedy() -> Result<()> {
             let [removed, _] = cluster.others(leader);
             let address = format!("-address={}", cluster.nodes[removed].server_address());
             cluster.nodes[leader].cli().output(&["operator", "raft", "remove-peer", &address])?;
-            logs(&cluster.nodes[removed], &["stop it, move its data directory away and start it"])?;
-            cluster.nodes[removed].take().stop()?;
-            cluster.nodes[removed].move_data_away()?;
-            cluster.start_all().map(drop)
+            let remedy = "stop it, move its data directory away and start it";
+            logs(&cluster.nodes[removed], &[remedy])?;
+
+            let name = cluster.nodes[removed].name.clone();
+            let finding = Finding::wait_for(&cluster.nodes[leader].cli(), "not-in-log", &[&name])?;
+            finding.ends_by(remedy, || {
+                cluster.nodes[removed].take().stop()?;
+                cluster.nodes[removed].move_data_away()?;
+                cluster.start_all().map(drop)
+            })
         })
     })
 }

@@ -3,9 +3,10 @@
 use anyhow::{Result, ensure};
 use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
 use blackbox::files::copy_directory;
+use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
 
-use super::{diagnoses, has, logs, write};
+use super::{has, logs, write};
 
 const MOVES: &str = "this agent moves to another cluster";
 
@@ -41,13 +42,20 @@ fn an_agent_adopts_another_cluster_at_a_known_address_only_when_it_is_joined() -
             join_by_hand(agent)?;
             server.wipe()?;
             server.start()?;
-            for _ in ["as it runs", "after a restart"] {
-                diagnoses(&agent.cli(), &["n2 has no server", "another cluster", "rutter join"])?;
+            let stays_out = |agent: &Node| {
+                let finding = Finding::wait_for(
+                    &agent.cli(),
+                    "not-joined",
+                    &["n2 has no server", "another cluster"],
+                )?;
                 agent.http().put("/v1/kv/lost", "1")?.expect_status(500)?;
-                is_untouched(server)?;
-                restart(agent)?;
-            }
-            agent.cli().output(&["join", "10.0.77.1"])?;
+                is_untouched(server).map(|()| finding)
+            };
+            drop(stays_out(agent)?);
+            restart(agent)?;
+
+            let remedy = "run `rutter join` on that node with the address of a server";
+            stays_out(agent)?.ends_by(remedy, || agent.cli().output(&["join", "10.0.77.1"]))?;
             logs(agent, &[MOVES])?;
             write(agent, "key", "second")?;
             has(server, "key", "second")
@@ -97,19 +105,19 @@ fn a_stranger_at_one_of_the_configured_addresses_is_left_alone() -> Result<()> {
             cluster.nodes[3].use_client_agent();
             cluster.nodes[3].start()?;
             write(&cluster.nodes[3], "key", "of a new agent")?;
-            diagnoses(
-                &cluster.nodes[3].cli(),
-                &["Server n1 is down", "now belongs to a server of another cluster"],
-            )?;
+            let words = ["now belongs to a server of another cluster"];
+            let finding = Finding::wait_for(&cluster.nodes[3].cli(), "address-reused", &words)?;
             // Without a leader, the remaining server tries all configured addresses.
             restart(&mut cluster.nodes[1])?;
             restart(&mut cluster.nodes[3])?;
             write(&cluster.nodes[3], "key", "after a restart")?;
             is_untouched(&cluster.nodes[0])?;
 
-            // The remedy: its data at another address, here also under another name.
-            copy_directory(&data, &cluster.nodes[4].data())?;
-            cluster.nodes[4].start()?;
+            // Here it also gets another name.
+            finding.ends_by("start the server with its data at another address", || {
+                copy_directory(&data, &cluster.nodes[4].data())?;
+                cluster.nodes[4].start()
+            })?;
             eventually("the server to vote again", || {
                 let voters = cluster.nodes[4].voters()?;
                 ensure!(voters == ["n2", "n3", "n5"], "{voters:?}");
@@ -167,11 +175,14 @@ fn a_datacenter_stays_known_and_is_not_mistaken_for_the_next_at_its_address() ->
             is_unknown(agent)?;
             home.start()?;
             is_unknown(home)?;
-            diagnoses(&home.cli(), &["datacenter dc2 responds", "dc3"])?;
+            let finding =
+                Finding::wait_for(&home.cli(), "datacenter", &["datacenter dc2 responds", "dc3"])?;
             is_untouched(far)?;
 
-            far.wipe()?;
-            far.start_with(&["-bootstrap", "-datacenter=dc2"])?;
+            finding.ends_by("check the link to its ports", || {
+                far.wipe()?;
+                far.start_with(&["-bootstrap", "-datacenter=dc2"])
+            })?;
             write(agent, "key?dc=dc2", "rebuilt")?;
             logs(home, &["the datacenter is another cluster now"])?;
             has(far, "key", "rebuilt")

@@ -7,11 +7,12 @@ use anyhow::{Result, ensure};
 use blackbox::clock::DAY;
 use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
 use blackbox::commands::Cli;
+use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Process};
 use blackbox::wait::let_pass;
 
-use super::{ceases, diagnoses, has, logs, write};
+use super::{has, logs, write};
 
 const JOIN: &str = "-retry-join=10.0.77.1";
 const KEY: &str = "-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==";
@@ -67,9 +68,9 @@ fn an_agent_without_udp_stays_alive_and_is_named() -> Result<()> {
             cluster.nodes[1].start_with(&[JOIN, KEY])?;
             nobody_has_failed(cluster)?;
             logs(&cluster.nodes[0], &["over TCP but not over UDP"])?;
-            diagnoses(&cluster.nodes[0].cli(), &["n2 at 10.0.77.2:8301", "allow UDP"])?;
-            cluster.heal()?;
-            ceases(&cluster.nodes[0].cli(), "UDP")
+            let finding =
+                Finding::wait_for(&cluster.nodes[0].cli(), "no-udp", &["n2 at 10.0.77.2:8301"])?;
+            finding.ends_by("allow UDP", || cluster.heal())
         })
     })
 }
@@ -110,18 +111,25 @@ fn servers_work_with_round_trips_of_a_second_by_the_remedy() -> Result<()> {
             cluster.nodes[1].flags = vec![JOIN.into()];
             cluster.start_all()?;
             let _delay = slow_down(&cluster.nodes[1])?;
-            diagnoses(
+
+            let finding = Finding::wait_for(
                 &cluster.nodes[0].cli(),
-                &["a round trip from n1 to n2 takes", "by 1 for each 100 ms"],
+                "link-slow",
+                &["round trip from n1 to n2 takes"],
             )?;
-            for node in &mut cluster.nodes {
-                node.take().stop()?;
-                node.flags.push("-hcl=performance { raft_multiplier = 10 }".into());
-            }
-            let leader = cluster.start_all()?;
-            write(&cluster.nodes[leader], "key", "1")?;
-            has(&cluster.nodes[1 - leader], "key", "1")?;
-            ceases(&cluster.nodes[0].cli(), "round trip")
+            finding.ends_by(
+                "raise performance.raft_multiplier on all servers, by 1 for each 100 ms",
+                || {
+                    for node in &mut cluster.nodes {
+                        node.take().stop()?;
+                        node.flags.push("-hcl=performance { raft_multiplier = 10 }".into());
+                    }
+
+                    let leader = cluster.start_all()?;
+                    write(&cluster.nodes[leader], "key", "1")?;
+                    has(&cluster.nodes[1 - leader], "key", "1")
+                },
+            )
         })
     })
 }
@@ -136,12 +144,15 @@ fn a_loopback_address_does_not_reach_another_machine() -> Result<()> {
             agent.use_client_agent();
             agent.start_with(&[JOIN, "-advertise=127.0.0.1"])?;
             logs(agent, &["n2 advertises the loopback address"])?;
-            diagnoses(&server.cli(), &["n2 at 127.0.0.1:8301", "start it with -advertise"])?;
+            let finding =
+                Finding::wait_for(&server.cli(), "loopback-advertised", &["n2 at 127.0.0.1:8301"])?;
             ensure!(!server.cli().output(&["members"])?.contains("n2"), "it is a member");
-            agent.take().stop()?;
-            agent.start_with(&[JOIN, "-advertise=10.0.77.2"])?;
-            write(agent, "key", "1")?;
-            ceases(&server.cli(), "loopback")
+
+            finding.ends_by("start it with -advertise", || {
+                agent.take().stop()?;
+                agent.start_with(&[JOIN, "-advertise=10.0.77.2"])?;
+                write(agent, "key", "1")
+            })
         })
     })
 }
@@ -165,11 +176,17 @@ fn an_expired_certificate_is_named_and_no_recovery_is_advised() -> Result<()> {
             cluster.nodes.iter_mut().try_for_each(|node| node.take().stop())?;
             clocks.iter().try_for_each(|clock| clock.set(2 * DAY))?;
             (0..2).try_for_each(|nth| cluster.nodes[nth].start())?;
-            let health = diagnoses(&cluster.nodes[0].cli(), &["its certificate has expired"])?;
+            let cli = cluster.nodes[0].cli();
+            let finding =
+                Finding::wait_for(&cli, "connection-rejected", &["its certificate has expired"])?;
+            let health = cli.run(&["operator", "health"])?.out;
             ensure!(!health.contains("recover"), "{health}");
-            (0..2).try_for_each(|nth| cluster.nodes[nth].take().stop())?;
-            cluster.nodes.iter_mut().for_each(|node| node.flags.push(renewed.clone()));
-            cluster.start_all().map(drop)
+
+            finding.ends_by("correct the key, certificate or clock", || {
+                (0..2).try_for_each(|nth| cluster.nodes[nth].take().stop())?;
+                cluster.nodes.iter_mut().for_each(|node| node.flags.push(renewed.clone()));
+                cluster.start_all().map(drop)
+            })
         })
     })
 }
@@ -187,10 +204,13 @@ fn a_connected_majority_replaces_a_leader_that_reaches_only_one_of_them() -> Res
             eventually("a write", || cluster.nodes[one].http().put_ok("/v1/kv/key", "1"))?;
             let cause =
                 format!("cannot connect to {}: Connection refused", cluster.nodes[dead].name);
-            diagnoses(&cluster.nodes[near].cli(), &[&cause, "allow TCP"])?;
-            cluster.heal()?;
-            cluster.start_all()?;
-            ceases(&cluster.nodes[near].cli(), "cannot connect")
+            let cli = cluster.nodes[near].cli();
+            let down = Finding::wait_for(&cli, "server-down", &[&cause])?;
+            let link_down = Finding::wait_for(&cli, "link-down", &[])?;
+
+            down.ends_by("start it", || cluster.nodes[dead].start())?;
+            link_down.ends_by("allow TCP between the server ports", || cluster.heal())?;
+            cluster.settled().map(drop)
         })
     })
 }

@@ -5,6 +5,7 @@ use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::expect::contains;
+use blackbox::findings::Finding;
 use blackbox::server::{Launch, Server};
 use fakes::systems::State::Ready;
 use fakes::systems::{self, tasks};
@@ -30,10 +31,13 @@ pub fn a_failing_holder_is_reported_everywhere_and_hands_over(kind: &str) -> Res
     first_system.hang(true);
     report(&server, |report| report["Holder"] == "r1" && report["HolderState"] == "failing")?;
     says(&server, &["doctor"], &[&name, "its holder fails"])?;
-    says(&server, &["operator", "health"], &[&name, "r1"])?;
+    let finding = Finding::wait_for(&Cli::of(server.http), "failing", &[&name, "r1"])?;
     serves(&server, "web", 0..2)?;
 
-    let second = with_source(agent_of(&server, "r2"), kind, &second_system.keys(1)).start()?;
+    let second = finding.ends_by("see `rutter sources`", || {
+        says(&server, &["sources"], &[&name, "its holder fails", "r1"])?;
+        with_source(agent_of(&server, "r2"), kind, &second_system.keys(1)).start()
+    })?;
     serves(&server, "web", 0..3)?;
     for node in [&server, &first, &second] {
         report(node, |report| report["Holder"] == "r2" && report["HolderState"] == "working")?;
@@ -59,13 +63,13 @@ pub fn rows_without_a_holder_age_and_can_be_removed(kind: &str) -> Result<()> {
     reader.stop()?;
     serves(&server, "web", 0..0)?;
     ensure!(numbers(&server, "web")? == [0, 1], "rows that have aged stay in the catalog");
-    says(&server, &["operator", "health"], &[&format!("rutter sources remove {name}")])?;
 
-    let reader = launch.start()?;
+    let abandoned = || Finding::wait_for(&Cli::of(server.http), "abandoned", &[&name]);
+    let reader = abandoned()?.ends_by("start a node with its block", || launch.start())?;
     serves(&server, "web", 0..2)?;
 
     reader.stop()?;
-    eventually("the removal", || Cli::of(server.http).output(&remove))?;
+    abandoned()?.ends_by_its_command()?;
     let left = server.client().get_json("/v1/catalog/services")?;
     ensure!(left.as_object().is_some_and(|services| services.keys().eq(["consul"])), "{left}");
     report(&server, |report| report.is_null()).map(drop)

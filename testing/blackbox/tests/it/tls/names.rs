@@ -25,11 +25,15 @@ impl Issuer {
 
     /// An agent that has only the gossip key.
     fn applicant(&self, name: &str) -> Launch {
+        self.applicant_through(name, &self.1)
+    }
+
+    fn applicant_through(&self, name: &str, member: &Server) -> Launch {
         let settings = format!(
             "-hcl=ca_file = {:?} verify_server_hostname = true auto_encrypt {{ tls = true }} service {{ name = \"web\" }}",
             self.0.file()
         );
-        agent(name, &self.1).args(&KEY).args(&[settings])
+        agent(name, member).args(&KEY).args(&[settings])
     }
 
     fn serves(&self, launch: &Launch) -> Result<Server> {
@@ -93,6 +97,48 @@ fn a_name_stays_with_its_data_directory_until_the_agent_leaves() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
+fn a_new_machine_takes_over_the_name_of_a_dead_one_without_an_operator() -> Result<()> {
+    let issuer = Issuer::start("")?;
+    let dead =
+        issuer.serves(&issuer.applicant("c1").args(&[r#"-hcl=service { name = "old" }"#]))?;
+    issuer.has("/v1/catalog/service/old", "\"c1\"", true)?;
+    dead.kill()?;
+    issuer.has("/v1/health/node/c1", "critical", true)?;
+
+    let _new = issuer.serves(&issuer.applicant("c1"))?;
+    issuer.has("/v1/health/service/web?passing", "\"c1\"", true)?;
+    issuer.has("/v1/catalog/service/old", "\"c1\"", false)
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn an_agent_replaces_a_certificate_that_rebuilt_servers_refuse() -> Result<()> {
+    let issuer = Issuer::start("")?;
+    let agent = issuer.serves(&issuer.applicant("c1"))?;
+
+    let Issuer(authority, lost) = issuer;
+    let ports = [
+        format!("-server-port={}", lost.server.port()),
+        format!("-serf-lan-port={}", lost.gossip.port()),
+    ];
+    lost.kill()?;
+    let launch =
+        Launch::durable().args(&KEY).args(&["-hcl=auto_encrypt { allow_tls = true }"]).args(&ports);
+    let rebuilt = authority.configure(launch, &authority.issue(&["-server"])?, STRICT).start()?;
+
+    replicates(&agent, &rebuilt, "after the loss")
+}
+
+#[test]
+fn an_agent_without_a_certificate_joins_through_another_agent() -> Result<()> {
+    let issuer = Issuer::start("")?;
+    let first = issuer.serves(&issuer.applicant("c1"))?;
+
+    issuer.serves(&issuer.applicant_through("c2", &first)).map(drop)
+}
+
+#[test]
 fn a_file_that_names_a_node_is_of_no_use_to_another() -> Result<()> {
     let issuer = Issuer::start("")?;
     let pair = issuer.0.issue(&["-client", "-additional-dnsname=c1.client.dc1.consul"])?;
@@ -122,6 +168,14 @@ fn a_node_that_is_shut_out_stays_out_until_it_is_admitted() -> Result<()> {
     }
     agent.process.wait_for_output(&["has shut c1 out"])?;
     agent.kill()?;
+
+    // A node drops a certificate that is refused, and that must not let this one in again.
+    std::fs::remove_file(launch.dir().join("data/tls/node.json"))?;
+    let applicant = launch.listen()?;
+    applicant.process.wait_for_output(&["has shut c1 out"])?;
+    ensure!(!launch.dir().join("data/tls/node.json").exists(), "it has a certificate");
+    applicant.kill()?;
+
     issuer.run("operator shut-out -undo c1")?;
     let _agent = issuer.serves(&launch)?;
     issuer.has("/v1/catalog/service/web", "\"c1\"", true)

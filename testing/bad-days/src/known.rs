@@ -4,7 +4,6 @@
 
 mod case;
 
-use crate::cast::Service;
 use crate::chronicle::{Chronicle, Trouble, Way};
 use crate::judge::{Finding, Rule, Subject};
 use case::Case;
@@ -30,52 +29,6 @@ pub fn explanation(chronicle: &Chronicle, finding: &Finding) -> Option<&'static 
 }
 
 pub static ALL: &[KnownFailure] = &[
-    // Trust and nodes.
-    KnownFailure {
-        name: "revived-by-its-node",
-        cause: "when a node is alive again, its old rows are served before its agent has corrected them",
-        explains: |case| {
-            case.breaks(Rule::NothingReturns)
-                && !case.is_orchestrated()
-                && case.host_was_separated()
-        },
-    },
-    KnownFailure {
-        name: "missed-rotations",
-        cause: "a node that was away during two rotations of the root stays locked out",
-        explains: |case| {
-            (case.breaks(Rule::EndedInstancesLeave) || case.breaks(Rule::AllAgree))
-                && case.server_has_missed("rotate-root")
-        },
-    },
-    KnownFailure {
-        name: "locked-out-by-its-clock",
-        cause: "a running node judges certificates by its own wrong clock, and so loses its servers",
-        explains: |case| {
-            case.breaks(Rule::EndedInstancesLeave)
-                && case.follows(
-                    |trouble| matches!(trouble, Trouble::WrongClock(node) if case.depends_on(node)),
-                )
-        },
-    },
-    KnownFailure {
-        name: "deleted-dns-token",
-        cause: "without its token, DNS denies all names",
-        explains: |case| {
-            (case.breaks(Rule::NeverEmpty) || case.breaks(Rule::NothingReturns))
-                && case.needs_dns()
-                && case.follows(|trouble| trouble == Trouble::DnsTokenDeleted)
-        },
-    },
-    KnownFailure {
-        name: "deleted-service-token",
-        cause: "a healthy instance from a definition file is deregistered when its token has been deleted",
-        explains: |case| {
-            case.breaks(Rule::NeverEmpty)
-                && case.is_about(Service::Billing)
-                && case.follows(|trouble| trouble == Trouble::ServiceTokenDeleted(Service::Billing))
-        },
-    },
     // Resolvers and xDS.
     KnownFailure {
         name: "unknown-zone-denied",
@@ -116,44 +69,6 @@ pub static ALL: &[KnownFailure] = &[
             case.breaks(Rule::NothingReturns)
                 && case.is_during("disk-rolled-back")
                 && case.server_was_separated()
-        },
-    },
-    // What `operator health` reports.
-    KnownFailure {
-        name: "token-alarm",
-        cause: "`operator health` says that an agent lacks the token with which it has registered a service",
-        explains: |case| {
-            case.breaks(Rule::CalmIsSilent)
-                && case.mentions("has no token that may write all services")
-        },
-    },
-    KnownFailure {
-        name: "old-refusal",
-        cause: "`operator health` reports a refused write for 70 s, also when the token is back",
-        explains: |case| {
-            case.breaks(Rule::CalmIsSilent)
-                && case.mentions("cannot write: the token does not exist")
-        },
-    },
-    KnownFailure {
-        name: "silent-about-tokens",
-        cause: "`operator health` does not report that a token in use has been deleted",
-        explains: |case| {
-            case.is_unreported(|trouble| {
-                matches!(trouble, Trouble::DnsTokenDeleted | Trouble::ServiceTokenDeleted(_))
-            })
-        },
-    },
-    KnownFailure {
-        name: "silent-about-agents",
-        cause: "`operator health` takes a client agent that gossips for one that works",
-        explains: |case| {
-            case.is_unreported(|trouble| match trouble {
-                Trouble::CutFromServers(node)
-                | Trouble::DiskFull(node)
-                | Trouble::WrongClock(node) => !node.is_server(),
-                _ => false,
-            })
         },
     },
 ];

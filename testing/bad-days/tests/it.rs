@@ -1,11 +1,13 @@
 //! The fixed selection of bad days in the full tier, and the command line.
 
+use std::path::Path;
 use std::process::{Command, Output};
 
 use anyhow::{Result, bail, ensure};
 use blackbox::binary::rutter;
 use blackbox::expect::contains;
 use blackbox::tools::require;
+use serde_json::Value;
 
 /// A cluster that `operator secure` has protected.
 const SEED: &str = "--seed=671995";
@@ -27,9 +29,25 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
 }
 
+/// Removes the troubles from the chronicle of each day in a directory.
+fn forget_troubles(days: &Path) -> Result<()> {
+    for day in std::fs::read_dir(days)? {
+        let file = day?.path().join("chronicle.json");
+        if !file.exists() {
+            continue;
+        }
+
+        let mut chronicle: Value = serde_json::from_slice(&std::fs::read(&file)?)?;
+        chronicle["troubles"] = Value::Array(Vec::new());
+        std::fs::write(file, chronicle.to_string())?;
+    }
+
+    Ok(())
+}
+
 #[test]
 #[ignore = "full tier: other programs"]
-fn two_bad_days_show_only_known_failures_and_a_strict_run_fails_on_them() -> Result<()> {
+fn two_bad_days_show_no_new_failure_and_the_judge_can_fail() -> Result<()> {
     require(&["cc", "dnsmasq", "haproxy", "ip", "nft", "nginx", "nsenter", "setpriv", "unshare"]);
     let directory = tempfile::tempdir()?;
     let output = format!("--output={}", directory.path().display());
@@ -42,17 +60,14 @@ fn two_bad_days_show_only_known_failures_and_a_strict_run_fails_on_them() -> Res
         }
         ensure!(run.status.success(), "{}", text(&run));
 
-        // These failures also show that the clients and the judge see what happens. Replace one when it is fixed.
-        let strict = bad_days(&[&output, "--again", "--strict"])?;
-        ensure!(!strict.status.success(), "{}", text(&strict));
-        return contains(
-            &text(&strict),
-            &[
-                "FINDING (deleted-dns-token)",
-                "FINDING (silent-about-tokens)",
-                "replay: cargo xtask soak bad-days --seed",
-            ],
-        );
+        // Without the troubles, the judge must object to what the clients and the monitoring have seen.
+        forget_troubles(directory.path())?;
+        let again = bad_days(&[&output, "--again"])?;
+        ensure!(!again.status.success(), "{}", text(&again));
+
+        let objections =
+            ["was not silent although all was well", "replay: cargo xtask soak bad-days --seed"];
+        return contains(&text(&again), &objections);
     }
 
     bail!("the machine was too busy for a verdict, {TRIES} times")

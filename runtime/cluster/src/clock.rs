@@ -44,6 +44,8 @@ pub(crate) struct Clock {
     earliest: AtomicI64,
     latest: AtomicI64,
     trust: watch::Sender<Trust>,
+    /// On a client agent: whether the wall clock differed from the server's at the last response.
+    is_wrong: watch::Sender<bool>,
 }
 
 /// How well the time of day is known.
@@ -79,6 +81,7 @@ impl Clock {
         let (earliest, latest) = (Offset::MIN.into(), Offset::MAX.into());
         Clock {
             machine,
+            is_wrong: watch::Sender::new(false),
             reading: reading.into(),
             earliest,
             latest,
@@ -141,6 +144,15 @@ impl Clock {
         let [one, other] = times.map(|time| self.offset(time));
         self.earliest.store(one.min(other), Relaxed);
         self.latest.store(one.max(other), Relaxed);
+
+        let is_wrong = self.wall().0.abs_diff(self.time_of_day().0) >= TOLERANCE_MS;
+        self.is_wrong
+            .send_if_modified(|was_wrong| std::mem::replace(was_wrong, is_wrong) != is_wrong);
+    }
+
+    /// On a client agent: whether its wall clock is wrong, and the changes of that.
+    pub fn is_wrong(&self) -> watch::Receiver<bool> {
+        self.is_wrong.subscribe()
     }
 
     /// Does not rely on the wall clock until it was compared with those of the other servers.

@@ -53,6 +53,7 @@ pub(crate) async fn of_this(members: &Members) -> Vec<Condition> {
     conditions.extend(members.agents.of_own_tokens(own));
     conditions.extend(silence::conditions(members));
     conditions.extend(of_disks(&listed));
+    conditions.extend(of_agent_clocks(&listed));
     conditions.extend(of_tls(members));
     conditions.extend(members.clones.as_ref().and_then(|clones| clones.condition()));
     conditions.extend(members.gossip.iter().chain(&members.wan).flat_map(|it| of_gossip(it, own)));
@@ -106,6 +107,19 @@ pub(crate) fn of_disks(listed: &[gossip::Member]) -> impl Iterator<Item = Condit
             member.name
         );
         Some(ConditionKind::AgentDisk.about(&member.name, text))
+    })
+}
+
+/// The client agents that have published that their clock is wrong.
+fn of_agent_clocks(listed: &[gossip::Member]) -> impl Iterator<Item = Condition> {
+    let alive = listed.iter().filter(|member| member.status == gossip::Status::Alive);
+
+    alive.filter(|member| crate::tags::has_wrong_clock(member)).map(|member| {
+        let name = &member.name;
+        let text = format!(
+            "the clock of {name} is wrong; it uses the time of the servers until it restarts"
+        );
+        ConditionKind::Clock.about(name, text)
     })
 }
 

@@ -186,12 +186,9 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let members = Arc::clone(&wan.members);
     connected.leading.format.follow(consensus.clone(), members.watch(), format);
     tasks.extend(comparison.map(|it| tokio::spawn(it.run())));
-    tasks.push(tokio::spawn(Arc::clone(&feeds).forget_idle()));
-    tasks.push(tokio::spawn(Arc::clone(&feeds).dispatch()));
-    tasks.push(tokio::spawn(Arc::clone(&signer).maintain()));
-    tasks.push(tokio::spawn(end_recovery(Arc::clone(&members), Arc::clone(&core.published))));
-    tasks.push(tokio::spawn(core.metrics.clone().count_leaders(consensus.leadership())));
+    tasks.extend(start_upkeep(&core, &members, &feeds));
     let surroundings = follow_nodes(&members, &connected.access, &server.node, &mut tasks);
+
     let member_sync = MemberSync::new(server, acl_setup, &members, forgotten_after);
     let (access, leadership, own_node) =
         (connected.access, consensus.leadership(), member_sync.own_node.clone());
@@ -223,6 +220,17 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         failure,
         tasks,
     })
+}
+
+/// Starts the tasks that serve client agents, keep the authority, end a recovery and count leaders.
+fn start_upkeep(core: &Core, members: &Arc<Members>, feeds: &Arc<Feeds>) -> [JoinHandle<()>; 5] {
+    [
+        tokio::spawn(Arc::clone(feeds).forget_idle()),
+        tokio::spawn(Arc::clone(feeds).dispatch()),
+        tokio::spawn(Arc::clone(&members.signer).maintain()),
+        tokio::spawn(end_recovery(Arc::clone(members), Arc::clone(&core.published))),
+        tokio::spawn(core.metrics.clone().count_leaders(members.consensus.leadership())),
+    ]
 }
 
 /// Starts the tasks that watch this node, its disk and the client agents. Returns what the node's own agent depends on.

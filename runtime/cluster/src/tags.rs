@@ -11,6 +11,7 @@
 //! | `rutter_removed` | an operator has removed the server, which may not join again with its data |
 //! | `rutter_vouched` | of a client agent: the index of its recorded failure after which it has corrected its rows, or 0 |
 //! | `rutter_disk` | of a client agent: why it cannot write its data directory |
+//! | `rutter_clock` | of a client agent: `wrong` while its wall clock differs from the time of the servers |
 //!
 //! Tags with the prefix `rutter_` are not shown to clients.
 
@@ -109,6 +110,16 @@ pub(crate) fn with_standing(configured: &Tags, standing: &Standing) -> Tags {
     }
 
     tags
+}
+
+/// Adds that the wall clock of this client agent is wrong.
+pub(crate) fn add_wrong_clock(tags: &mut Tags) {
+    tags.insert("rutter_clock".to_owned(), "wrong".to_owned());
+}
+
+/// Whether a client agent has published that.
+pub(crate) fn has_wrong_clock(member: &Member) -> bool {
+    member.tags.contains_key("rutter_clock")
 }
 
 /// The recorded failure after which a client agent has corrected its rows; `None` if its version does not say.

@@ -11,10 +11,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tracing::{info, warn};
 
-/// The first and the longest pause after a failure.
-const PAUSES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(30));
+/// The first and the longest pause after a failure. A node whose certificate has ended is cut off until the next attempt.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
 
-/// From this pause on, failures are logged. The first ones are usual while a node joins.
+/// The least time between two certificates. The roots seem to have changed for as long as an agent's rows are behind.
+const LEAST_INTERVAL: Duration = Duration::from_millis(500);
+
+/// From this pause on, each new cause of a failure is logged. The first ones are usual while a node joins.
 const LOGGED_PAUSE: Duration = Duration::from_secs(2);
 
 /// The first and the longest pause between a rejection and the renewal. It grows, because the fault may be that of the
@@ -105,6 +108,8 @@ impl Renewal {
             if let Err(error) = self.blocking(Protection::store_own).await {
                 warn!(error, "this node's certificate is in use, but not stored");
             }
+
+            tokio::time::sleep(LEAST_INTERVAL).await;
         }
     }
 
@@ -145,11 +150,14 @@ impl Renewal {
 /// Tries until it succeeds.
 async fn repeat<T, F: Future<Output = Result<T, String>>>(attempt: impl Fn() -> F) -> T {
     let mut pauses = PAUSES;
+    let mut logged = None;
+
     loop {
         match attempt().await {
             Ok(done) => return done,
-            Err(error) if pauses.peek(0) >= LOGGED_PAUSE => {
-                warn!(error, "no certificate from the cluster's authority; trying again")
+            Err(error) if pauses.peek(0) >= LOGGED_PAUSE && logged.as_ref() != Some(&error) => {
+                warn!(error, "no certificate from the cluster's authority; trying again");
+                logged = Some(error);
             }
             Err(_) => {}
         }

@@ -52,7 +52,7 @@ use crate::machine::Published;
 use crate::network::OwnIdentity;
 use crate::network::secrets;
 use crate::options::ClientOptions;
-use crate::tags::with_standing;
+use crate::tags::{add_wrong_clock, with_standing};
 use cache::Cache;
 use catalog::{Interest, Interests, NodeKey};
 use consensus::DirectoryLock;
@@ -270,19 +270,34 @@ impl Client {
         self.surroundings.clone()
     }
 
-    /// Tells the other members the standing of this node's agent, until that agent ends.
+    /// Tells the other members the standing of this node's agent and of its clock, until that agent ends.
     pub fn publish_standing(&self, mut standing: watch::Receiver<Standing>) {
         let gossip = self.gossip();
         let configured = self.tags.clone();
-        let mut published = Standing::default();
+        let mut has_wrong_clock = self.shared.published.clock.is_wrong();
+        let mut published = with_standing(&configured, &Standing::default());
 
         tokio::spawn(async move {
-            while let Ok(new) = standing.wait_for(|it| *it != published).await.map(|it| it.clone())
-            {
-                if let Err(error) = gossip.set_tags(with_standing(&configured, &new)) {
-                    warn!(%error, "this agent cannot publish what the leader must know of it");
+            loop {
+                let mut tags = with_standing(&configured, &standing.borrow_and_update());
+                if *has_wrong_clock.borrow_and_update() {
+                    add_wrong_clock(&mut tags);
                 }
-                published = new;
+
+                if tags != published {
+                    if let Err(error) = gossip.set_tags(tags.clone()) {
+                        warn!(%error, "this agent cannot publish what the leader must know of it");
+                    }
+                    published = tags;
+                }
+
+                let changed = tokio::select! {
+                    changed = standing.changed() => changed,
+                    changed = has_wrong_clock.changed() => changed,
+                };
+                if changed.is_err() {
+                    return;
+                }
             }
         });
     }

@@ -100,6 +100,8 @@ fn a_leader_and_an_agent_with_wrong_clocks_use_the_time_of_the_others() -> Resul
             logs(&cluster.nodes[0], &["this clock differs"])?;
             let finding =
                 Finding::wait_for(&cluster.nodes[1].cli(), "clock", &["n1", "34560000 s ahead"])?;
+            // An agent's clock is reported at the servers too.
+            drop(Finding::wait_for(&cluster.nodes[1].cli(), "clock", &["clock of n4"])?);
             finding.ends_by("synchronize the clocks of all hosts", || {
                 clocks.iter().try_for_each(|clock| clock.set(0))
             })

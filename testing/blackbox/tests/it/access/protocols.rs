@@ -53,7 +53,10 @@ fn dns_has_the_rights_of_its_token_or_else_of_the_default_one() -> Result<()> {
     root.change(&dns, &(finds("db") + &finds("web")))?;
     is_served(true, true)?;
     root.revoke(&dns)?;
-    is_served(false, false)?;
+    eventually("DNS to fail openly", || {
+        ensure!(server.dig("web.service.consul")?.status == "SERVFAIL");
+        Ok(())
+    })?;
     root.ok(
         "POST",
         "/v1/query",

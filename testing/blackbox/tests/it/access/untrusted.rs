@@ -110,8 +110,11 @@ fn a_definition_is_registered_with_its_token_or_not_at_all() -> Result<()> {
     root.finds_on("c1", &["plain", "web"])?;
     root.change(&web, &(writes("web") + &writes("db")))?;
     root.finds_on("c1", &["db", "plain", "web"])?;
+
+    // What was registered validly outlives its token.
     root.revoke(&web)?;
-    root.finds_on("c1", &["plain"])
+    root.sees("/v1/rutter/health", "uses for the service db")?;
+    root.finds_on("c1", &["db", "plain", "web"])
 }
 
 #[test]

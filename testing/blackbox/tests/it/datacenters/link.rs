@@ -68,7 +68,7 @@ fn cut_and_heal(nodes: &[Node]) -> Result<()> {
         "{}",
         refused.text()
     );
-    reports(nodes[1].server(), "no server of the datacenter dc2 responds")?;
+    reports(nodes[1].server(), "No server of the datacenter dc2 responds")?;
     let lost = r#"rutter_datacenter_lost{datacenter="dc2"} 1"#;
     ensure!(nodes[1].http().get("/metrics")?.text().contains(lost));
     lose(far, 50)?;

@@ -56,6 +56,9 @@ pub struct Campaign {
     /// The directory for the chronicles and logs of the days that found something
     #[arg(long, default_value = "target/bad-days")]
     output: PathBuf,
+    /// Also keep the chronicles and logs of the days that found nothing
+    #[arg(long)]
+    keep: bool,
     /// Run nothing, and judge the days in the output directory again
     #[arg(long, conflicts_with_all = ["mishaps", "calm"])]
     again: bool,
@@ -193,8 +196,10 @@ impl Campaign {
         covered.add(&pairs);
         std::fs::write(self.output.join(COVERED_FILE), serde_json::to_vec(&covered)?)?;
 
-        for clean in verdicts.iter().filter(|verdict| verdict.symptoms.is_empty()) {
-            std::fs::remove_dir_all(&clean.directory)?;
+        if !self.keep {
+            for clean in verdicts.iter().filter(|verdict| verdict.symptoms.is_empty()) {
+                std::fs::remove_dir_all(&clean.directory)?;
+            }
         }
 
         let starved = verdicts.iter().filter(|verdict| verdict.is_starved).count();

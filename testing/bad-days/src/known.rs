@@ -63,6 +63,11 @@ pub static ALL: &[KnownFailure] = &[
         },
     },
     KnownFailure {
+        name: "older-saved-rows",
+        cause: "a client agent that was killed serves its saved rows, which lack the last seconds, until it has a server",
+        explains: |case| case.breaks(Rule::NothingReturns) && case.is_seen_at_a_restarted_agent(),
+    },
+    KnownFailure {
         name: "older-server",
         cause: "a node that starts with older data serves it to clients that have seen newer data",
         explains: |case| {

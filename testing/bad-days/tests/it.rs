@@ -29,7 +29,7 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
 }
 
-/// Removes the troubles from the chronicle of each day in a directory.
+/// Removes the mishaps and their troubles from the chronicle of each day in a directory.
 fn forget_troubles(days: &Path) -> Result<()> {
     for day in std::fs::read_dir(days)? {
         let file = day?.path().join("chronicle.json");
@@ -38,6 +38,7 @@ fn forget_troubles(days: &Path) -> Result<()> {
         }
 
         let mut chronicle: Value = serde_json::from_slice(&std::fs::read(&file)?)?;
+        chronicle["mishaps"] = Value::Array(Vec::new());
         chronicle["troubles"] = Value::Array(Vec::new());
         std::fs::write(file, chronicle.to_string())?;
     }
@@ -54,19 +55,21 @@ fn two_bad_days_show_no_new_failure_and_the_judge_can_fail() -> Result<()> {
     let program = format!("--binary={}", rutter().display());
 
     for _ in 0..TRIES {
-        let run = bad_days(&[&program, &output, SEED, DAYS[0], DAYS[1]])?;
+        let run = bad_days(&[&program, &output, "--keep", SEED, DAYS[0], DAYS[1]])?;
         if text(&run).contains("because the machine was too busy") {
             continue;
         }
         ensure!(run.status.success(), "{}", text(&run));
 
-        // Without the troubles, the judge must object to what the clients and the monitoring have seen.
+        // Without the troubles, the judge must object to what the clients have seen.
         forget_troubles(directory.path())?;
         let again = bad_days(&[&output, "--again"])?;
         ensure!(!again.status.success(), "{}", text(&again));
 
-        let objections =
-            ["was not silent although all was well", "replay: cargo xtask soak bad-days --seed"];
+        let objections = [
+            "an answer was wrong although all mishaps were over",
+            "replay: cargo xtask soak bad-days --seed",
+        ];
         return contains(&text(&again), &objections);
     }
 

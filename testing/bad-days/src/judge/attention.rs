@@ -5,6 +5,9 @@ use super::{CALM_BOUND, Finding, Rule, Subject, TROUBLED_BOUND, is_calm};
 use crate::cast::Node;
 use crate::chronicle::{Chronicle, HealthReport, Span, Trouble, TroubleSpan};
 
+/// How long the repair of a trouble may take, for example the command that issues a token again.
+const REPAIR_TIME: std::time::Duration = std::time::Duration::from_secs(3);
+
 /// The findings about the reports, given the findings about the answers.
 pub(super) fn findings(chronicle: &Chronicle, about_answers: &[Finding]) -> Vec<Finding> {
     let troubles = chronicle.troubles.iter();
@@ -43,7 +46,8 @@ fn unreported_trouble(chronicle: &Chronicle, entry: &TroubleSpan) -> Option<Find
 
     let is_due = |report: &&HealthReport| {
         report.span.from >= entry.span.from + TROUBLED_BOUND
-            && report.span.to <= entry.span.to
+            // A trouble ends when its repair is confirmed, and the repair takes effect before that.
+            && report.span.to + REPAIR_TIME <= entry.span.to
             && is_from_a_working_cluster(chronicle, report)
     };
     let mentions_it = |text: &String| text.to_lowercase().contains(keyword);
@@ -77,6 +81,7 @@ fn is_from_a_working_cluster(chronicle: &Chronicle, report: &HealthReport) -> bo
     let mut recent = chronicle.troubles_during(Span::before(report.span.to, TROUBLED_BOUND));
 
     !recent.any(|trouble| trouble.separates(report.server))
+        && Situation::at(chronicle, report.span.from).has_majority()
         && Situation::at(chronicle, report.span.to).has_majority()
 }
 

@@ -1,6 +1,6 @@
 //! A withdrawn instance never comes back for a client that saw it go, except after a restore or a recovery.
 
-use super::{Finding, History, RECOVERY, Rule};
+use super::{Finding, History, RECOVERY, Rule, TRUTH_DELAY};
 use crate::chronicle::{Chronicle, Instance, Span, Trouble};
 
 /// One finding for each instance that came back.
@@ -17,6 +17,7 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
     let ended = instance.ended?;
     let mut was_served = false;
     let mut last_absent = None;
+    let mut was_absent_while_running = false;
 
     for observation in &history.observations {
         if observation.answer.endpoints().is_none() {
@@ -27,11 +28,18 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
             if was_served && observation.span.from > ended {
                 last_absent = Some(observation.span.from);
             }
+            was_absent_while_running |= was_served && observation.span.to < ended;
             continue;
         }
 
         was_served = true;
+        let was_withheld = std::mem::take(&mut was_absent_while_running);
         let Some(absent) = last_absent.take() else { continue };
+
+        // It was absent for another reason, such as the failure of its node, and the news of its end may be on its way.
+        if was_withheld && observation.span.to < ended + 2 * TRUTH_DELAY {
+            continue;
+        }
 
         let gap = Span { from: absent, to: observation.span.to };
         if !follows_a_rewind(history.chronicle, gap) {

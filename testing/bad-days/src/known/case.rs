@@ -35,6 +35,13 @@ impl Case<'_> {
         node.is_some_and(|node| self.follows(|trouble| trouble.separates(node)))
     }
 
+    /// Whether a client agent served the client, and its process has recently been down.
+    pub fn is_seen_at_a_restarted_agent(&self) -> bool {
+        let agent =
+            self.observer().and_then(|observer| observer.node).filter(|node| !node.is_server());
+        agent.is_some_and(|agent| self.follows(|trouble| trouble == Trouble::Down(agent)))
+    }
+
     /// Whether a lease can recently have changed hands.
     pub fn follows_the_loss_of_a_server(&self) -> bool {
         self.follows(|trouble| Node::SERVERS.into_iter().any(|server| trouble.separates(server)))

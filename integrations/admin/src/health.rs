@@ -13,6 +13,10 @@ use serde_json::{Value, json};
 /// The most causes that one entry names; the others are counted.
 const NAMED_MAX: usize = 5;
 
+/// The words that get a capital at the beginning of a text. Any other may be a name, which must keep its spelling.
+const FIRST_WORDS: [&str; 9] =
+    ["a ", "another ", "member ", "no ", "one ", "only ", "server ", "the ", "there "];
+
 /// Returns the state of the cluster; 200 whatever it is.
 pub async fn health(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
@@ -46,10 +50,8 @@ fn entry_shape(findings: &[Condition]) -> Value {
         causes += &format!(" and {} more", findings.len() - named.len());
     }
 
-    // A cause that begins with the name of its node keeps the spelling of that name.
-    let begins_with_name = !first.node.is_empty() && causes.starts_with(&first.node);
-    if !begins_with_name && let Some(initial) = causes.get_mut(..1) {
-        initial.make_ascii_uppercase();
+    if FIRST_WORDS.iter().any(|word| causes.starts_with(word)) {
+        causes[..1].make_ascii_uppercase();
     }
 
     let mut nodes =

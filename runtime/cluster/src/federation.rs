@@ -147,7 +147,8 @@ impl Sites {
 }
 
 /// What an operator does about two clusters with one name.
-const TWINS_REMEDY: &str = "give the others another -datacenter";
+const TWINS_REMEDY: &str = "if one of them has data from before a recovery, stop it, move its data directory away and \
+                            start it; otherwise give the others another -datacenter";
 
 /// A finding about other datacenters.
 fn problem(text: String, remedy: &str) -> Condition {

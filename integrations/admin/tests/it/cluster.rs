@@ -330,7 +330,7 @@ async fn a_missing_server_is_named_with_the_cause() {
         dead.contains("n3 is down (refused). Remedy: start it") && !dead.contains("again"),
         "{dead}"
     );
-    assert!(dead.contains("Silent. Remedy: allow UDP"), "{dead}");
+    assert!(dead.contains("silent. Remedy: allow UDP"), "{dead}");
     let running = texts(&[(Rejected, "expired")]).await;
-    assert!(running.contains("Expired. Remedy") && !running.contains("force-leave"), "{running}");
+    assert!(running.contains("expired. Remedy") && !running.contains("force-leave"), "{running}");
 }

@@ -29,6 +29,16 @@ pub fn explanation(chronicle: &Chronicle, finding: &Finding) -> Option<&'static 
 }
 
 pub static ALL: &[KnownFailure] = &[
+    // Leases and sources.
+    KnownFailure {
+        name: "yields-to-a-dead-task",
+        cause: "HAProxy leaves out the tasks of a dead agent until it learns that the last other task has failed",
+        explains: |case| {
+            case.breaks(Rule::NeverEmpty)
+                && case.is_seen_by(Way::HaProxy)
+                && case.is_task_of_a_dead_agent()
+        },
+    },
     // Resolvers and xDS.
     KnownFailure {
         name: "unknown-zone-denied",

@@ -21,6 +21,8 @@ pub const ADVICE: &str = "advice";
 /// A message of the product, and what it tells the operator to do.
 struct Advice {
     message: &'static str,
+    /// What the same node must say too, if other nodes print the message as well.
+    symptom: Option<&'static str>,
     remedy: Remedy,
 }
 
@@ -31,18 +33,30 @@ enum Remedy {
     Reset,
 }
 
+impl Advice {
+    const fn new(message: &'static str, remedy: Remedy) -> Advice {
+        Advice { message, symptom: None, remedy }
+    }
+
+    fn is_in(&self, messages: &str) -> bool {
+        messages.contains(self.message)
+            && self.symptom.is_none_or(|symptom| messages.contains(symptom))
+    }
+}
+
 const ALL_ADVICE: &[Advice] = &[
+    Advice::new("rutter operator reset-time", Remedy::Command(&["operator", "reset-time"])),
+    Advice::new(
+        "rutter connect ca rotate -force-without-cross-signing",
+        Remedy::Command(&["connect", "ca", "rotate", "-force-without-cross-signing"]),
+    ),
+    Advice::new("an operator removed this server from its cluster", Remedy::Reset),
+    Advice::new("already has the data of another cluster", Remedy::Reset),
+    Advice::new("this server is a clone of", Remedy::Reset),
     Advice {
-        message: "rutter operator reset-time",
-        remedy: Remedy::Command(&["operator", "reset-time"]),
+        symptom: Some("There is no leader"),
+        ..Advice::new("has data from before a recovery", Remedy::Reset)
     },
-    Advice {
-        message: "rutter connect ca rotate -force-without-cross-signing",
-        remedy: Remedy::Command(&["connect", "ca", "rotate", "-force-without-cross-signing"]),
-    },
-    Advice { message: "an operator removed this server from its cluster", remedy: Remedy::Reset },
-    Advice { message: "already has the data of another cluster", remedy: Remedy::Reset },
-    Advice { message: "this server is a clone of", remedy: Remedy::Reset },
 ];
 
 /// Follows the advice that the nodes keep giving. Returns when the last mishap or the last remedy ended.
@@ -59,7 +73,7 @@ pub fn follow_advice(stage: Stage, morning: Duration) -> Result<Duration> {
         Node::ALL.map(|node| messages_since(stage, node, read_so_far[node as usize], first_look));
 
     for advice in ALL_ADVICE {
-        let has_said_it = |node: &Node| messages[*node as usize].contains(advice.message);
+        let has_said_it = |node: &Node| advice.is_in(&messages[*node as usize]);
         let Some(node) = Node::ALL.into_iter().find(has_said_it) else { continue };
         diary.note(format!("{node} says \"{}\"", advice.message));
 

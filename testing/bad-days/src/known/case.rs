@@ -42,6 +42,17 @@ impl Case<'_> {
         agent.is_some_and(|agent| self.follows(|trouble| trouble == Trouble::Down(agent)))
     }
 
+    /// Whether an orchestrator runs the instance, and the agent on its machine has recently been down.
+    pub fn is_task_of_a_dead_agent(&self) -> bool {
+        let Subject::Answers { service, instance: Some(instance), .. } = &self.finding.subject
+        else {
+            return false;
+        };
+        let was_down = |host| self.follows(|trouble| trouble == Trouble::Down(host));
+
+        !service.orchestrators().is_empty() && instance.host.is_some_and(was_down)
+    }
+
     /// Whether a lease can recently have changed hands.
     pub fn follows_the_loss_of_a_server(&self) -> bool {
         self.follows(|trouble| Node::SERVERS.into_iter().any(|server| trouble.separates(server)))

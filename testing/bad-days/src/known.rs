@@ -32,10 +32,10 @@ pub static ALL: &[KnownFailure] = &[
     // Leases and sources.
     KnownFailure {
         name: "yields-to-a-dead-task",
-        cause: "HAProxy leaves out the tasks of a dead agent until it learns that the last other task has failed",
+        cause: "a proxy leaves out the tasks of a dead agent until it learns that the last other task has failed",
         explains: |case| {
             case.breaks(Rule::NeverEmpty)
-                && case.is_seen_by(Way::HaProxy)
+                && (case.is_seen_by(Way::HaProxy) || case.is_seen_by(Way::VirtualIp))
                 && case.is_task_of_a_dead_agent()
         },
     },

@@ -146,7 +146,8 @@ fn an_error_of_the_files_is_logged_once_and_not_after_its_repair() {
 
 #[tokio::test]
 async fn an_ended_certificate_of_a_server_gives_no_role_by_itself() {
-    let (root, foreign) = (root(), root());
+    let foreign = root();
+    let root = root();
     let server = Inputs { is_server: true, ..node(&root, SERVER, 60, 4) };
 
     // Whether the client is a server of the log is decided later, and only for the first of these.

@@ -78,8 +78,11 @@ impl Signer {
 
     /// The finding if this server lacks the key of the active root, and does not get it from the others now.
     pub async fn condition(&self) -> Option<Condition> {
-        let is_enabled = self.setup.is_enabled.load(std::sync::atomic::Ordering::Relaxed);
-        let authority = self.stored().filter(|_| is_enabled)?;
+        if !self.is_enabled() {
+            return None;
+        }
+
+        let authority = self.stored()?;
         let root = authority.active()?;
 
         let (cause, remedy) = match self.exchange.fetch(&root.key).await.err()? {
@@ -109,6 +112,10 @@ impl Signer {
     async fn now(&self) -> i64 {
         let _else_by_this_clock = tokio::time::timeout(COMPARISON_WAIT, self.clock.known()).await;
         (self.clock.time_of_day().0 / 1000).cast_signed()
+    }
+
+    fn is_enabled(&self) -> bool {
+        self.setup.is_enabled.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     fn stored(&self) -> Option<Arc<Row<Authority>>> {
@@ -147,9 +154,7 @@ impl Signer {
 
     async fn created(&self) -> Result<Arc<Row<Authority>>, CertificateError> {
         match self.stored() {
-            _ if !self.setup.is_enabled.load(std::sync::atomic::Ordering::Relaxed) => {
-                Err(CertificateError::Disabled)
-            }
+            _ if !self.is_enabled() => Err(CertificateError::Disabled),
             Some(row) => Ok(row),
             None => self.change(None).await,
         }

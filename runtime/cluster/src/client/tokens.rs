@@ -140,14 +140,13 @@ impl Presenter {
     /// Whether a token is in use that the rows of the last run have, and that the server was not sent yet.
     pub fn has_unsent(&self, view: &View) -> bool {
         let lists = self.lock();
-        let configured =
-            lists.configured.iter().map(|it| &it.token).filter(|_| !lists.is_configured_sent);
-        lists
-            .unsent
-            .iter()
-            .flatten()
-            .chain(configured)
-            .any(|token| view.authorizer(token).accessor().is_some())
+        let is_in_rows = |token: &Token| view.authorizer(token).accessor().is_some();
+
+        if lists.unsent.iter().flatten().any(is_in_rows) {
+            return true;
+        }
+
+        !lists.is_configured_sent && lists.configured.iter().any(|it| is_in_rows(&it.token))
     }
 
     fn lock(&self) -> MutexGuard<'_, Lists> {

@@ -3,8 +3,8 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 
 use anyhow::Result;
 
@@ -19,13 +19,15 @@ pub struct Relay {
 #[derive(Debug, Default)]
 struct State {
     taken: AtomicUsize,
-    is_silent: AtomicBool,
+    is_silent: Mutex<bool>,
+    resumed: Condvar,
 }
 
 impl Relay {
-    /// Forwards everything to this server.
+    /// Forwards everything to this server. The relay listens at the server's IP address, so the server's certificate is
+    /// valid for the relay too.
     pub fn start(to: SocketAddr) -> Result<Relay> {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let listener = TcpListener::bind((to.ip(), 0))?;
         let relay = Relay { addr: listener.local_addr()?, state: Arc::default() };
         let state = relay.state.clone();
         std::thread::spawn(move || {
@@ -45,7 +47,12 @@ impl Relay {
 
     /// Stops forwarding.
     pub fn fall_silent(&self) {
-        self.state.is_silent.store(true, Ordering::SeqCst);
+        self.state.set_silent(true);
+    }
+
+    /// Forwards again, beginning with the data and the ends of connections that it has held back.
+    pub fn resume(&self) {
+        self.state.set_silent(false);
     }
 }
 
@@ -73,12 +80,14 @@ fn pump(mut from: TcpStream, mut to: TcpStream, state: &State) {
 }
 
 impl State {
-    /// Returns at once, unless the relay has stopped forwarding; then this thread waits until the test has ended.
+    fn set_silent(&self, is_silent: bool) {
+        *self.is_silent.lock().unwrap_or_else(PoisonError::into_inner) = is_silent;
+        self.resumed.notify_all();
+    }
+
+    /// Waits for as long as the relay is silent.
     fn hold(&self) {
-        if self.is_silent.load(Ordering::SeqCst) {
-            let (never, wait) = mpsc::channel::<()>();
-            let _ = wait.recv();
-            drop(never);
-        }
+        let is_silent = self.is_silent.lock().unwrap_or_else(PoisonError::into_inner);
+        drop(self.resumed.wait_while(is_silent, |is_silent| *is_silent));
     }
 }

@@ -3,6 +3,7 @@
 use super::*;
 use blackbox::cluster::three_on_loopback_with;
 use blackbox::commands::Cli;
+use blackbox::relay::Relay;
 use serde_json::json;
 
 const BOTH: &str = "10.1.0.1:8080 10.1.0.2:8080";
@@ -29,6 +30,16 @@ fn rows(server: &Server) -> Result<Value> {
     eventually("a leader", || server.client().get_json("/v1/health/service/web-default"))
 }
 
+/// The block of a source that reaches the API server through a relay, and sends no request besides its lists and watches.
+fn source_behind(relay: &Relay, cluster: &ControlPlane) -> Result<String> {
+    let direct = std::fs::read_to_string(cluster.file("kubeconfig"))?;
+    let relayed = direct.replace(&cluster.address.to_string(), &relay.addr.to_string());
+    let path = cluster.file("relayed-kubeconfig");
+    std::fs::write(&path, relayed)?;
+
+    Ok(format!(r#"source "kubernetes" "k" {{ kubeconfig = {path:?} interval = "1h" }}"#))
+}
+
 /// 280, 319, 4714.
 #[test]
 #[ignore = "full tier: other programs"]
@@ -46,13 +57,31 @@ fn a_restart_and_an_expired_version_write_nothing() -> Result<()> {
     cluster.restart()?;
     is_current(&server)?;
 
-    // The watches do not notice the restart, and then resume from a version that the new process does not have.
-    server.process.signal(nix::sys::signal::Signal::SIGSTOP)?;
-    cluster.post(&path_of("configmaps", "default"), &json!({ "metadata": { "name": "later" } }))?;
-    cluster.kill().and_then(|()| cluster.restart())?;
-    server.process.signal(nix::sys::signal::Signal::SIGCONT)?;
-    let output = server.process.wait_for_output(&["status 410"])?;
+    let first_output = server.process.output();
+    ensure!(!first_output.contains("source synced"), "{first_output}");
+
+    server.kill()?;
+    let relay = Relay::start(cluster.address)?;
+    configure(&launch, &source_behind(&relay, &cluster)?)?;
+    let server = launch.start()?;
     is_current(&server)?;
+
+    // These Pods can only arrive by the watches, so both watches are open afterwards.
+    run_pods(&cluster, "early", &[8])?;
+    serves(&server, "early-default", "10.1.0.8:8080")?;
+
+    // The watches do not notice the restart, and then resume from a version that the new process does not have. Pausing
+    // rutter would hide the restart too, but a slow restart would then outlast the lease, and the source would begin anew.
+    relay.fall_silent();
+    cluster.post(&path_of("configmaps", "default"), &json!({ "metadata": { "name": "later" } }))?;
+    cluster.kill()?;
+    cluster.restart()?;
+    let earlier_length = server.process.output().len();
+    relay.resume();
+
+    server.process.wait_for_output(&["status 410"])?;
+    is_current(&server)?;
+    let output = server.process.output().split_off(earlier_length);
     run_pods(&cluster, "other", &[9])?;
     serves(&server, "other-default", "10.1.0.9:8080")?;
     ensure!(rows(&server)? == before && !output.contains("source synced"), "{output}");

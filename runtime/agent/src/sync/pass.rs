@@ -89,13 +89,12 @@ pub async fn run(
         view = with_tokens(&*access.reader, view, tokens, &pass.scope).await?;
 
         let judge = |view: &View| judge_tokens(view, tokens, &reconciler.owner, &pass.scope);
-        let left_out;
-        (left_out, frozen) =
-            evaluate(&*access.reader, Arc::clone(&view), HOLD_LIMIT, judge).await?;
+        let refused = evaluate(&*access.reader, Arc::clone(&view), HOLD_LIMIT, judge).await?;
+        frozen = refused.frozen;
 
         // A token can come back, as by a restore, so the comparison is repeated soon.
-        report.refused += left_out.len() + usize::from(!frozen.is_empty());
-        left_out.into_iter().for_each(|it| leave_out(&mut local, &mut pass.scope, it));
+        report.refused += refused.left_out.len() + usize::from(!frozen.is_empty());
+        refused.left_out.into_iter().for_each(|it| leave_out(&mut local, &mut pass.scope, it));
     }
 
     for attempt in 1..=ATTEMPTS {
@@ -139,7 +138,7 @@ fn judge_tokens(
     tokens: Tokens<'_>,
     owner: &Owner,
     scope: &Scope,
-) -> catalog::Held<(Vec<LeftOut>, Frozen)> {
+) -> catalog::Held<Refused> {
     let node = NodeKey::new(Tenant::DEFAULT, tokens.local.node());
     let mut frozen = Frozen::default();
     let mut left_out = Vec::new();
@@ -150,7 +149,15 @@ fn judge_tokens(
         }
     }
 
-    Ok((left_out, frozen))
+    Ok(Refused { left_out, frozen })
+}
+
+/// The registrations that their tokens do not allow.
+struct Refused {
+    /// These are not written at all.
+    left_out: Vec<LeftOut>,
+    /// These were registered validly, so they stay and their health is still reported.
+    frozen: Frozen,
 }
 
 fn log_refusals(proposed: &Reconciled) {

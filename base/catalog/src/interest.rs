@@ -8,7 +8,8 @@ use imbl::OrdSet;
 use model::{KvKey, Owner, SessionId, Tenant};
 use std::collections::BTreeSet;
 use std::fmt;
-use std::net::IpAddr;
+use std::mem::discriminant;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// A set of rows that can be requested and held together.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -130,12 +131,6 @@ impl Interest {
         TABLES.iter().filter(move |table| only.cover(&(table.interest)(self.tenant())))
     }
 
-    /// Whether it has all nodes, all instances or all checks.
-    pub(crate) fn is_of_registry(&self) -> bool {
-        use Interest::{Checks, CloudMap, Nodes, Registry, Services};
-        matches!(self, Nodes(_) | Services(_) | Checks(_) | Registry(_) | CloudMap(_))
-    }
-
     /// The tenant of an interest in whole tables.
     pub(crate) fn tenant(&self) -> Tenant {
         use Interest::*;
@@ -229,6 +224,33 @@ impl Interests {
             Interest::Session(tenant, _) => self.contains(&Interest::Sessions(*tenant)),
             _ => false,
         }
+    }
+
+    /// Whether the key of a changed row does not tell if it belongs to one of them.
+    pub(crate) fn have_rows_without_key(&self) -> bool {
+        let tenant = Tenant(0);
+        let lowest_of_each_kind = [
+            Interest::Nodes(tenant),
+            Interest::Services(tenant),
+            Interest::Checks(tenant),
+            Interest::Registry(tenant),
+            Interest::CloudMap(tenant),
+            Interest::Secrets(tenant),
+            Interest::History,
+            Interest::Everything,
+        ];
+
+        // An agent may have thousands of interests, and this runs for each of its changes.
+        let has_kind = |lowest: &Interest| {
+            self.0.get_next(lowest).is_some_and(|next| discriminant(next) == discriminant(lowest))
+        };
+
+        // Owners have no lowest value. They sort between addresses and keys.
+        let first_address = Interest::Address(tenant, Ipv4Addr::UNSPECIFIED.into());
+        let first_key = Interest::Key(KvRowKey::new(tenant, b""));
+
+        lowest_of_each_kind.iter().any(has_kind)
+            || self.0.range(first_address..first_key).next().is_some()
     }
 
     /// The names of prepared queries among them.

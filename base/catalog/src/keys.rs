@@ -1,7 +1,9 @@
 //! The keys of the tables. Each begins with the tenant; names are folded.
 
 use crate::tables::sorted::SortKey;
+use equivalent::{Comparable, Equivalent};
 use model::{CheckId, Folded, InstanceId, KvKey, NodeName, ServiceName, Tenant};
+use std::cmp::Ordering;
 
 /// The key of a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -41,6 +43,24 @@ pub struct ServiceKey {
     pub tenant: Tenant,
     /// The folded name.
     pub service: Folded,
+}
+
+/// A [`ServiceKey`] whose name is borrowed, for lookups that must not allocate.
+pub(crate) struct ServiceKeyRef<'k> {
+    pub tenant: Tenant,
+    pub service: &'k [u8],
+}
+
+impl Equivalent<ServiceKey> for ServiceKeyRef<'_> {
+    fn equivalent(&self, key: &ServiceKey) -> bool {
+        self.compare(key).is_eq()
+    }
+}
+
+impl Comparable<ServiceKey> for ServiceKeyRef<'_> {
+    fn compare(&self, key: &ServiceKey) -> Ordering {
+        self.tenant.cmp(&key.tenant).then_with(|| self.service.cmp(key.service.as_str().as_bytes()))
+    }
 }
 
 /// The key of a row of the KV store.
@@ -125,6 +145,16 @@ impl KvRowKey {
     /// The key of a value.
     pub fn new(tenant: Tenant, key: &[u8]) -> KvRowKey {
         KvRowKey { tenant, key: KvKey::new(key) }
+    }
+
+    /// The first key after all keys that begin with this prefix; `None` if there is no such key.
+    pub fn after_prefix(&self) -> Option<KvRowKey> {
+        let prefix = self.key.as_bytes();
+        let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
+
+        let mut next = prefix[..=last].to_vec();
+        next[last] += 1;
+        Some(KvRowKey::new(self.tenant, &next))
     }
 
     /// Whether the key begins with a prefix.

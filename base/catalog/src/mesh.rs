@@ -1,9 +1,9 @@
 //! Finds the instances that serve a service in a mesh: those with native support, and sidecar proxies.
 //!
 //! rutter does not run a mesh. It only evaluates the registrations of a mesh that others run. A proxy has
-//! its own service name, so all instances are searched.
+//! its own service name, so all instances of the mesh are searched.
 
-use crate::{Held, Offer, ServiceKey, View};
+use crate::{Held, Interest, Offer, ServiceKey, View};
 use gocompat::json::{Json, parse};
 use model::{Folded, Instance, Opaque};
 use std::collections::BTreeSet;
@@ -30,6 +30,11 @@ pub fn destination(instance: &Instance) -> Option<String> {
     }
 }
 
+/// Whether an instance has one of the blocks that can make it serve a service in a mesh.
+pub(crate) fn may_serve(instance: &Instance) -> bool {
+    instance.proxy.is_some() || instance.connect.is_some()
+}
+
 /// Whether an instance serves this service in a mesh.
 pub(crate) fn serves(instance: &Instance, service: &Folded) -> bool {
     match destination(instance) {
@@ -42,16 +47,18 @@ impl View {
     /// The instances that serve a service in a mesh, by folded node name and id, and the services under
     /// which they are registered.
     pub fn mesh_service(&self, key: &ServiceKey) -> Held<(Vec<Offer<'_>>, BTreeSet<ServiceKey>)> {
-        let all = self.services(key.tenant)?.value.into_iter();
-        let serving = all.filter(|row| serves(row, &key.service));
+        self.require(Interest::Services(key.tenant))?;
+        let candidates = self.state().mesh_instances.of(key.tenant);
+        let serving: Vec<_> = candidates.filter(|row| serves(row, &key.service)).collect();
+
         let names: BTreeSet<_> =
-            serving.map(|row| ServiceKey::new(key.tenant, &row.service)).collect();
-        let mut offers = Vec::new();
+            serving.iter().map(|row| ServiceKey::new(key.tenant, &row.service)).collect();
+        // Callers also read the checks of these instances.
         for name in &names {
-            let of_name = self.service(name)?.into_iter();
-            offers.extend(of_name.filter(|offer| serves(offer.instance, &key.service)));
+            self.require(Interest::Service(name.clone()))?;
         }
-        offers.sort_by_cached_key(|offer| (offer.node.name.fold(), offer.instance.id.fold()));
+
+        let offers = serving.into_iter().filter_map(|row| self.offer(key.tenant, row)).collect();
         Ok((offers, names))
     }
 }

@@ -10,14 +10,16 @@
 //!
 //! Source: Consul, "Prepared Query HTTP API"; story 30.
 
+mod criteria;
 mod template;
 
+pub use criteria::Criteria;
 pub use template::check_template;
 
-use crate::why::{Cause, Causes, Judge, Terms, has_tag};
+use crate::why::Causes;
 use crate::{Health, Held, Interest, Offer, ServiceKey, Token, View};
 use model::Failover;
-use model::{Folded, NodeName, PreparedQuery, Row, ServiceQuery, Tenant, Text, TextMap};
+use model::{Folded, NodeName, PreparedQuery, Row, ServiceQuery, Tenant, Text};
 use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -186,41 +188,43 @@ impl<'v> Resolved<'v> {
 
     /// All instances of the service that the caller may read, by node and id, and whether there are others.
     pub fn judge(&self, caller: &Caller<'_>) -> Held<(Vec<Judged<'v>>, bool)> {
-        let (view, wanted) = (self.view, &*self.service);
-        let key = ServiceKey { tenant: self.tenant, service: Folded::new(&wanted.service) };
-        let mut offers = match wanted.connect || caller.connect {
-            _ if !wanted.peer.is_empty() => Vec::new(),
+        let view = self.view;
+        let key = self.service_key();
+        let offers = match self.service.connect || caller.connect {
+            _ if !self.service.peer.is_empty() => Vec::new(),
             true => view.mesh_service(&key)?.0,
             false => view.service(&key)?,
         };
+
+        let criteria = self.criteria(caller.token)?;
+        let count = offers.len();
+        let judged = criteria.judge(view, offers);
+        let filtered =
+            judged.len() < count || view.omits(&criteria.rights, &[crate::Watch::Service(key)]);
+
+        Ok((judged, filtered))
+    }
+
+    /// Whether its result is a part of one service's instances, in no particular order.
+    pub fn is_plain(&self) -> bool {
+        self.service.near.is_empty() && self.service.peer.is_empty() && !self.service.connect
+    }
+
+    /// The service whose instances it returns.
+    pub fn service_key(&self) -> ServiceKey {
+        ServiceKey { tenant: self.tenant, service: Folded::new(&self.service.service) }
+    }
+
+    /// What decides about each instance for a caller with this token.
+    pub fn criteria(&self, caller: &Token) -> Held<Criteria> {
         let mut own = Token::new(&self.row.token);
-        if view.is_filtered() && !own.is_anonymous() {
-            view.holds_query(self.tenant, &self.name)?;
+        if self.view.is_filtered() && !own.is_anonymous() {
+            self.view.holds_query(self.tenant, &self.name)?;
             own = Token::alias(&self.row.token);
         }
-        let auth = view.authorizer(if own.is_anonymous() { caller.token } else { &own });
-        let all = offers.len();
-        offers.retain(|of| {
-            auth.service_read(of.instance.service.as_str()) && auth.node_read(of.node.name.as_str())
-        });
-        let filtered = offers.len() < all || view.omits(&auth, &[crate::Watch::Service(key)]);
-        let tags = wanted.tags.iter().flatten().filter(|tag| !tag.starts_with('!'));
-        let tags = tags.map(|tag| Folded::new(tag)).collect();
-        let terms = Terms { tags, ..Terms::dns(wanted.only_passing) };
-        let ignored = wanted.ignored_checks.as_deref().unwrap_or_default();
-        let judge = Judge::new(terms, view, self.tenant).ignoring(ignored);
-        let mut explained = 0;
-        let judged = offers.into_iter().map(|offer| {
-            let mut others = unselected(wanted, offer).peekable();
-            if let (None, Ok(health)) = (others.peek(), judge.judge(offer.instance)) {
-                return (offer, Ok(health));
-            }
-            let mut causes = judge.causes(offer.instance);
-            others.for_each(|cause| causes.push(cause));
-            causes.settle(&mut explained);
-            (offer, Err(causes))
-        });
-        Ok((judged.collect(), filtered))
+        let rights = self.view.authorizer(if own.is_anonymous() { caller } else { &own });
+
+        Ok(Criteria { tenant: self.tenant, wanted: self.service.clone().into_owned(), rights })
     }
 
     /// The node by whose distance the result is sorted.
@@ -231,29 +235,12 @@ impl<'v> Resolved<'v> {
             ("_agent", _) => Some(NodeName::new(caller.agent)),
             ("_ip", Some(address)) => {
                 let address = address.to_canonical();
-                let mut nodes = self.view.nodes(self.tenant)?.value.into_iter();
-                nodes.find(|node| node.address.parse() == Ok(address)).map(|node| node.name.clone())
+                self.view.require(Interest::Nodes(self.tenant))?;
+                self.view.nodes_at(self.tenant, address).next().map(|node| node.name.clone())
             }
             (node, _) => Some(NodeName::new(node)),
         })
     }
-}
-
-/// The conditions of a query that only queries have, and that an instance does not meet.
-fn unselected<'a>(wanted: &'a ServiceQuery, of: Offer<'a>) -> impl Iterator<Item = Cause> + 'a {
-    let excluded = wanted.tags.iter().flatten().filter_map(|tag| tag.strip_prefix('!'));
-    let excluded = excluded.filter(move |tag| has_tag(of.instance, &Folded::new(tag)));
-    let lacks = |who: &'static str, wanted: &'a Option<TextMap>, has: &'a Option<TextMap>| {
-        let pairs = wanted.iter().flatten();
-        pairs
-            .filter(move |(key, value)| has.as_ref().and_then(|has| has.get(key)) != Some(*value))
-            .map(move |(key, value)| format!("{who} has no metadata {key}={value}"))
-    };
-    excluded
-        .map(|tag| format!("it has the tag {tag:?}"))
-        .chain(lacks("its node", &wanted.node_meta, &of.node.meta))
-        .chain(lacks("it", &wanted.service_meta, &of.instance.meta))
-        .map(|text| Cause::Unselected(text.into()))
 }
 
 /// Fisher-Yates.

@@ -83,7 +83,13 @@ impl View {
         }
         let rows = self.state().instances_of_service(key);
         let served = rows.filter(|row| self.served_instead(key.tenant, row).is_none());
-        ServiceTags::of(served.map(|row| &row.claim)).into()
+
+        // Further instances of a variant add nothing, so the search mostly ends at the first instance.
+        let mut seen = BTreeSet::new();
+        let firsts = served.filter(|row| seen.insert((row.service.text(), &row.tags)));
+        let firsts = firsts.take(self.state().variants.count(key));
+
+        ServiceTags::of(firsts.map(|row| &row.claim)).into()
     }
 
     pub(crate) fn listings(&self, tenant: Tenant) -> impl Iterator<Item = (ServiceKey, Listing)> {

@@ -10,13 +10,16 @@ use crate::entry::HistoryLimits;
 use crate::keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 use crate::restore::Restores;
 use crate::tables::Before;
+use crate::tables::addresses::ByAddress;
 use crate::tables::apps::AppKey;
 use crate::tables::cloud_map::CloudMap;
+use crate::tables::folders::Folders;
 use crate::tables::history::History;
 use crate::tables::leases::Lease;
 use crate::tables::owners::BySource;
 use crate::tables::requests::Requests;
 use crate::tables::sorted::{ByCheckId, ById, ByInstance, ByService, SortKey, Table};
+use crate::tables::variants::Variants;
 use crate::tables::vips::Vips;
 use crate::watch::EntryChanges;
 use imbl::{OrdMap, OrdSet};
@@ -39,7 +42,13 @@ pub struct State {
     pub(crate) instances: Table<ById>,
     pub(crate) service_instances: Table<ByService>,
     pub(crate) services: OrdMap<ServiceKey, ServiceMark>,
+    /// The instances that are proxies or have a block `connect`.
+    pub(crate) mesh_instances: Table<ById>,
+    pub(crate) variants: Variants,
+    pub(crate) by_address: ByAddress,
     pub(crate) checks: Table<ByCheckId>,
+    /// The checks whose status is not `passing`. They are few, and alerting tools wait for them.
+    pub(crate) failing_checks: Table<ByCheckId>,
     pub(crate) instance_checks: Table<ByInstance>,
     pub(crate) by_source: BySource,
     pub(crate) holds: OrdMap<InstanceKey, Timestamp>,
@@ -48,6 +57,7 @@ pub struct State {
     pub(crate) task_ends: OrdMap<InstanceKey, Owner>,
     pub(crate) kv: OrdMap<KvRowKey, Arc<Row<KvEntry>>>,
     pub(crate) tombstones: OrdMap<KvRowKey, Tombstone>,
+    pub(crate) folders: Folders,
     pub(crate) lock_delays: OrdMap<KvRowKey, Timestamp>,
     pub(crate) lock_delay_ends: OrdSet<(Timestamp, KvRowKey)>,
     pub(crate) sessions: OrdMap<(Tenant, SessionId), Arc<Row<Session>>>,
@@ -56,6 +66,8 @@ pub struct State {
     pub(crate) session_keys: OrdSet<(Tenant, SessionId, KvKey)>,
     pub(crate) queries: OrdMap<(Tenant, QueryId), Arc<Row<PreparedQuery>>>,
     pub(crate) query_names: OrdMap<(Tenant, Folded), QueryId>,
+    /// The folded names of queries with their bytes in reverse order, so that a common end becomes a common prefix.
+    pub(crate) query_name_ends: OrdSet<(Tenant, Vec<u8>, QueryId)>,
     pub(crate) session_queries: OrdSet<(Tenant, SessionId, QueryId)>,
     pub(crate) config_entries: OrdMap<ConfigEntryKey, Arc<Row<ConfigEntry>>>,
     pub(crate) coordinates: OrdMap<(NodeKey, Text), Arc<NodeCoordinate>>,
@@ -136,6 +148,11 @@ pub(crate) struct Tx<'a> {
 }
 
 impl State {
+    /// A node.
+    pub fn node(&self, key: &NodeKey) -> Option<&Arc<Row<Node>>> {
+        self.nodes.get(key)
+    }
+
     /// An instance.
     pub fn instance(&self, key: &InstanceKey) -> Option<&Arc<Row<Instance>>> {
         self.instances.get(key.tenant, key.sort_key())
@@ -157,7 +174,7 @@ impl State {
     }
 
     /// The instances of a node, by folded id.
-    pub(crate) fn instances_of(&self, node: &NodeKey) -> impl Iterator<Item = &Arc<Row<Instance>>> {
+    pub fn instances_of(&self, node: &NodeKey) -> impl Iterator<Item = &Arc<Row<Instance>>> {
         let name = node.node.as_str();
         let rows = self.instances.from(node.tenant, SortKey([name, "", ""]));
         rows.take_while(move |row| Folded::same(row.node.as_str(), name))

@@ -4,9 +4,11 @@
 //! client agent holds only the rows that were requested from it (invariant 5), so every lookup can return
 //! [`NotHeld`]; the caller then fetches the rows with `Reader::hold`.
 
+mod kv;
+
 use crate::acl::Acl;
 use crate::interest::{Held, Holdings, Interest, NotHeld};
-use crate::keys::{CheckKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
+use crate::keys::{CheckKey, InstanceKey, KvRowKey, NodeKey, ServiceKey, ServiceKeyRef};
 use crate::past::ValueDigest;
 use crate::replica::Omitted;
 use crate::state::{ServiceMark, State, TableIndexes};
@@ -18,7 +20,6 @@ use model::{
 };
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::ops::Bound;
 use std::sync::Arc;
 
 /// An immutable view of the state at one index.
@@ -224,13 +225,31 @@ impl View {
         Ok(self.state.nodes.get(key))
     }
 
-    /// The nodes with this address, and the instances with it with their nodes. Reads all rows of the view.
+    /// The nodes with this address, and the instances with it with their nodes.
     pub fn at_address(&self, tenant: Tenant, ip: IpAddr) -> Held<AtAddress<'_>> {
         self.holds(|| Interest::Address(tenant, ip))?;
-        let nodes = self.state.nodes.iter().filter(|(key, _)| key.tenant == tenant);
-        let nodes = nodes.map(|(_, row)| row).filter(|row| row.address.parse() == Ok(ip));
-        let instances = self.state.instances.of(tenant).filter(|row| row.address.parse() == Ok(ip));
-        Ok((nodes.collect(), instances.filter_map(|row| self.offer(tenant, row)).collect()))
+        let instances = self.state.by_address.instances(tenant, ip);
+        let offers = instances.filter_map(|row| self.offer(tenant, row));
+        Ok((self.nodes_at(tenant, ip).collect(), offers.collect()))
+    }
+
+    /// The nodes with this address among the rows that the view has, by folded name.
+    pub(crate) fn nodes_at(
+        &self,
+        tenant: Tenant,
+        ip: IpAddr,
+    ) -> impl Iterator<Item = &Arc<Row<Node>>> {
+        self.state.by_address.nodes(tenant, ip).filter_map(|key| self.state.nodes.get(key))
+    }
+
+    /// Whether any of the view's rows has this address. It does not allocate.
+    pub fn has_address(&self, tenant: Tenant, ip: IpAddr) -> bool {
+        self.state.by_address.contains(tenant, ip)
+    }
+
+    /// Whether the view has instances of the service with this folded name. It does not allocate.
+    pub fn has_service(&self, tenant: Tenant, service: &[u8]) -> bool {
+        self.state.services.contains_key(&ServiceKeyRef { tenant, service })
     }
 
     /// The key of the node with this id.
@@ -294,7 +313,12 @@ impl View {
         Ok(rows.filter_map(|row| self.offer(key.tenant, row)).collect())
     }
 
-    fn offer<'v>(&'v self, tenant: Tenant, instance: &'v Arc<Row<Instance>>) -> Option<Offer<'v>> {
+    /// An instance of this view with its node.
+    pub fn offer<'v>(
+        &'v self,
+        tenant: Tenant,
+        instance: &'v Arc<Row<Instance>>,
+    ) -> Option<Offer<'v>> {
         let node = self.state.nodes.get(&NodeKey::new(tenant, &instance.node));
         // `apply` guarantees that the node of every instance exists.
         debug_assert!(node.is_some(), "instance {} without node", instance.id);
@@ -431,71 +455,14 @@ impl View {
         Ok(at(rows, self.state.tables.checks))
     }
 
-    /// A key of the KV store. If it does not exist, the index is that of the table.
-    pub fn kv(&self, key: &KvRowKey) -> Held<Indexed<Option<&Arc<Row<KvEntry>>>>> {
-        self.holds(|| Interest::Key(key.clone()))?;
-        let row = self.state.kv.get(key);
-        Ok(at(row, row.map_or(self.state.tables.kv, |row| row.modified)))
-    }
-
-    /// All keys with this prefix, in byte order. For the index, see [`View::kv_index`].
-    pub fn kv_list(&self, prefix: &KvRowKey) -> Held<Indexed<KvRows<'_>>> {
-        let index = self.kv_index(prefix)?;
-        Ok(at(self.kv_below(prefix, None).collect(), index))
-    }
-
-    /// The index of the list of keys with this prefix: that of their last change or deletion.
-    ///
-    /// If there was none, it is the index of the table.
-    pub fn kv_index(&self, prefix: &KvRowKey) -> Held<Index> {
-        self.holds(|| Interest::Kv(prefix.clone()))?;
-        let table = self.state.tables.kv.max(Index(1));
-        if prefix.key.as_bytes().is_empty() {
-            return Ok(table);
-        }
-        let changed = self.kv_below(prefix, None).map(|(_, row)| row.modified).max();
-        let stones = self.state.tombstones.range(prefix.clone()..);
-        let stones = stones.take_while(|(key, _)| key.is_below(prefix));
-        let deleted = stones.map(|(_, stone)| stone.index).max();
-        let last = changed.max(deleted);
-        Ok(last.map_or(table, |last| last.max(self.state.tables.kv_reaped)))
-    }
-
-    /// The keys with this prefix, in byte order: all, or those after `after`. Does not check
-    /// whether the view holds them; [`View::kv_index`] does.
-    pub fn kv_below<'v>(
-        &'v self,
-        prefix: &KvRowKey,
-        after: Option<&KvKey>,
-    ) -> impl Iterator<Item = (&'v KvKey, &'v Arc<Row<KvEntry>>)> + use<'v> {
-        let prefix = prefix.clone();
-        let from = match after {
-            Some(key) => Bound::Excluded(KvRowKey { tenant: prefix.tenant, key: key.clone() }),
-            None => Bound::Included(prefix.clone()),
+    /// The checks with a status, by node, then folded id.
+    pub fn checks_in_state(&self, tenant: Tenant, status: &str) -> Held<Vec<&Arc<Row<Check>>>> {
+        self.holds(|| Interest::Checks(tenant))?;
+        let table = match status == Status::Passing.as_str() {
+            true => &self.state.checks,
+            false => &self.state.failing_checks,
         };
-        let rows = self.state.kv.range((from, Bound::Unbounded));
-        rows.take_while(move |(key, _)| key.is_below(&prefix)).map(|(key, row)| (&key.key, row))
-    }
-
-    /// The prefix to watch for a blocking query on an empty list of keys.
-    ///
-    /// It is the longest prefix that the queried prefix has in common with an existing key.
-    ///
-    /// Spring Cloud Consul depends on this: it queries one prefix after another, most of them
-    /// without keys, and would otherwise block on each until the timeout. Source: the watches of
-    /// Consul's radix tree.
-    pub fn kv_nearest(&self, prefix: &KvRowKey) -> Held<KvRowKey> {
-        self.holds(|| Interest::Kv(prefix.clone()))?;
-        Ok(match &self.holdings {
-            // The agent does not have the other keys; its server reports when one that is near changes.
-            Holdings::Only(held) if held.contains(&Interest::Kv(prefix.clone())) => prefix.clone(),
-            _ => self.state.common_prefix(prefix),
-        })
-    }
-
-    /// The index and time of each tombstone, for the leader, which reaps them.
-    pub fn tombstones(&self) -> impl Iterator<Item = (Index, Timestamp)> {
-        self.state.tombstones.iter().map(|(_, stone)| (stone.index, stone.time))
+        Ok(table.of(tenant).filter(|row| row.status.as_str() == status).collect())
     }
 
     /// Evaluates the conditions and selections of operations, without applying their commands.
@@ -522,6 +489,15 @@ impl View {
             .map(|(_, row)| row)
             .collect();
         Ok(at(rows, self.state.tables.sessions))
+    }
+
+    /// The sessions of a node, by id. The index is that of the sessions table.
+    pub fn sessions_on(&self, node: &NodeKey) -> Held<Indexed<Vec<&Arc<Row<Session>>>>> {
+        self.holds(|| Interest::Sessions(node.tenant))?;
+        let ids = self.state.node_sessions.range((node.clone(), SessionId::nil())..);
+        let ids = ids.take_while(|(key, _)| key == node);
+        let rows = ids.filter_map(|(_, id)| self.state.sessions.get(&(node.tenant, *id)));
+        Ok(at(rows.collect(), self.state.tables.sessions))
     }
 
     /// A session. The index is that of the sessions table.

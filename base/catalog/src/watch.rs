@@ -77,6 +77,16 @@ impl Touched {
         self.keys.extend(keys.into_iter().filter(|key| !matches!(key, Watch::KvPrefix(_))));
     }
 
+    /// Adds the changes of a later batch.
+    pub fn merge(&mut self, later: &Touched) {
+        self.everything |= later.everything;
+        self.keys.extend(later.keys.iter().cloned());
+        self.whole_nodes.extend(later.whole_nodes.iter().cloned());
+        for (key, before) in &later.instances {
+            self.instances.entry(key.clone()).or_insert_with(|| before.clone());
+        }
+    }
+
     /// Whether the whole state was replaced.
     pub fn is_everything(&self) -> bool {
         self.everything

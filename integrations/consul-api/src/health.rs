@@ -185,7 +185,9 @@ pub fn checks(input: &ReadInput) -> Result<ReadOutput, Stop> {
 /// `GET state/:state`: the checks with this status; all checks for `any`.
 pub fn state(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let state = input.call.required_name("check state")?;
-    let all = input.view.checks(input.tenant())?.value;
-    let checks = all.into_iter().filter(|row| state == "any" || row.status.as_str() == state);
-    answer(input, checks.collect(), vec![Watch::Checks(input.tenant())])
+    let checks = match &*state {
+        "any" => input.view.checks(input.tenant())?.value,
+        status => input.view.checks_in_state(input.tenant(), status)?,
+    };
+    answer(input, checks, vec![Watch::Checks(input.tenant())])
 }

@@ -14,9 +14,9 @@ use super::config::{decode, may_read, schema};
 use super::{error, filter, params};
 use crate::mesh_guards;
 use base64::Engine;
-use catalog::{Authorizer, Held, Indexed, View, Watch};
+use catalog::{Authorizer, ConfigEntryKey, Held, Indexed, View, Watch};
 use gocompat::quote;
-use model::{ConfigEntry, PreparedQuery, Row};
+use model::{ConfigEntry, PreparedQuery, Row, Tenant};
 use rutter_core::{CatalogAccess, Reader};
 use rutter_http::answer::{Answer, append, json};
 use rutter_http::call::Call;
@@ -80,7 +80,14 @@ fn all(view: &View, auth: &Authorizer) -> Held<Indexed<(Vec<Value>, bool)>> {
     Ok(Indexed { value: (all, !hidden.is_empty()), index })
 }
 
-/// The same for a request that does not block.
+/// The intentions with exactly this destination, whether or not the caller may read them.
+fn of_destination(view: &View, tenant: Tenant, destination: &str) -> Held<Vec<Value>> {
+    let entry = view.config_entry(&ConfigEntryKey::new(tenant, INTENTIONS, destination))?.value;
+    let entry = entry.filter(|row| row.name == destination);
+    Ok(entry.into_iter().flat_map(|row| of_entry(row)).collect())
+}
+
+/// All intentions that the caller may read, for a request that does not block.
 async fn current(call: &Call) -> Result<Vec<Value>, Problem> {
     let mut options = params::read_options(call)?;
     let view = options.view(&*call.requested_datacenter()?.reader).await?;
@@ -243,9 +250,8 @@ pub(super) async fn deciding(
     let tenant = call.authorizer().tenant();
     let source = Named { peer, name };
     let read = |view: &View| {
-        let rows = view.config_entries(tenant, INTENTIONS)?.value.into_iter();
-        let rows = rows.filter(|row| [destination, "*"].contains(&row.name.as_str()));
-        let matching = rows.flat_map(|row| of_entry(row)).filter(|of| source.matches_source(of));
+        let all = [of_destination(view, tenant, "*")?, of_destination(view, tenant, destination)?];
+        let matching = all.into_iter().flatten().filter(|of| source.matches_source(of));
         Ok(matching.max_by_key(|of| of["Precedence"].as_i64()))
     };
     call.evaluate(view, read).await
@@ -254,9 +260,20 @@ pub(super) async fn deciding(
 /// `GET exact`.
 pub async fn exact(call: Call) -> Result<Answer, Problem> {
     let (source, destination) = Named::pair(&call)?;
-    let wanted = [source.peer, source.name, destination.name];
-    let names = ["SourcePeer", "SourceName", "DestinationName"];
-    found(current(&call).await?.iter().find(|of| names.map(|key| text(&of[key])) == wanted))
+    let view = params::read_options(&call)?.view(&*call.requested_datacenter()?.reader).await?;
+    let read = |view: &View| {
+        let auth = view.authorizer(&call.token);
+        match may_read(&auth, INTENTIONS, destination.name) {
+            true => Ok(of_destination(view, auth.tenant(), destination.name)?),
+            false => Ok(Vec::new()),
+        }
+    };
+    let intentions = call.evaluate(view, read).await?;
+
+    let is_of_source = |of: &&Value| {
+        text(&of["SourcePeer"]) == source.peer && text(&of["SourceName"]) == source.name
+    };
+    found(intentions.iter().find(is_of_source))
 }
 
 /// `GET :id`.

@@ -6,7 +6,7 @@ use super::json::{FieldPath, float, members, parse};
 use super::types::SessionShape;
 use catalog::acl::{Access, Resource};
 use catalog::why::LIVENESS;
-use catalog::{Authorizer, Command, View, Watch};
+use catalog::{Authorizer, Command, Indexed, NodeKey, View, Watch};
 use gocompat::duration;
 use gocompat::json::Json;
 use model::{Behavior, CheckId, Nanos, NodeName, Row, ServiceCheck, Session, SessionId, Text};
@@ -21,12 +21,12 @@ use uuid::Uuid;
 
 const MAX_TTL: Nanos = Nanos::seconds(86_400);
 
-fn matching_sessions(
+/// The response with those of these sessions that the caller may read.
+fn readable_sessions(
     input: &ReadInput,
-    keep: impl Fn(&Session) -> bool,
+    all: Indexed<Vec<&Arc<Row<Session>>>>,
 ) -> Result<ReadOutput, Stop> {
-    let all = input.view.sessions(input.tenant())?;
-    let matching = all.value.into_iter().filter(|row| keep(row)).cloned();
+    let matching = all.value.into_iter().cloned();
     let (rows, hidden): (Vec<_>, Vec<_>) =
         matching.partition(|row| input.auth.session_read(row.node.as_str()));
     let filtered = !hidden.is_empty();
@@ -38,19 +38,22 @@ fn matching_sessions(
 
 /// `GET list`.
 pub fn list(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    matching_sessions(input, |_| true)
+    readable_sessions(input, input.view.sessions(input.tenant())?)
 }
 
 /// `GET node/:node`.
 pub fn of_node(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let node = NodeName::new(input.call.required_name("node name")?).fold();
-    matching_sessions(input, |session| session.node.fold() == node)
+    let node = NodeName::new(input.call.required_name("node name")?);
+    readable_sessions(input, input.view.sessions_on(&NodeKey::new(input.tenant(), &node))?)
 }
 
 /// `GET info/:id`; an empty list if the session does not exist.
 pub fn info(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let id = input.call.required_name("session")?.parse::<SessionId>().ok();
-    matching_sessions(input, |session| Some(session.id) == id)
+    // No session has the nil ID, so a malformed one gets the empty list with the table's index.
+    let id = input.call.required_name("session")?.parse().unwrap_or(SessionId::nil());
+    let Indexed { value, index } = input.view.session(input.tenant(), id)?;
+
+    readable_sessions(input, Indexed { value: Vec::from_iter(value), index })
 }
 
 /// `PUT create`.

@@ -172,6 +172,12 @@ impl Authorizer {
 
     /// Whether the token has this access to all names with a prefix.
     pub fn allows_all(&self, resource: Resource, prefix: &str, access: Access) -> bool {
+        // Each cached read asks this. Every rule but `deny` allows reading, so the rules below mostly need no look.
+        let has_denial = self.grants.as_ref().is_some_and(|grants| grants.deny_any(resource));
+        if access == Access::Read && !has_denial {
+            return self.decide(resource, self.rule(resource, prefix, true), access);
+        }
+
         let below = self.rules(resource).filter(|rule| rule.name.starts_with(prefix));
         let mut names =
             below.map(|rule| (rule.name.as_str(), rule.is_prefix)).chain([(prefix, true)]);

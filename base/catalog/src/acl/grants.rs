@@ -19,6 +19,8 @@ pub(crate) struct Source {
     pub rules: Rules,
     /// A hash of what the rules were made from.
     fingerprint: [u8; 32],
+    /// The resources for which it has a rule `deny`.
+    denied: Vec<Resource>,
 }
 
 /// A token with all its rules.
@@ -41,7 +43,16 @@ impl Source {
             Rules::new(Resource::ALL.map(deny).into())
         });
         let fingerprint = Sha256::digest(format!("policy {}", policy.rules)).into();
-        Source { name: format!("policy {:?}", policy.name.as_str()), rules, fingerprint }
+        Source::new(format!("policy {:?}", policy.name.as_str()), rules, fingerprint)
+    }
+
+    fn new(name: String, rules: Rules, fingerprint: [u8; 32]) -> Source {
+        let denies = |resource: &Resource| {
+            rules.of(*resource).iter().any(|rule| rule.access == super::Access::Deny)
+        };
+        let denied = Resource::ALL.into_iter().filter(denies).collect();
+
+        Source { name, rules, fingerprint, denied }
     }
 
     fn of_template(what: &str, template: &Template, name: &str) -> Arc<Source> {
@@ -49,7 +60,8 @@ impl Source {
     }
 
     fn built_in(name: String, rules: Rules) -> Arc<Source> {
-        Arc::new(Source { fingerprint: Sha256::digest(&name).into(), name, rules })
+        let fingerprint = Sha256::digest(&name).into();
+        Arc::new(Source::new(name, rules, fingerprint))
     }
 }
 
@@ -71,6 +83,11 @@ impl Grants {
     pub fn of_recovery(node: &str) -> Grants {
         let name = format!("the recovery token of {node:?}");
         Grants::from(vec![Source::built_in(name, templates::recovery(node))])
+    }
+
+    /// Whether any rule for this resource is `deny`.
+    pub fn deny_any(&self, resource: Resource) -> bool {
+        self.sources.iter().any(|source| source.denied.contains(&resource))
     }
 
     /// The rule that applies to a name, or with `is_prefix` to the names below it that have no other.

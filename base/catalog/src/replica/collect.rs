@@ -8,7 +8,7 @@ use crate::service_names::Listing;
 use crate::state::State;
 use crate::tables::history::PastRow;
 use crate::tables::{Before, Listed, RowKey};
-use crate::tables::{acl, coordinates, leases, nodes};
+use crate::tables::{acl, coordinates, leases};
 use crate::{ServiceKey, View};
 use imbl::ordmap::DiffItem;
 use model::acl::Kind;
@@ -143,12 +143,7 @@ impl Collector<'_> {
     /// Adds the rows that changed after an index. Returns the empty prefixes near which a key changed.
     fn changed_since(&mut self, index: Index) -> Vec<KvRowKey> {
         let Needs { state, interests } = self.needs;
-        let is_wide = |it: &Interest| {
-            use Interest::{Address, Everything, History, Owner, Secrets};
-            it.is_of_registry()
-                || matches!(it, Address(..) | Owner(..) | Secrets(_) | History | Everything)
-        };
-        let reads_all = index < state.index && interests.iter().any(is_wide);
+        let reads_all = index < state.index && interests.have_rows_without_key();
         let mut keys = Vec::new();
         // The agent may have rows on these nodes that no interest needed for a while, and that it needs again now.
         let mut nodes = BTreeSet::new();
@@ -260,9 +255,12 @@ impl Collector<'_> {
             }
             Interest::Owner(tenant, _) => self.interest(&Interest::Registry(*tenant)),
             Interest::Address(tenant, ip) => {
-                self.table::<nodes::Nodes>();
-                let rows = state.instances.of(*tenant).filter(|row| row.address.parse() == Ok(*ip));
-                rows.for_each(|row| self.instance(*tenant, row));
+                for key in state.by_address.nodes(*tenant, *ip) {
+                    self.add(state.row_now(&Before::Node(key.clone(), None)));
+                }
+                for row in state.by_address.instances(*tenant, *ip) {
+                    self.instance(*tenant, row);
+                }
             }
             Interest::Key(key) => self.keys(key, |found| found == key),
             Interest::Kv(prefix) => self.keys(prefix, |found| found.is_below(prefix)),

@@ -9,7 +9,7 @@ use crate::{Interest, Rejection, ServiceKey, Watch};
 use model::{Check, CheckId, NodeName, Row, Status, Tenant, empty_tags};
 use std::sync::Arc;
 
-/// Checks by node and id; maintains the index by instance.
+/// Checks by node and id; maintains the index by instance, and the index of failing checks.
 pub(crate) struct Checks;
 
 impl Rows for Checks {
@@ -46,6 +46,11 @@ impl Rows for Checks {
         let new_owner = row.as_ref().map(|row| &row.owner);
         let node = (key.tenant, &key.node);
         state.by_source.count(node, old_owner, new_owner, |owned| &mut owned.checks);
+
+        let is_failing = |row: &&Arc<Row<Check>>| row.status != Status::Passing;
+        let was_failing = old.as_ref().filter(is_failing).cloned();
+        let failing = row.as_ref().filter(is_failing).cloned();
+        state.failing_checks.replace(key.tenant, was_failing, failing);
         state.instance_checks.replace(key.tenant, old, row);
     }
 

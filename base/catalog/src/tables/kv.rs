@@ -11,7 +11,7 @@ use algorithms::common_length;
 use model::{Index, KvEntry, KvKey, Row, SessionId, Tenant, Timestamp};
 use std::sync::Arc;
 
-/// Values by key; maintains the index of the keys that each session has locked.
+/// Values by key; maintains the indexes of folders, and of the keys that each session has locked.
 pub(crate) struct Values;
 
 /// The tombstones of deleted keys.
@@ -31,7 +31,11 @@ impl Rows for Values {
 
     fn put(state: &mut State, key: &KvRowKey, row: Option<Arc<Row<KvEntry>>>) {
         let new = row.as_ref().and_then(|row| row.session);
-        let old = replace(&mut state.kv, key, row).and_then(|old| old.session);
+        let modified = row.as_ref().map(|row| row.modified);
+        let old = replace(&mut state.kv, key, row);
+        state.folders.replace(key, old.as_ref().map(|old| old.modified), modified);
+
+        let old = old.and_then(|old| old.session);
         if old == new {
             return;
         }
@@ -45,11 +49,16 @@ impl Rows for Values {
 }
 
 impl Rows for Tombstones {
-    stored_in!(plain tombstones: KvRowKey => Tombstone);
+    stored_in!(tombstones: KvRowKey => Tombstone);
     const COUNTED: Option<&'static str> = Some("tombstones");
     const INTEREST: fn(Tenant) -> Interest = |tenant| Interest::Kv(KvRowKey::new(tenant, b""));
     const NEEDED: Needed<Self> = |needs, key, _, _| needs.has(Interest::Key(key.clone()));
     const VISIBLE: Visible<Self> = |by, key, _| by.key(key);
+
+    fn put(state: &mut State, key: &KvRowKey, row: Option<Tombstone>) {
+        let old = replace(&mut state.tombstones, key, row);
+        state.folders.replace(key, old.map(|old| old.index), row.map(|row| row.index));
+    }
 
     fn weight(key: &KvRowKey, _: Option<&Tombstone>) -> u64 {
         key.key.as_bytes().len() as u64

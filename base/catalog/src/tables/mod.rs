@@ -43,6 +43,7 @@ macro_rules! each_table {
 pub(crate) use each_table;
 
 pub(crate) mod acl;
+pub(crate) mod addresses;
 pub(crate) mod apps;
 pub(crate) mod authority;
 pub(crate) mod autopilot;
@@ -50,6 +51,7 @@ pub(crate) mod checks;
 pub(crate) mod cloud_map;
 pub(crate) mod config_entries;
 pub(crate) mod coordinates;
+pub(crate) mod folders;
 pub(crate) mod history;
 pub(crate) mod holds;
 pub(crate) mod kv;
@@ -67,6 +69,7 @@ mod sharing;
 pub(crate) mod sorted;
 pub(crate) mod task_ends;
 mod time;
+pub(crate) mod variants;
 pub(crate) mod vips;
 
 pub(crate) use rows::{Before, Declared, Listed, RowKey, Rows, TABLES};

@@ -19,7 +19,7 @@ use model::{CheckId, Folded, Index, Node, NodeName, Owner, Row, Status, Tenant};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Nodes by name; maintains the index by id.
+/// Nodes by name; maintains the indexes by id and by address.
 pub(crate) struct Nodes;
 
 /// The index of the last change of each node or of one of its instances.
@@ -38,7 +38,11 @@ impl Rows for Nodes {
     fn put(state: &mut State, key: &NodeKey, row: Option<Arc<Row<Node>>>) {
         let new = row.as_ref().and_then(|row| row.id);
         let new_owner = row.as_ref().map(|row| row.owner.clone());
+        let new_address = row.as_ref().map(|row| row.address.clone());
         let old = replace(&mut state.nodes, key, row);
+        let old_address = old.as_ref().map(|old| &old.address);
+        state.by_address.move_node(key, old_address, new_address.as_ref());
+
         let old_owner = old.as_ref().map(|old| &old.owner);
         let node = (key.tenant, &key.node);
         state.by_source.count(node, old_owner, new_owner.as_ref(), |owned| &mut owned.nodes);

@@ -13,6 +13,27 @@ type Stored = Arc<Row<PreparedQuery>>;
 /// Queries by id; maintains the indexes by name and by session.
 pub(crate) struct Queries;
 
+fn reversed(name: &str) -> Vec<u8> {
+    Folded::new(name).as_str().bytes().rev().collect()
+}
+
+impl View {
+    /// Whether any prepared query exists.
+    pub fn has_queries(&self, tenant: Tenant) -> Held<bool> {
+        self.holds(|| Interest::Queries(tenant))?;
+        let first = self.state().queries.get_next(&(tenant, QueryId::nil()));
+        Ok(first.is_some_and(|((found, _), _)| *found == tenant))
+    }
+
+    /// Whether the name of any prepared query ends with this text, in any case.
+    pub fn has_query_ending_with(&self, tenant: Tenant, end: &str) -> Held<bool> {
+        self.holds(|| Interest::Queries(tenant))?;
+        let end = reversed(end);
+        let first = self.state().query_name_ends.get_next(&(tenant, end.clone(), QueryId::nil()));
+        Ok(first.is_some_and(|(found, name, _)| *found == tenant && name.starts_with(&end)))
+    }
+}
+
 impl Rows for Queries {
     stored_in!(queries: (Tenant, QueryId) => Stored);
     const COUNTED: Option<&'static str> = Some("prepared_queries");
@@ -37,6 +58,7 @@ impl Rows for Queries {
             if state.query_names.get(&name) == Some(&id) {
                 state.query_names.remove(&name);
             }
+            state.query_name_ends.remove(&(tenant, reversed(&old.name), id));
             if let Some(session) = old.session {
                 state.session_queries.remove(&(tenant, session, id));
             }
@@ -44,6 +66,7 @@ impl Rows for Queries {
         let Some(row) = row else { return };
         if row.is_named() {
             state.query_names.insert((tenant, Folded::new(&row.name)), id);
+            state.query_name_ends.insert((tenant, reversed(&row.name), id));
         }
         if let Some(session) = row.session {
             state.session_queries.insert((tenant, session, id));

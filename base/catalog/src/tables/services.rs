@@ -12,7 +12,7 @@ use crate::{Interest, Rejection, ServiceKey, ServiceMark, Watch};
 use model::{Instance, InstanceId, NodeName, Owner, Row, Tenant};
 use std::sync::Arc;
 
-/// Instances by node and id; maintains the index by service.
+/// Instances by node and id; maintains the indexes by service, by variant and by address, and that of the mesh.
 pub(crate) struct Instances;
 
 /// The indexes of each service that has instances.
@@ -47,10 +47,20 @@ impl Rows for Instances {
         let new_owner = row.as_ref().map(|row| &row.owner);
         let node = (key.tenant, &key.node);
         state.by_source.count(node, old_owner, new_owner, |owned| &mut owned.instances);
-        if [&old, &row].into_iter().flatten().any(|row| has_labels(row)) {
-            let [old, row] = [&old, &row].map(|row| row.as_ref().map(|row| &row.claim));
-            state.declare(key, old, row);
+
+        let old_claim = old.as_ref().map(|row| &row.claim);
+        let new_claim = row.as_ref().map(|row| &row.claim);
+        if old_claim.into_iter().chain(new_claim).any(has_labels) {
+            state.declare(key, old_claim, new_claim);
         }
+
+        let is_in_mesh = |row: &&Arc<Row<Instance>>| crate::mesh::may_serve(row);
+        let was_in_mesh = old.as_ref().filter(is_in_mesh).cloned();
+        let in_mesh = row.as_ref().filter(is_in_mesh).cloned();
+        state.mesh_instances.replace(key.tenant, was_in_mesh, in_mesh);
+
+        state.variants.replace(key.tenant, old_claim, new_claim);
+        state.by_address.replace_instance(key.tenant, old.as_ref(), row.as_ref());
         state.service_instances.replace(key.tenant, old, row);
     }
 

@@ -83,6 +83,16 @@ impl Order for ByInstance {
 #[derive(Debug, Clone)]
 pub(crate) struct Sorted<O: Order>(Arc<Row<O::Claim>>);
 
+impl<O: Order> Sorted<O> {
+    pub fn new(row: Arc<Row<O::Claim>>) -> Sorted<O> {
+        Sorted(row)
+    }
+
+    pub fn row(&self) -> &Arc<Row<O::Claim>> {
+        &self.0
+    }
+}
+
 impl SortKey<'_> {
     #[inline]
     fn order(self, other: SortKey<'_>) -> Ordering {

@@ -11,6 +11,7 @@ mod bytes;
 mod cloud_map;
 mod dedup;
 mod golden;
+mod indexes;
 mod judging;
 mod laws;
 mod logs;

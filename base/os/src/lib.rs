@@ -6,11 +6,13 @@
 #![expect(unsafe_code, reason = "no library makes these system calls as we need them")]
 
 pub mod child;
+mod cpu;
 pub mod disk;
 pub mod files;
 mod memory;
 mod program_pages;
 pub mod users;
 
+pub use cpu::thread_cpu_time;
 pub use memory::{Allocator, trim_memory};
 pub use program_pages::release_program_pages;

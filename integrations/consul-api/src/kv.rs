@@ -58,6 +58,16 @@ pub fn get(input: &ReadInput) -> Result<ReadOutput, Stop> {
     Ok(ReadOutput { body, index: found.index, watches: vec![Watch::Kv(row)], filtered: false })
 }
 
+/// The index of a list. A single key has none here, because reading it costs no more than finding it in the cache.
+pub fn list_index(input: &ReadInput) -> Result<Index, Stop> {
+    let query = &input.call.query;
+    if !query.has("keys") && !query.has("recurse") {
+        return Ok(Index(0));
+    }
+
+    Ok(input.view.kv_index(&KvRowKey::new(input.tenant(), &input.call.rest))?)
+}
+
 fn missing_key() -> Problem {
     Problem::bad("Missing key name")
 }

@@ -49,6 +49,7 @@ pub mod query;
 mod recent;
 mod register;
 mod routes;
+mod sees_all;
 mod services;
 mod session;
 mod sidecar;

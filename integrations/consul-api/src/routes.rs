@@ -5,11 +5,11 @@ use super::params::Enterprise::{self, Both, Partition, Unread};
 use super::{
     absent, acl, agent, autopilot, ca, catalog, config, coordinate, event, hashed, health, host,
     intentions, keyring, kv, local_health, maintenance, members, metrics, operations, operator,
-    query, register, session, snapshot, status, txn, ui,
+    query, register, sees_all, session, snapshot, status, txn, ui,
 };
 use rutter_http::admission::Class;
 use rutter_http::problem::Stop;
-use rutter_http::read::{IndexOf, Read as Reading, ReadInput, ReadOutput};
+use rutter_http::read::{IndexOf, Read as Reading, ReadInput, ReadOutput, SeesAll};
 use rutter_http::routes::{Handler, Route, Verb};
 use rutter_http::{act, wait};
 
@@ -34,8 +34,9 @@ const fn cacheable(
     kind: &'static ReadKind,
     evaluate: fn(&ReadInput) -> Result<ReadOutput, Stop>,
     index: IndexOf,
+    sees_all: SeesAll,
 ) -> Handler {
-    Handler::Read(Reading { index: Some(index), ..Reading::new(kind, evaluate) })
+    Handler::Read(Reading { index: Some(index), sees_all, ..Reading::new(kind, evaluate) })
 }
 
 /// The keys of gossip.
@@ -84,9 +85,9 @@ pub static ROUTES: &[Route] = &[
     route("/v1/catalog/register", Both, Write, &[(Put, act!(register::register))]).with_dc(),
     route("/v1/catalog/deregister", Both, Write, &[(Put, act!(register::deregister))]).with_dc(),
     route("/v1/catalog/datacenters", Unread, Read, &[(Get, act!(catalog::datacenters))]).open().with_dc(),
-    route("/v1/catalog/nodes", Partition, Bulk, &[(Get, cacheable(CATALOG, catalog::nodes, catalog::nodes_index))]).with_dc(),
-    route("/v1/catalog/services", Both, Bulk, &[(Get, cacheable(CACHED, catalog::services, catalog::services_index))]).with_dc(),
-    route("/v1/catalog/service/", Both, Read, &[(Get, cacheable(CACHED, catalog::service, catalog::service_index))]).with_dc(),
+    route("/v1/catalog/nodes", Partition, Bulk, &[(Get, cacheable(CATALOG, catalog::nodes, catalog::nodes_index, sees_all::nodes))]).with_dc(),
+    route("/v1/catalog/services", Both, Bulk, &[(Get, cacheable(CACHED, catalog::services, catalog::services_index, sees_all::services))]).with_dc(),
+    route("/v1/catalog/service/", Both, Read, &[(Get, cacheable(CACHED, catalog::service, catalog::service_index, sees_all::service))]).with_dc(),
     route("/v1/catalog/connect/", Both, Read, &[(Get, read(CATALOG, catalog::connect))]).with_dc(),
     route("/v1/catalog/gateway-services/", Both, Read, &[(Get, read(CATALOG, catalog::gateway_services))]).with_dc(),
     route("/v1/catalog/node/", Both, Read, &[(Get, read(CATALOG, catalog::node))]).with_dc(),
@@ -109,13 +110,13 @@ pub static ROUTES: &[Route] = &[
     route("/v1/coordinate/update", Partition, Write, &[(Put, act!(coordinate::update))]).with_dc(),
     route("/v1/event/fire/", Partition, Write, &[(Put, act!(event::fire))]).with_dc(),
     route("/v1/event/list", Partition, Bulk, &[(Get, wait!(event::list))]),
-    route("/v1/health/service/", Both, Read, &[(Get, cacheable(STREAMED, health::service, health::service_index))]).with_dc(),
+    route("/v1/health/service/", Both, Read, &[(Get, cacheable(STREAMED, health::service, health::service_index, sees_all::service))]).with_dc(),
     route("/v1/health/connect/", Both, Read, &[(Get, read(CATALOG, health::connect))]).with_dc(),
     route("/v1/health/ingress/", Both, Read, &[(Get, read(CATALOG, health::ingress))]).with_dc(),
-    route("/v1/health/node/", Both, Read, &[(Get, cacheable(CATALOG, health::node, health::checks_index))]).with_dc(),
-    route("/v1/health/checks/", Both, Read, &[(Get, cacheable(CATALOG, health::checks, health::checks_index))]).with_dc(),
-    route("/v1/health/state/", Both, Bulk, &[(Get, cacheable(CATALOG, health::state, health::checks_index))]).with_dc(),
-    route("/v1/kv/", Both, Read, &[(Get, read(KV, kv::get)), (Put, act!(kv::put)), (Delete, act!(kv::delete))]).with_dc(),
+    route("/v1/health/node/", Both, Read, &[(Get, cacheable(CATALOG, health::node, health::checks_index, sees_all::registry))]).with_dc(),
+    route("/v1/health/checks/", Both, Read, &[(Get, cacheable(CATALOG, health::checks, health::checks_index, sees_all::registry))]).with_dc(),
+    route("/v1/health/state/", Both, Bulk, &[(Get, cacheable(CATALOG, health::state, health::checks_index, sees_all::registry))]).with_dc(),
+    route("/v1/kv/", Both, Read, &[(Get, cacheable(KV, kv::get, kv::list_index, sees_all::keys)), (Put, act!(kv::put)), (Delete, act!(kv::delete))]).with_dc(),
     route("/v1/internal/ui/nodes", Partition, Bulk, &[(Get, read(PLAIN, ui::nodes))]).with_dc(),
     route("/v1/internal/ui/node/", Partition, Read, &[(Get, read(PLAIN, ui::node))]).with_dc(),
     route("/v1/internal/ui/services", Both, Bulk, &[(Get, read(PLAIN, ui::services))]).with_dc(),

@@ -19,9 +19,6 @@ use tokio::sync::mpsc::Receiver;
 /// Smaller responses are not compressed, as in Consul.
 const SMALLEST_COMPRESSED: usize = 1400;
 
-/// The encoded text of responses from this size on is cached.
-const SMALLEST_CACHED: usize = 16 << 10;
-
 /// A response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer {
@@ -38,7 +35,7 @@ pub struct Answer {
 pub enum Content {
     /// Compact JSON.
     Json(Bytes),
-    /// A long list in JSON, which is rendered while it is sent.
+    /// A long list in JSON, which consists of chunks.
     Long(Arc<LongList>),
     /// Plain text.
     Text(Bytes),
@@ -176,11 +173,12 @@ impl Answer {
 
     /// Whether the content can be sent as it is, or in pieces, without indenting or compressing all of it.
     pub fn is_ready_to_send(&self, encoding: Encoding) -> bool {
-        if matches!(self.content, Content::Long(_) | Content::Encoded(..)) {
-            return true;
+        match &self.content {
+            Content::Encoded(..) => true,
+            Content::Long(list) if !list.is_sent_whole() => true,
+            Content::Json(_) | Content::Long(_) => !encoding.pretty && !encoding.gzip,
+            _ => !encoding.gzip,
         }
-        let indents = encoding.pretty && matches!(self.content, Content::Json(_));
-        !indents && !encoding.gzip
     }
 
     /// Encodes the response. Small ones are not compressed.
@@ -215,7 +213,11 @@ impl Content {
         let (kind, text, encoding) = match self {
             Content::Json(text) => (JSON, text, encoding),
             Content::Long(list) => {
-                return (Some(JSON), Body::pieces(list.send(encoding)), encoding.gzip);
+                let body = match list.whole(encoding) {
+                    Some(text) => Body::whole(text),
+                    None => Body::pieces(list.send(encoding)),
+                };
+                return (Some(JSON), body, encoding.gzip);
             }
             Content::Encoded(text, is_compressed) => {
                 return (Some(JSON), Body::whole(text), is_compressed);
@@ -225,12 +227,14 @@ impl Content {
             Content::Typed(kind, text) => (kind, text, plain),
             Content::Nothing => return (None, Body::whole(Bytes::new()), false),
         };
-        let (text, is_compressed) = match encoding.pretty || encoding.gzip {
-            true if text.len() >= SMALLEST_CACHED => {
-                (cache.encoded(&text, encoding, || encode(&text, encoding).0), encoding.gzip)
-            }
-            true => encode(&text, encoding),
-            false => (text, false),
+        let compresses = encoding.gzip && text.len() >= SMALLEST_COMPRESSED;
+        let (text, is_compressed) = if !encoding.pretty && !compresses {
+            (text, false)
+        } else if text.len() >= SMALLEST_COMPRESSED && !text.is_unique() {
+            // The cache or other requests have the same text, so it will be sent again.
+            (cache.encoded(&text, encoding, || encode(&text, encoding).0), encoding.gzip)
+        } else {
+            encode(&text, encoding)
         };
         (Some(kind), Body::whole(text), is_compressed)
     }

@@ -1,52 +1,48 @@
 //! A cache of rendered responses to reads, and of rendered rows.
 //!
-//! The key of a response has everything that it depends on: the path, the parameters and the caller's rights.
 //! A cached response is used only while none of the catalog keys that it was made from has changed
 //! ([`rutter_core::KeyVersions`]), so it is never older than the caller's view. A row is its own key, because rows are
-//! immutable. The cache is limited in bytes and evicts entries that were not used recently. Responses that
-//! are too large for it are `shared` by concurrent requests.
+//! immutable.
+//!
+//! | module | contains |
+//! |---|---|
+//! | `key` | what a response depends on, and which tokens share it |
+//! | `chunks` | the text of long lists, shared by content |
+//! | `shared` | large responses that concurrent requests share although they cannot be cached |
+//! | `store` | the limit in bytes, and eviction |
 
+mod chunks;
+mod key;
+mod metrics;
 mod shared;
+mod store;
 
+pub(crate) use chunks::{Chunk, Chunks, MAX_KEPT};
+pub use key::{Audience, ReadKey};
+pub use metrics::Metrics;
 pub use shared::WaiterGroup;
 
 use crate::answer::Encoding;
 use crate::read::Body;
-use crate::streaming::MAX_KEPT;
-use crate::target::Query;
+use crate::streaming::Outline;
 use bytes::Bytes;
-use catalog::acl::Fingerprint;
-use catalog::{Authorizer, Watch};
+use catalog::Watch;
 use foldhash::quality::RandomState;
+use key::OwnedKey;
+use metrics::Kind;
 use model::{Check, Index, Instance, Node, Row};
-use prometheus_client::encoding::EncodeLabelSet;
-use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::{Registry, Unit};
 use rutter_core::KeyVersions;
 use shared::SharedResponses;
-use std::collections::{HashMap, VecDeque};
-use std::hash::{BuildHasher, Hash, Hasher};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::hash::{BuildHasher, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-const SHARDS: usize = 16;
+use std::time::Duration;
+use store::Store;
 
 /// The number of locks for responses that are being made.
 const IN_FLIGHT_LOCKS: usize = 64;
 
-/// The cache key of a read.
-pub struct ReadKey<'c> {
-    /// The path, as sent.
-    pub path: &'c str,
-    /// The query string.
-    pub query: &'c Query,
-    /// Parameters that do not change the response.
-    pub ignored: &'static [&'static str],
-    /// The caller's rights.
-    pub auth: &'c Authorizer,
-}
+/// The approximate memory of an entry besides its content.
+const OVERHEAD: usize = 256;
 
 /// A cached response to a read.
 #[derive(Debug, Clone)]
@@ -55,17 +51,6 @@ pub struct CachedRead {
     pub body: Body,
     /// The view that it was made from, and how long it is valid.
     pub info: Arc<ReadInfo>,
-}
-
-impl CachedRead {
-    /// Whether this response equals a later one, and is valid for as long.
-    fn can_replace(&self, later: &CachedRead, marks: &KeyVersions) -> bool {
-        let (old, new) = (&self.info, &later.info);
-        (old.index, old.filtered, &old.watches) == (new.index, new.filtered, &new.watches)
-            && !marks.is_replaced(old.since)
-            && old.has_same_content(new, marks)
-            && self.body == later.body
-    }
 }
 
 /// The view that a response was made from, and how long the response is valid.
@@ -83,9 +68,22 @@ pub struct ReadInfo {
     pub index: Index,
     /// Whether it is also valid for later views, until one of its keys changes.
     pub until_changed: bool,
+    /// The processor time of its evaluation, if a blocking query has measured it.
+    pub cost: Duration,
 }
 
 impl ReadInfo {
+    /// Whether the response is the right one for the view with this index.
+    ///
+    /// A newer response is not: it would be sent with the index of the older view, and the client's next blocking query
+    /// would miss the change.
+    fn is_valid_at(&self, at: Index, marks: &KeyVersions) -> bool {
+        if self.at == at {
+            return !marks.is_replaced(self.since);
+        }
+        self.until_changed && self.at < at && marks.untouched(&self.watches, self.since)
+    }
+
     /// Whether a later response to the same read has the same content.
     fn has_same_content(&self, later: &ReadInfo, marks: &KeyVersions) -> bool {
         self.at == later.at || self.at < later.at && marks.untouched(&self.watches, self.since)
@@ -105,71 +103,54 @@ pub enum AnyRow {
 
 /// The cache.
 pub struct ResponseCache {
-    budget: usize,
-    bytes: AtomicUsize,
-    /// The next shard to evict an entry from.
-    next_shard: AtomicUsize,
-    shards: [Mutex<Shard>; SHARDS],
+    store: Store<Cached>,
+    /// The text of long lists.
+    pub(crate) chunks: Chunks,
     in_flight: [Mutex<()>; IN_FLIGHT_LOCKS],
     shared: SharedResponses,
     hasher: RandomState,
-    /// The size of the pieces of long lists that are kept for other clients.
-    pieces: AtomicUsize,
     metrics: Metrics,
 }
 
-#[derive(Default)]
-struct Shard {
-    entries: HashMap<u64, Entry, RandomState>,
-    /// The hashes of the entries, oldest first, each once.
-    order: VecDeque<u64>,
-}
-
-struct Entry {
-    value: Cached,
-    size: usize,
-    /// Whether it was used since the last eviction passed it.
-    used: bool,
-}
-
 enum Cached {
-    /// The response for these rights. Other rights with the same response share it, so the key may have theirs.
-    Read(Fingerprint, Arc<(OwnedKey, CachedRead)>),
-    /// A text, and the same text in another encoding. The key is the text's address, which no other text can
-    /// have while this entry keeps it alive.
-    Encoded(Bytes, Encoding, Bytes),
+    Read(Box<StoredRead>),
+    /// A text in another encoding. The key is the address of `source`, which no other text can have while this entry keeps
+    /// it alive.
+    Encoded {
+        source: Bytes,
+        encoding: Encoding,
+        encoded: Bytes,
+    },
     Row(AnyRow, Box<[u8]>),
 }
 
-struct OwnedKey {
-    path: Box<str>,
-    pairs: Vec<(Box<str>, Box<str>)>,
-    auth: Authorizer,
+struct StoredRead {
+    key: OwnedKey,
+    info: Arc<ReadInfo>,
+    body: StoredBody,
 }
 
-/// The approximate memory of an entry besides its content.
-const OVERHEAD: usize = 256;
+#[derive(Clone)]
+enum StoredBody {
+    Text(Bytes),
+    /// The list itself is not stored, because it may keep a whole view alive.
+    Chunks(Arc<Outline>),
+}
 
 impl ResponseCache {
-    /// Creates a cache of at most `budget` bytes.
+    /// Creates a cache of at most `budget` bytes, besides the chunks of long lists.
     pub fn new(budget: usize, metrics: Metrics) -> ResponseCache {
         ResponseCache {
-            budget,
-            bytes: AtomicUsize::new(0),
-            next_shard: AtomicUsize::new(0),
-            shards: Default::default(),
+            store: Store::new(budget),
+            chunks: Chunks::new(metrics.clone()),
             in_flight: [const { Mutex::new(()) }; IN_FLIGHT_LOCKS],
             shared: SharedResponses::default(),
             hasher: RandomState::default(),
-            pieces: AtomicUsize::new(0),
             metrics,
         }
     }
 
     /// Finds the response to a read that is valid for the view with this index.
-    ///
-    /// A newer response is not used: it would be sent with the index of the older view, and the client's next
-    /// blocking query would miss the change.
     pub fn find_read(&self, key: &ReadKey, marks: &KeyVersions, at: Index) -> Option<CachedRead> {
         let cached = self.peek(key, marks, at);
         self.metrics.count_lookup(Kind::Read, cached.is_some());
@@ -178,27 +159,32 @@ impl ResponseCache {
 
     /// As [`ResponseCache::find_read`], without counting a hit or a miss.
     pub fn peek(&self, key: &ReadKey, marks: &KeyVersions, at: Index) -> Option<CachedRead> {
-        let hash = self.hash_read(key);
-        let cached = self.find(hash, |value| match value {
-            Cached::Read(rights, it)
-                if *rights == key.auth.fingerprint() && it.0.is_same_request(key) =>
-            {
-                Some(it.1.clone())
+        let hash = self.hasher.hash_one(key);
+        let stored = self.store.find(hash, |value| match value {
+            Cached::Read(read) if read.key.equals(key) && read.info.is_valid_at(at, marks) => {
+                Some((read.body.clone(), Arc::clone(&read.info)))
             }
             _ => None,
         });
-        let cached = cached.or_else(|| self.shared.find(hash, key));
-        let is_valid = |of: &ReadInfo| match of.at == at {
-            true => !marks.is_replaced(of.since),
-            false => of.until_changed && of.at < at && marks.untouched(&of.watches, of.since),
-        };
-        cached.filter(|read| is_valid(&read.info))
+        let being_sent =
+            || self.shared.find(hash, key).filter(|read| read.info.is_valid_at(at, marks));
+
+        match stored {
+            Some((StoredBody::Text(text), info)) => {
+                Some(CachedRead { body: Body::Json(text), info })
+            }
+            Some((StoredBody::Chunks(outline), info)) => match outline.restore(&self.chunks) {
+                Some(list) => Some(CachedRead { body: Body::Long(list), info }),
+                None => being_sent(),
+            },
+            None => being_sent(),
+        }
     }
 
     /// Locks a read, so that concurrent requests for it make only one response. The next holder finds it in
     /// the cache.
     pub fn single_flight(&self, key: &ReadKey) -> MutexGuard<'_, ()> {
-        let hash = usize::try_from(self.hash_read(key)).unwrap_or_default();
+        let hash = usize::try_from(self.hasher.hash_one(key)).unwrap_or_default();
         self.in_flight[hash % IN_FLIGHT_LOCKS].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -214,80 +200,60 @@ impl ResponseCache {
         if info.watches.is_empty() {
             return body;
         }
-        let (hash, info) = (self.hash_read(key), Arc::new(info));
-        let overhead = OVERHEAD + key.size() + info.watches.len() * OVERHEAD;
-        match &body {
-            Body::Json(text) if info.until_changed && overhead + text.len() <= self.budget / 4 => {
-                let (size, read) = (overhead + text.len(), CachedRead { body: body.clone(), info });
-                let stored = self.share_among_rights(key, read, size, marks);
-                self.insert(hash, Cached::Read(key.auth.fingerprint(), stored), size);
-                body
-            }
-            _ => self.shared.store(hash, key, CachedRead { body, info }, marks),
-        }
-    }
 
-    /// Returns the last response to the same request with any rights, if it equals this one. So a thousand policies need one
-    /// copy, which stays in the processor's cache.
-    fn share_among_rights(
-        &self,
-        key: &ReadKey,
-        read: CachedRead,
-        size: usize,
-        marks: &KeyVersions,
-    ) -> Arc<(OwnedKey, CachedRead)> {
-        if !key.auth.is_enforced() {
-            return Arc::new((key.to_owned(), read));
+        let hash = self.hasher.hash_one(key);
+        let info = Arc::new(info);
+        let overhead = OVERHEAD + key.size() + info.watches.len() * OVERHEAD;
+        let keep = |body: StoredBody, size: usize| {
+            let read = StoredRead { key: key.to_owned(), info: Arc::clone(&info), body };
+            self.insert(hash, Cached::Read(Box::new(read)), overhead + size);
+        };
+
+        match &body {
+            _ if !info.until_changed => {}
+            Body::Json(text) if overhead + text.len() <= self.store.budget() / 4 => {
+                keep(StoredBody::Text(text.clone()), text.len());
+                return body;
+            }
+            Body::Long(list) => {
+                if let Some(outline) = list.outline_for_cache() {
+                    let size = outline.memory();
+                    keep(StoredBody::Chunks(outline), size);
+                }
+            }
+            _ => {}
         }
-        let hash = self.hash_request(key).finish();
-        let last = self.find(hash, |value| match value {
-            Cached::Read(_, it) if it.0.is_same_request(key) => Some(Arc::clone(it)),
-            _ => None,
-        });
-        last.filter(|it| it.1.can_replace(&read, marks)).unwrap_or_else(|| {
-            let stored = Arc::new((key.to_owned(), read));
-            self.insert(hash, Cached::Read(key.auth.fingerprint(), Arc::clone(&stored)), size);
-            stored
-        })
+
+        self.shared.store(hash, key, CachedRead { body, info }, marks)
     }
 
     /// Returns a text in another encoding from the cache, or calls `encode` and caches the result.
-    pub fn encoded(
-        &self,
-        text: &Bytes,
-        encoding: Encoding,
-        encode: impl FnOnce() -> Bytes,
-    ) -> Bytes {
+    pub fn encoded(&self, text: &Bytes, wanted: Encoding, encode: impl FnOnce() -> Bytes) -> Bytes {
         let address = |text: &Bytes| (text.as_ptr().addr(), text.len());
-        let hash = self.hasher.hash_one((address(text), encoding));
-        let found = self.find(hash, |value| match value {
-            Cached::Encoded(source, of, encoded)
-                if address(source) == address(text) && *of == encoding =>
+        let hash = self.hasher.hash_one((address(text), wanted));
+        let found = self.store.find(hash, |value| match value {
+            Cached::Encoded { source, encoding, encoded }
+                if address(source) == address(text) && *encoding == wanted =>
             {
                 Some(encoded.clone())
             }
             _ => None,
         });
-        found.unwrap_or_else(|| {
-            let encoded = encode();
-            let size = OVERHEAD + text.len() + encoded.len();
-            if size <= self.budget / 2 {
-                self.insert(hash, Cached::Encoded(text.clone(), encoding, encoded.clone()), size);
-            }
-            encoded
-        })
-    }
+        if let Some(encoded) = found {
+            return encoded;
+        }
 
-    /// Reserves memory for a piece of a long list that other clients want. Returns false if there is none
-    /// left.
-    pub fn reserve(&self, bytes: usize) -> bool {
-        let add = |size: usize| Some(size + bytes).filter(|size| *size <= MAX_KEPT);
-        self.pieces.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok()
-    }
-
-    /// Releases such memory.
-    pub fn release(&self, bytes: usize) {
-        self.pieces.fetch_sub(bytes, Ordering::Relaxed);
+        let encoded = encode();
+        let size = OVERHEAD + text.len() + encoded.len();
+        if size <= self.store.budget() / 2 {
+            let entry = Cached::Encoded {
+                source: text.clone(),
+                encoding: wanted,
+                encoded: encoded.clone(),
+            };
+            self.insert(hash, entry, size);
+        }
+        encoded
     }
 
     /// Counts the rendered bytes of long lists.
@@ -297,13 +263,13 @@ impl ResponseCache {
 
     /// Joins the requests that wait for a change of the same read.
     pub fn join(&self, key: &ReadKey) -> Arc<WaiterGroup> {
-        self.shared.join(self.hash_read(key))
+        self.shared.join(self.hasher.hash_one(key))
     }
 
     /// Appends a row from the cache, or calls `render` to append it and caches the result.
     pub fn append_row(&self, out: &mut Vec<u8>, row: &AnyRow, render: impl FnOnce(&mut Vec<u8>)) {
         let hash = self.hasher.hash_one(row.address());
-        let found = self.find(hash, |value| match value {
+        let found = self.store.find(hash, |value| match value {
             Cached::Row(cached_row, bytes) if cached_row.address() == row.address() => {
                 out.extend_from_slice(bytes);
                 Some(())
@@ -319,7 +285,7 @@ impl ResponseCache {
         let bytes: Box<[u8]> = out[from..].into();
         // The entry keeps the row in memory, which is about as large as its rendering.
         let size = OVERHEAD + 2 * bytes.len();
-        if size <= self.budget / 4 {
+        if size <= self.store.budget() / 4 {
             self.insert(hash, Cached::Row(row.clone(), bytes), size);
         }
     }
@@ -337,110 +303,15 @@ impl ResponseCache {
 
     /// The size of the cache.
     pub fn bytes(&self) -> usize {
-        self.bytes.load(Ordering::Relaxed)
-    }
-
-    fn find<T>(&self, hash: u64, take: impl FnOnce(&Cached) -> Option<T>) -> Option<T> {
-        let mut shard = self.shard(hash);
-        let entry = shard.entries.get_mut(&hash)?;
-        let taken = take(&entry.value);
-        entry.used |= taken.is_some();
-        taken
+        self.store.bytes()
     }
 
     fn insert(&self, hash: u64, value: Cached, size: usize) {
-        let mut shard = self.shard(hash);
-        let old = shard.entries.insert(hash, Entry { value, size, used: false });
-        if old.is_none() {
-            shard.order.push_back(hash);
+        let evicted = self.store.insert(hash, value, size);
+        if evicted > 0 {
+            self.metrics.dropped.inc_by(evicted);
         }
-        self.bytes.fetch_add(size, Ordering::Relaxed);
-        self.bytes.fetch_sub(old.as_ref().map_or(0, |old| old.size), Ordering::Relaxed);
-        drop(shard);
-        drop(old);
-        self.evict_excess();
         self.metrics.bytes.set(i64::try_from(self.bytes()).unwrap_or(i64::MAX));
-    }
-
-    /// Evicts one entry from each shard in turn until the size is within the budget.
-    fn evict_excess(&self) {
-        while self.bytes() > self.budget {
-            let at = self.next_shard.fetch_add(1, Ordering::Relaxed) % SHARDS;
-            let evicted = lock(&self.shards[at]).evict();
-            if let Some(entry) = evicted {
-                self.bytes.fetch_sub(entry.size, Ordering::Relaxed);
-                self.metrics.dropped.inc();
-            }
-        }
-    }
-
-    fn hash_read(&self, key: &ReadKey) -> u64 {
-        let mut hasher = self.hash_request(key);
-        key.auth.hash(&mut hasher);
-        hasher.finish()
-    }
-
-    fn hash_request(&self, key: &ReadKey) -> impl Hasher {
-        let mut hasher = self.hasher.build_hasher();
-        key.path.hash(&mut hasher);
-        key.pairs().for_each(|pair| pair.hash(&mut hasher));
-        hasher
-    }
-
-    fn shard(&self, hash: u64) -> MutexGuard<'_, Shard> {
-        lock(&self.shards[usize::try_from(hash).unwrap_or_default() % SHARDS])
-    }
-}
-
-/// Poisoning is ignored: at worst an entry is missing in `order` and is never evicted.
-fn lock(shard: &Mutex<Shard>) -> MutexGuard<'_, Shard> {
-    shard.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl Shard {
-    /// Removes the oldest entry that was not used since the last eviction passed it. Returns `None` if all
-    /// were used.
-    fn evict(&mut self) -> Option<Entry> {
-        for _ in 0..self.order.len() {
-            let hash = self.order.pop_front()?;
-            match self.entries.get_mut(&hash) {
-                Some(entry) if entry.used => {
-                    entry.used = false;
-                    self.order.push_back(hash);
-                }
-                Some(_) => return self.entries.remove(&hash),
-                None => {}
-            }
-        }
-        None
-    }
-}
-
-impl<'c> ReadKey<'c> {
-    fn pairs(&self) -> impl Iterator<Item = (&'c str, &'c str)> + use<'c> {
-        let ignored = self.ignored;
-        self.query.pairs().filter(move |(name, _)| !ignored.contains(name))
-    }
-
-    fn size(&self) -> usize {
-        self.path.len()
-            + self.pairs().map(|(name, value)| name.len() + value.len() + 32).sum::<usize>()
-    }
-
-    fn to_owned(&self) -> OwnedKey {
-        let pairs = self.pairs().map(|(name, value)| (name.into(), value.into()));
-        OwnedKey { path: self.path.into(), pairs: pairs.collect(), auth: self.auth.clone() }
-    }
-}
-
-impl OwnedKey {
-    fn equals(&self, key: &ReadKey) -> bool {
-        self.auth == *key.auth && self.is_same_request(key)
-    }
-
-    fn is_same_request(&self, key: &ReadKey) -> bool {
-        let pairs = self.pairs.iter().map(|(name, value)| (&**name, &**value));
-        *self.path == *key.path && pairs.eq(key.pairs())
     }
 }
 
@@ -452,71 +323,6 @@ impl AnyRow {
             AnyRow::Instance(row) => (1, Arc::as_ptr(row).addr()),
             AnyRow::Check(row) => (2, Arc::as_ptr(row).addr()),
         }
-    }
-}
-
-/// The metrics of the cache. Clones share the counters.
-#[derive(Debug, Clone)]
-pub struct Metrics {
-    lookups: Family<LookupLabels, Counter>,
-    /// By kind, then hit and miss.
-    handles: [[Counter; 2]; 2],
-    dropped: Counter,
-    rendered: Counter,
-    bytes: Gauge,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct LookupLabels {
-    kind: &'static str,
-    result: &'static str,
-}
-
-#[derive(Debug, Clone, Copy)]
-enum Kind {
-    Read,
-    Row,
-}
-
-impl Default for Metrics {
-    fn default() -> Metrics {
-        let lookups: Family<LookupLabels, Counter> = Family::default();
-        let counter = |kind, result| lookups.get_or_create(&LookupLabels { kind, result }).clone();
-        let handles = ["read", "row"].map(|kind| [counter(kind, "hit"), counter(kind, "miss")]);
-        let (dropped, rendered) = (Counter::default(), Counter::default());
-        Metrics { lookups, handles, dropped, rendered, bytes: Gauge::default() }
-    }
-}
-
-impl Metrics {
-    /// Registers the metrics.
-    pub fn register(&self, registry: &mut Registry) {
-        registry.register(
-            "http_kept_looked",
-            "Lookups in the cache of rendered responses and rows by kind and result",
-            self.lookups.clone(),
-        );
-        registry.register(
-            "http_kept_dropped",
-            "Entries evicted from the cache of rendered responses and rows",
-            self.dropped.clone(),
-        );
-        registry.register_with_unit(
-            "http_lists_rendered",
-            "Rendered size of lists that are too long to be rendered at once",
-            Unit::Bytes,
-            self.rendered.clone(),
-        );
-        registry.register_with_unit(
-            "http_kept",
-            "Size of the cache of rendered responses and rows",
-            Unit::Bytes,
-            self.bytes.clone(),
-        );
-    }
-
-    fn count_lookup(&self, kind: Kind, hit: bool) {
-        self.handles[kind as usize][usize::from(!hit)].inc();
     }
 }
 

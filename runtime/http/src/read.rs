@@ -1,11 +1,12 @@
 //! Reads: functions of one view, whose results are cached until a key that they depend on changes.
 //!
 //! `blocking` waits for a result to change, `follow` does so repeatedly for a stream, and `past` reads an earlier state.
-//! `remote` has the server of a client agent evaluate a read.
+//! `remote` has the server of a client agent evaluate a read. `pace` limits what an expensive blocking query costs.
 
 mod blocking;
 mod follow;
 mod options;
+mod pace;
 mod past;
 mod remote;
 
@@ -15,7 +16,7 @@ pub use options::ReadOptions;
 pub use past::{At, time_text};
 
 use crate::answer::{Answer, Content};
-use crate::cache::{CachedRead, ReadInfo, ReadKey, ResponseCache};
+use crate::cache::{Audience, CachedRead, ReadInfo, ReadKey, ResponseCache};
 use crate::call::Call;
 use crate::problem::{Problem, Stop, Unverified};
 use crate::scheduler::{Execution, OnOverload, Work};
@@ -24,6 +25,7 @@ use bytes::Bytes;
 use catalog::{Authorizer, NotHeld, View, Watch};
 use http::StatusCode;
 use model::{Index, Tenant};
+use pace::Pace;
 use rutter_core::{CatalogAccess, Consistency, KeyVersions, ReadError, Reader};
 use std::sync::Arc;
 
@@ -62,7 +64,7 @@ pub struct ReadOutput {
 pub enum Body {
     /// 200 with JSON.
     Json(Bytes),
-    /// 200 with a long list in JSON, which is rendered while it is sent.
+    /// 200 with a long list in JSON, which consists of chunks.
     Long(Arc<LongList>),
     /// 200 with a raw value, which browsers must not interpret as a page.
     Raw(Bytes),
@@ -76,6 +78,9 @@ pub enum Body {
 /// Returns the index of a result without evaluating the read.
 pub type IndexOf = fn(&ReadInput) -> Result<Index, Stop>;
 
+/// Returns whether permissions hide nothing that a request could return, whatever the catalog contains.
+pub type SeesAll = fn(&Authorizer, &Call) -> bool;
+
 /// A read, as declared in a table of routes.
 #[derive(Clone, Copy)]
 pub struct Read {
@@ -86,6 +91,9 @@ pub struct Read {
     /// Returns its index in a view. Only for reads whose responses can be cached: they depend on nothing but
     /// the view, the path, the parameters and the caller's rights.
     pub index: Option<IndexOf>,
+    /// The callers for which this is true share their cached responses. It must imply every permission that `evaluate`
+    /// checks.
+    pub sees_all: SeesAll,
     /// Whether it examines much more than it returns, so that it always needs a permit.
     pub searches: bool,
 }
@@ -96,7 +104,7 @@ impl Read {
         format: &'static dyn ReadFormat,
         evaluate: fn(&ReadInput) -> Result<ReadOutput, Stop>,
     ) -> Read {
-        Read { evaluate, format, index: None, searches: false }
+        Read { evaluate, format, index: None, sees_all: |_, _| false, searches: false }
     }
 }
 
@@ -226,6 +234,7 @@ struct ReadRequest<'d> {
     on_overload: OnOverload,
     /// Whether a client agent fetches rows for it only if they are few.
     holds_only_small: bool,
+    pace: Pace,
 }
 
 impl<'d> ReadRequest<'d> {
@@ -236,6 +245,7 @@ impl<'d> ReadRequest<'d> {
             options,
             on_overload: OnOverload::Reject,
             holds_only_small: false,
+            pace: Pace::default(),
         }
     }
 
@@ -326,6 +336,8 @@ impl<'d> ReadRequest<'d> {
         let auth = view.authorizer(&self.call.token);
         let read = lookup(&self.call.cache, &self.read_key(&auth), reader.marks()?, view.index())?;
         let CachedRead { body, info } = read;
+        self.pace.note(info.cost);
+
         let index = match info.at == view.index() {
             true => info.index,
             false => (self.read.index?)(&ReadInput { view, auth: &auth, call: &self.call }).ok()?,
@@ -363,6 +375,7 @@ impl<'d> ReadRequest<'d> {
             at: view.index(),
             index: found.index,
             until_changed,
+            cost: self.pace.cost(),
         };
         let body = self.call.cache.store_read(&self.read_key(&auth), info, found.body, marks);
         ReadOutput { body, ..found }
@@ -378,9 +391,14 @@ impl<'d> ReadRequest<'d> {
         }
     }
 
-    fn read_key<'k>(&'k self, auth: &'k Authorizer) -> ReadKey<'k> {
-        let Call { request, query, .. } = &*self.call;
-        ReadKey { path: request.head.uri.path(), query, ignored: self.read.format.ignored(), auth }
+    fn read_key<'k>(&'k self, auth: &Authorizer) -> ReadKey<'k> {
+        let sees_all = !auth.is_enforced() || (self.read.sees_all)(auth, &self.call);
+        ReadKey {
+            path: self.call.request.head.uri.path(),
+            query: &self.call.query,
+            ignored: self.read.format.ignored(),
+            audience: Audience::of(auth, sees_all),
+        }
     }
 
     fn evaluate(&self, view: &Arc<View>) -> Result<ReadOutput, Stop> {
@@ -391,6 +409,7 @@ impl<'d> ReadRequest<'d> {
         let evaluate =
             |view| (self.read.evaluate)(&ReadInput { view, auth: &auth, call: &self.call });
         match self.options.at {
+            None if self.options.index > 0 => self.pace.measure(|| evaluate(view)),
             None => evaluate(view),
             Some(at) => evaluate(&at.view(view)?),
         }

@@ -1,77 +1,69 @@
-//! Lists that are too long to be kept in memory as text. They are rendered in pieces while they are sent.
+//! Long lists, which consist of chunks of rows that the cache shares by content (decisions 0011 and 0051).
 //!
-//! The rows of such a list are kept in memory and do not change, so any piece can be rendered at any time.
-//! Rendering a piece needs a permit, and a slow client occupies only the memory of its current piece. If
-//! several clients read the same list at the same time, rendered pieces are kept for the others, up to
-//! [`MAX_KEPT`].
+//! | size of the text | what happens |
+//! |---|---|
+//! | up to `piece_bytes` | it is one text, like any other response |
+//! | up to `whole_bytes` | all chunks are rendered at once, and joined for the response |
+//! | more | the rows stay in memory, and each chunk is rendered under a permit when a client needs it |
+//!
+//! So a slow client of a very long list occupies only the memory of its current chunk.
 
 mod encoding;
 mod list;
+mod outline;
+mod send;
 
-pub use list::{List, Position, Rows, member};
+pub(crate) use encoding::{EncodedChunk, Framing, encode_chunk};
+pub use list::{Cut, List, Position, Rows, member};
+pub(crate) use outline::Outline;
 
 use crate::admission::Class;
 use crate::answer::Encoding;
+use crate::cache::{Chunk, MAX_KEPT};
 use crate::call::{Call, Shared};
 use crate::context::Settings;
 use crate::read::Body;
 use crate::scheduler::{OnOverload, RequestInfo};
 use bytes::Bytes;
-use encoding::{Framing, encode_piece, trailer};
-use flate2::Crc;
-use net::http::{NextPiece, PIECE, PieceSource};
-use std::collections::{HashMap, VecDeque};
+use net::http::{PIECE, PieceSource};
+use outline::Origin;
+use send::ListStream;
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::OnceCell;
 
-/// The most bytes of pieces that are kept for other clients, of all lists together.
-pub const MAX_KEPT: usize = 64 << 20;
-
-/// Lists up to this size are also kept for a single client, because they are rendered once to detect changes
-/// and again to be sent.
+/// The chunks of lists up to this size are also kept for a single blocking query, because they are rendered once to detect
+/// changes and again to be sent.
 const MAX_KEPT_FOR_ONE: usize = 16 << 20;
+
+/// Longer lists are not cached. Their last chunks would evict their first ones, and those of all other lists.
+const MAX_CACHED: usize = MAX_KEPT / 4 * 3;
 
 /// A long list.
 pub struct LongList {
     shared: Arc<Shared>,
-    /// The first client that requested it. Its share of permits is used to render the pieces.
-    client: IpAddr,
-    endpoint: usize,
-    path: String,
-    list: Box<dyn List>,
-    /// The approximate size of the text.
-    size: usize,
-    first: Arc<Piece>,
-    /// Shared with other lists that have the same content.
-    fingerprint: OnceLock<Arc<Fingerprint>>,
+    outline: Arc<Outline>,
+    source: Source,
     readers: AtomicUsize,
-    /// Whether other clients are known to wait for it.
+    /// Whether its chunks are likely to be needed again.
     is_wanted: AtomicBool,
-    kept: Mutex<KeptPieces>,
     rendering: Mutex<()>,
+}
+
+/// Where the chunks of a list come from.
+enum Source {
+    Rendered(Vec<Arc<Chunk>>),
+    Rows {
+        list: Box<dyn List>,
+        /// It was rendered to estimate the size, and stays alive so that it need not be rendered again.
+        _first: Arc<Chunk>,
+    },
 }
 
 /// A hash of the list's text, once it is known.
 pub type Fingerprint = OnceCell<u64>;
-
-/// A piece in one encoding.
-struct Piece {
-    bytes: Bytes,
-    next: Option<Position>,
-    sum: Option<Crc>,
-}
-
-/// The pieces that are kept, by their first row and encoding.
-#[derive(Default)]
-struct KeptPieces {
-    pieces: HashMap<(usize, Encoding), Arc<Piece>>,
-    /// Oldest first.
-    order: VecDeque<(usize, Encoding)>,
-}
 
 /// How many clients get a list if it has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,223 +76,235 @@ pub enum Recipients {
     Many,
 }
 
-const PLAIN: Encoding = Encoding { pretty: false, gzip: false };
-
-/// Renders a list. Of a long one, only the first piece is rendered.
-pub fn body(call: &Call, list: impl List + 'static) -> Body {
-    let Settings { whole_bytes, piece_bytes, .. } = call.context.settings;
-    let mut out = Vec::with_capacity(1024);
-    let mut next = list.append(&Position::default(), &mut out, piece_bytes);
-    let Some(second) = next.clone() else { return complete(out) };
-    let first = out.len();
-    let size = first / second.rows * list.count();
-    // If the estimate is far above the limit, the rest need not be rendered.
-    while size <= 2 * whole_bytes && out.len() <= whole_bytes {
-        let enough = out.len() + piece_bytes;
-        match next.and_then(|position| list.append(&position, &mut out, enough)) {
-            None => return complete(out),
-            more => next = more,
-        }
-    }
-    let bytes = Bytes::copy_from_slice(&out[..first]);
-    let first = Arc::new(Piece { bytes, next: Some(second), sum: None });
-    Body::Long(Arc::new(LongList {
-        shared: Arc::clone(&call.shared),
-        client: call.request_info().client,
-        endpoint: call.request_info().endpoint,
-        path: call.request_info().path.to_owned(),
-        list: Box::new(list),
-        size: size.max(out.len()),
-        first,
-        fingerprint: OnceLock::new(),
-        readers: AtomicUsize::new(0),
-        is_wanted: AtomicBool::new(false),
-        kept: Mutex::default(),
-        rendering: Mutex::default(),
-    }))
+/// The text of a chunk, and where the next chunk begins.
+struct Rendering {
+    text: Vec<u8>,
+    next: Option<Position>,
 }
 
-fn complete(mut out: Vec<u8>) -> Body {
+impl Rendering {
+    fn of(list: &dyn List, from: &Position, shared: &Shared) -> Rendering {
+        let max_bytes = shared.context.settings.piece_bytes;
+        let cut = Cut { hasher: shared.cache.chunks.hasher(), max_bytes };
+
+        let mut text = Vec::with_capacity(1024);
+        let next = list.append(from, &mut text, &cut);
+        Rendering { text, next }
+    }
+
+    /// Turns it into a chunk of the cache, and notes that in the outline.
+    fn share(self, number: usize, depth: usize, outline: &Outline, shared: &Shared) -> Arc<Chunk> {
+        let framing = Framing { depth, is_first: number == 0, is_last: self.next.is_none() };
+        let chunk = shared.cache.chunks.share(&self.text, framing);
+
+        outline.note(number, &chunk, self.next);
+        chunk
+    }
+}
+
+/// Renders a list. Of a very long one, only the beginning is rendered.
+pub fn body(call: &Call, list: impl List + 'static) -> Body {
+    let Settings { whole_bytes, piece_bytes, .. } = call.context.settings;
+
+    let first = Rendering::of(&list, &Position::default(), &call.shared);
+    let Some(second) = first.next.clone() else { return whole(first.text) };
+    let estimate = first.text.len() / second.rows * list.count();
+
+    // If the estimate is far above the limit, the rest need not be rendered.
+    let limit = if estimate > 2 * whole_bytes { piece_bytes } else { whole_bytes.max(piece_bytes) };
+    let mut size = first.text.len();
+    let mut renderings = vec![first];
+    let mut next = Some(second);
+    while let Some(position) = next.take_if(|_| size <= limit) {
+        let rendering = Rendering::of(&list, &position, &call.shared);
+        size += rendering.text.len();
+        next.clone_from(&rendering.next);
+        renderings.push(rendering);
+    }
+
+    match next {
+        None if size <= piece_bytes => {
+            whole(renderings.into_iter().flat_map(|it| it.text).collect())
+        }
+        None => long(call, Box::new(list), renderings, size),
+        Some(_) => long(call, Box::new(list), renderings, estimate.max(size)),
+    }
+}
+
+fn whole(mut text: Vec<u8>) -> Body {
     // The cache counts the length, not the capacity.
-    out.shrink_to_fit();
-    Body::Json(Bytes::from(out))
+    text.shrink_to_fit();
+    Body::Json(Bytes::from(text))
+}
+
+/// A long list of which the first chunks, or all, are rendered.
+fn long(call: &Call, list: Box<dyn List>, mut renderings: Vec<Rendering>, size: usize) -> Body {
+    let shared = &call.shared;
+    let RequestInfo { client, endpoint, path, .. } = call.request_info();
+    let origin = Origin { shared: Arc::downgrade(shared), client, endpoint, path: path.to_owned() };
+    let outline = Arc::new(Outline::new(origin, size));
+
+    let depth = list.depth();
+    let is_complete = renderings.last().is_some_and(|last| last.next.is_none());
+    let source = if is_complete {
+        let share = |(number, rendering): (usize, Rendering)| {
+            let chunk = rendering.share(number, depth, &outline, shared);
+            shared.cache.chunks.keep(&chunk);
+            chunk
+        };
+        Source::Rendered(renderings.into_iter().enumerate().map(share).collect())
+    } else {
+        let _first = renderings.swap_remove(0).share(0, depth, &outline, shared);
+        Source::Rows { list, _first }
+    };
+
+    Body::Long(LongList::new(Arc::clone(shared), outline, source))
 }
 
 impl LongList {
-    /// The approximate size of the text.
-    pub fn size(&self) -> usize {
-        self.size
+    fn new(shared: Arc<Shared>, outline: Arc<Outline>, source: Source) -> Arc<LongList> {
+        Arc::new(LongList {
+            shared,
+            outline,
+            source,
+            readers: AtomicUsize::new(0),
+            is_wanted: AtomicBool::new(false),
+            rendering: Mutex::default(),
+        })
     }
 
-    /// A hash of the list's text. The first call renders the whole list, and keeps its pieces if clients are
+    /// The approximate size of the text.
+    pub fn size(&self) -> usize {
+        self.outline.size
+    }
+
+    /// What the cache keeps of it; `None` if it is too long. From now on its chunks are kept when they are rendered.
+    pub(crate) fn outline_for_cache(&self) -> Option<Arc<Outline>> {
+        if self.size() > MAX_CACHED {
+            return None;
+        }
+
+        self.is_wanted.store(true, Ordering::Relaxed);
+        Some(Arc::clone(&self.outline))
+    }
+
+    /// A hash of the list's text. The first call renders the whole list, and keeps its chunks if clients are
     /// going to get them.
     pub async fn fingerprint(&self, recipients: Recipients) -> u64 {
         let is_wanted = match recipients {
             Recipients::None => false,
-            Recipients::One => self.size <= MAX_KEPT_FOR_ONE,
+            Recipients::One => self.size() <= MAX_KEPT_FOR_ONE,
             Recipients::Many => true,
         };
         if is_wanted {
             self.is_wanted.store(true, Ordering::Relaxed);
         }
-        let render = async || {
+
+        let hash_chunks = async || {
             let mut hasher = self.shared.cache.hasher();
-            let mut next = Some(Position::default());
-            while let Some(position) = next {
-                let piece = self.piece(&position, PLAIN).await;
-                hasher.write(&piece.bytes);
-                next = piece.next.clone();
+            let mut number = 0;
+            while let Some(chunk) = self.chunk(number).await {
+                hasher.write_u64(chunk.hash);
+                number += 1;
             }
             hasher.finish()
         };
-        *self.fingerprint.get_or_init(Arc::default).get_or_init(render).await
+        *self.outline.fingerprint.get_or_init(Arc::default).get_or_init(hash_chunks).await
     }
 
     /// Shares the fingerprint of a list with the same content, if there is one. Returns the list's
     /// fingerprint.
     pub fn share_fingerprint(&self, same: Option<Arc<Fingerprint>>) -> Arc<Fingerprint> {
-        Arc::clone(self.fingerprint.get_or_init(|| same.unwrap_or_default()))
+        Arc::clone(self.outline.fingerprint.get_or_init(|| same.unwrap_or_default()))
     }
 
-    /// The response's body in this encoding.
+    /// Whether it is short enough to be sent as one text with a `Content-Length`.
+    pub fn is_sent_whole(&self) -> bool {
+        self.chunks_to_join().is_some()
+    }
+
+    fn chunks_to_join(&self) -> Option<&[Arc<Chunk>]> {
+        match &self.source {
+            Source::Rendered(chunks) if self.size() <= self.shared.context.settings.whole_bytes => {
+                Some(chunks)
+            }
+            _ => None,
+        }
+    }
+
+    /// That text, which all its clients share; `None` if the list is longer.
+    pub fn whole(&self, encoding: Encoding) -> Option<Bytes> {
+        let chunks = self.chunks_to_join()?;
+        let cache = &self.shared.cache;
+        let join = || send::joined(chunks, encoding, &cache.chunks);
+
+        Some(cache.encoded(&self.outline.identity, encoding, join))
+    }
+
+    /// The response's body in this encoding, chunk by chunk.
     pub fn send(self: Arc<LongList>, encoding: Encoding) -> impl PieceSource + 'static {
-        self.readers.fetch_add(1, Ordering::Relaxed);
-        ListStream {
-            state: StreamState::Piece(Position::default()),
-            encoding,
-            sum: Crc::new(),
-            long: self,
-        }
+        ListStream::new(self, encoding)
     }
 
-    /// The piece that begins at this position, from memory or rendered under a permit.
-    async fn piece(&self, from: &Position, encoding: Encoding) -> Arc<Piece> {
-        if let Some(piece) = self.find(from, encoding) {
-            return piece;
+    /// A chunk, from memory or rendered under a permit; `None` after the last chunk. Chunks must be requested in order.
+    async fn chunk(&self, number: usize) -> Option<Arc<Chunk>> {
+        let list = match &self.source {
+            Source::Rendered(chunks) => return chunks.get(number).cloned(),
+            Source::Rows { list, .. } => &**list,
+        };
+
+        let from = self.outline.start_of(number)?;
+        if let Some(chunk) = self.outline.chunk(number) {
+            self.keep_if_wanted(&chunk);
+            return Some(chunk);
         }
-        let scheduler = &self.shared.scheduler;
-        let render = || self.render(from, encoding);
-        // The response has begun, so it cannot be rejected any more and proceeds without a permit if
-        // necessary.
-        let LongList { client, endpoint, path, .. } = self;
-        let (client, endpoint) = (*client, *endpoint);
-        let request_info = RequestInfo { client, class: Class::Bulk, endpoint, path };
-        let made = scheduler.make(request_info, PIECE, OnOverload::Proceed, render).await;
-        made.unwrap_or_else(|_| self.render(from, encoding))
+        Some(self.under_permit(|| self.render(list, number, &from)).await)
     }
 
-    /// Renders a piece, unless another thread has rendered it meanwhile.
-    fn render(&self, from: &Position, encoding: Encoding) -> Arc<Piece> {
+    /// Renders a chunk, unless another thread has rendered it meanwhile.
+    fn render(&self, list: &dyn List, number: usize, from: &Position) -> Arc<Chunk> {
         let _lock = self.rendering.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(piece) = self.find(from, encoding) {
-            return piece;
+        if let Some(chunk) = self.outline.chunk(number) {
+            return chunk;
         }
-        let plain = self.find(from, PLAIN).unwrap_or_else(|| {
-            let enough = self.shared.context.settings.piece_bytes;
-            let mut out = Vec::with_capacity(enough + enough / 4);
-            let next = self.list.append(from, &mut out, enough);
-            self.shared.cache.count_rendered(out.len());
-            out.shrink_to_fit();
-            self.keep(from, PLAIN, Piece { bytes: out.into(), next, sum: None })
-        });
-        if encoding == PLAIN {
-            return plain;
+
+        let rendering = Rendering::of(list, from, &self.shared);
+        self.shared.cache.count_rendered(rendering.text.len());
+
+        let chunk = rendering.share(number, list.depth(), &self.outline, &self.shared);
+        self.keep_if_wanted(&chunk);
+        chunk
+    }
+
+    /// A single download of a very long list must not evict the chunks of all other lists.
+    fn keep_if_wanted(&self, chunk: &Arc<Chunk>) {
+        if self.is_wanted.load(Ordering::Relaxed) || self.readers.load(Ordering::Relaxed) > 1 {
+            self.shared.cache.chunks.keep(chunk);
         }
-        let next = plain.next.clone();
-        let framing =
-            Framing { depth: self.list.depth(), is_first: from.rows == 0, is_last: next.is_none() };
-        let (bytes, sum) = encode_piece(&plain.bytes, framing, encoding);
-        self.keep(from, encoding, Piece { bytes, next, sum })
     }
 
-    fn find(&self, from: &Position, encoding: Encoding) -> Option<Arc<Piece>> {
-        if from.rows == 0 && encoding == PLAIN {
-            return Some(Arc::clone(&self.first));
+    async fn encoded(&self, chunk: &Arc<Chunk>, encoding: Encoding) -> Arc<EncodedChunk> {
+        let chunks = &self.shared.cache.chunks;
+        match chunks.find_encoded(chunk, encoding) {
+            Some(encoded) => encoded,
+            None => self.under_permit(|| chunks.encode(chunk, encoding)).await,
         }
-        self.lock().pieces.get(&(from.rows, encoding)).cloned()
     }
 
-    /// Keeps a piece if other clients want it, and drops older ones if there is no memory left.
-    fn keep(&self, from: &Position, encoding: Encoding, piece: Piece) -> Arc<Piece> {
-        let (piece, key) = (Arc::new(piece), (from.rows, encoding));
-        let is_wanted = self.is_wanted.load(Ordering::Relaxed);
-        if !is_wanted && self.readers.load(Ordering::Relaxed) < 2 {
-            return piece;
-        }
-        let mut kept = self.lock();
-        while !self.shared.cache.reserve(piece.bytes.len()) {
-            let Some(old) = kept.order.pop_front() else { return piece };
-            let old = kept.pieces.remove(&old);
-            self.shared.cache.release(old.map_or(0, |old| old.bytes.len()));
-        }
-        kept.order.push_back(key);
-        kept.pieces.insert(key, Arc::clone(&piece));
-        piece
-    }
+    /// The response has begun, so it cannot be rejected any more and proceeds without a permit if necessary.
+    async fn under_permit<T>(&self, work: impl Fn() -> T) -> T {
+        let Origin { client, endpoint, path, .. } = &self.outline.origin;
+        let request =
+            RequestInfo { client: *client, class: Class::Bulk, endpoint: *endpoint, path };
 
-    /// Poisoning is ignored: at worst a piece is rendered again.
-    fn lock(&self) -> MutexGuard<'_, KeptPieces> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Drop for LongList {
-    fn drop(&mut self) {
-        let kept = self.lock().pieces.values().map(|piece| piece.bytes.len()).sum();
-        self.shared.cache.release(kept);
-    }
-}
-
-/// A long list on its way to a client.
-struct ListStream {
-    long: Arc<LongList>,
-    encoding: Encoding,
-    state: StreamState,
-    sum: Crc,
-}
-
-enum StreamState {
-    Piece(Position),
-    Trailer,
-    End,
-}
-
-impl PieceSource for ListStream {
-    fn next(mut self: Box<Self>) -> NextPiece {
-        Box::pin(async move {
-            let bytes = match &self.state {
-                StreamState::Piece(position) => {
-                    let piece = self.long.piece(position, self.encoding).await;
-                    if let Some(sum) = &piece.sum {
-                        self.sum.combine(sum);
-                    }
-                    self.state = match piece.next.clone() {
-                        Some(next) => StreamState::Piece(next),
-                        None if self.encoding.gzip => StreamState::Trailer,
-                        None => StreamState::End,
-                    };
-                    piece.bytes.clone()
-                }
-                StreamState::Trailer => {
-                    self.state = StreamState::End;
-                    trailer(&self.sum)
-                }
-                StreamState::End => return None,
-            };
-            Some((bytes, self as Box<dyn PieceSource>))
-        })
-    }
-}
-
-impl Drop for ListStream {
-    fn drop(&mut self) {
-        self.long.readers.fetch_sub(1, Ordering::Relaxed);
+        let done = self.shared.scheduler.make(request, PIECE, OnOverload::Proceed, &work).await;
+        done.unwrap_or_else(|_| work())
     }
 }
 
 impl fmt::Debug for LongList {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        to.debug_struct("LongList").field("size", &self.size).finish_non_exhaustive()
+        to.debug_struct("LongList").field("size", &self.size()).finish_non_exhaustive()
     }
 }
 

@@ -16,5 +16,6 @@ mod permits;
 mod ports;
 mod response_cache;
 mod round_trip;
+mod sharing;
 mod support;
 mod txn;

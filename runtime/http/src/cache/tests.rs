@@ -1,12 +1,13 @@
 //! A cached response always equals the one that would be made from the current view.
 
 use super::*;
+use crate::target::Query;
 use catalog::{Acl, KvRowKey, Touched, View};
 use doubles::touched_by_put;
 use model::{Index, Owner, Tenant};
 
-fn authorizer(acl: Acl) -> Authorizer {
-    View::new(acl).authorizer(&catalog::Token::default())
+fn audience(acl: Acl) -> Audience {
+    Audience::of(&View::new(acl).authorizer(&catalog::Token::default()), false)
 }
 
 /// Parameters that affect only how a response is sent.
@@ -27,17 +28,25 @@ impl Rig {
     }
 
     fn store(&self, path: &str, query: &str, acl: Acl, key: &str, body: &str) {
-        let (query, auth) = (Query::parse(query).unwrap(), authorizer(acl));
-        let key_of = ReadKey { path, query: &query, ignored: &IGNORED, auth: &auth };
+        let (query, audience) = (Query::parse(query).unwrap(), audience(acl));
+        let key_of = ReadKey { path, query: &query, ignored: &IGNORED, audience };
         let (since, at) = (self.marks.shown(), self.at());
         let watches = vec![watch(key)];
-        let info = ReadInfo { watches, filtered: false, since, at, index: at, until_changed: true };
+        let info = ReadInfo {
+            watches,
+            filtered: false,
+            since,
+            at,
+            index: at,
+            until_changed: true,
+            cost: Duration::ZERO,
+        };
         self.cache.store_read(&key_of, info, Body::Json(Bytes::from(body.to_owned())), &self.marks);
     }
 
     fn read(&self, path: &str, query: &str, acl: Acl) -> Option<Bytes> {
-        let (query, auth) = (Query::parse(query).unwrap(), authorizer(acl));
-        let key = ReadKey { path, query: &query, ignored: &IGNORED, auth: &auth };
+        let (query, audience) = (Query::parse(query).unwrap(), audience(acl));
+        let key = ReadKey { path, query: &query, ignored: &IGNORED, audience };
         match self.cache.find_read(&key, &self.marks, self.at())?.body {
             Body::Json(text) => Some(text),
             other => panic!("{other:?}"),
@@ -86,8 +95,8 @@ fn a_change_of_a_key_invalidates_the_response() {
 fn a_view_that_replaces_all_rows_invalidates_responses_at_the_same_index() {
     let rig = Rig::of(1 << 20);
     rig.store("/a", "", Acl::Off, "k", "one");
-    let (query, auth, at) = (Query::default(), authorizer(Acl::Off), rig.at());
-    let key = ReadKey { path: "/a", query: &query, ignored: &IGNORED, auth: &auth };
+    let (query, audience, at) = (Query::default(), audience(Acl::Off), rig.at());
+    let key = ReadKey { path: "/a", query: &query, ignored: &IGNORED, audience };
     assert!(rig.cache.find_read(&key, &rig.marks, at).is_some());
     rig.marks.publish(&Touched::everything(), || {});
     assert!(rig.cache.find_read(&key, &rig.marks, at).is_none());

@@ -123,6 +123,13 @@ impl ReadRequest<'_> {
             if let Some(now) = Box::pin(changed).await? {
                 return Ok(now);
             }
+
+            if let Some(pause) = self.pace.pause(&previous.watches) {
+                let end = deadline.min(Instant::now() + pause);
+                if shared.ending.run_until_cancelled(sleep_until(end)).await.is_none() {
+                    return Err(ReadError::Stopped.into());
+                }
+            }
         }
         Box::pin(self.evaluate_at_timeout(reader, previous)).await
     }

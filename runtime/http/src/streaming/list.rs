@@ -1,10 +1,12 @@
-//! Lists that can be rendered in pieces. Each piece begins where the previous one ended.
+//! Lists that can be rendered in chunks. Each chunk begins where the previous one ended.
 
 use crate::answer::append;
+use foldhash::quality::RandomState;
 use model::KvKey;
 use serde::Serialize;
+use std::hash::BuildHasher;
 
-/// The position in a list at which a piece begins.
+/// The position in a list at which a chunk begins.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Position {
     /// The number of rows before it.
@@ -13,7 +15,34 @@ pub struct Position {
     pub after: Option<KvKey>,
 }
 
-/// A list of immutable rows, so that a piece is the same whenever it is rendered.
+/// Decides where chunks end.
+///
+/// The content of a row decides, and not its position. Otherwise one new row would shift all later chunks, and none of
+/// them could be shared with the previous version of the list.
+pub struct Cut<'h> {
+    pub(super) hasher: &'h RandomState,
+    /// A chunk ends at the latest with the row that reaches this size.
+    pub(super) max_bytes: usize,
+}
+
+impl Cut<'_> {
+    /// Whether a chunk ends after its last row, which begins at `row_start`.
+    pub fn ends_chunk(&self, chunk: &[u8], row_start: usize) -> bool {
+        // Tiny chunks would compress badly.
+        let min_bytes = self.max_bytes / 8;
+        if chunk.len() < min_bytes {
+            return false;
+        }
+
+        // Each byte has the same chance, so an average chunk has twice the minimum, whatever the size of its rows.
+        let row = &chunk[row_start..];
+        let is_boundary = self.hasher.hash_one(row) % (min_bytes.max(1) as u64) < row.len() as u64;
+
+        is_boundary || chunk.len() >= self.max_bytes
+    }
+}
+
+/// A list of immutable rows, so that a chunk is the same whenever it is rendered.
 pub trait List: Send + Sync {
     /// The number of rows.
     fn count(&self) -> usize;
@@ -23,10 +52,9 @@ pub trait List: Send + Sync {
         1
     }
 
-    /// Appends at least one row, and more until `out` has `enough` bytes. Returns the position of the next
-    /// piece, if there is one. The first piece includes the opening brackets and the last one the closing
-    /// brackets.
-    fn append(&self, from: &Position, out: &mut Vec<u8>, enough: usize) -> Option<Position>;
+    /// Renders rows into the empty buffer `out`, until `cut` ends the chunk. Returns the position of the next chunk, if
+    /// there is one. The first chunk includes the opening brackets and the last one the closing brackets.
+    fn append(&self, from: &Position, out: &mut Vec<u8>, cut: &Cut) -> Option<Position>;
 }
 
 /// A list of rows in memory, and the function that renders one of them.
@@ -65,7 +93,7 @@ impl<R: Send + Sync, F: Fn(&R, &mut Vec<u8>) + Send + Sync> List for Rows<R, F> 
         self.closing.len()
     }
 
-    fn append(&self, from: &Position, out: &mut Vec<u8>, enough: usize) -> Option<Position> {
+    fn append(&self, from: &Position, out: &mut Vec<u8>, cut: &Cut) -> Option<Position> {
         if from.rows == 0 {
             out.extend_from_slice(&self.opening);
         }
@@ -73,8 +101,10 @@ impl<R: Send + Sync, F: Fn(&R, &mut Vec<u8>) + Send + Sync> List for Rows<R, F> 
             if at > 0 {
                 out.push(b',');
             }
+
+            let start = out.len();
             (self.render)(row, out);
-            if out.len() >= enough && at + 1 < self.rows.len() {
+            if at + 1 < self.rows.len() && cut.ends_chunk(out, start) {
                 return Some(Position { rows: at + 1, after: None });
             }
         }

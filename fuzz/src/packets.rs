@@ -66,7 +66,7 @@ pub fn packet(bytes: &[u8]) {
 }
 
 fn answer(rig: &mut Rig, channel: Channel, packet: &[u8]) -> Outcome {
-    rig.responder.round().answer(channel, packet, &mut rig.out)
+    rig.responder.answer_now(None, channel, packet, &mut rig.out)
 }
 
 /// Requires that a response is valid and belongs to the query.

@@ -99,7 +99,7 @@ fn query_dns(view: &View, names: &[String]) {
     for name in names {
         for (qtype, channel) in [(33, Channel::Udp), (255, Channel::Tcp)] {
             let Some(packet) = question(name, qtype) else { continue };
-            let outcome = responder.round().answer(channel, &packet, &mut out);
+            let outcome = responder.answer_now(None, channel, &packet, &mut out);
             let dns::Outcome::Reply(reply) = outcome else { continue };
             let message = Message::from_octets(&out[..reply.length]).expect("a header");
             for record in message.iter() {

@@ -20,6 +20,12 @@ pub fn run() -> Result<usize> {
     let mut responder = Responder::new(&config, &table).context("the domain is valid")?;
     let questions: Vec<Vec<u8>> = (0..ROUNDS).map(question).collect();
     let mut out = vec![0; 4096];
+
+    // The first query of each service has its rows encoded.
+    for question in &questions {
+        responder.answer_now(None, Channel::Udp, question, &mut out);
+    }
+
     let mut answer = |questions: &[Vec<u8>]| {
         let mut answered = 0;
         for batch in questions.chunks(BATCH) {

@@ -101,7 +101,7 @@ impl CloudMapDns {
 }
 
 /// The scheme of the namespaces.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 struct Namespaces(CloudMapDns);
 
 impl Scheme for Namespaces {
@@ -135,6 +135,10 @@ impl Scheme for Namespaces {
         rows.put_if(owner.clone(), |input| Member::of(input.view, instance, names)?.host(input));
         rows.put_if(owner, |input| Member::of(input.view, instance, names)?.service(input));
         rows.put_if(target, |input| Member::of(input.view, instance, names)?.target(input));
+    }
+
+    fn has_same_rows_as(&self, previous: &dyn Scheme) -> bool {
+        previous.downcast() == Some(self)
     }
 
     fn ttl(&self, view: &View, key: &Folded) -> Ttl {

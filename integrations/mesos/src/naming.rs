@@ -26,7 +26,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 /// The naming scheme with its settings.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 struct Names {
     settings: MesosDns,
     apex: Apex,
@@ -91,6 +91,10 @@ impl Scheme for Names {
             Some(Listed { name: self.absolute(&record.owner), data, served })
         };
         Some(records.into_iter().filter_map(listed).collect())
+    }
+
+    fn has_same_rows_as(&self, previous: &dyn Scheme) -> bool {
+        previous.downcast() == Some(self)
     }
 
     fn ttl(&self, _: &View, _: &Folded) -> Ttl {

@@ -43,7 +43,7 @@ pub struct Directory {
 }
 
 /// What the names of a zone stand for.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 enum Content {
     Vips(Vec<Range>),
     Tasks,
@@ -51,7 +51,7 @@ enum Content {
     Fixed(Vec<(String, IpAddr)>),
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 struct Names {
     apexes: Vec<Apex>,
     content: Content,
@@ -110,6 +110,10 @@ impl Scheme for Names {
             }
             _ => {}
         }
+    }
+
+    fn has_same_rows_as(&self, previous: &dyn Scheme) -> bool {
+        previous.downcast() == Some(self)
     }
 
     fn ttl(&self, _: &View, _: &Folded) -> Ttl {

@@ -129,13 +129,8 @@ pub(crate) fn packet(
     }
     match question_into(context, question, out, scratch) {
         Ok(reply) => Outcome::Reply(reply),
-        Err(Detour::Service(..) | Detour::Node(_) | Detour::Address(_)) => {
-            Outcome::Detour(DetourReason::NotHeld)
-        }
         Err(Detour::Datacenter(other)) => elsewhere(context, other, question, out, scratch),
-        Err(Detour::Query(_)) => Outcome::Detour(DetourReason::Query),
-        Err(Detour::Foreign) => Outcome::Detour(DetourReason::Foreign),
-        Err(Detour::Hosts) => Outcome::Detour(DetourReason::HostName),
+        Err(detour) => Outcome::Detour(detour.reason()),
     }
 }
 
@@ -162,10 +157,10 @@ pub(crate) fn question_into<'q>(
     scratch: &mut Scratch,
 ) -> Result<Reply, Detour<'q>> {
     scratch.unresolved.clear();
+    scratch.not_held.clear();
+
     let reply = respond(context, question, out, scratch)?;
-    if !context.encoded.is_complete
-        && let Some(detour) = scratch.not_held.take()
-    {
+    if let Some(detour) = scratch.not_held.pop() {
         return Err(detour);
     }
     match scratch.unresolved.is_empty() {
@@ -534,10 +529,16 @@ impl<'a> Answer<'a, '_, '_> {
         self.rules.srv_misses_are_empty && self.question.qtype == rtype::SRV
     }
 
-    /// Whether nothing has brought rows into the zone yet.
-    fn has_no_rows(&self) -> bool {
-        let rows = |zone: &Zone| self.context.encoded.rows(zone.number);
-        matches!(self.zone_match, ZoneMatch::Inside(zone, _) if rows(zone).is_empty())
+    /// Whether nothing has brought rows into the zone yet. If they are only not encoded, the slow path is asked for them.
+    fn has_no_rows(&mut self) -> bool {
+        let encoded = self.context.encoded;
+        let ZoneMatch::Inside(zone, _) = self.zone_match else { return false };
+
+        let rows = encoded.rows(zone.number);
+        if !rows.is_complete && encoded.has_registry {
+            self.scratch.not_held.push(Detour::Service(zone.number, [].as_slice().into()));
+        }
+        rows.is_empty()
     }
 
     /// Adds the SOA to a response without answer records (RFC 2308 §3). Must be called before any additional

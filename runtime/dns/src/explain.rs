@@ -2,9 +2,11 @@
 //! code that encodes its rows.
 
 mod near;
+mod rows;
 
 use crate::answer::{self, Channel, Context, Detour, Reply, Why};
-use crate::encoded::{CONSUL, Chunk, Draft, EncodedView, Encoder, QueryRequest, port_of};
+use crate::direct;
+use crate::encoded::{CONSUL, Chunk, Draft, EncodedView, Encoder, Part, QueryRequest, port_of};
 use crate::listing::parse;
 use crate::live::Live;
 use crate::naming::{Lookup, Selection};
@@ -16,6 +18,7 @@ use catalog::why::{Cause, Causes, Family};
 use catalog::{InstanceKey, Offer, View};
 use dnswire::{Name, Question, rtype};
 use model::{Folded, Instance, InstanceId, NodeName, Row, Text};
+use rows::RowSource;
 use rutter_core::Absence;
 use rutter_core::{
     BoxFuture, HostedAnswer, HostedQuestion, Meaning, NameAnswer, NameQuestion, Names, Presence,
@@ -86,7 +89,7 @@ impl Names for Live {
         let encoder = self.table.encoder();
         let stricter = asked.passing.then(|| encoder.only_passing());
         let encoder = stricter.as_ref().unwrap_or(&encoder);
-        let current = self.table.load();
+        let current = Arc::clone(&self.table.load());
         let viewer = asked.client.map_or(Viewer::Operator, |client| Viewer::Client(Some(client)));
         let is_in_a_zone =
             |viewer| !matches!(current.zones.find_for(&question.name, viewer), ZoneMatch::Foreign);
@@ -105,27 +108,32 @@ impl Names for Live {
             let name = String::from_utf8_lossy(query).into_owned();
             QueryRequest { name, client: asked.client, edns: question.edns }
         };
-        // The table of another datacenter has only the rows that were queried.
         let is_elsewhere = self.elsewhere.is_some();
-        let encoded = match lookup {
-            Lookup::Query { query, .. } => encoder
-                .one_query(view, &current, &request(query))
-                .map_or_else(|_| Arc::clone(&current), Arc::new),
-            // The target of a host name is in other rows.
-            Lookup::Rows { key, .. } if asked.passing || view.is_past() || is_elsewhere => encoder
-                .one_service(view, scheme, &String::from_utf8_lossy(key))
-                .map_or_else(|_| Arc::new(encoder.empty()), Arc::new),
-            Lookup::Node { node, .. } if is_elsewhere => Arc::new(one_node(encoder, view, node)),
-            _ => Arc::clone(&current),
+
+        // The table shows neither the past nor stricter terms, and that of another datacenter may lag behind the view.
+        let is_private = asked.passing || view.is_past() || is_elsewhere;
+        let table = (!is_private).then_some(&*self.table);
+        let rows = RowSource { view: Arc::new(view.clone()), encoder, table };
+
+        let base = match lookup {
+            Lookup::Query { query, .. } => rows.of_query(&request(query)).ok(),
+            Lookup::Rows { key, .. } if is_private => Some(rows.of_key(scheme, key)),
+            _ => is_private.then(|| encoder.empty(&rows.view)),
         };
-        let (reply, out) = match compose((&options, &encoded), &question, asked.tcp, &viewer) {
-            Ok((reply, _)) if is_hidden => return Some(hidden(code_name(reply.rcode), None)),
-            Ok(composed) => composed,
-            Err(Forwarded) => {
-                let answer = forwarded(&options, &question);
-                return Some(if is_hidden { hidden("", answer.reason) } else { answer });
-            }
-        };
+        let base = base.as_ref().unwrap_or(&current);
+        let obtain = |part: &Part| rows.with_part(part);
+
+        let Composed { reply, out, encoded } =
+            match compose((&options, base), &question, asked.tcp, &viewer, obtain) {
+                Ok(composed) if is_hidden => {
+                    return Some(hidden(code_name(composed.reply.rcode), None));
+                }
+                Ok(composed) => composed,
+                Err(Forwarded) => {
+                    let answer = forwarded(&options, &question);
+                    return Some(if is_hidden { hidden("", answer.reason) } else { answer });
+                }
+            };
         let mut instances = match lookup {
             Lookup::Rows { key, tag, datacenter }
                 if datacenter.map_or(!is_elsewhere, |named| *named == *encoded.datacenter)
@@ -177,13 +185,6 @@ impl Live {
     }
 }
 
-/// A table with only this node. If the view lacks its rows, the response says that they cannot be reached.
-fn one_node(encoder: &Encoder, view: &View, node: &[u8]) -> EncodedView {
-    let mut encoded = encoder.empty();
-    let _held = encoder.add_node(&mut encoded, view, &String::from_utf8_lossy(node));
-    encoded
-}
-
 /// The query as a packet.
 pub(crate) fn packet(asked: &NameQuestion<'_>) -> Option<Vec<u8>> {
     let edns = u8::from(asked.edns.is_some());
@@ -211,14 +212,22 @@ fn is_domain(text: &str) -> bool {
 /// Recursors answer the query.
 struct Forwarded;
 
+/// A response, and the rows that it was made from.
+struct Composed<'e> {
+    reply: Reply,
+    out: Vec<u8>,
+    encoded: Cow<'e, EncodedView>,
+}
+
 /// Makes the response; a SERVFAIL if rows would have to be obtained first. Host names that recursors would have to
 /// resolve have no addresses in it.
-fn compose(
-    (options, encoded): (&Options, &EncodedView),
+fn compose<'e>(
+    (options, encoded): (&Options, &'e EncodedView),
     question: &Question<'_>,
     tcp: bool,
     viewer: &Viewer,
-) -> Result<(Reply, Vec<u8>), Forwarded> {
+    obtain: impl Fn(&Part) -> Option<Arc<EncodedView>>,
+) -> Result<Composed<'e>, Forwarded> {
     let channel = if tcp { Channel::Tcp } else { Channel::Udp };
     let forwards = options.routes.find(&question.name).is_some();
     let hosts = Hosts::unresolved();
@@ -234,13 +243,18 @@ fn compose(
     };
     let mut out = vec![0; 1 << 16];
     let mut scratch = Scratch::new();
-    let reply = match answer::question_into(context, question, &mut out, &mut scratch) {
-        Ok(reply) => reply,
+    let (reply, encoded) = match direct::respond(context, question, &mut out, &mut scratch, obtain)
+    {
+        Ok((reply, Cow::Owned(completed))) => (reply, Cow::Owned(completed)),
+        Ok((reply, Cow::Borrowed(_))) => (reply, Cow::Borrowed(encoded)),
         Err(Detour::Foreign) => return Err(Forwarded),
-        Err(_) => answer::failure(context, question, &mut out, &mut scratch),
+        Err(_) => {
+            (answer::failure(context, question, &mut out, &mut scratch), Cow::Borrowed(encoded))
+        }
     };
+
     out.truncate(reply.length);
-    Ok((reply, out))
+    Ok(Composed { reply, out, encoded })
 }
 
 /// The explanation of a response, without its instances.
@@ -291,7 +305,8 @@ fn of_query(
     request: &QueryRequest,
     qtype: u16,
 ) -> Vec<(NodeName, InstanceId, Causes)> {
-    let Ok(Ok((result, _))) = encoder.execute(view, request) else { return Vec::new() };
+    let Ok(Ok(query)) = request.resolve(view) else { return Vec::new() };
+    let Ok(result) = encoder.execute(&query, request) else { return Vec::new() };
     let want = Want::of(qtype, CONSUL);
     let rows = |offer, health| encoder.rows_of(view, encoded, offer, Ok(health));
     let has_records = LazyCell::new(|| {

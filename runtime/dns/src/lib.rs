@@ -1,6 +1,6 @@
 //! The DNS face: hot path and slow path.
 //!
-//! Responses are assembled from rows that were encoded when the catalog changed, not when a query arrives.
+//! Responses are assembled from rows that are encoded at their first query, and then updated when the catalog changes.
 //! A [`Table`] follows the catalog as a projection. Pinned threads answer UDP queries from it without locks,
 //! awaits or allocations. TCP and unusual queries are handled on tokio, by the same response code.
 //!
@@ -11,6 +11,7 @@
 //! | `zone` | finds the zone of a name for a client, and with it the naming scheme |
 //! | `encoded`, `table` | the catalog's rows in wire form, and how they follow the catalog |
 //! | `pick`, `answer` | random selection of instances; the response as a pure function |
+//! | `direct` | makes a response without a socket, for the modules below |
 //! | `listing` | lists the records of a zone for HTTP |
 //! | `recurse` | recursors, for names outside our zones |
 //! | `resolve` | answers a query as a client in a hosted zone would see it, for HTTP |
@@ -20,7 +21,7 @@
 //! | `responder` | what each thread needs to answer: table, settings, scratch memory |
 //! | `serve`, `tcp`, `slow`, `server` | sockets, threads and tasks |
 //!
-//! Decisions 0003, 0007 and 0013.
+//! Decisions 0003, 0007, 0013 and 0051.
 
 mod config;
 mod options;
@@ -32,6 +33,7 @@ mod encoded;
 mod table;
 
 mod answer;
+mod direct;
 mod other;
 mod pick;
 mod recurse;

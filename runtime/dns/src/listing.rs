@@ -1,6 +1,6 @@
 //! Lists the records of a zone or of a name, for clients that do not query them by DNS. Hosted zones are not listed.
 
-use crate::encoded::{Chunk, EncodedView, RecordKinds, Row, ServiceRow, Target};
+use crate::encoded::{Chunk, EncodedView, Part, RecordKinds, Row, ServiceRow, Target};
 use crate::live::Live;
 use crate::naming::Lookup;
 use crate::zone::{Apex, Zone, ZoneMatch};
@@ -28,10 +28,15 @@ impl Live {
         let (looked_up, before) = zone.rewritten(&name, before).unwrap_or((name.clone(), before));
         match zone.look_up(&looked_up, before, rtype::ANY) {
             Lookup::NameServer => of_server(&zone.apex).collect(),
-            Lookup::Rows { key, tag, .. } => match encoded.rows(zone.number).service(key) {
-                Some(service) => of_rows(&encoded, zone, &format!("{name:?}"), service, tag),
-                None => Vec::new(),
-            },
+            Lookup::Rows { key, tag, .. } => {
+                let Ok(encoded) = self.table.with_part(&Part::of_key(zone.number, key)) else {
+                    return Vec::new();
+                };
+                match encoded.rows(zone.number).service(key) {
+                    Some(service) => of_rows(&encoded, zone, &format!("{name:?}"), service, tag),
+                    None => Vec::new(),
+                }
+            }
             _ => Vec::new(),
         }
     }

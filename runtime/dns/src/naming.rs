@@ -26,11 +26,12 @@ use crate::zone::Apex;
 use catalog::{Held, Offer, Touched, View};
 use dnswire::Name;
 use model::Folded;
+use std::any::Any;
 use std::fmt;
 use std::net::IpAddr;
 
 /// The meaning of the names in some zones, and the rows that answer queries for them.
-pub trait Scheme: fmt::Debug + Send + Sync {
+pub trait Scheme: Any + fmt::Debug + Send + Sync {
     /// The scheme's zones, given a catalog view; before the first one, the view is empty.
     fn zones(&self, view: &View) -> Vec<Apex>;
 
@@ -46,6 +47,13 @@ pub trait Scheme: fmt::Debug + Send + Sync {
     /// The keys must depend on the subject only: after a change they are computed again for the old subject, to
     /// remove its rows. The entries may also depend on the view; see [`Scheme::renewal`].
     fn rows(&self, of: Subject<'_>, rows: &mut Rows<'_>);
+
+    /// Whether it makes the same rows as the scheme of the previous settings, so that a reload can keep them. By default
+    /// they are encoded again.
+    fn has_same_rows_as(&self, previous: &dyn Scheme) -> bool {
+        let _ = previous;
+        false
+    }
 
     /// The TTLs of the records under a key.
     fn ttl(&self, view: &View, key: &Folded) -> Ttl;
@@ -96,6 +104,13 @@ pub trait Scheme: fmt::Debug + Send + Sync {
     /// Whether the key `a.b` makes `b` an existing name (RFC 8020). True by default, for keys that are names.
     fn keys_are_names(&self) -> bool {
         true
+    }
+}
+
+impl dyn Scheme {
+    /// The scheme as its own type, if that is `S`.
+    pub fn downcast<S: Scheme>(&self) -> Option<&S> {
+        (self as &dyn Any).downcast_ref()
     }
 }
 
@@ -168,7 +183,7 @@ pub enum Renewal {
     Nothing,
     /// Its zones.
     Zones,
-    /// Its zones and all its rows.
+    /// Its zones and all its rows, which the next query encodes again.
     Rows,
 }
 

@@ -40,8 +40,8 @@ pub(crate) struct Scratch {
     pub accepted: Vec<Accepted>,
     /// Host names in the response that recursors have to resolve, in wire form.
     pub unresolved: Vec<Box<[u8]>>,
-    /// The rows of a host name in the response that this agent does not hold.
-    pub not_held: Option<Detour<'static>>,
+    /// The rows of host names in the response that are not encoded yet.
+    pub not_held: Vec<Detour<'static>>,
 }
 
 /// An SRV record in the response, whose glue is written later.
@@ -141,7 +141,7 @@ impl Scratch {
             seen: Seen::new(),
             accepted: Vec::with_capacity(1024),
             unresolved: Vec::new(),
-            not_held: None,
+            not_held: Vec::new(),
         }
     }
 

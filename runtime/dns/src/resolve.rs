@@ -1,6 +1,8 @@
 //! Answers a query about a hosted zone without a socket, with the code that answers packets.
 
 use crate::answer::{self, Channel, Context, Detour, Reply};
+use crate::direct;
+use crate::encoded::Part;
 use crate::explain::{code_name, packet};
 use crate::live::Live;
 use crate::pick::Scratch;
@@ -36,7 +38,7 @@ impl Live {
             *scratch.random() = random;
             // The encoded view is released before anything is awaited.
             {
-                let encoded = &self.table.load();
+                let encoded = &*Arc::clone(&self.table.load());
                 let inside = encoded.zones.inside_of(asked.namespace)?;
                 let is_in_a_vpc = client.is_some_and(|ip| encoded.zones.is_in_a_network(ip));
                 let viewer = &if is_in_a_vpc { Viewer::Client(client) } else { inside };
@@ -51,8 +53,9 @@ impl Live {
                     forwards: false,
                     hosts,
                 };
-                match answer::question_into(context, &question, &mut out, &mut scratch) {
-                    Ok(reply) => return described(reply, &out),
+                let obtain = |part: &Part| self.table.with_part(part).ok();
+                match direct::respond(context, &question, &mut out, &mut scratch, obtain) {
+                    Ok((reply, _)) => return described(reply, &out),
                     Err(Detour::Hosts) => {}
                     Err(_) => {
                         let reply = answer::failure(context, &question, &mut out, &mut scratch);

@@ -2,20 +2,22 @@
 
 use crate::answer::{self, Channel, Context, DetourReason, Outcome};
 use crate::config::Config;
-use crate::encoded::EncodedView;
+use crate::direct;
+use crate::encoded::{EncodedView, Part};
 use crate::live::Settings;
 use crate::options::Options;
 use crate::pick::Scratch;
 use crate::table::Table;
 use crate::zone::{BadDomain, Viewer};
 use arc_swap::Guard;
+use dnswire::Question;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Answers packets for one thread.
 ///
-/// Once a service was queried, further queries for it do not allocate.
+/// Once the rows of a name are encoded, queries for it do not allocate.
 #[derive(Debug)]
 pub struct Responder {
     settings: Arc<Settings>,
@@ -50,6 +52,34 @@ impl Responder {
         self.scratch = Scratch::new();
     }
 
+    /// As [`Round::answer_from`], but it encodes the rows that the response needs, as the slow path of a server would.
+    pub fn answer_now(
+        &mut self,
+        client: Option<IpAddr>,
+        channel: Channel,
+        packet: &[u8],
+        out: &mut [u8],
+    ) -> Outcome {
+        let table = Arc::clone(&self.table);
+        let mut round = self.round();
+        let outcome = round.answer_from(client, channel, packet, out);
+        let (Outcome::Detour(DetourReason::NotHeld), Ok(question)) =
+            (outcome, Question::parse(packet))
+        else {
+            return outcome;
+        };
+
+        let viewer = Viewer::Client(client);
+        let context =
+            context(&round.options, &round.encoded, channel, &viewer, round.now, round.age_s);
+        let obtain = |part: &Part| table.with_part(part).ok();
+        match direct::respond(context, &question, out, round.scratch, obtain) {
+            Ok((reply, _)) if !round.needs_leader => Outcome::Reply(reply),
+            Ok(_) => outcome,
+            Err(detour) => Outcome::Detour(detour.reason()),
+        }
+    }
+
     /// Begins a batch with the newest encoded view.
     pub fn round(&mut self) -> Round<'_> {
         let (needs_leader, encoded) = (self.settings.staleness.needs_leader(), self.table.load());
@@ -79,23 +109,33 @@ impl Round<'_> {
         packet: &[u8],
         out: &mut [u8],
     ) -> Outcome {
-        let viewer = &Viewer::Client(client);
-        let Round { options, encoded, now, age_s, .. } = self;
-        let forwards = options.recurses;
-        let context = Context {
-            options,
-            encoded,
-            channel,
-            viewer,
-            now: *now,
-            age_s: *age_s,
-            forwards,
-            hosts: None,
-        };
+        let viewer = Viewer::Client(client);
+        let context = context(&self.options, &self.encoded, channel, &viewer, self.now, self.age_s);
         match answer::packet(context, packet, out, self.scratch) {
             Outcome::Reply(_) if self.needs_leader => Outcome::Detour(DetourReason::NotHeld),
             outcome => outcome,
         }
+    }
+}
+
+/// The context of the hot path, which resolves no host names.
+fn context<'c>(
+    options: &'c Options,
+    encoded: &'c EncodedView,
+    channel: Channel,
+    viewer: &'c Viewer,
+    now: u32,
+    age_s: u32,
+) -> Context<'c> {
+    Context {
+        options,
+        encoded,
+        channel,
+        viewer,
+        now,
+        age_s,
+        forwards: options.recurses,
+        hosts: None,
     }
 }
 

@@ -7,7 +7,7 @@ use crate::options::Options;
 use crate::recurse::Recursion;
 use crate::responder::Responder;
 use crate::serve::Worker;
-use crate::slow::{BufferPool, Job, Slow};
+use crate::slow::{BufferPool, Job, Lanes, Slow};
 use crate::staleness;
 use crate::table::Table;
 use crate::tcp::Acceptor;
@@ -150,7 +150,15 @@ pub fn start(
 
 fn slow(config: &Config, live: &Live, own: Arc<dyn Reader>, recursion: Arc<Recursion>) -> Slow {
     let (settings, table) = (Arc::clone(&live.settings), Arc::clone(&live.table));
-    Slow { settings, table, own, hold: config.limits.hold, pool: BufferPool::default(), recursion }
+    Slow {
+        settings,
+        table,
+        own,
+        hold: config.limits.hold,
+        pool: BufferPool::default(),
+        recursion,
+        lanes: Lanes::default(),
+    }
 }
 
 fn spawn_until(mut stop: watch::Receiver<bool>, work: impl Future<Output = ()> + Send + 'static) {

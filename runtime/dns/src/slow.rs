@@ -1,11 +1,14 @@
 //! The slow path: queries that have to wait for rows, and unusual ones. Makes responses with the same code.
 //!
 //! The `domain` crate parses an unusual message, which is then converted to a plain question. Rows that the
-//! table does not hold are obtained from their datacenter's reader, and encoded for this query only. Names that
-//! recursors have to resolve are resolved here, too.
+//! table lacks are obtained by `rows`. Names that recursors have to resolve are resolved here, too.
+
+mod rows;
+
+pub(crate) use rows::Lanes;
 
 use crate::answer::{self, Channel, Context, Detour, DetourReason, Outcome, Reply, Why};
-use crate::encoded::{EncodedView, QueryRequest};
+use crate::encoded::{EncodedView, Part, QueryRequest};
 use crate::live::Settings;
 use crate::metrics::{Count, Tally};
 use crate::options::Options;
@@ -15,7 +18,6 @@ use crate::recurse::{self, Forwarded, Hosts, Recursion};
 use crate::responder::now;
 use crate::table::Table;
 use crate::zone::Viewer;
-use catalog::View;
 use dnswire::{HEADER, Question, Verdict, rcode};
 use domain::base::Message;
 use domain::base::rdata::ComposeRecordData;
@@ -42,6 +44,7 @@ pub(crate) struct Slow {
     pub hold: Duration,
     pub pool: BufferPool,
     pub recursion: Arc<Recursion>,
+    pub lanes: Lanes,
 }
 
 /// The client of a query.
@@ -83,11 +86,8 @@ pub(crate) type Answered = Option<(Reply, Vec<u8>)>;
 
 /// What has to be obtained before a query can be answered.
 enum Missing {
-    /// The rows under a key of a scheme.
-    Service(usize, String),
-    Node(String),
-    /// The names of an address.
-    Address(IpAddr),
+    /// Rows that are not encoded yet. The number repeats the random selection that needs them.
+    Parts(Vec<Part>, u64),
     /// The result of a prepared query.
     Query(QueryRequest),
     /// The rows of another datacenter.
@@ -113,7 +113,7 @@ struct Obtained {
 pub(crate) const HOST_ROUNDS: usize = 3;
 
 /// How often rows are added for one response: those of the name, and those of the host names in it.
-const ROW_ROUNDS: usize = 16;
+pub(crate) const ROW_ROUNDS: usize = 16;
 
 impl Slow {
     /// Handles jobs, `most` at a time, until all senders are dropped.
@@ -221,12 +221,19 @@ impl Slow {
                     obtained.hosts.is_final = host_rounds == HOST_ROUNDS;
                 }
                 Err(Missing::Datacenter(other)) if obtained.datacenter.is_none() => {
-                    rows = Some(other.table.encoder().empty());
+                    rows = Some(EncodedView::clone(&other.table.load()));
                     obtained.datacenter = Some(other);
                 }
-                Err(missing) if row_rounds < ROW_ROUNDS => {
+                Err(Missing::Parts(parts, random)) if row_rounds < ROW_ROUNDS => {
                     row_rounds += 1;
-                    rows = Some(self.obtain(obtained.datacenter.as_ref(), rows, missing).await?);
+                    obtained.random = Some(random);
+                    for part in parts {
+                        rows = Some(self.add_part(obtained.datacenter.as_ref(), rows, part).await?);
+                    }
+                }
+                Err(Missing::Query(request)) if row_rounds < ROW_ROUNDS => {
+                    row_rounds += 1;
+                    rows = Some(self.add_query(obtained.datacenter.as_ref(), rows, request).await?);
                 }
                 Err(_) => return None,
             }
@@ -280,9 +287,6 @@ impl Slow {
             let respond = |scratch: &mut _| answer::question_into(context, question, out, scratch);
             match scratch.keeping_order(is_sorted, respond) {
                 Ok(reply) => Ok((reply, out[..reply.length].to_vec())),
-                Err(Detour::Service(scheme, key)) => Err(Missing::Service(scheme, name(key))),
-                Err(Detour::Node(node)) => Err(Missing::Node(name(node))),
-                Err(Detour::Address(ip)) => Err(Missing::Address(ip)),
                 Err(Detour::Query(query)) => {
                     let (name, client, edns) = (name(query), Some(client), question.edns);
                     Err(Missing::Query(QueryRequest { name, client, edns }))
@@ -294,6 +298,7 @@ impl Slow {
                 Err(Detour::Hosts) => {
                     Err(Missing::Hosts(std::mem::take(&mut scratch.unresolved), random))
                 }
+                Err(rows) => Err(Missing::Parts(rows.parts(scratch), random)),
             }
         })
     }
@@ -306,73 +311,6 @@ impl Slow {
             let reply = answer::failure(context, question, &mut buffers.out, &mut buffers.scratch);
             (reply, buffers.out[..reply.length].to_vec())
         })
-    }
-
-    /// Adds what is missing to the rows so far, or to a copy of the table; `None` if it cannot be obtained in time.
-    async fn obtain(
-        &self,
-        datacenter: Option<&Other>,
-        rows: Option<EncodedView>,
-        missing: Missing,
-    ) -> Option<EncodedView> {
-        let (table, reader) =
-            datacenter.map_or((&self.table, &self.own), |it| (&it.table, &it.reader));
-        let encoder = table.encoder();
-        let copy = || rows.clone().unwrap_or_else(|| EncodedView::clone(&self.table.load()));
-        let add = |view: &View| {
-            let mut encoded = copy();
-            match &missing {
-                Missing::Query(request) => return encoder.one_query(view, &encoded, request),
-                // The table follows the view.
-                _ if encoded.is_complete => {}
-                Missing::Service(scheme, key) => {
-                    encoder.add_service(&mut encoded, view, *scheme, key)?
-                }
-                Missing::Node(name) => encoder.add_node(&mut encoded, view, name)?,
-                Missing::Address(ip) => encoder.add_address(&mut encoded, view, *ip)?,
-                Missing::Datacenter(_) | Missing::Response | Missing::Hosts(..) => {}
-            }
-            Ok(encoded)
-        };
-        let added = rutter_core::evaluate(&**reader, reader.view(), self.hold, add);
-        match (tokio::time::timeout(self.hold, added).await, &missing) {
-            (Ok(Ok(encoded)), Missing::Query(request))
-                if encoded.query.as_ref().is_some_and(|it| it.is_empty) =>
-            {
-                Some(self.fail_over(datacenter, &encoded, request).await.unwrap_or(encoded))
-            }
-            (Ok(Ok(encoded)), _) => Some(encoded),
-            // Most addresses are not ours, and recursors answer for them without a server.
-            (_, Missing::Address(ip)) if self.settings.load().recurses => {
-                let mut encoded = copy();
-                encoded.held_address = Some(*ip);
-                Some(encoded)
-            }
-            _ => None,
-        }
-    }
-
-    /// The result of a query that has no instance in its own datacenter, from the first other one that has any.
-    async fn fail_over(
-        &self,
-        home: Option<&Other>,
-        base: &EncodedView,
-        request: &QueryRequest,
-    ) -> Option<EncodedView> {
-        let options = Arc::clone(&self.settings.load());
-        let name = String::from_utf8_lossy(&options.datacenter).into_owned();
-        let own = Other { name, table: Arc::clone(&self.table), reader: Arc::clone(&self.own) };
-        let home = home.unwrap_or(&own);
-        let others: Vec<&Other> =
-            [&own].into_iter().chain(&options.others).filter(|it| it.name != home.name).collect();
-        let view = home.reader.view();
-        let query =
-            catalog::query::resolve(&view, model::Tenant::DEFAULT, &request.name).ok()?.ok()?;
-        let readers: Vec<_> = others.iter().map(|it| (it.name.as_str(), &it.reader)).collect();
-        let execute = |nth: usize, view: &View| {
-            others[nth].table.encoder().failed_over(&query, view, base, request)
-        };
-        rutter_core::fail_over(&query, &readers, execute).await.0
     }
 
     fn context<'a>(

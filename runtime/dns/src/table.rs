@@ -1,14 +1,21 @@
 //! The table that queries are answered from: a projection of the catalog.
 //!
-//! It is updated before the writer gets its result, so that the writer's next query sees the change. Replaced
-//! encoded views are kept until no reader uses them, and are freed here, never by a DNS thread.
+//! It has only the parts that were queried; `demand` adds them. It is updated before the writer gets its result, so that
+//! the writer's next query sees the change. Replaced encoded views are kept until no reader uses them, and are never freed
+//! by a DNS thread.
+
+mod demand;
 
 use crate::config::Config;
 use crate::encoded::{EncodedView, Encoder};
 use arc_swap::{ArcSwap, Guard};
-use catalog::{Touched, View};
+use catalog::{Holdings, Touched, View};
 use rutter_core::Projection;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// The rows of a catalog with more instances than this are freed on a thread of their own, when all are dropped at once.
+const MAX_FREED_INLINE: usize = 4096;
 
 /// The encoded rows of one datacenter, as current as the catalog.
 #[derive(Debug)]
@@ -21,13 +28,21 @@ pub struct Table {
     others: Mutex<Vec<std::sync::Weak<Table>>>,
 }
 
-/// State that only the publisher uses.
+/// The state behind the lock that all changes of the table take.
 #[derive(Debug, Default)]
 struct Publisher {
     /// Replaced encoded views that readers may still use.
-    retired: Vec<Arc<EncodedView>>,
-    /// The catalog view that the newest encoded view shows.
-    view: Option<Arc<View>>,
+    retired: Vec<Retired>,
+    /// For each part that is being encoded, the changes that it has missed.
+    missed: HashMap<u64, Touched>,
+    last_build: u64,
+}
+
+#[derive(Debug)]
+struct Retired {
+    encoded: Arc<EncodedView>,
+    /// Whether its successor may share no rows with it, so that freeing it takes long.
+    is_abandoned: bool,
 }
 
 /// An empty table. Until the first publish, all rows count as not held.
@@ -37,11 +52,11 @@ pub fn table(config: &Config) -> Arc<Table> {
 
 fn table_of(config: &Config, datacenter: &str) -> Arc<Table> {
     let encoder = Encoder::new(config, datacenter);
-    let current = ArcSwap::from_pointee(encoder.empty());
-    let encoder = ArcSwap::from_pointee(encoder);
+    let no_rows = View::default().restricted(Holdings::Only(catalog::Interests::default()));
+
     Arc::new(Table {
-        encoder,
-        current,
+        current: ArcSwap::from_pointee(encoder.empty(&Arc::new(no_rows))),
+        encoder: ArcSwap::from_pointee(encoder),
         publisher: Mutex::default(),
         datacenter: datacenter.to_owned(),
         others: Mutex::default(),
@@ -76,25 +91,26 @@ impl Table {
         self.encoder.load_full()
     }
 
-    /// Encodes everything again with new settings.
+    /// Takes over new settings, and drops the parts that they affect.
     pub(crate) fn reconfigure(&self, config: &Config) {
-        let mut publisher = self.publisher.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut publisher = self.lock();
+
         let others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
-        others
-            .iter()
-            .filter_map(|it| it.upgrade())
-            .for_each(|other| other.reconfigure(&only_consul(config)));
-        let encoder = Encoder::new(config, &self.datacenter);
-        let next = match &publisher.view {
-            Some(view) => encoder.whole(view),
-            None => encoder.empty(),
-        };
+        for other in others.iter().filter_map(|other| other.upgrade()) {
+            other.reconfigure(&only_consul(config));
+        }
+
+        let previous = self.encoder();
+        let encoder = previous.reconfigured(config);
+        let next = encoder.take_over(&previous, &self.current.load());
+
         // The next publish waits for the lock, so it sees both changes.
         self.encoder.store(Arc::new(encoder));
-        self.replace(&mut publisher, next);
+        publisher.note(&Touched::everything());
+        self.replace(&mut publisher, next, true);
     }
 
-    fn replace(&self, publisher: &mut Publisher, next: EncodedView) {
+    fn replace(&self, publisher: &mut Publisher, next: EncodedView, is_abandoned: bool) {
         let before = Arc::clone(&self.current.load().zones);
         if !Arc::ptr_eq(&before, &next.zones) {
             let known = before.hidden();
@@ -102,41 +118,64 @@ impl Table {
                 tracing::warn!(zone, "hosted zone is not served: it is in a zone of the agent");
             }
         }
-        let old = self.current.swap(Arc::new(next));
-        publisher.retired.push(old);
+
+        let encoded = self.current.swap(Arc::new(next));
+        publisher.retired.push(Retired { encoded, is_abandoned });
+
         // No new reader can get a retired view, so a count of one is final.
-        publisher.retired.retain(|encoded| Arc::strong_count(encoded) > 1);
+        let is_unused = |retired: &mut Retired| Arc::strong_count(&retired.encoded) == 1;
+        publisher.retired.extract_if(.., is_unused).for_each(Retired::free);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Publisher> {
+        self.publisher.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The number of replaced encoded views that are still in use.
     #[cfg(test)]
     pub(crate) fn retired(&self) -> usize {
-        self.publisher.lock().unwrap_or_else(PoisonError::into_inner).retired.len()
+        self.lock().retired.len()
+    }
+}
+
+impl Publisher {
+    /// Notes a change for all parts that are being encoded.
+    fn note(&mut self, touched: &Touched) {
+        self.missed.values_mut().for_each(|missed| missed.merge(touched));
+    }
+}
+
+impl Retired {
+    fn free(self) {
+        let is_large = || self.encoded.view.counts().any(|(_, rows)| rows > MAX_FREED_INLINE);
+        if self.is_abandoned && is_large() {
+            // If no thread can be started, the closure is dropped here, which frees the rows too.
+            let thread = std::thread::Builder::new().name("dns-free".to_owned());
+            let _detached = thread.spawn(move || drop(self));
+        }
     }
 }
 
 impl Projection for Table {
     fn publish(&self, view: &Arc<View>, touched: &Touched) {
-        // Publishes are sequential, and nothing else waits for this lock for long.
-        let mut publisher = self.publisher.lock().unwrap_or_else(PoisonError::into_inner);
+        // Publishes are sequential, and nothing else holds this lock for long.
+        let mut publisher = self.lock();
         let encoder = self.encoder.load();
-        let before = publisher.view.as_deref();
-        let next = match before.is_some_and(|before| encoder.rights(before) == encoder.rights(view))
-        {
-            true => encoder.next(&self.current.load(), view, touched),
-            false => encoder.whole(view),
-        };
+        let before = self.current.load_full();
+
+        let followed = encoder.next(&before, view, touched);
+        let is_abandoned = followed.is_none();
+        let next = followed.unwrap_or_else(|| encoder.empty(view));
 
         // Before its first contact with a server, a client agent knows no token, which is no fault.
-        let has_ended =
-            |before: &View| before.index().0 > 0 && !encoder.rights(before).is_unknown();
-        if next.has_unknown_token && before.is_some_and(has_ended) {
+        if next.has_unknown_token && !before.has_unknown_token && before.view.index().0 > 0 {
             let hint = "set acl.tokens.dns to a valid token";
             tracing::warn!(hint, "the token of DNS no longer exists, so queries fail");
         }
+        drop(before);
 
-        publisher.view = Some(Arc::clone(view));
-        self.replace(&mut publisher, next);
+        publisher.note(touched);
+        self.replace(&mut publisher, next, is_abandoned);
     }
 }
 
@@ -150,12 +189,12 @@ mod tests {
         let table = table(&Config::default());
         let view = Arc::new(View::new(Acl::Off));
         table.reconfigure(&Config::default());
-        assert!(!table.load().is_complete, "nothing was published yet");
+        assert!(!table.load().has_registry, "nothing was published yet");
         table.publish(&view, &Touched::everything());
         let reading = table.load();
         let seen = Arc::downgrade(&reading);
         table.reconfigure(&Config { only_passing: true, ..Config::default() });
-        assert!(table.load().is_complete);
+        assert!(table.load().has_registry);
         assert_eq!(table.retired(), 1);
         drop(reading);
         table.publish(&view, &Touched::default());

@@ -13,7 +13,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 /// The apex of a zone: its name, and the fields of its SOA record.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Apex {
     /// Lower-cased, without the last dot.
     dotted: Box<[u8]>,
@@ -36,7 +36,7 @@ pub struct Apex {
 }
 
 /// The name servers that a zone names itself.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct NameServer {
     /// The one in the SOA record.
     pub primary: Host,
@@ -51,7 +51,7 @@ pub(crate) struct NameServer {
 }
 
 /// The name of a name server.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Host {
     /// In wire form.
     pub name: Box<[u8]>,

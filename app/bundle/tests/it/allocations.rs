@@ -154,6 +154,11 @@ fn count_allocations(config: Config) {
     let mut out = vec![0; 65_535];
     for channel in [Channel::Udp, Channel::Tcp] {
         for question in &questions {
+            // The first query of a name has its rows encoded. A random choice among host names may need several.
+            for _ in 0..20 {
+                responder.answer_now(client, channel, question, &mut out);
+            }
+
             let before = ALLOCATIONS.get();
             let outcome = responder.round().answer_from(client, channel, question, &mut out);
             let made = ALLOCATIONS.get() - before;
@@ -178,6 +183,11 @@ fn answering_does_not_allocate_right_after_a_large_service_changed() {
     world.lines_at_once(&lines(0..5_000));
     let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
     let mut out = vec![0; 65_535];
+    for name in ["large.service.consul", "one.service.consul"] {
+        let question = packet(&json!({"name": name, "type": "A"}));
+        responder.answer_now(None, Channel::Udp, &question, &mut out);
+    }
+
     for (nth, change) in [
         "gone m7 l7",
         "node m8 10.9.9.9",
@@ -213,15 +223,24 @@ fn answering_does_not_allocate_right_after_a_large_service_changed() {
     }
 }
 
-/// Memory per instance that a table needs, in bytes, with one node per instance.
+/// Memory per instance that a table needs once `web` was queried, in bytes, with one node per instance.
 fn bytes_of_an_instance(instances: u32, line: impl Fn(u32) -> String) -> i64 {
     let world = World::new(Config::default());
     for number in 0..instances {
         world.lines(&line(number));
     }
-    let (view, before) = (world.catalog.view(), BYTES.get());
+    let view = world.catalog.view();
     let table = dns::table(&world.config);
+    let mut responder = Responder::new(&world.config, &table).expect("a domain");
+    let question = packet(&json!({"name": "web.service.consul", "type": "A"}));
+    let mut out = vec![0; 512];
+
+    let before = BYTES.get();
     table.publish(&view, &Touched::everything());
+    let unqueried = BYTES.get() - before;
+    assert!(unqueried < 8 << 10, "{unqueried} bytes before any query");
+
+    responder.answer_now(None, Channel::Udp, &question, &mut out);
     (BYTES.get() - before) / i64::from(instances)
 }
 

@@ -58,7 +58,6 @@ proptest! {
         thread_local!(static WORLD: World = world());
         WORLD.with(|world| {
             let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
-            let mut round = responder.round();
             let mut out = vec![0; 4096];
             let sound = query("v1.web.service.consul", "SRV");
             let damaged = damage.into_iter().map(|(at, byte)| {
@@ -68,7 +67,7 @@ proptest! {
                 packet
             });
             for packet in packets.into_iter().chain(damaged) {
-                if let Outcome::Reply(reply) = round.answer(Channel::Udp, &packet, &mut out) {
+                if let Outcome::Reply(reply) = responder.answer_now(None, Channel::Udp, &packet, &mut out) {
                     let message = Message::from_octets(&out[..reply.length]).expect("a message");
                     assert!(message.iter().all(|record| record.is_ok()));
                 }
@@ -86,7 +85,6 @@ proptest! {
         thread_local!(static WORLD: World = world());
         WORLD.with(|world| {
             let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
-            let mut round = responder.round();
             let mut out = vec![0; 65_535];
             for (name, qtype, bufsize, tcp) in queries {
                 let mut query = json!({"name": name, "type": qtype});
@@ -94,7 +92,7 @@ proptest! {
                     query["options"] = json!({"bufsize": size, "ecs": "10.1.2.0/24"});
                 }
                 let channel = if tcp { Channel::Tcp } else { Channel::Udp };
-                let Outcome::Reply(reply) = round.answer(channel, &packet(&query), &mut out) else {
+                let Outcome::Reply(reply) = responder.answer_now(None, channel, &packet(&query), &mut out) else {
                     panic!("{query} is not answered");
                 };
                 let limit = if tcp { 65_523 } else { usize::from(bufsize.unwrap_or(0)).max(512) };
@@ -123,7 +121,7 @@ fn an_unknown_version_of_edns_is_badvers() {
     let version = message.len() - 5;
     message[version] = 1;
     let mut out = vec![0; 4096];
-    let Outcome::Reply(reply) = responder.round().answer(Channel::Udp, &message, &mut out) else {
+    let Outcome::Reply(reply) = responder.answer_now(None, Channel::Udp, &message, &mut out) else {
         panic!("no answer");
     };
     let answer = read(&out[..reply.length]);
@@ -149,7 +147,7 @@ fn without_compression_no_response_has_a_pointer() {
     ] {
         let mut out = vec![0; 4096];
         let message = packet(&json!({"name": name, "type": qtype, "options": {"bufsize": 4096}}));
-        let Outcome::Reply(reply) = responder.round().answer(Channel::Udp, &message, &mut out)
+        let Outcome::Reply(reply) = responder.answer_now(None, Channel::Udp, &message, &mut out)
         else {
             panic!("no answer");
         };

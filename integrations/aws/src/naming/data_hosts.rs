@@ -13,7 +13,7 @@ use rutter_core::NameServers;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The scheme. The scope of a zone is its index.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(super) struct DataHosts {
     hosts: Vec<(String, Apex)>,
     /// The addresses of the API, then an unspecified one of each family.
@@ -59,6 +59,10 @@ impl Scheme for DataHosts {
                 rows.put_if(Folded::new(&nth.to_string()), |_| self.entry(host));
             }
         }
+    }
+
+    fn has_same_rows_as(&self, previous: &dyn Scheme) -> bool {
+        previous.downcast() == Some(self)
     }
 
     fn ttl(&self, _: &View, _: &Folded) -> Ttl {

@@ -53,7 +53,7 @@ fn data(response: &Value) -> Vec<String> {
 
 fn answer(responder: &mut Responder, name: &str, qtype: &str) -> Value {
     let mut out = vec![0; 8192];
-    match responder.round().answer(Channel::Tcp, &query(name, qtype), &mut out) {
+    match responder.answer_now(None, Channel::Tcp, &query(name, qtype), &mut out) {
         Outcome::Reply(reply) => read(&out[..reply.length]),
         other => panic!("{name}: {other:?}"),
     }

@@ -93,7 +93,7 @@ fn check(setting: &Value, compat: Compat) {
 /// The records in the answer section, over TCP because it has no limit.
 fn answers(responder: &mut Responder, name: &str, rtype: &str) -> BTreeSet<Line> {
     let mut out = vec![0; 65_535];
-    let response = match responder.round().answer(Channel::Tcp, &query(name, rtype), &mut out) {
+    let response = match responder.answer_now(None, Channel::Tcp, &query(name, rtype), &mut out) {
         Outcome::Reply(reply) => read(&out[..reply.length]),
         other => panic!("{name}: {other:?}"),
     };
@@ -127,7 +127,7 @@ fn by_default_the_zone_has_only_names_and_addresses_that_work() {
 fn response(world: &World, packet: &[u8]) -> Vec<u8> {
     let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
     let mut out = vec![0; 65_535];
-    match responder.round().answer(Channel::Udp, packet, &mut out) {
+    match responder.answer_now(None, Channel::Udp, packet, &mut out) {
         Outcome::Reply(reply) => out[..reply.length].to_vec(),
         other => panic!("{other:?}"),
     }

@@ -57,7 +57,7 @@ impl<'a> Answer<'a, '_, '_> {
         let mut pointer = [0; 2];
         let domain = self.domain_tail(&mut pointer);
         // Serial numbers are compared modulo 2^32 (RFC 1982).
-        let index = self.context.encoded.index.0 as u32;
+        let index = self.context.encoded.view.index().0 as u32;
         let serial = if self.apex.scope.is_some() { index } else { self.context.now };
         let numbers = self.apex.soa_numbers(serial);
         let parts: [&[u8]; 5] = match &self.apex.server {
@@ -98,7 +98,7 @@ impl<'a> Answer<'a, '_, '_> {
         }
         match self.context.encoded.rows(CONSUL).service(SERVERS) {
             Some(servers) if servers.served() > 0 => self.service(CONSUL, SERVERS, &[]),
-            None if !self.context.encoded.is_complete => {
+            None if !self.context.encoded.is_absent(CONSUL, SERVERS) => {
                 Err(Detour::Service(CONSUL, SERVERS.into()))
             }
             _ => Ok(self.no_data(Absence::NoNameServer)),
@@ -159,7 +159,7 @@ impl<'a> Answer<'a, '_, '_> {
         let encoded = self.context.encoded;
         let servers = match encoded.rows(CONSUL).service(SERVERS) {
             Some(servers) => servers,
-            None if encoded.is_complete => return Ok(()),
+            None if encoded.is_absent(CONSUL, SERVERS) => return Ok(()),
             None => return Err(Detour::Service(CONSUL, SERVERS.into())),
         };
         if !self.apex.names_nodes {
@@ -175,7 +175,7 @@ impl<'a> Answer<'a, '_, '_> {
         self.scratch.select(servers, None, Want::Ip);
         while let Some(place) = self.scratch.pick(servers) {
             let node = &*place.find(servers).1.node;
-            let is_named = named.iter().flatten().any(|(other, _)| std::ptr::eq(*other, node));
+            let is_named = named.iter().flatten().any(|(other, _)| other.key == node.key);
             if is_named || !node.is_safe {
                 continue;
             }

@@ -1,17 +1,20 @@
 //! Why a query takes the slow path.
 
+use crate::encoded::Part;
+use crate::pick::Scratch;
 use dnswire::Unusual;
+use model::Folded;
 use std::borrow::Cow;
 use std::net::IpAddr;
 
 /// Why a query cannot be answered from this encoded view.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Detour<'n> {
-    /// The rows under a key of a scheme are not held here.
+    /// The rows under a key of a scheme are not encoded yet.
     Service(usize, Cow<'n, [u8]>),
-    /// The node is not held here.
+    /// The node is not encoded yet.
     Node(Cow<'n, [u8]>),
-    /// The names of the address are not held here.
+    /// The names of the address are not encoded yet.
     Address(IpAddr),
     /// The prepared query with this name or id has to be executed.
     Query(Cow<'n, [u8]>),
@@ -24,6 +27,33 @@ pub(crate) enum Detour<'n> {
 }
 
 impl Detour<'_> {
+    /// All parts that the response lacks: this one, and those of the other host names in it. Empty for another detour.
+    pub fn parts(&self, scratch: &mut Scratch) -> Vec<Part> {
+        let Some(own) = self.part() else { return Vec::new() };
+        let others = scratch.not_held.drain(..).filter_map(|detour| detour.part());
+        std::iter::once(own).chain(others).collect()
+    }
+
+    fn part(&self) -> Option<Part> {
+        match self {
+            Detour::Service(scheme, key) => Some(Part::of_key(*scheme, key)),
+            Detour::Node(node) => Some(Part::Node(Folded::new(&String::from_utf8_lossy(node)))),
+            Detour::Address(ip) => Some(Part::Address(*ip)),
+            Detour::Query(_) | Detour::Datacenter(_) | Detour::Foreign | Detour::Hosts => None,
+        }
+    }
+
+    /// Why the packet takes the slow path.
+    pub fn reason(&self) -> DetourReason {
+        match self {
+            Detour::Service(..) | Detour::Node(_) | Detour::Address(_) => DetourReason::NotHeld,
+            Detour::Query(_) => DetourReason::Query,
+            Detour::Datacenter(_) => DetourReason::Datacenter,
+            Detour::Foreign => DetourReason::Foreign,
+            Detour::Hosts => DetourReason::HostName,
+        }
+    }
+
     pub fn into_owned(self) -> Detour<'static> {
         match self {
             Detour::Service(scheme, key) => Detour::Service(scheme, key.into_owned().into()),
@@ -46,7 +76,7 @@ pub enum DetourReason {
     Extras,
     /// The name is not ASCII: folding its case allocates memory.
     NotAscii,
-    /// The rows are not held on this node.
+    /// The rows are not encoded yet, or a client agent does not hold them.
     NotHeld,
     /// The name is in another datacenter.
     Datacenter,

@@ -157,14 +157,14 @@ impl<'a> Answer<'a, '_, '_> {
             Lookup::Node { node, datacenter } if is_here(datacenter) => {
                 let found = encoded.node(node);
                 if found.is_none() && !encoded.has_all_nodes {
-                    self.scratch.not_held = Some(Detour::Node(node.to_vec().into()));
+                    self.scratch.not_held.push(Detour::Node(node.to_vec().into()));
                 }
                 found.map(Known::Node)
             }
             Lookup::Rows { key, tag, datacenter } if is_here(datacenter) => {
                 let found = encoded.rows(zone.number).service(key);
-                if found.is_none() && !encoded.is_complete {
-                    self.scratch.not_held = Some(Detour::Service(zone.number, key.to_vec().into()));
+                if found.is_none() && !encoded.is_absent(zone.number, key) {
+                    self.scratch.not_held.push(Detour::Service(zone.number, key.to_vec().into()));
                 }
                 let (service, tag) = encoded.selected(found?, tag);
                 Some(Known::Service(service, tag))

@@ -7,7 +7,6 @@ use crate::naming::reverse;
 use crate::zone::ZoneMatch;
 use dnswire::{Owner, Section, rcode, rtype};
 use rutter_core::Absence;
-use std::net::IpAddr;
 
 impl<'a> Answer<'a, '_, '_> {
     /// Answers a query below `in-addr.arpa` or `ip6.arpa`.
@@ -16,13 +15,12 @@ impl<'a> Answer<'a, '_, '_> {
         let before_apex = reverse::before_apex(name, before, six);
         self.zone_match = ZoneMatch::Reverse { before: before_apex, six };
         let ip = reverse::parse(name, before, six);
-        let encoded = self.context.encoded;
-        if let Some(ip) = ip.filter(|ip| !encoded.is_complete && encoded.held_address != Some(*ip))
-        {
-            return Err(Detour::Address(ip));
-        }
-        let is_ours =
-            ip.is_some_and(|ip| encoded.pointers(ip).any(|pointer| self.has_dns_name(pointer)));
+        let names = match ip {
+            Some(ip) => self.context.encoded.pointers(ip).ok_or(Detour::Address(ip))?,
+            None => &[],
+        };
+
+        let is_ours = names.iter().any(|pointer| self.has_dns_name(pointer));
         if self.context.forwards && !is_ours {
             return Err(Detour::Foreign);
         }
@@ -30,7 +28,7 @@ impl<'a> Answer<'a, '_, '_> {
             return self.apex();
         }
         Ok(match ip {
-            Some(ip) if is_ours => self.pointers(ip),
+            Some(_) if is_ours => self.pointers(names),
             Some(_) => self.no_such_name(Absence::NoSuchAddress),
             None => self.no_such_name(Absence::NoSuchForm),
         })
@@ -38,20 +36,19 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// Returns the names of an address: its nodes' if there are any, else its services'. The TTL is 0, the
     /// names are in the configured domain, and health does not matter.
-    fn pointers(mut self, ip: IpAddr) -> Reply {
-        let encoded = self.context.encoded;
+    fn pointers(mut self, names: &[Pointer]) -> Reply {
         if !matches!(self.question.qtype, rtype::PTR | rtype::ANY) {
             return self.no_data(Absence::NoSuchType);
         }
         let mut nodes = false;
-        for pointer in encoded.pointers(ip) {
+        for pointer in names {
             if !self.has_dns_name(pointer) {
                 continue;
             }
             let fits = match pointer {
                 Pointer::Node(node) => {
                     nodes = true;
-                    encoded.node_of(node).is_none_or(|node| self.put_pointer(&[&node.target]))
+                    self.put_pointer(&[&node.target])
                 }
                 Pointer::Service(_) if nodes => break,
                 Pointer::Service(service) => self.put_service_pointer(service.as_str()),
@@ -68,9 +65,7 @@ impl<'a> Answer<'a, '_, '_> {
     fn has_dns_name(&self, pointer: &Pointer) -> bool {
         let Context { options, encoded, .. } = self.context;
         match pointer {
-            Pointer::Node(node) => {
-                encoded.node_of(node).is_some_and(|node| !node.target.is_empty())
-            }
+            Pointer::Node(node) => !node.target.is_empty(),
             Pointer::Service(service) => {
                 let service = service.as_str();
                 let length = 1 + service.len() + 8 + 1 + encoded.datacenter.len();

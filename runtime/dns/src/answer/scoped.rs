@@ -69,7 +69,7 @@ impl<'a> Answer<'a, '_, '_> {
             Some(service) => {
                 answer.explain_empty(service, None, Want::of(question.qtype, zone.number))
             }
-            None if !encoded.is_complete => {
+            None if !rows.is_complete => {
                 return Err(Detour::Service(zone.number, key.to_vec().into()));
             }
             None => {}

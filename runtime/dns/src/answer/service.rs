@@ -38,7 +38,7 @@ impl<'a> Answer<'a, '_, '_> {
         let encoded = self.context.encoded;
         let service = match encoded.rows(scheme).service(key) {
             Some(service) => service,
-            None if encoded.is_complete => return self.no_such_service(scheme, key),
+            None if encoded.is_absent(scheme, key) => return self.no_such_service(scheme, key),
             None => return Err(Detour::Service(scheme, key.into())),
         };
         let want = Want::of(self.question.qtype, scheme);
@@ -47,7 +47,8 @@ impl<'a> Answer<'a, '_, '_> {
         let (service, selected) = self.select(service, tag, want);
         self.candidates = selected.wanted;
         if selected.served == 0 {
-            if self.is_known_absent(scheme, key) {
+            // An empty row stands for a service that DNS clients may not read, or that an agent knows to be absent.
+            if encoded.rows(scheme).service(key).is_some_and(|row| row.chunks.is_empty()) {
                 return self.no_such_service(scheme, key);
             }
             self.explain_empty(service, tag, want);
@@ -109,13 +110,6 @@ impl<'a> Answer<'a, '_, '_> {
         true
     }
 
-    /// Whether a client agent knows that a key has no rows: it has an empty row for it.
-    fn is_known_absent(&self, scheme: usize, key: &[u8]) -> bool {
-        let encoded = self.context.encoded;
-        !encoded.is_complete
-            && encoded.rows(scheme).service(key).is_some_and(|row| row.chunks.is_empty())
-    }
-
     /// The reason for an empty response if no instance has the wanted records.
     fn missing(&mut self, service: &ServiceRow, tag: Option<u64>, want: Want) -> Absence {
         let addresses = self.scratch.select(service, tag, Want::Ip);
@@ -146,7 +140,7 @@ impl<'a> Answer<'a, '_, '_> {
             Some(service) if self.select(service, tag, Want::Nothing).1.served > 0 => {
                 Ok(self.no_data(Absence::NoSuchType))
             }
-            None if !encoded.is_complete => Err(Detour::Service(scheme, key.into())),
+            None if !encoded.is_absent(scheme, key) => Err(Detour::Service(scheme, key.into())),
             _ => self.no_such_service(scheme, key),
         }
     }

@@ -1,14 +1,23 @@
-//! Encodes catalog views: completely, or incrementally from the previous encoded view.
+//! Encodes the rows of the catalog. Servers and client agents use the same code; an agent's view just holds fewer rows.
+//!
+//! | module | contains |
+//! |---|---|
+//! | `build` | encodes a part when it is first needed |
+//! | `follow` | updates the encoded parts after a change, row by row |
+//! | `carry` | decides which parts outlive new settings or permissions |
+//! | `query` | prepared queries |
+//! | `listing` | lists a whole zone |
 
+mod build;
+mod carry;
 mod follow;
-mod held;
 mod listing;
 mod query;
 
-pub(crate) use query::{QUERY_KEY, QueryFacts, QueryRequest};
+pub(crate) use query::{QUERY_KEY, QueryFacts, QueryRequest, QueryResult};
 
 use super::service::ServiceDraft;
-use super::view::{CONSUL, EncodedView, SchemeRows};
+use super::view::{CONSUL, EncodedView, NodeEntry, SchemeRows};
 use super::{Draft, NodeFacts};
 use crate::config::Config;
 use crate::naming::consul::{self, Consul};
@@ -18,7 +27,6 @@ use catalog::why::{Judge, Terms};
 use catalog::{Authorizer, Held, InstanceKey, Interest, NodeKey, Offer, Token, View};
 use foldhash::quality::RandomState;
 use model::{Folded, Instance, Node, Row, Tenant, Text};
-use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
@@ -31,8 +39,6 @@ pub(crate) struct Encoder {
     datacenter: String,
     /// Consul's first. An encoded view has the rows of the schemes in the same order.
     schemes: Box<[Arc<dyn Scheme>]>,
-    /// The zones before the first view is published.
-    zones: Arc<Zones>,
     hasher: RandomState,
     /// The facts for rows that belong to no node.
     no_node: Arc<NodeFacts>,
@@ -88,14 +94,6 @@ impl<'v> From<Offer<'v>> for Entity<'v> {
 
 pub(super) const TENANT: Tenant = Tenant::DEFAULT;
 
-/// Whether the view has all nodes, instances and checks, and whether it has all nodes.
-fn holds(view: &View) -> (bool, bool) {
-    (
-        view.require(Interest::Registry(TENANT)).is_ok(),
-        view.require(Interest::Nodes(TENANT)).is_ok(),
-    )
-}
-
 /// All entities: nodes by name, each followed by its instances by id.
 fn all_entities(view: &View) -> Held<Vec<Entity<'_>>> {
     view.require(Interest::Registry(TENANT))?;
@@ -120,17 +118,20 @@ impl Encoder {
         let node = Node::default();
         let no_node =
             NodeFacts::new(&NodeKey::new(TENANT, &node.name), &node, datacenter, 0, false);
-        let mut encoder = Encoder {
+
+        Encoder {
             config: config.clone(),
             terms: Terms::dns(config.only_passing),
             datacenter: datacenter.to_owned(),
             schemes: schemes.collect(),
-            zones: Arc::default(),
             hasher,
             no_node: Arc::new(no_node),
-        };
-        encoder.zones = encoder.zones(&View::default());
-        encoder
+        }
+    }
+
+    /// The encoder for new settings. It hashes tags in the same way, so it can take over rows.
+    pub fn reconfigured(&self, config: &Config) -> Encoder {
+        Encoder::with_hasher(config, &self.datacenter, self.hasher.clone())
     }
 
     /// The rights of DNS clients.
@@ -145,8 +146,7 @@ impl Encoder {
 
     /// The same encoder with `only_passing` set.
     pub fn only_passing(&self) -> Encoder {
-        let config = Config { only_passing: true, ..self.config.clone() };
-        Encoder::with_hasher(&config, &self.datacenter, self.hasher.clone())
+        self.reconfigured(&Config { only_passing: true, ..self.config.clone() })
     }
 
     fn zones(&self, view: &View) -> Arc<Zones> {
@@ -176,11 +176,17 @@ impl Encoder {
         }
     }
 
-    /// An encoded view without rows.
-    pub fn empty(&self) -> EncodedView {
+    /// An encoded view of which no part is encoded yet.
+    pub fn empty(&self, view: &Arc<View>) -> EncodedView {
         let rows = (0..self.schemes.len()).map(|at| self.empty_rows(at)).collect();
-        let mut encoded =
-            EncodedView::new(&self.datacenter, Arc::clone(&self.zones), rows, &self.hasher);
+        let mut encoded = EncodedView::new(
+            Arc::clone(view),
+            self.rights(view),
+            &self.datacenter,
+            self.zones(view),
+            rows,
+            &self.hasher,
+        );
         encoded.enough_near = self.preferred_zone().map(|_| self.config.prefer_min_instances);
         encoded
     }
@@ -188,39 +194,6 @@ impl Encoder {
     /// The availability zone whose instances are near, if one is preferred.
     pub fn preferred_zone(&self) -> Option<&Text> {
         self.config.preferred_zone(&self.datacenter)
-    }
-
-    /// Encodes all rows that a view holds.
-    pub fn whole(&self, view: &View) -> EncodedView {
-        let mut encoded = self.empty();
-        (encoded.is_complete, encoded.has_all_nodes) = holds(view);
-        encoded.index = view.index();
-        encoded.zones = self.zones(view);
-        let readable = ReadableView::new(view, self);
-        encoded.may_hide = !readable.authorizer.reads_registry();
-        encoded.has_unknown_token = readable.authorizer.is_unknown();
-        for row in view.nodes(TENANT).map(|nodes| nodes.value).unwrap_or_default() {
-            self.put_node(&mut encoded, &readable, row);
-        }
-        if encoded.is_complete {
-            encoded.rebuild_pointers(&readable);
-            (0..self.schemes.len()).for_each(|at| self.fill(&mut encoded, &readable, at));
-        } else {
-            self.fill_held(&mut encoded, &readable);
-        }
-        encoded
-    }
-
-    /// Encodes only the rows under one key of a scheme.
-    pub fn one_service(&self, view: &View, scheme: usize, key: &str) -> Held<EncodedView> {
-        let mut encoded = self.empty();
-        (encoded.is_complete, encoded.has_all_nodes) = (true, true);
-        (encoded.index, encoded.zones) = (view.index(), self.zones(view));
-        let readable = ReadableView::new(view, self);
-        encoded.may_hide = !readable.authorizer.reads_registry();
-        encoded.has_unknown_token = readable.authorizer.is_unknown();
-        self.put_service(&mut encoded, &readable, scheme, &Folded::new(key))?;
-        Ok(encoded)
     }
 
     /// The instances under a key, perhaps only those on one node, each with its rows. Skips instances that DNS
@@ -308,123 +281,17 @@ impl Encoder {
         Ok(all_entities(view)?.into_iter().filter(is_on).collect())
     }
 
-    /// Encodes all rows of a scheme that has none yet.
-    fn fill(&self, encoded: &mut EncodedView, readable: &ReadableView<'_>, scheme: usize) {
-        match scheme {
-            CONSUL => self.fill_by_key(encoded, readable, scheme),
-            _ => self.fill_by_entity(encoded, readable, scheme),
-        }
+    /// Finishes the rows under a key, and puts them into an encoded view.
+    fn store(&self, encoded: &mut EncodedView, scheme: usize, key: &Folded, draft: ServiceDraft) {
+        let ttl = self.schemes[scheme].ttl(&encoded.view, key);
+        let selection = self.schemes[scheme].selection(&encoded.view, key);
+        encoded.rows[scheme].put(key, Arc::new(draft.finish(ttl, selection)));
     }
 
-    /// For schemes in which an instance may have many keys: its rows are made once. All rows are in memory
-    /// before they are put into chunks.
-    fn fill_by_entity(
-        &self,
-        encoded: &mut EncodedView,
-        readable: &ReadableView<'_>,
-        scheme: usize,
-    ) {
-        let mut services: HashMap<Folded, Vec<Draft>, RandomState> =
-            HashMap::with_hasher(self.hasher.clone());
-        let mut facts = Arc::clone(&self.no_node);
-        for entity in all_entities(readable.view).unwrap_or_default() {
-            // A node is followed by its instances.
-            if let (Some(node), None) = (entity.node, entity.instance) {
-                facts = self.facts_of(encoded, node);
-            }
-            let Some(input) = self.input(readable, &facts, entity) else { continue };
-            let mut rows = Rows::at(&input, None);
-            self.schemes[scheme].rows(entity.subject(readable.view), &mut rows);
-            for (key, draft) in rows.into_drafts() {
-                services.entry(key).or_default().push(draft);
-            }
-        }
-        for (key, drafts) in services {
-            self.store(encoded, readable.view, scheme, &key, ServiceDraft::from_rows(drafts));
-        }
-    }
-
-    /// For Consul's scheme, in which an instance has one key, and which has most rows: the rows of one key are
-    /// made at a time.
-    fn fill_by_key(&self, encoded: &mut EncodedView, readable: &ReadableView<'_>, scheme: usize) {
-        let mut services: BTreeMap<Folded, Vec<Entity<'_>>> = BTreeMap::new();
-        for entity in all_entities(readable.view).unwrap_or_default() {
-            let is_new = |entities: &Vec<Entity<'_>>| {
-                // The keys of one entity are consecutive and may repeat.
-                entities.last().is_none_or(|last| !last.is(&entity))
-            };
-            for key in self.keys(readable.view, scheme, entity) {
-                let entities = services.entry(key).or_default();
-                if is_new(entities) {
-                    entities.push(entity);
-                }
-            }
-        }
-        for (key, entities) in services {
-            self.put_entities(encoded, readable, scheme, &key, entities);
-        }
-    }
-
-    fn put_service(
-        &self,
-        encoded: &mut EncodedView,
-        readable: &ReadableView<'_>,
-        scheme: usize,
-        key: &Folded,
-    ) -> Held<()> {
-        let entities = self.entities(readable.view, scheme, key, None)?;
-        self.put_entities(encoded, readable, scheme, key, entities);
-        Ok(())
-    }
-
-    /// Stores the rows of these entities, ordered by node and id, under a key.
-    fn put_entities(
-        &self,
-        encoded: &mut EncodedView,
-        readable: &ReadableView<'_>,
-        scheme: usize,
-        key: &Folded,
-        entities: Vec<Entity<'_>>,
-    ) {
-        let mut drafts = Vec::with_capacity(entities.len());
-        let mut last: Option<(&Arc<Row<Node>>, Arc<NodeFacts>)> = None;
-        for entity in entities {
-            let facts = match (entity.node, last.take()) {
-                (None, _) => Arc::clone(&self.no_node),
-                (Some(node), Some((known, facts))) if Arc::ptr_eq(known, node) => facts,
-                (Some(node), _) => self.facts_of(encoded, node),
-            };
-            drafts.extend(self.rows_under(readable, &facts, entity, scheme, key));
-            last = entity.node.map(|node| (node, facts));
-        }
-        self.store(encoded, readable.view, scheme, key, ServiceDraft::from_rows(drafts));
-    }
-
-    fn store(
-        &self,
-        encoded: &mut EncodedView,
-        view: &View,
-        scheme: usize,
-        key: &Folded,
-        draft: ServiceDraft,
-    ) {
-        let rows = &mut encoded.rows[scheme];
-        if draft.is_empty() && encoded.is_complete {
-            return rows.remove(key);
-        }
-        let scheme = &self.schemes[scheme];
-        rows.put(key, draft.finish(scheme.ttl(view, key), scheme.selection(view, key)));
-    }
-
-    fn put_node(
-        &self,
-        encoded: &mut EncodedView,
-        readable: &ReadableView<'_>,
-        row: &Arc<Row<Node>>,
-    ) {
-        if readable.authorizer.node_read(row.name.as_str()) {
-            encoded.put_node(Arc::clone(row), self.facts(row));
-        }
+    /// The entry of a node; `None` if DNS clients may not read it.
+    fn node_entry(&self, encoded: &EncodedView, row: &Arc<Row<Node>>) -> Option<Arc<NodeEntry>> {
+        let entry = || NodeEntry { facts: self.facts_of(encoded, row), row: Arc::clone(row) };
+        encoded.rights.node_read(row.name.as_str()).then(|| Arc::new(entry()))
     }
 
     /// The keys of an entity in a scheme, perhaps with repetitions.

@@ -1,25 +1,29 @@
-//! An encoded view: the rows of one catalog view in wire form, immutable.
+//! An encoded view: some rows of one catalog view in wire form, immutable.
 
-mod pointers;
-
+use super::encoder::TENANT;
 use super::key::Key;
-use super::names::{Pointer, Reverse};
 use super::parents::Parents;
+use super::part::QueryRows;
 use super::{NodeFacts, QueryFacts, ServiceRow};
 use crate::zone::Zones;
+use catalog::{Authorizer, Interest, View};
 use foldhash::quality::RandomState;
 use imbl::shared_ptr::DefaultSharedPtr;
-use model::{Folded, Index, Node, Row};
+use model::{Folded, Node, Row};
 use std::hash::{BuildHasher, Hash};
 use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-type Map<V> = imbl::GenericHashMap<Key, V, RandomState, DefaultSharedPtr>;
+type Map<V, K = Key> = imbl::GenericHashMap<K, V, RandomState, DefaultSharedPtr>;
 
-/// One state of all rows. Cheap to clone: unchanged parts are shared.
+/// The parts of one state that have been encoded. Cheap to clone: unchanged rows are shared.
 #[derive(Debug, Clone)]
 pub(crate) struct EncodedView {
+    /// The catalog view that the rows are from.
+    pub view: Arc<View>,
+    /// The permissions of DNS clients in that view.
+    pub(super) rights: Authorizer,
     /// The zones, with their naming schemes.
     pub zones: Arc<Zones>,
     /// The rows of each scheme, Consul's first.
@@ -27,20 +31,18 @@ pub(crate) struct EncodedView {
     nodes: Map<Arc<NodeEntry>>,
     /// Empty non-terminals above nodes' names.
     parents: Parents,
-    /// The names of each address. Looked up without imbl's iterators, which allocate.
-    reverse: Reverse,
-    /// Whether the view has the whole catalog. If not, missing rows may exist and are just not held.
-    pub is_complete: bool,
-    /// Whether it has all nodes, although it may not be complete.
+    /// The names of addresses, nodes before services.
+    pub(super) addresses: Map<Arc<[Pointer]>, IpAddr>,
+    /// The rows of prepared queries, by service.
+    pub(super) queries: Map<Vec<QueryRows>>,
+    /// Whether the catalog view has all nodes, instances and checks. If not, a row that it lacks may still exist.
+    pub has_registry: bool,
+    /// Whether all nodes are encoded.
     pub has_all_nodes: bool,
     /// Whether the token of DNS may not read all services and nodes.
     pub may_hide: bool,
     /// Whether that token does not exist. Then no row is visible, and no name may be denied.
     pub has_unknown_token: bool,
-    /// An address of which it has all names, although it is not complete.
-    pub held_address: Option<IpAddr>,
-    /// The index of the catalog view.
-    pub index: Index,
     /// The datacenter of the rows, lower-cased.
     pub datacenter: Box<[u8]>,
     /// How many near instances of a service are enough; `None` if no availability zone is preferred.
@@ -48,6 +50,14 @@ pub(crate) struct EncodedView {
     /// The prepared query whose result was added for one response; never set in the table.
     pub query: Option<Arc<QueryFacts>>,
     hasher: RandomState,
+}
+
+/// A name of an address. Unhealthy instances have one too, as in Consul: the name of an address is needed most when
+/// something is wrong with it.
+#[derive(Debug, Clone)]
+pub(crate) enum Pointer {
+    Node(Arc<NodeFacts>),
+    Service(Folded),
 }
 
 /// The index of Consul's scheme. Its rows include the servers, which the NS records of every zone need.
@@ -59,6 +69,8 @@ pub(crate) struct SchemeRows {
     services: Map<Arc<ServiceRow>>,
     /// Empty non-terminals above the keys, if keys are names.
     parents: Option<Parents>,
+    /// Whether all rows of the scheme are encoded. Consul's scheme is encoded key by key instead.
+    pub is_complete: bool,
 }
 
 #[derive(Debug)]
@@ -91,7 +103,7 @@ fn has_below(parents: &Parents, name: &[u8]) -> bool {
 impl SchemeRows {
     pub fn new(hasher: &RandomState, keys_are_names: bool) -> SchemeRows {
         let parents = keys_are_names.then(|| Parents::new(hasher));
-        SchemeRows { services: Map::with_hasher(hasher.clone()), parents }
+        SchemeRows { services: Map::with_hasher(hasher.clone()), parents, is_complete: false }
     }
 
     /// The rows under a key. ASCII letters must be lower-cased.
@@ -110,8 +122,12 @@ impl SchemeRows {
         self.parents.as_ref().map(|parents| has_below(parents, key))
     }
 
-    pub(super) fn put(&mut self, key: &Folded, row: ServiceRow) {
-        let before = self.services.insert(key.into(), Arc::new(row));
+    pub(super) fn shared(&self, key: &Folded) -> Option<&Arc<ServiceRow>> {
+        self.services.get(key.as_str().as_bytes())
+    }
+
+    pub(super) fn put(&mut self, key: &Folded, row: Arc<ServiceRow>) {
+        let before = self.services.insert(key.into(), row);
         if let (None, Some(parents)) = (before, &mut self.parents) {
             parents.add(key);
         }
@@ -128,27 +144,50 @@ impl SchemeRows {
 impl EncodedView {
     /// An encoded view without rows.
     pub(super) fn new(
+        view: Arc<View>,
+        rights: Authorizer,
         datacenter: &str,
         zones: Arc<Zones>,
         rows: Box<[SchemeRows]>,
         hasher: &RandomState,
     ) -> EncodedView {
         EncodedView {
+            has_registry: view.require(Interest::Registry(TENANT)).is_ok(),
+            view,
+            may_hide: !rights.reads_registry(),
+            has_unknown_token: rights.is_unknown(),
+            rights,
             zones,
             rows,
             nodes: Map::with_hasher(hasher.clone()),
             parents: Parents::new(hasher),
-            reverse: Reverse::new(),
-            is_complete: false,
+            addresses: Map::with_hasher(hasher.clone()),
+            queries: Map::with_hasher(hasher.clone()),
             has_all_nodes: false,
-            held_address: None,
-            index: Index(0),
             enough_near: None,
-            may_hide: false,
-            has_unknown_token: false,
             query: None,
             datacenter: datacenter.to_ascii_lowercase().into_bytes().into(),
             hasher: hasher.clone(),
+        }
+    }
+
+    /// Whether nothing is encoded.
+    pub(super) fn is_empty(&self) -> bool {
+        self.rows.iter().all(|rows| rows.is_empty() && !rows.is_complete)
+            && self.nodes.is_empty()
+            && !self.has_all_nodes
+            && self.addresses.is_empty()
+            && self.queries.is_empty()
+    }
+
+    /// For a key without encoded rows: whether it has no rows in the catalog either. ASCII letters must be lower-cased.
+    pub fn is_absent(&self, scheme: usize, key: &[u8]) -> bool {
+        match scheme {
+            CONSUL if !self.has_registry => false,
+            CONSUL if key.is_ascii() => !self.view.has_service(TENANT, key),
+            CONSUL => folded(key)
+                .is_none_or(|key| !self.view.has_service(TENANT, key.as_str().as_bytes())),
+            _ => self.rows[scheme].is_complete,
         }
     }
 
@@ -165,11 +204,6 @@ impl EncodedView {
     /// A node by its name. ASCII letters must be lower-cased.
     pub fn node(&self, name: &[u8]) -> Option<&NodeFacts> {
         look_up(&self.nodes, name).map(|entry| &*entry.facts)
-    }
-
-    /// A node by its folded name.
-    pub fn node_of(&self, name: &Folded) -> Option<&NodeFacts> {
-        self.entry(name).map(|entry| &*entry.facts)
     }
 
     pub(super) fn entry(&self, name: &Folded) -> Option<&Arc<NodeEntry>> {
@@ -191,9 +225,38 @@ impl EncodedView {
         self.hasher.hash_one(value)
     }
 
-    /// The names of an address, nodes before services.
-    pub fn pointers(&self, address: IpAddr) -> impl Iterator<Item = &Pointer> {
-        self.reverse.names(address)
+    /// The names of an address, nodes before services; `None` if they have to be encoded first.
+    pub fn pointers(&self, address: IpAddr) -> Option<&[Pointer]> {
+        match self.addresses.get(&address) {
+            Some(names) => Some(names),
+            None if self.has_registry && !self.view.has_address(TENANT, address) => Some(&[]),
+            None => None,
+        }
+    }
+
+    /// Treats an address as if it had no names.
+    pub fn ignore_address(&mut self, address: IpAddr) {
+        self.addresses.insert(address, Arc::default());
+    }
+
+    pub(super) fn put_node(&mut self, entry: Arc<NodeEntry>) {
+        let node = entry.facts.key.clone();
+        if self.nodes.insert((&node).into(), entry).is_none() {
+            self.parents.add(&node);
+        }
+    }
+
+    pub(super) fn drop_node(&mut self, node: &Folded) {
+        if self.nodes.remove(node.as_str().as_bytes()).is_some() {
+            self.parents.remove(node);
+        }
+    }
+
+    /// Replaces its nodes with those of another encoded view.
+    pub(super) fn adopt_nodes(&mut self, from: &EncodedView) {
+        self.nodes.clone_from(&from.nodes);
+        self.parents.clone_from(&from.parents);
+        self.has_all_nodes = from.has_all_nodes;
     }
 
     /// Whether there is a node whose name ends in a dot and this name. ASCII letters must be lower-cased.

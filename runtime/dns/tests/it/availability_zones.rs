@@ -47,7 +47,7 @@ impl Member {
 /// The data of the answer's records, in order.
 fn answer(responder: &mut Responder, channel: Channel, name: &str, kind: &str) -> Vec<String> {
     let mut out = vec![0; 65_535];
-    let Outcome::Reply(reply) = responder.round().answer(channel, &query(name, kind), &mut out)
+    let Outcome::Reply(reply) = responder.answer_now(None, channel, &query(name, kind), &mut out)
     else {
         panic!("{name} {kind} left the hot path");
     };

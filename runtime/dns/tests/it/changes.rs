@@ -1,9 +1,10 @@
 //! A table that was updated step by step answers like one that was built from the final catalog.
 
-use catalog::{Acl, Touched};
+use catalog::{Acl, Interest, NodeKey, Replica, ServiceKey, Touched};
 use dns::{Channel, Config, Outcome, Responder, Table};
 use harness::dns::schemes::{Spaces, ids};
 use harness::dns::world::World;
+use model::Tenant;
 use proptest::prelude::*;
 use rutter_core::{Projection, Reader};
 use serde_json::Value;
@@ -13,7 +14,7 @@ use testkit::dns::{query, read};
 /// A response over TCP, with its records sorted: all that the table has for a name.
 fn answer(responder: &mut Responder, name: &str, qtype: &str) -> Value {
     let mut out = vec![0; 65_535];
-    match responder.round().answer(Channel::Tcp, &query(name, qtype), &mut out) {
+    match responder.answer_now(None, Channel::Tcp, &query(name, qtype), &mut out) {
         Outcome::Reply(reply) => sorted(read(&out[..reply.length])),
         other => panic!("{name} {qtype}: {other:?}"),
     }
@@ -36,7 +37,7 @@ fn fresh(world: &World) -> Arc<Table> {
     table
 }
 
-fn line() -> impl Strategy<Value = String> {
+pub(crate) fn line() -> impl Strategy<Value = String> {
     let status = prop_oneof![Just("passing"), Just("warning"), Just("critical")];
     let node = 0..12u8;
     let ports = prop_oneof![Just(""), Just(""), Just("ports=a:1"), Just("ports=B:2,a:3")];
@@ -70,6 +71,86 @@ fn line() -> impl Strategy<Value = String> {
     ]
 }
 
+/// The names of services in Consul's zone.
+fn service_names() -> Vec<String> {
+    let labels = ["", "all.", "a.port.", "b.port.", "t0.", "t1.", "t2."];
+    let names = |service| labels.map(|label| format!("{label}s{service}.service.consul"));
+    (0..4).flat_map(names).collect()
+}
+
+/// All names that the lines can give rows to.
+fn all_names() -> Vec<String> {
+    let mut names = service_names();
+    for service in 0..4 {
+        names.extend(["all", "t1"].map(|space| format!("s{service}.{space}")));
+    }
+    names.extend((0..30).flat_map(|id| [format!("i{id}.ids"), format!("_a._tcp.i{id}.ids")]));
+    names.extend((0..8).flat_map(|id| [format!("marathon:{id}.ids"), format!("mesos:{id}.ids")]));
+    for node in 0..12 {
+        names.push(format!("n{node}.node.consul"));
+        names.push(format!("{node}.0.0.10.in-addr.arpa"));
+        names.extend((0..30).map(|id| format!("{id}.{node}.9.10.in-addr.arpa")));
+    }
+    names
+}
+
+pub(crate) fn twelve_nodes(config: Config) -> World {
+    let world = World::new(config);
+    world.lines("node home 10.8.0.1 | space all home:1 | space t1 home:1");
+    for number in 0..12 {
+        world.lines(&format!("node n{number} 10.0.0.{number}"));
+    }
+    world
+}
+
+/// Writes lines in one entry.
+pub(crate) fn write(world: &World, lines: &[String]) {
+    let lines = lines.iter().map(|line| {
+        // The catalog rejects rows on an unknown node, so a deregistered node is registered again.
+        let node = line.split(' ').find(|word| word.starts_with('n') && word.contains(':'));
+        let node = node.and_then(|word| word.split_once(':')).map(|(node, _)| node);
+        let is_known = |node: &&str| {
+            let key = NodeKey::new(Tenant::DEFAULT, &(*node).into());
+            let is_removed = lines.contains(&format!("gone {node}"));
+            world.catalog.view().state().node(&key).is_some() && !is_removed
+        };
+
+        match node {
+            Some(node) if !is_known(&node) => format!("node {node} 10.0.7.7\n{line}"),
+            _ => line.clone(),
+        }
+    });
+    world.lines_at_once(&lines.collect::<Vec<_>>().join("\n"));
+}
+
+#[track_caller]
+fn assert_answers_like_a_new_table(world: &World, table: &Arc<Table>, names: &[String]) {
+    let mut fresh = Responder::new(&world.config, &fresh(world)).expect("a domain");
+    let mut followed = Responder::new(&world.config, table).expect("a domain");
+
+    for name in names {
+        let qtypes: &[&str] = if name.ends_with("arpa") { &["PTR"] } else { &["A", "SRV"] };
+        for qtype in qtypes {
+            let mut answers = [&mut followed, &mut fresh].map(|from| answer(from, name, qtype));
+            if name.starts_with('_') {
+                // Instances with the same id share a record; its address is that of any of them.
+                answers.iter_mut().for_each(|answer| answer["additional"] = Value::Null);
+            }
+            let [followed, fresh] = answers;
+            assert_eq!(followed, fresh, "{name} {qtype}");
+        }
+    }
+}
+
+/// Queries names, so that the table encodes their rows and has to follow them.
+fn query_all(world: &World, table: &Arc<Table>, names: &[String]) {
+    let mut responder = Responder::new(&world.config, table).expect("a domain");
+    let mut out = vec![0; 512];
+    for name in names {
+        responder.answer_now(None, Channel::Udp, &query(name, "A"), &mut out);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
@@ -80,53 +161,58 @@ proptest! {
         at_once in 1..40_usize,
     ) {
         let schemes = vec![ids(), Arc::new(Spaces)];
-        let world = World::new(Config { only_passing, schemes, ..Config::default() });
-        world.lines("node home 10.8.0.1 | space all home:1 | space t1 home:1");
-        for number in 0..12 {
-            world.lines(&format!("node n{number} 10.0.0.{number}"));
-        }
+        let world = twelve_nodes(Config { only_passing, schemes, ..Config::default() });
+        let names = all_names();
+
         for lines in lines.chunks(at_once) {
-            let lines = lines.iter().map(|line| {
-                // The catalog rejects rows on an unknown node, so a deregistered node is registered again.
-                let node = line.split(' ').find(|word| word.starts_with('n') && word.contains(':'));
-                match node.and_then(|word| word.split_once(':')) {
-                    Some((node, _)) => format!("node {node} 10.0.7.7\n{line}"),
-                    None => line.clone(),
-                }
-            });
-            world.lines_at_once(&lines.collect::<Vec<_>>().join("\n"));
+            query_all(&world, &world.table, &names);
+            write(&world, lines);
         }
-        let fresh = fresh(&world);
-        let mut fresh = Responder::new(&world.config, &fresh).expect("a domain");
-        let mut followed = Responder::new(&world.config, &world.table).expect("a domain");
-        let mut names = Vec::new();
-        for service in 0..4 {
-            names.push(format!("s{service}.service.consul"));
-            names.push(format!("all.s{service}.service.consul"));
-            names.push(format!("a.port.s{service}.service.consul"));
-            names.push(format!("b.port.s{service}.service.consul"));
-            names.extend((0..3).map(|tag| format!("t{tag}.s{service}.service.consul")));
-            names.extend(["all", "t1"].map(|space| format!("s{service}.{space}")));
+
+        assert_answers_like_a_new_table(&world, &world.table, &names);
+    }
+
+    #[test]
+    fn an_agent_that_holds_single_services_answers_like_a_server(
+        lines in proptest::collection::vec(line(), 1..150),
+        at_once in 1..10_usize,
+    ) {
+        let world = twelve_nodes(Config::default());
+        let names = service_names();
+        let key = |service| ServiceKey::new(Tenant::DEFAULT, &format!("s{service}").as_str().into());
+        let mut wanted: Vec<_> = (0..4).map(|service| Interest::Service(key(service))).collect();
+        let table = dns::table(&world.config);
+        let mut replica = Replica::default();
+
+        for lines in lines.chunks(at_once) {
+            query_all(&world, &table, &names);
+            write(&world, lines);
+
+            let wanted = std::mem::take(&mut wanted);
+            let changes = world.catalog.view().changes(replica.position(), None, replica.interests(), &wanted);
+            let touched = replica.apply(changes, &wanted);
+            table.publish(&Arc::new(replica.view(Acl::Off, replica.interests().clone())), &touched);
         }
-        names.extend((0..30).flat_map(|id| [format!("i{id}.ids"), format!("_a._tcp.i{id}.ids")]));
-        names.extend((0..8).flat_map(|id| [format!("marathon:{id}.ids"), format!("mesos:{id}.ids")]));
-        for node in 0..12 {
-            names.push(format!("n{node}.node.consul"));
-            names.push(format!("{node}.0.0.10.in-addr.arpa"));
-            names.extend((0..30).map(|id| format!("{id}.{node}.9.10.in-addr.arpa")));
-        }
-        for name in names {
-            let qtypes: &[&str] = if name.ends_with("arpa") { &["PTR"] } else { &["A", "SRV"] };
-            for qtype in qtypes {
-                let mut answers = [&mut followed, &mut fresh].map(|from| answer(from, &name, qtype));
-                if name.starts_with('_') {
-                    // Instances with the same id share a record; its address is that of any of them.
-                    answers.iter_mut().for_each(|answer| answer["additional"] = Value::Null);
-                }
-                let [followed, fresh] = answers;
-                prop_assert_eq!(followed, fresh, "{} {}", name, qtype);
-            }
-        }
+
+        assert_answers_like_a_new_table(&world, &table, &names);
+    }
+
+    /// A part is encoded without the table's lock, and must catch up with the writes that happen meanwhile.
+    #[test]
+    fn rows_that_are_encoded_during_writes_miss_none_of_them(
+        lines in proptest::collection::vec(line(), 50..150),
+    ) {
+        let world = twelve_nodes(Config { schemes: vec![ids()], ..Config::default() });
+        let (earlier, later) = lines.split_at(lines.len() - 20);
+        write(&world, earlier);
+        let names = all_names();
+
+        std::thread::scope(|scope| {
+            scope.spawn(|| query_all(&world, &world.table, &names));
+            later.chunks(1).for_each(|line| write(&world, line));
+        });
+
+        assert_answers_like_a_new_table(&world, &world.table, &names);
     }
 }
 

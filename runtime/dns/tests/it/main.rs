@@ -4,6 +4,7 @@ mod availability_zones;
 mod changes;
 mod dialogue;
 mod odd_names;
+mod on_demand;
 mod reasons;
 mod recursors;
 mod schemes;

@@ -13,7 +13,7 @@ fn answer(world: &World, name: &str, qtype: &str) -> Value {
 fn answer_to(world: &World, name: &str, packet: &[u8]) -> Value {
     let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
     let mut out = vec![0; 65_535];
-    match responder.round().answer(Channel::Tcp, packet, &mut out) {
+    match responder.answer_now(None, Channel::Tcp, packet, &mut out) {
         // Fails if any name is malformed or too long.
         Outcome::Reply(reply) => read(&out[..reply.length]),
         other => panic!("{name}: {other:?}"),

@@ -165,7 +165,7 @@ impl Query {
 
 fn answered(responder: &mut Responder, query: &Query) -> (Reply, Value) {
     let mut out = vec![0; 65_535];
-    match responder.round().answer(query.channel(), &query.packet(), &mut out) {
+    match responder.answer_now(None, query.channel(), &query.packet(), &mut out) {
         Outcome::Reply(reply) => (reply, read(&out[..reply.length])),
         other => panic!("{query:?}: {other:?}"),
     }

@@ -41,7 +41,7 @@ fn a_scheme_can_have_rows_from_other_tables() {
     let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
     let mut address_of = |name: &str| {
         let mut out = vec![0; 4096];
-        match responder.round().answer(Channel::Udp, &query(name, "A"), &mut out) {
+        match responder.answer_now(None, Channel::Udp, &query(name, "A"), &mut out) {
             Outcome::Reply(reply) => read(&out[..reply.length])["answer"][0]["rdata"].clone(),
             other => panic!("{name}: {other:?}"),
         }

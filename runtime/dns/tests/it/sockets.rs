@@ -35,7 +35,10 @@ fn udp_and_tcp_share_a_port_and_a_write_is_visible_at_once() {
     let counts = running.server().counters();
     assert_eq!(counts.answered(Transport::Tcp, Path::Hot), 1);
     let (qtype, rcode) = ("A", "NOERROR");
-    let over_udp = Answers { qtype, rcode, transport: Transport::Udp, path: Path::Hot, count: 199 };
+
+    // The first query of each service has its rows encoded.
+    let over_udp =
+        Answers { qtype, rcode, transport: Transport::Udp, path: Path::Slow, count: 199 };
     assert!(counts.answers.contains(&over_udp), "{counts:?}");
 }
 
@@ -220,7 +223,8 @@ fn unusual_messages_are_answered_on_the_slow_path() {
     let counts = running.server().counters();
     let detoured = |why| counts.detoured(why, Transport::Udp);
     assert_eq!((detoured(DetourReason::Extras), detoured(DetourReason::Compressed)), (3, 2));
-    assert_eq!(counts.answered(Transport::Udp, Path::Slow), 5);
+    // These, and the first query, which had the rows of its service encoded.
+    assert_eq!(counts.answered(Transport::Udp, Path::Slow), 6);
     // The same over TCP.
     let mut stream = running.connect();
     stream.write_all(&framed(&trailing)).expect("sent");
@@ -273,7 +277,10 @@ fn rows_that_are_not_held_are_obtained_and_returned() {
         assert_eq!(answer["rcode"], rcode, "{name}");
         assert_eq!(running.world.catalog.held_on_demand(), held, "{name}");
     }
-    // Once the table holds the rows, the hot path answers.
+
+    // Once the table has the view with the rows, it keeps them and the hot path answers.
+    running.world.table.publish(&running.world.catalog.view(), &catalog::Touched::everything());
+    running.udp(&query("web.service.consul", "A")).expect("an answer");
     let before = running.server().counters().detoured(DetourReason::NotHeld, Transport::Udp);
     let node = model::Node { name: "n1".into(), address: "10.0.0.9".into(), ..Default::default() };
     let entry = catalog::Entry {

@@ -177,7 +177,7 @@ fn answer(responder: &mut Responder, query: &Value) -> Option<Value> {
         _ => Channel::Udp,
     };
     let mut out = vec![0; 65_535];
-    match responder.round().answer(channel, &packet(query), &mut out) {
+    match responder.answer_now(None, channel, &packet(query), &mut out) {
         Outcome::Reply(reply) => Some(read(&out[..reply.length])),
         _ => None,
     }

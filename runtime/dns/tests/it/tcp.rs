@@ -54,8 +54,10 @@ fn pipelined_queries_are_answered_in_order_with_their_ids() {
         assert_eq!(answer["question"][0][0], name[usize::from(id % 4).min(2)], "{id}");
     }
     let counts = running.server().counters();
-    assert_eq!(counts.answered(Transport::Tcp, Path::Hot), 150);
-    assert_eq!(counts.answered(Transport::Tcp, Path::Slow), 50);
+
+    // The first query for the node and the first for the service have their rows encoded.
+    assert_eq!(counts.answered(Transport::Tcp, Path::Hot), 150 - 2);
+    assert_eq!(counts.answered(Transport::Tcp, Path::Slow), 50 + 2);
     assert_eq!(counts.detoured(DetourReason::Extras, Transport::Tcp), 50);
     assert_eq!(counts.detoured(DetourReason::Extras, Transport::Udp), 0);
 }

@@ -141,7 +141,7 @@ impl Fixture {
             "name": self.name, "type": self.qtype, "options": {"bufsize": 65_000},
         });
         let mut out = vec![0; 65_535];
-        match self.responder.round().answer(Channel::Tcp, &packet(&query), &mut out) {
+        match self.responder.answer_now(None, Channel::Tcp, &packet(&query), &mut out) {
             Outcome::Reply(reply) => read(&out[..reply.length]),
             other => panic!("{other:?}"),
         }
@@ -330,6 +330,7 @@ fn explanations_match_responses_and_an_instance_is_served_once_its_causes_are_un
 fn rows_that_are_not_held_are_unreachable_and_not_missing() {
     let world = World::new(Config::default());
     world.lines("node n1 10.0.0.1 | web w1 n1:80");
+    world.catalog.hold_nothing();
     let view = world.catalog.access().reader.view();
     // A table without any publish holds no rows.
     let elsewhere = dns::table(&world.config);

@@ -35,6 +35,8 @@ pub fn busy() -> Result<Server> {
     http.put_ok("/v1/agent/service/register", check)?;
     let index = http.get("/v1/health/service/web")?.index()?;
     http.get(&format!("/v1/health/service/web?index={index}&wait=10ms"))?.expect_status(200)?;
+    // The first query has the rows encoded on the slow path, and the second takes the hot path.
+    dig(server.dns, "web.service.consul A")?;
     dig(server.dns, "web.service.consul A")?;
     ensure!(dig(server.dns, "www.example.test A")?.status == "SERVFAIL", "nobody responds");
     Ok(server)
@@ -107,6 +109,7 @@ fn events_are_counted() -> Result<()> {
         r#"rutter_http_blocked_queries_looked_total{result="timed_out"}"#,
         r#"rutter_agent_checks{kind="ttl",status="passing"}"#,
         r#"rutter_dns_queries_total{qtype="A",rcode="NOERROR",transport="udp",path="hot"}"#,
+        r#"rutter_dns_queries_total{qtype="A",rcode="NOERROR",transport="udp",path="slow"}"#,
     ];
     for sample in samples {
         ensure!(value(&text, sample) == 1.0, "{sample} in\n{text}");

@@ -117,7 +117,7 @@ fn answer(world: &World, question: &str) -> Value {
     }
     let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
     let mut out = vec![0; 65_535];
-    match responder.round().answer_from(client, channel, &packet(&query), &mut out) {
+    match responder.answer_now(client, channel, &packet(&query), &mut out) {
         Outcome::Reply(reply) => read(&out[..reply.length]),
         other => panic!("{question}: {other:?}"),
     }

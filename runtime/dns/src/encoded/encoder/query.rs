@@ -1,17 +1,19 @@
-//! Encodes the result of a prepared query, for one response.
+//! Encodes the results of prepared queries.
 //!
-//! The result depends on the client and is not kept. Its rows are added to a copy of the table under
-//! [`QUERY_KEY`], so that the code for services writes the records and finds the targets of host names.
+//! The rows of a query that only selects from one service are a [`Part`], which the table keeps up to date. A query that
+//! sorts by distance or searches the mesh is executed for each response. In both cases the rows are added to a copy of the
+//! table under [`QUERY_KEY`], so that the code for services writes the records and finds the targets of host names.
 
 use super::{Encoder, TENANT};
 use crate::config::seconds;
-use crate::encoded::Draft;
+use crate::encoded::part::QueryRows;
 use crate::encoded::service::ServiceDraft;
 use crate::encoded::view::{CONSUL, EncodedView};
+use crate::encoded::{Draft, Part, QuerySelection, ServiceRow};
 use crate::naming::{RowInput, Rows, Selection, Subject};
-use catalog::query::{self, Caller, Execution, Unresolved};
+use catalog::query::{self, Caller, Execution, Judged, Resolved, Unresolved};
 use catalog::why::Cause;
-use catalog::{Health, Held, Offer, View};
+use catalog::{Health, Held, Offer, ServiceKey, View};
 use dnswire::Edns;
 use model::Folded;
 use rutter_core::Absence;
@@ -44,59 +46,83 @@ pub(crate) struct QueryFacts {
     pub is_empty: bool,
 }
 
-impl Encoder {
-    /// Executes a prepared query as DNS clients do.
-    pub fn execute<'v>(
-        &self,
-        view: &'v View,
-        request: &QueryRequest,
-    ) -> Held<Result<(Execution<'v>, u32), Absence>> {
-        let found = match query::resolve(view, TENANT, &request.name)? {
-            Ok(found) => found,
-            Err(Unresolved::NotFound) => return Ok(Err(Absence::NoSuchQuery)),
-            Err(_) => return Ok(Err(Absence::UnusableTemplate)),
+/// The rows of a prepared query.
+pub(crate) struct QueryResult {
+    pub rows: Arc<ServiceRow>,
+    /// Whether the records must keep the order of the rows.
+    pub is_sorted: bool,
+}
+
+impl QueryRequest {
+    /// Finds the query for its name.
+    pub fn resolve<'v>(&self, view: &'v View) -> Held<Result<Resolved<'v>, Absence>> {
+        let absence = |unresolved| match unresolved {
+            Unresolved::NotFound => Absence::NoSuchQuery,
+            _ => Absence::UnusableTemplate,
         };
-        self.run(&found, request).map(Ok)
+        Ok(query::resolve(view, TENANT, &self.name)?.map_err(absence))
     }
 
+    /// A copy of `base` from which this request can be answered.
+    pub fn answerable_from(
+        &self,
+        base: &EncodedView,
+        view: &View,
+        result: Result<QueryResult, Absence>,
+    ) -> Held<EncodedView> {
+        let mut encoded = base.clone();
+        let mut facts = QueryFacts { absence: None, is_sorted: false, edns: None, is_empty: false };
+
+        match result {
+            Err(absence) => facts.absence = Some(absence),
+            Ok(QueryResult { rows, is_sorted }) => {
+                facts.is_sorted = is_sorted;
+                facts.is_empty = rows.served() == 0;
+                encoded.rows[CONSUL].put(&Folded::new(QUERY_KEY), rows);
+            }
+        }
+
+        if facts.absence.is_none() && !facts.is_empty {
+            // The result may depend on the client's subnet (RFC 7871 §7.2.1).
+            facts.edns = self.edns.map(Edns::scoped);
+        } else if has_names_below(view, &self.name)? {
+            facts.absence = Some(Absence::OnlyBelow);
+        }
+
+        encoded.query = Some(Arc::new(facts));
+        Ok(encoded)
+    }
+}
+
+impl Encoder {
     /// The settings.
     pub fn config(&self) -> &crate::Config {
         &self.config
     }
 
-    /// The result of a query of another datacenter in this encoder's; `None` without instances.
-    pub fn failed_over(
-        &self,
-        query: &query::Resolved<'_>,
-        view: &View,
-        base: &EncodedView,
-        request: &QueryRequest,
-    ) -> Held<Option<EncodedView>> {
-        let query = query.elsewhere(view);
-        let (Execution { served, .. }, ttl) = self.run(&query, request)?;
-        if served.is_empty() {
-            return Ok(None);
-        }
-        // `base` has the nodes of the other datacenter, which may have the same names.
-        let (mut encoded, nodes) = (base.clone(), self.empty());
-        let rows = served
-            .into_iter()
-            .flat_map(|(offer, health)| self.rows_of(view, &nodes, offer, Ok(health)));
-        let row = ServiceDraft::from_rows(rows.collect()).finish(ttl.into(), Selection::All);
-        encoded.rows[CONSUL].put(&Folded::new(QUERY_KEY), row);
-        let edns = request.edns.map(Edns::scoped);
-        encoded.query =
-            Some(Arc::new(QueryFacts { absence: None, is_sorted: false, edns, is_empty: false }));
-        Ok(Some(encoded))
+    fn query_ttl(&self, query: &Resolved<'_>) -> u32 {
+        let of_service = || self.config.service_ttl(query.service_key().service.as_str());
+        query.ttl().map_or_else(of_service, seconds)
     }
 
-    fn run<'v>(
-        &self,
-        found: &query::Resolved<'v>,
-        request: &QueryRequest,
-    ) -> Held<(Execution<'v>, u32)> {
+    /// The part with the rows of a query; `None` if it must be executed for each response.
+    pub fn query_part(&self, query: &Resolved<'_>) -> Held<Option<Part>> {
+        if !query.is_plain() {
+            return Ok(None);
+        }
+
+        let selection = QuerySelection {
+            service: query.service_key().service,
+            criteria: query.criteria(&self.config.token)?,
+            ttl: self.query_ttl(query),
+        };
+        Ok(Some(Part::Query(Arc::new(selection))))
+    }
+
+    /// Executes a prepared query as DNS clients do.
+    pub fn execute<'v>(&self, query: &Resolved<'v>, request: &QueryRequest) -> Held<Execution<'v>> {
         let subnet = request.edns.and_then(|edns| edns.subnet);
-        let execution = found.execute(&Caller {
+        query.execute(&Caller {
             token: &self.config.token,
             agent: &self.config.node,
             address: subnet.map(|subnet| subnet.address()).or(request.client),
@@ -104,48 +130,69 @@ impl Encoder {
             connect: false,
             limit: usize::MAX,
             random: RandomState::new().hash_one(()),
-        })?;
-        let service = Folded::new(&found.service.service);
-        let ttl = found.ttl().map_or_else(|| self.config.service_ttl(service.as_str()), seconds);
-        Ok((execution, ttl))
+        })
     }
 
-    /// `base` with the result of a prepared query.
-    pub fn one_query(
+    /// Executes a prepared query in a view, and encodes the result for one response.
+    pub fn encode_execution(
         &self,
-        view: &View,
-        base: &EncodedView,
+        view: &Arc<View>,
+        query: &Resolved<'_>,
         request: &QueryRequest,
-    ) -> Held<EncodedView> {
-        let mut encoded = base.clone();
-        let mut facts = QueryFacts { absence: None, is_sorted: false, edns: None, is_empty: false };
-        let mut has_instances = false;
-        match self.execute(view, request)? {
-            Err(absence) => facts.absence = Some(absence),
-            Ok((Execution { served, withheld, is_sorted, .. }, ttl)) => {
-                has_instances = !served.is_empty();
-                (facts.is_sorted, facts.is_empty) = (is_sorted, !has_instances);
-                // The result may depend on the client's subnet (RFC 7871 §7.2.1).
-                facts.edns = request.edns.filter(|_| has_instances).map(Edns::scoped);
-                let served = served.into_iter().map(|(offer, health)| (offer, Ok(health)));
-                // Withheld instances are only needed as the reason for an empty response.
-                let withheld = withheld.into_iter().filter(|_| !has_instances);
-                let withheld = withheld.filter_map(|(offer, causes)| {
-                    Some((offer, Err(Box::new(causes.first.into_iter().next()?))))
-                });
-                let rows = served.chain(withheld);
-                let rows =
-                    rows.flat_map(|(offer, verdict)| self.rows_of(view, base, offer, verdict));
-                let row =
-                    ServiceDraft::from_rows(rows.collect()).finish(ttl.into(), Selection::All);
-                encoded.rows[CONSUL].put(&Folded::new(QUERY_KEY), row);
-            }
+    ) -> Held<QueryResult> {
+        let Execution { served, withheld, is_sorted, .. } = self.execute(query, request)?;
+
+        // Withheld instances are only needed as the reason for an empty response.
+        let judged: Vec<Judged<'_>> = match served.is_empty() {
+            true => withheld.into_iter().map(|(offer, causes)| (offer, Err(causes))).collect(),
+            false => served.into_iter().map(|(offer, health)| (offer, Ok(health))).collect(),
+        };
+
+        let draft = ServiceDraft::from_rows(self.judged_drafts(&self.empty(view), judged));
+        let rows = Arc::new(draft.finish(self.query_ttl(query).into(), Selection::All));
+        Ok(QueryResult { rows, is_sorted })
+    }
+
+    /// Adds the rows that a prepared query selects.
+    pub(super) fn add_query(
+        &self,
+        encoded: &mut EncodedView,
+        view: &View,
+        selection: &Arc<QuerySelection>,
+    ) -> Held<()> {
+        let key = ServiceKey { tenant: TENANT, service: selection.service.clone() };
+        let drafts = self.query_drafts(encoded, selection, view.service(&key)?);
+
+        let rows = ServiceDraft::from_rows(drafts).finish(selection.ttl.into(), Selection::All);
+        encoded.put_query(QueryRows { selection: Arc::clone(selection), rows: Arc::new(rows) });
+        Ok(())
+    }
+
+    /// The rows that these instances have in the result of a prepared query.
+    pub(super) fn query_drafts<'v>(
+        &self,
+        encoded: &'v EncodedView,
+        selection: &QuerySelection,
+        offers: Vec<Offer<'v>>,
+    ) -> Vec<Draft> {
+        // One by one, because of many withheld instances only the first get a cause. Those may be removed later.
+        let judged = offers
+            .into_iter()
+            .flat_map(|offer| selection.criteria.judge(&encoded.view, vec![offer]));
+        self.judged_drafts(encoded, judged.collect())
+    }
+
+    fn judged_drafts(&self, encoded: &EncodedView, judged: Vec<Judged<'_>>) -> Vec<Draft> {
+        let mut drafts = Vec::with_capacity(judged.len());
+        for (offer, verdict) in judged {
+            let verdict = match verdict.map_err(|causes| causes.first.into_iter().next()) {
+                Ok(health) => Ok(health),
+                Err(Some(cause)) => Err(Box::new(cause)),
+                Err(None) => continue,
+            };
+            drafts.extend(self.rows_of(&encoded.view, encoded, offer, verdict));
         }
-        if !has_instances && has_names_below(view, &request.name)? {
-            facts.absence = Some(Absence::OnlyBelow);
-        }
-        encoded.query = Some(Arc::new(facts));
-        Ok(encoded)
+        drafts
     }
 
     /// The rows of an instance in Consul's scheme, without those of its named ports.
@@ -167,10 +214,8 @@ impl Encoder {
 
 /// Whether names of queries end in a dot and this name (RFC 8020). `_tcp` is the parent of `_NAME._tcp`.
 fn has_names_below(view: &View, name: &str) -> Held<bool> {
-    let queries = view.queries(TENANT)?.value;
     if name.starts_with('_') && !name.contains('.') {
-        return Ok(!queries.is_empty());
+        return view.has_queries(TENANT);
     }
-    let suffix = Folded::new(&format!(".{name}"));
-    Ok(queries.iter().any(|query| Folded::new(&query.name).as_str().ends_with(suffix.as_str())))
+    view.has_query_ending_with(TENANT, &format!(".{name}"))
 }

@@ -67,6 +67,14 @@ impl Scheme for Consul {
         }
     }
 
+    fn has_same_rows_as(&self, previous: &dyn Scheme) -> bool {
+        previous.downcast::<Consul>().is_some_and(|previous| {
+            previous.config.domain == self.config.domain
+                && previous.config.service_ttl == self.config.service_ttl
+                && previous.preferred_zone == self.preferred_zone
+        })
+    }
+
     fn ttl(&self, _: &View, key: &Folded) -> Ttl {
         self.config.service_ttl(key.as_str()).into()
     }

@@ -1,0 +1,196 @@
+//! Obtains the rows that a query lacks: a client agent fetches them, and the table encodes them.
+//!
+//! The slow path runs on the threads that also replicate the log. So work that grows with the catalog runs on another
+//! thread, and needs a permit.
+
+use super::Slow;
+use crate::encoded::{EncodedView, Part, QueryRequest};
+use crate::other::Other;
+use crate::table::Table;
+use catalog::{Held, View};
+use rutter_core::Reader;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+/// How many large parts are encoded at once. With two, a whole scheme does not hold up the services.
+const BUILDS: usize = 2;
+
+/// How many large prepared queries are executed at once, and how many may wait. Further ones get SERVFAIL, so that they
+/// cannot fill the slow path, which the first query for any name needs.
+const EXECUTIONS: usize = 1;
+const WAITING_EXECUTIONS: usize = 64;
+
+/// The permits for expensive work.
+pub(crate) struct Lanes {
+    builds: Arc<Semaphore>,
+    executions: Arc<Semaphore>,
+    waiting_executions: Semaphore,
+}
+
+impl Default for Lanes {
+    fn default() -> Lanes {
+        Lanes {
+            builds: Arc::new(Semaphore::new(BUILDS)),
+            executions: Arc::new(Semaphore::new(EXECUTIONS)),
+            waiting_executions: Semaphore::new(WAITING_EXECUTIONS),
+        }
+    }
+}
+
+/// How expensive it is to obtain some rows.
+#[derive(Debug, Clone, Copy)]
+enum Cost {
+    Small,
+    /// Large once; the table keeps the result.
+    Build,
+    /// Large for each response.
+    Execution,
+}
+
+impl Cost {
+    fn of_part(table: &Table, view: &View, part: &Part) -> Cost {
+        if !table.load().has(part) && part.is_large(view) { Cost::Build } else { Cost::Small }
+    }
+
+    fn of_query(table: &Table, view: &View, request: &QueryRequest) -> Held<Cost> {
+        let Ok(query) = request.resolve(view)? else { return Ok(Cost::Small) };
+        if let Some(part) = table.encoder().query_part(&query)? {
+            return Ok(Cost::of_part(table, view, &part));
+        }
+
+        // A search for proxies reads the instances of all services.
+        let is_large =
+            query.service.connect || Part::Service(query.service_key().service).is_large(view);
+        Ok(if is_large { Cost::Execution } else { Cost::Small })
+    }
+}
+
+impl Lanes {
+    /// Does work where its cost allows; `None` if too much of it is waiting.
+    async fn run<T: Send + 'static>(
+        &self,
+        cost: Cost,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        let permit = match cost {
+            Cost::Small => return Some(work()),
+            Cost::Build => Arc::clone(&self.builds).acquire_owned().await.ok()?,
+            Cost::Execution => {
+                let _waiting = self.waiting_executions.try_acquire().ok()?;
+                Arc::clone(&self.executions).acquire_owned().await.ok()?
+            }
+        };
+
+        // The work goes on if the query times out, so the permit must last as long as the work does.
+        let with_permit = move || {
+            let _permit = permit;
+            work()
+        };
+        tokio::task::spawn_blocking(with_permit).await.ok()
+    }
+}
+
+impl Slow {
+    /// The table and the reader of another datacenter, or else of this one.
+    fn site<'s>(&'s self, datacenter: Option<&'s Other>) -> (&'s Arc<Table>, &'s dyn Reader) {
+        match datacenter {
+            Some(other) => (&other.table, &*other.reader),
+            None => (&self.table, &*self.own),
+        }
+    }
+
+    /// Calls `attempt` with each view that has the rows that it lacked; `None` if that takes too long.
+    async fn in_time<T, F: Future<Output = Held<Option<T>>>>(
+        &self,
+        reader: &dyn Reader,
+        attempt: impl FnMut(Arc<View>) -> F,
+    ) -> Option<T> {
+        let evaluation =
+            rutter_core::evaluate_async(reader, reader.view(), (self.hold, 0), attempt);
+        timeout(self.hold, evaluation).await.ok()?.ok()?
+    }
+
+    /// Adds a part to the rows so far, or to a copy of the table; `None` if it cannot be obtained in time.
+    pub(super) async fn add_part(
+        &self,
+        datacenter: Option<&Other>,
+        rows: Option<EncodedView>,
+        part: Part,
+    ) -> Option<EncodedView> {
+        let (table, reader) = self.site(datacenter);
+        let attempt = |view: Arc<View>| {
+            let cost = Cost::of_part(table, &view, &part);
+            let (table, part) = (Arc::clone(table), part.clone());
+            async move {
+                self.lanes.run(cost, move || table.with_part_of(&view, &part)).await.transpose()
+            }
+        };
+        let with_part = self.in_time(reader, attempt).await;
+
+        let mut rows = rows.unwrap_or_else(|| EncodedView::clone(&table.load()));
+        match (with_part, &part) {
+            (Some(with_part), _) => rows.adopt(&part, &with_part),
+            // Most addresses are not ours, and recursors answer for them without a server.
+            (None, Part::Address(ip)) if self.settings.load().recurses => rows.ignore_address(*ip),
+            (None, _) => return None,
+        }
+        Some(rows)
+    }
+
+    /// The same for the result of a prepared query.
+    pub(super) async fn add_query(
+        &self,
+        datacenter: Option<&Other>,
+        rows: Option<EncodedView>,
+        request: QueryRequest,
+    ) -> Option<EncodedView> {
+        let (table, reader) = self.site(datacenter);
+        let attempt = |view: Arc<View>| {
+            let cost = Cost::of_query(table, &view, &request);
+            let base = rows.clone().unwrap_or_else(|| EncodedView::clone(&table.load()));
+            let (table, request) = (Arc::clone(table), request.clone());
+            async move {
+                self.lanes
+                    .run(cost?, move || table.with_query(&view, &base, &request))
+                    .await
+                    .transpose()
+            }
+        };
+        let encoded = self.in_time(reader, attempt).await?;
+
+        if encoded.query.as_ref().is_some_and(|query| query.is_empty) {
+            return Some(self.fail_over(datacenter, &encoded, &request).await.unwrap_or(encoded));
+        }
+        Some(encoded)
+    }
+
+    /// The result of a query that has no instance in its own datacenter, from the first other one that has any.
+    async fn fail_over(
+        &self,
+        home: Option<&Other>,
+        base: &EncodedView,
+        request: &QueryRequest,
+    ) -> Option<EncodedView> {
+        let options = Arc::clone(&self.settings.load());
+        let name = String::from_utf8_lossy(&options.datacenter).into_owned();
+        let own = Other { name, table: Arc::clone(&self.table), reader: Arc::clone(&self.own) };
+        let home = home.unwrap_or(&own);
+
+        let others: Vec<&Other> =
+            [&own].into_iter().chain(&options.others).filter(|it| it.name != home.name).collect();
+        let readers: Vec<_> = others.iter().map(|it| (it.name.as_str(), &it.reader)).collect();
+
+        let home_view = home.reader.view();
+        let query = request.resolve(&home_view).ok()?.ok()?;
+        let execute = |nth: usize, view: &View| {
+            let view = Arc::new(view.clone());
+            let result = others[nth].table.query_result(&view, &query.elsewhere(&view), request)?;
+            match result.rows.served() {
+                0 => Ok(None),
+                _ => request.answerable_from(base, &view, Ok(result)).map(Some),
+            }
+        };
+        rutter_core::fail_over(&query, &readers, execute).await.0
+    }
+}

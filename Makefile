@@ -4,7 +4,7 @@
 # The directories of cargo from rustup and of Go from go.dev, which are not in `PATH` directly after the installation.
 export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/local/go/bin
 
-.PHONY: dev program test test-full check fix docs fuzz fuzzer budgets bench soak dist package release release-amd64 release-arm64 image ci scheduled cargo tools
+.PHONY: dev program test test-full check fix docs fuzz fuzzer budgets growth bench soak dist package release release-amd64 release-arm64 image ci scheduled cargo tools
 
 TARGET = $(shell PATH="$(PATH)" cargo metadata --format-version=1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
 
@@ -46,6 +46,11 @@ budgets: cargo
 	@.ci/need valgrind=valgrind
 	@cargo xtask budgets
 
+# Measures every route and kind of DNS name in two catalogs, and fails if a cost grows faster than its response.
+growth: cargo
+	@.ci/need valgrind=valgrind
+	@cargo test --package=rutter-bundle --package=rutter --test=it growth:: -- --ignored
+
 # `make package BINARY=FILE` packages a program that is built already.
 package: cargo
 	@.ci/need dh=debhelper dpkg-buildpackage=dpkg-dev
@@ -75,9 +80,9 @@ image: $(if $(BINARY),,cargo)
 ci:
 	@.ci/run
 
-# The checks that need builds of their own, and that a workflow therefore runs once a day. Run them yourself after a change
+# The checks that need builds of their own or take minutes, and that a workflow therefore runs once a day. Run them yourself after a change
 # to a hot path or a parser.
-scheduled: budgets fuzz
+scheduled: budgets growth fuzz
 
 # Without cargo and a C compiler nothing can be built: print how to install them, and stop.
 cargo:

@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [budgets, fuzz]
+        target: [budgets, growth, fuzz]
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v5

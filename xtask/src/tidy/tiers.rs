@@ -8,6 +8,9 @@ use super::checkout::{Checkout, RustFile};
 /// How the attribute of the full tier begins.
 const FULL_TIER: &str = "#[ignore = \"full tier: ";
 
+/// The attribute of the tests that `make growth` runs, which are too slow for every change.
+const GROWTH: &str = "#[ignore = \"takes minutes; `make growth` runs it\"]";
+
 /// The crates that the quick tier does not build.
 const NOT_BUILT: [&str; 3] = ["bench/", "fuzz/", "testing/judges/"];
 
@@ -22,7 +25,9 @@ pub(super) fn each_test_has_a_tier(checkout: &Checkout) -> Vec<Complaint> {
             let is_test = line == "#[test]" || line.starts_with("#[tokio::test");
             let is_wrong = match is_test {
                 true => !is_built && !next.starts_with(FULL_TIER),
-                false => line.starts_with("#[ignore") && !line.starts_with(FULL_TIER),
+                false => {
+                    line.starts_with("#[ignore") && !line.starts_with(FULL_TIER) && line != GROWTH
+                }
             };
             complaints.extend(is_wrong.then(|| Complaint {
                 path: file.path.clone(),

@@ -4,6 +4,7 @@
 
 mod allocations;
 mod dialects;
+mod growth;
 mod hostile;
 mod hosts;
 mod manual;
@@ -11,4 +12,5 @@ mod names;
 mod requests;
 mod rights;
 mod routes;
+mod samples;
 mod support;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! EncodedView ── zones                          the zones and their naming schemes
-//!        ├── nodes ────► NodeEntry ─► NodeFacts   target labels, addresses, TXT records
+//!        ├── nodes ────► NodeFacts                target labels, addresses, TXT records
 //!        ├── rows ─────► SchemeRows               the rows of one scheme, by key
 //!        │               └─ ServiceRow ─► Chunk   ≤ 64 instances: SRV data, addresses, tag masks
 //!        │                  └─ ports ───► ServiceRow   the instances that have a named port

@@ -144,7 +144,7 @@ impl Names for Live {
                 service.instances(asked.qtype, asked.on)
             }
             Lookup::Query { query, .. } if reply.why != Why::Empty(Absence::NoSuchDatacenter) => {
-                of_query(view, (encoder, &current), &request(query), asked.qtype)
+                of_query(view, encoder, &request(query), asked.qtype)
             }
             _ => Vec::new(),
         };
@@ -301,14 +301,14 @@ fn hidden(code: &'static str, reason: Option<String>) -> NameAnswer {
 /// Every instance of a prepared query's service, with all reasons why the response does not have it.
 fn of_query(
     view: &View,
-    (encoder, encoded): (&Encoder, &EncodedView),
+    encoder: &Encoder,
     request: &QueryRequest,
     qtype: u16,
 ) -> Vec<(NodeName, InstanceId, Causes)> {
     let Ok(Ok(query)) = request.resolve(view) else { return Vec::new() };
     let Ok(result) = encoder.execute(&query, request) else { return Vec::new() };
     let want = Want::of(qtype, CONSUL);
-    let rows = |offer, health| encoder.rows_of(view, encoded, offer, Ok(health));
+    let rows = |offer, health| encoder.rows_of(view, offer, Ok(health));
     let has_records = LazyCell::new(|| {
         let mut served = result.served.iter();
         served.any(|(offer, health)| Chunk::new(rows(*offer, *health)).wanted(want) != 0)

@@ -257,3 +257,25 @@ fn an_instance_and_its_address_need_few_bytes() {
     println!("{plain} bytes an instance, {} more with an address of its own", own - plain);
     assert!(plain < 800 && own - plain < 250, "{plain} {own}");
 }
+
+#[test]
+fn the_services_on_a_node_share_its_records() {
+    let world = World::new(Config::default());
+    let meta: Vec<_> =
+        (0..40).map(|number| format!("meta=key{number}:{}", "v".repeat(200))).collect();
+    world.lines(&format!("node n1 10.0.0.1 {}", meta.join(" ")));
+    (0..20).for_each(|number| world.lines(&format!("s{number} s{number} n1:80")));
+
+    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut out = vec![0; 512];
+    let mut bytes_of = |number: u32| {
+        let question = query(&format!("s{number}.service.consul"), "A");
+        let before = BYTES.get();
+        responder.answer_now(None, Channel::Udp, &question, &mut out);
+        BYTES.get() - before
+    };
+
+    assert!(bytes_of(0) > 8_000, "the first service has the node's TXT records");
+    let of_others: i64 = (1..20).map(bytes_of).sum();
+    assert!(of_others / 19 < 4_000, "{of_others} bytes for 19 services");
+}

@@ -13,11 +13,12 @@ mod carry;
 mod follow;
 mod listing;
 mod query;
+mod shared_facts;
 
 pub(crate) use query::{QUERY_KEY, QueryFacts, QueryRequest, QueryResult};
 
 use super::service::ServiceDraft;
-use super::view::{CONSUL, EncodedView, NodeEntry, SchemeRows};
+use super::view::{CONSUL, EncodedView, SchemeRows};
 use super::{Draft, NodeFacts};
 use crate::config::Config;
 use crate::naming::consul::{self, Consul};
@@ -27,6 +28,7 @@ use catalog::why::{Judge, Terms};
 use catalog::{Authorizer, Held, InstanceKey, Interest, NodeKey, Offer, Token, View};
 use foldhash::quality::RandomState;
 use model::{Folded, Instance, Node, Row, Tenant, Text};
+use shared_facts::SharedFacts;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
@@ -42,6 +44,7 @@ pub(crate) struct Encoder {
     hasher: RandomState,
     /// The facts for rows that belong to no node.
     no_node: Arc<NodeFacts>,
+    shared_facts: SharedFacts,
 }
 
 /// A catalog view, and what DNS clients may read of it.
@@ -126,6 +129,7 @@ impl Encoder {
             schemes: schemes.collect(),
             hasher,
             no_node: Arc::new(no_node),
+            shared_facts: SharedFacts::default(),
         }
     }
 
@@ -167,12 +171,11 @@ impl Encoder {
         Arc::new(NodeFacts::new(&key, node, &self.datacenter, domain, self.config.is_translated))
     }
 
-    /// The facts of a node, which the encoded view may have already.
-    fn facts_of(&self, encoded: &EncodedView, node: &Arc<Row<Node>>) -> Arc<NodeFacts> {
-        let known = encoded.entry(&node.name.fold());
-        match known.filter(|entry| Arc::ptr_eq(&entry.row, node)) {
-            Some(entry) => Arc::clone(&entry.facts),
-            None => self.facts(node),
+    /// The facts for the rows of an entity on this node, or on none.
+    fn facts_of(&self, node: Option<&Arc<Row<Node>>>) -> Arc<NodeFacts> {
+        match node {
+            Some(node) => self.shared_facts.of(node, || self.facts(node)),
+            None => Arc::clone(&self.no_node),
         }
     }
 
@@ -288,10 +291,9 @@ impl Encoder {
         encoded.rows[scheme].put(key, Arc::new(draft.finish(ttl, selection)));
     }
 
-    /// The entry of a node; `None` if DNS clients may not read it.
-    fn node_entry(&self, encoded: &EncodedView, row: &Arc<Row<Node>>) -> Option<Arc<NodeEntry>> {
-        let entry = || NodeEntry { facts: self.facts_of(encoded, row), row: Arc::clone(row) };
-        encoded.rights.node_read(row.name.as_str()).then(|| Arc::new(entry()))
+    /// The facts of a node; `None` if DNS clients may not read it.
+    fn readable_node(&self, encoded: &EncodedView, row: &Arc<Row<Node>>) -> Option<Arc<NodeFacts>> {
+        encoded.rights.node_read(row.name.as_str()).then(|| self.facts_of(Some(row)))
     }
 
     /// The keys of an entity in a scheme, perhaps with repetitions.

@@ -82,7 +82,7 @@ impl EncodedView {
         match part {
             Part::Service(key) => self.rows[CONSUL].shared(key).is_some(),
             Part::Scheme(scheme) => self.rows.get(*scheme).is_some_and(|rows| rows.is_complete),
-            Part::Node(node) => self.has_all_nodes || self.entry(node).is_some(),
+            Part::Node(node) => self.has_all_nodes || self.shared_node(node).is_some(),
             Part::Address(ip) => self.addresses.contains_key(ip),
             Part::Query(selection) => self.query_rows(selection).is_some(),
         }
@@ -120,8 +120,8 @@ impl EncodedView {
             }
             Part::Node(_) if from.has_all_nodes => self.adopt_nodes(from),
             Part::Node(node) => {
-                if let Some(entry) = from.entry(node) {
-                    self.put_node(Arc::clone(entry));
+                if let Some(facts) = from.shared_node(node) {
+                    self.put_node(Arc::clone(facts));
                 }
             }
             Part::Address(ip) => {

@@ -9,7 +9,7 @@ use crate::zone::Zones;
 use catalog::{Authorizer, Interest, View};
 use foldhash::quality::RandomState;
 use imbl::shared_ptr::DefaultSharedPtr;
-use model::{Folded, Node, Row};
+use model::Folded;
 use std::hash::{BuildHasher, Hash};
 use std::net::IpAddr;
 use std::num::NonZeroU32;
@@ -28,7 +28,7 @@ pub(crate) struct EncodedView {
     pub zones: Arc<Zones>,
     /// The rows of each scheme, Consul's first.
     pub(super) rows: Box<[SchemeRows]>,
-    nodes: Map<Arc<NodeEntry>>,
+    nodes: Map<Arc<NodeFacts>>,
     /// Empty non-terminals above nodes' names.
     parents: Parents,
     /// The names of addresses, nodes before services.
@@ -71,12 +71,6 @@ pub(crate) struct SchemeRows {
     parents: Option<Parents>,
     /// Whether all rows of the scheme are encoded. Consul's scheme is encoded key by key instead.
     pub is_complete: bool,
-}
-
-#[derive(Debug)]
-pub(super) struct NodeEntry {
-    pub facts: Arc<NodeFacts>,
-    pub row: Arc<Row<Node>>,
 }
 
 /// Folds a name that is not ASCII as the catalog does; the parser lower-cases ASCII only. Allocates, so the hot
@@ -203,10 +197,10 @@ impl EncodedView {
 
     /// A node by its name. ASCII letters must be lower-cased.
     pub fn node(&self, name: &[u8]) -> Option<&NodeFacts> {
-        look_up(&self.nodes, name).map(|entry| &*entry.facts)
+        look_up(&self.nodes, name)
     }
 
-    pub(super) fn entry(&self, name: &Folded) -> Option<&Arc<NodeEntry>> {
+    pub(super) fn shared_node(&self, name: &Folded) -> Option<&Arc<NodeFacts>> {
         self.nodes.get(name.as_str().as_bytes())
     }
 
@@ -239,9 +233,9 @@ impl EncodedView {
         self.addresses.insert(address, Arc::default());
     }
 
-    pub(super) fn put_node(&mut self, entry: Arc<NodeEntry>) {
-        let node = entry.facts.key.clone();
-        if self.nodes.insert((&node).into(), entry).is_none() {
+    pub(super) fn put_node(&mut self, facts: Arc<NodeFacts>) {
+        let node = facts.key.clone();
+        if self.nodes.insert((&node).into(), facts).is_none() {
             self.parents.add(&node);
         }
     }

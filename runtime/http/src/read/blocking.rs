@@ -96,6 +96,8 @@ impl ReadRequest<'_> {
         if previous.has_token != has_token {
             (previous.has_token, previous.subscription) = (has_token, None);
         }
+
+        let mut pauses = 0;
         loop {
             // The order is subscribe, evaluate, wait, so that no change is missed. If no view was published
             // since the last evaluation, that one is still valid.
@@ -124,7 +126,8 @@ impl ReadRequest<'_> {
                 return Ok(now);
             }
 
-            if let Some(pause) = self.pace.pause(&previous.watches) {
+            if let Some(pause) = self.pace.pause(&previous.watches, pauses) {
+                pauses += 1;
                 let end = deadline.min(Instant::now() + pause);
                 if shared.ending.run_until_cancelled(sleep_until(end)).await.is_none() {
                     return Err(ReadError::Stopped.into());

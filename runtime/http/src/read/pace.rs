@@ -7,8 +7,11 @@ use catalog::Watch;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// A pause is this many times as long as the evaluation before it, so a waiter uses about a twentieth of one processor.
+/// The first pause is this many times as long as the evaluation before it.
 const PAUSE_PER_COST: u32 = 20;
+
+/// How often the pause doubles while the result stays the same. Then a waiter uses a third of a percent of one processor.
+const MAX_DOUBLINGS: u32 = 4;
 
 /// The longest time by which a pause delays a change.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
@@ -41,7 +44,7 @@ impl Pace {
     /// The pause after an evaluation that has found no change.
     ///
     /// A query for one service, node or key never pauses. Only changes of its own rows wake it, and they are urgent.
-    pub fn pause(&self, watches: &[Watch]) -> Option<Duration> {
+    pub fn pause(&self, watches: &[Watch], earlier_pauses: u32) -> Option<Duration> {
         let is_narrow =
             |watch: &Watch| matches!(watch, Watch::Service(_) | Watch::Node(_) | Watch::Kv(_));
         let cost = self.cost();
@@ -49,7 +52,8 @@ impl Pace {
             return None;
         }
 
-        Some(cost.saturating_mul(PAUSE_PER_COST).min(MAX_PAUSE))
+        let factor = PAUSE_PER_COST << earlier_pauses.min(MAX_DOUBLINGS);
+        Some(cost.saturating_mul(factor).min(MAX_PAUSE))
     }
 }
 
@@ -64,20 +68,19 @@ mod tests {
         let table = Watch::Services(Tenant::DEFAULT);
         let service = Watch::Service(ServiceKey::new(Tenant::DEFAULT, &"web".into()));
 
-        for (cost_us, watches, pause_ms) in [
-            (100, vec![table.clone()], None),
-            (10_000, vec![table.clone()], Some(200)),
-            (10_000, vec![service.clone(), table.clone()], Some(200)),
-            (900_000, vec![table], Some(2000)),
-            (900_000, vec![service], None),
+        for (cost_us, watches, earlier_pauses, pause_ms) in [
+            (100, vec![table.clone()], 0, None),
+            (4_000, vec![table.clone()], 0, Some(80)),
+            (4_000, vec![service.clone(), table.clone()], 1, Some(160)),
+            (4_000, vec![table.clone()], 1000, Some(1280)),
+            (900_000, vec![table], 0, Some(2000)),
+            (900_000, vec![service], 0, None),
         ] {
             let pace = Pace::default();
             pace.note(Duration::from_micros(cost_us));
-            assert_eq!(
-                pace.pause(&watches),
-                pause_ms.map(Duration::from_millis),
-                "{cost_us} {watches:?}"
-            );
+
+            let pause = pace.pause(&watches, earlier_pauses);
+            assert_eq!(pause, pause_ms.map(Duration::from_millis), "{cost_us} {watches:?}");
         }
     }
 }

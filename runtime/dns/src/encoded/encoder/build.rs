@@ -3,33 +3,14 @@
 use super::{Encoder, Entity, ReadableView, TENANT, all_entities};
 use crate::encoded::service::ServiceDraft;
 use crate::encoded::view::{CONSUL, EncodedView, Pointer};
-use crate::encoded::{Draft, NodeFacts, Part};
+use crate::encoded::{Draft, Part};
 use crate::naming::Rows;
 use catalog::{Held, NodeKey, Offer, View};
 use foldhash::quality::RandomState;
-use model::{Folded, Node, Row};
+use model::Folded;
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
-
-/// The facts of the node that was needed last. Instances come ordered by node, so those of one node share its facts.
-#[derive(Default)]
-pub(super) struct LastNode<'v>(Option<(&'v Arc<Row<Node>>, Arc<NodeFacts>)>);
-
-impl<'v> LastNode<'v> {
-    pub fn facts(
-        &mut self,
-        encoder: &Encoder,
-        encoded: &EncodedView,
-        node: Option<&'v Arc<Row<Node>>>,
-    ) -> Arc<NodeFacts> {
-        let Some(node) = node else { return Arc::clone(&encoder.no_node) };
-
-        self.0.take_if(|(last, _)| !Arc::ptr_eq(last, node));
-        let (_, facts) = self.0.get_or_insert_with(|| (node, encoder.facts_of(encoded, node)));
-        Arc::clone(facts)
-    }
-}
 
 impl Encoder {
     /// An encoded view that has only this part.
@@ -72,9 +53,8 @@ impl Encoder {
         let entities = self.entities(readable.view, scheme, key, None)?;
 
         let mut drafts = Vec::with_capacity(entities.len());
-        let mut last_node = LastNode::default();
         for entity in entities {
-            let facts = last_node.facts(self, encoded, entity.node);
+            let facts = self.facts_of(entity.node);
             drafts.extend(self.rows_under(readable, &facts, entity, scheme, key));
         }
 
@@ -91,14 +71,13 @@ impl Encoder {
     ) -> Held<()> {
         let mut by_key: HashMap<Folded, Vec<Draft>, RandomState> =
             HashMap::with_hasher(self.hasher.clone());
-        let mut last_node = LastNode::default();
 
         // Most instances of a catalog are in no other scheme than Consul's, and need not be judged.
         let has_keys =
             |entity: &Entity<'_>| self.keys(readable.view, scheme, *entity).next().is_some();
 
         for entity in all_entities(readable.view)?.into_iter().filter(has_keys) {
-            let facts = last_node.facts(self, encoded, entity.node);
+            let facts = self.facts_of(entity.node);
             let Some(input) = self.input(readable, &facts, entity) else { continue };
 
             let mut rows = Rows::at(&input, None);
@@ -117,14 +96,14 @@ impl Encoder {
 
     fn add_node(&self, encoded: &mut EncodedView, view: &View, node: &Folded) -> Held<()> {
         let row = view.node_row(&NodeKey { tenant: TENANT, node: node.clone() })?;
-        if let Some(entry) = row.and_then(|row| self.node_entry(encoded, row)) {
-            encoded.put_node(entry);
+        if let Some(facts) = row.and_then(|row| self.readable_node(encoded, row)) {
+            encoded.put_node(facts);
             return Ok(());
         }
 
         for row in view.nodes(TENANT)?.value {
-            if let Some(entry) = self.node_entry(encoded, row) {
-                encoded.put_node(entry);
+            if let Some(facts) = self.readable_node(encoded, row) {
+                encoded.put_node(facts);
             }
         }
         encoded.has_all_nodes = true;
@@ -136,7 +115,7 @@ impl Encoder {
         let rights = &encoded.rights;
 
         let nodes = nodes.into_iter().filter(|node| rights.node_read(node.name.as_str()));
-        let nodes = nodes.map(|node| Pointer::Node(self.facts(node)));
+        let nodes = nodes.map(|node| Pointer::Node(self.facts_of(Some(node))));
 
         // The address of an instance's own node has the name of that node.
         let has_name = |offer: &Offer<'_>| {

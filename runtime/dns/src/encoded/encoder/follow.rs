@@ -3,7 +3,6 @@
 //! This runs before a writer gets its result. So its work depends only on the size of the change: a part that cannot be
 //! updated row by row is dropped, and the next query encodes it again.
 
-use super::build::LastNode;
 use super::{Encoder, Entity, ReadableView, TENANT};
 use crate::encoded::part::QueryRows;
 use crate::encoded::service::{Replacement, ServiceDraft};
@@ -165,8 +164,8 @@ impl Encoder {
         }
 
         let row = change.new.first().and_then(|entity| entity.node);
-        match row.and_then(|row| self.node_entry(encoded, row)) {
-            Some(entry) => encoded.put_node(entry),
+        match row.and_then(|row| self.readable_node(encoded, row)) {
+            Some(facts) => encoded.put_node(facts),
             None => encoded.drop_node(&change.node),
         }
     }
@@ -185,10 +184,9 @@ impl Encoder {
             }
         }
 
-        let mut last_node = LastNode::default();
         for new in &change.new {
             if self.is_in_a_list(encoded, *new) {
-                let facts = last_node.facts(self, encoded, new.node);
+                let facts = self.facts_of(new.node);
                 self.add_rows(encoded, readable, &facts, *new, &mut new_rows);
             }
         }

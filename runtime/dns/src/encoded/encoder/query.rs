@@ -136,7 +136,7 @@ impl Encoder {
     /// Executes a prepared query in a view, and encodes the result for one response.
     pub fn encode_execution(
         &self,
-        view: &Arc<View>,
+        view: &View,
         query: &Resolved<'_>,
         request: &QueryRequest,
     ) -> Held<QueryResult> {
@@ -148,7 +148,7 @@ impl Encoder {
             false => served.into_iter().map(|(offer, health)| (offer, Ok(health))).collect(),
         };
 
-        let draft = ServiceDraft::from_rows(self.judged_drafts(&self.empty(view), judged));
+        let draft = ServiceDraft::from_rows(self.judged_drafts(view, judged));
         let rows = Arc::new(draft.finish(self.query_ttl(query).into(), Selection::All));
         Ok(QueryResult { rows, is_sorted })
     }
@@ -179,10 +179,10 @@ impl Encoder {
         let judged = offers
             .into_iter()
             .flat_map(|offer| selection.criteria.judge(&encoded.view, vec![offer]));
-        self.judged_drafts(encoded, judged.collect())
+        self.judged_drafts(&encoded.view, judged.collect())
     }
 
-    fn judged_drafts(&self, encoded: &EncodedView, judged: Vec<Judged<'_>>) -> Vec<Draft> {
+    fn judged_drafts(&self, view: &View, judged: Vec<Judged<'_>>) -> Vec<Draft> {
         let mut drafts = Vec::with_capacity(judged.len());
         for (offer, verdict) in judged {
             let verdict = match verdict.map_err(|causes| causes.first.into_iter().next()) {
@@ -190,7 +190,7 @@ impl Encoder {
                 Err(Some(cause)) => Err(Box::new(cause)),
                 Err(None) => continue,
             };
-            drafts.extend(self.rows_of(&encoded.view, encoded, offer, verdict));
+            drafts.extend(self.rows_of(view, offer, verdict));
         }
         drafts
     }
@@ -199,11 +199,10 @@ impl Encoder {
     pub fn rows_of(
         &self,
         view: &View,
-        base: &EncodedView,
         offer: Offer<'_>,
         verdict: Result<Health, Box<Cause>>,
     ) -> Vec<Draft> {
-        let node = &self.facts_of(base, offer.node);
+        let node = &self.facts_of(Some(offer.node));
         let judged = Some((&offer.instance.claim, verdict));
         let input = RowInput { view, node, hasher: &self.hasher, judged };
         let mut rows = Rows::at(&input, None);

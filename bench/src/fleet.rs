@@ -9,6 +9,7 @@
 //! `RUTTER_FLEET` selects parts, separated by commas.
 
 mod bare;
+pub mod day;
 mod real;
 mod servers;
 

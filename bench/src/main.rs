@@ -113,6 +113,8 @@ const BENCHES: &[Bench] = &[
     Bench { name: "agents", run: agents::run, seconds: 130, needs: &[] },
     #[cfg(feature = "fleet")]
     Bench { name: "fleet", run: fleet::run, seconds: 720, needs: &[] },
+    #[cfg(feature = "fleet")]
+    Bench { name: "day", run: fleet::day::run, seconds: 900, needs: &[] },
     Bench { name: "gossip", run: gossip::run, seconds: 300, needs: &[] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },
     Bench { name: "turns", run: turns::run, seconds: 60, needs: &[] },

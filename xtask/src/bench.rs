@@ -25,7 +25,7 @@ pub struct Bench {
     beside: Vec<PathBuf>,
 }
 
-/// Whether the load generator includes the benchmark `fleet`, for which most of the product must be built.
+/// Whether the load generator includes the benchmarks `fleet` and `day`, for which most of the product must be built.
 pub enum Fleet {
     With,
     Without,
@@ -45,13 +45,20 @@ impl Bench {
             }
         };
 
-        let fleet = if self.includes("fleet") { Fleet::With } else { Fleet::Without };
+        let has_fleet = self.includes("fleet") || self.includes("day");
+        let fleet = if has_fleet { Fleet::With } else { Fleet::Without };
         let mut generator = Command::new(build_generator(fleet)?);
         generator.args(&self.names).env("RUTTER_BIN", program);
         generator.env("RUTTER_BESIDE", std::env::join_paths(&self.beside)?);
 
-        if self.includes("fleet") {
-            generator.env("CONSUL_BIN", full_tier::programs("stack")?.join("consul"));
+        if has_fleet {
+            let programs = full_tier::programs("stack")?;
+            generator.env("CONSUL_BIN", programs.join("consul"));
+            generator.env("TRAEFIK_BIN", programs.join("traefik"));
+        }
+        if self.includes("day") {
+            // Debian's Prometheus is built without the discovery for Consul.
+            generator.env("PROMETHEUS_BIN", full_tier::programs("prometheus")?.join("prometheus"));
         }
         if self.includes("kubernetes") {
             full_tier::programs("kubernetes")?;

@@ -40,6 +40,9 @@ const SETS: &[Set] = &[
     Set { name: "resolved", pins: &["packages.txt"], install: debian },
 ];
 
+/// The sets that only benchmarks need.
+const BENCH_SETS: &[Set] = &[Set { name: "prometheus", pins: &["packages.txt"], install: conda }];
+
 /// Unpacks the Debian packages of `packages.txt`, whose installation would change the machine.
 fn debian(to: &Path) -> Command {
     let mut unpack = Command::new("xargs");
@@ -106,7 +109,8 @@ pub fn install() -> Result<()> {
 /// Installs a set from conda-forge, if it is missing, and returns the directory of its programs.
 pub fn programs(name: &str) -> Result<std::path::PathBuf> {
     let root = shell::target_directory()?.join(CLIENTS);
-    let set = SETS.iter().find(|set| set.name == name).expect("it is in the list");
+    let set =
+        SETS.iter().chain(BENCH_SETS).find(|set| set.name == name).expect("it is in the list");
     packages::install(set, Path::new(PINNED_IN), &root, true)?;
     Ok(root.join(name).join("programs/bin"))
 }

@@ -25,8 +25,7 @@ impl Agents {
         let mut agents =
             Agents { versions: Versions::new(count), all: Vec::new(), has_ended: Arc::default() };
         for agent in 0..count {
-            // Consul 1.7.3 sometimes panics while it starts.
-            let process = joined(servers, agent).or_else(|_| joined(servers, agent))?;
+            let process = start_agent(servers, agent, None)?;
             let port = process.http_port;
             for service in held(agent, count) {
                 until("a service", || {
@@ -61,10 +60,16 @@ impl Drop for Agents {
 }
 
 /// Starts an agent, and waits until it reaches a server.
-fn joined(servers: &Servers, agent: u64) -> Result<Server> {
+pub fn start_agent(servers: &Servers, agent: u64, dns_port: Option<u16>) -> Result<Server> {
+    // Consul 1.7.3 sometimes panics while it starts.
+    joined(servers, agent, dns_port).or_else(|_| joined(servers, agent, dns_port))
+}
+
+fn joined(servers: &Servers, agent: u64, dns_port: Option<u16>) -> Result<Server> {
     let tokens = format!(r#"agent = "{0}" default = "{0}""#, secret(agent));
     let arguments = [format!("-serf-lan-port={}", free_port()?), servers.join()];
-    let (process, _) = servers.system.start(&format!("agent-{agent}"), &tokens, &arguments)?;
+    let (process, _) =
+        servers.system.start(&format!("agent-{agent}"), &tokens, dns_port, &arguments)?;
     until("an agent", || get(process.http_port, "/v1/catalog/service/consul"))
         .with_context(|| process.log().unwrap_or_default())?;
     Ok(process)

@@ -56,6 +56,12 @@ pub fn node_id(number: u64) -> String {
 
 /// Returns the head and the body of a response. With HTTP/1.0 the body is not in chunks.
 pub fn get(port: u16, path: &str) -> Result<(String, Value)> {
+    let (head, body) = get_text(port, path)?;
+    Ok((head, serde_json::from_str(&body)?))
+}
+
+/// The same with the body as text.
+pub fn get_text(port: u16, path: &str) -> Result<(String, String)> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).context("connect")?;
     stream.set_read_timeout(Some(Duration::from_secs(120)))?;
     stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
@@ -63,7 +69,7 @@ pub fn get(port: u16, path: &str) -> Result<(String, Value)> {
     stream.read_to_string(&mut text).context("receive")?;
     let (head, body) = text.split_once("\r\n\r\n").context("the response has no head")?;
     ensure!(head.get(9..12) == Some("200"), "{path}: {body}");
-    Ok((head.to_ascii_lowercase(), serde_json::from_str(body)?))
+    Ok((head.to_ascii_lowercase(), body.to_owned()))
 }
 
 impl System {
@@ -72,6 +78,7 @@ impl System {
         self,
         name: &str,
         tokens: &str,
+        dns_port: Option<u16>,
         arguments: &[String],
     ) -> Result<(Server, Command)> {
         let mut command = match self {
@@ -84,22 +91,17 @@ impl System {
         let settings = format!(
             r#"disable_update_check = true
             performance {{ raft_multiplier = 1 }}
-            limits {{ rpc_max_conns_per_client = 10000 }}
+            limits {{ rpc_max_conns_per_client = 10000 http_max_conns_per_client = 10000 }}
             acl {{ enabled = true default_policy = "deny" tokens {{ {tokens} }} }}"#
         );
         command
-            .args([
-                "agent",
-                "-bind=127.0.0.1",
-                "-dns-port=-1",
-                "-serf-wan-port=-1",
-                "-retry-interval=1s",
-            ])
+            .args(["agent", "-bind=127.0.0.1", "-serf-wan-port=-1", "-retry-interval=1s"])
             .args(["-log-level=warn", "-node", name, "-hcl", &settings])
             .arg(format!("-data-dir={}", directory.path().join("data").display()))
             .arg(format!("-http-port={http}"))
+            .arg(format!("-dns-port={}", dns_port.map_or(-1, i32::from)))
             .args(arguments);
-        Ok((Server::run(&mut command, directory, http, 0)?, command))
+        Ok((Server::run(&mut command, directory, http, dns_port.unwrap_or(0))?, command))
     }
 }
 
@@ -114,6 +116,11 @@ fn registration(node: u64, service: &str, port: u64) -> String {
 impl Servers {
     /// Starts them, and writes what this many agents need.
     pub fn start(system: System, agents: u64) -> Result<Servers> {
+        Servers::start_with(system, agents, "")
+    }
+
+    /// The same with further configuration in HCL.
+    pub fn start_with(system: System, agents: u64, settings: &str) -> Result<Servers> {
         let gossip = [free_port()?, free_port()?, free_port()?];
         let tokens = format!(r#"master = "{ROOT}" default = "{ROOT}""#);
         let member = |number: usize| {
@@ -121,13 +128,14 @@ impl Servers {
             let arguments = [
                 "-server".to_owned(),
                 "-bootstrap-expect=3".to_owned(),
+                format!("-hcl={settings}\n"),
                 format!("-node-id={}", node_id(u64::from(port) + 1_000_000)),
                 format!("-server-port={port}"),
                 format!("-serf-lan-port={}", gossip[number]),
                 format!("-retry-join=127.0.0.1:{}", gossip[(number + 1) % 3]),
             ];
             let (server, command) =
-                system.start(&format!("server-{number}"), &tokens, &arguments)?;
+                system.start(&format!("server-{number}"), &tokens, None, &arguments)?;
             Ok(Member { server, command, is_running: true, gossip: gossip[number], port })
         };
         let servers =
@@ -173,7 +181,7 @@ impl Servers {
     }
 
     /// The place of the leader, once all agree.
-    fn leader(&self) -> Result<usize> {
+    pub fn leader(&self) -> Result<usize> {
         until("a leader", || {
             let all = self.running().map(|it| Ok(get(it.http_port, "/v1/status/leader")?.1));
             let all = all.collect::<Result<Vec<_>>>()?;

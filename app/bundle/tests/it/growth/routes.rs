@@ -1,6 +1,5 @@
 //! Measures each route of the agent's port that can be read.
 
-use super::SIZES;
 use super::callgrind::{Counter, Span};
 use super::catalog::{MANAGER, others, subjects, unrelated_changes};
 use crate::samples::{SESSION, sample};
@@ -40,7 +39,6 @@ struct Bench<'c> {
     server: TestServer,
     counter: &'c mut Counter,
     turn: usize,
-    is_first_run: bool,
 }
 
 impl Bench<'_> {
@@ -51,10 +49,8 @@ impl Bench<'_> {
     }
 
     async fn measure_read(&mut self, path: &str) -> Reply {
-        if self.is_first_run {
-            // The first request of a process initialises tables and compiles patterns.
-            self.get(path).await;
-        }
+        // The first request initialises tables and compiles patterns.
+        self.get(path).await;
 
         self.counter.mark();
         let reply = self.get(path).await;
@@ -102,7 +98,7 @@ pub fn measure(size: usize, counter: &mut Counter) {
         server.catalog.write(subjects());
         (0..size).for_each(|number| _ = server.catalog.write(others(number)));
 
-        let mut bench = Bench { server, counter, turn: 0, is_first_run: size == SIZES[0] };
+        let mut bench = Bench { server, counter, turn: 0 };
         bench.measure_changes().await;
         let baseline = bench.measure_changes().await;
 

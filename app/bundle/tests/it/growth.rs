@@ -15,6 +15,9 @@ use callgrind::{Counter, Measurement};
 use std::collections::BTreeMap;
 
 /// The rows of each table in the small catalog, and in the large one.
+///
+/// Larger catalogs take too long under callgrind. With these, a scan of less than about 1,000 instructions a row stays
+/// below the limits: `catalog/nodes?node-meta` is such a scan.
 const SIZES: [usize; 2] = [30, 300];
 
 /// Trees get deeper, so a lookup may cost this much more.

@@ -8,9 +8,8 @@ pub struct Exception {
 
 pub const ROUTES: &[Exception] = &[
     Exception {
-        reason: "a filter or metadata can select by any field, so no index fits; a waiter is paced",
+        reason: "a filter can select by any field, so no index fits; a waiter is paced",
         cases: &[
-            "/v1/catalog/nodes?node-meta=rack:r1",
             "/v1/catalog/services?filter=ServicePort%3D%3D80",
             "waiting at /v1/catalog/services?filter=ServicePort%3D%3D80",
         ],

@@ -66,24 +66,24 @@ fn judge(measurements: Vec<Measurement>, exceptions: &[exceptions::Exception]) {
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
-#[test]
-#[ignore = "takes minutes; `make growth` runs it"]
-fn the_cost_of_each_route_grows_only_with_its_response() {
-    let measure =
-        |counter: &mut Counter| SIZES.iter().for_each(|size| routes::measure(*size, counter));
-    if let Some(measurements) = callgrind::run(measure) {
-        judge(measurements, exceptions::ROUTES);
+/// Measures all cases in both catalogs, and judges them.
+fn check(measure: fn(usize, &mut Counter), exceptions: &[exceptions::Exception]) {
+    let in_both = |counter: &mut Counter| SIZES.iter().for_each(|size| measure(*size, counter));
+    if let Some(measurements) = callgrind::run(in_both) {
+        judge(measurements, exceptions);
     }
 }
 
 #[test]
 #[ignore = "takes minutes; `make growth` runs it"]
+fn the_cost_of_each_route_grows_only_with_its_response() {
+    check(routes::measure, exceptions::ROUTES);
+}
+
+#[test]
+#[ignore = "takes minutes; `make growth` runs it"]
 fn the_cost_of_each_kind_of_name_grows_only_with_its_response() {
-    let measure =
-        |counter: &mut Counter| SIZES.iter().for_each(|size| names::measure(*size, counter));
-    if let Some(measurements) = callgrind::run(measure) {
-        judge(measurements, &[]);
-    }
+    check(names::measure, &[]);
 }
 
 #[test]

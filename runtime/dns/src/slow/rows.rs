@@ -59,7 +59,7 @@ impl Cost {
             return Ok(Cost::of_part(table, view, &part));
         }
 
-        // A search for proxies reads the instances of all services.
+        // A search for proxies reads all instances of the mesh.
         let is_large =
             query.service.connect || Part::Service(query.service_key().service).is_large(view);
         Ok(if is_large { Cost::Execution } else { Cost::Small })
@@ -121,7 +121,8 @@ impl Slow {
         let (table, reader) = self.site(datacenter);
         let attempt = |view: Arc<View>| {
             let cost = Cost::of_part(table, &view, &part);
-            let (table, part) = (Arc::clone(table), part.clone());
+            let table = Arc::clone(table);
+            let part = part.clone();
             async move {
                 self.lanes.run(cost, move || table.with_part_of(&view, &part)).await.transpose()
             }
@@ -149,7 +150,8 @@ impl Slow {
         let attempt = |view: Arc<View>| {
             let cost = Cost::of_query(table, &view, &request);
             let base = rows.clone().unwrap_or_else(|| EncodedView::clone(&table.load()));
-            let (table, request) = (Arc::clone(table), request.clone());
+            let table = Arc::clone(table);
+            let request = request.clone();
             async move {
                 self.lanes
                     .run(cost?, move || table.with_query(&view, &base, &request))

@@ -28,7 +28,8 @@ impl Rig {
     }
 
     fn store(&self, path: &str, query: &str, acl: Acl, key: &str, body: &str) {
-        let (query, audience) = (Query::parse(query).unwrap(), audience(acl));
+        let query = Query::parse(query).unwrap();
+        let audience = audience(acl);
         let key_of = ReadKey { path, query: &query, ignored: &IGNORED, audience };
         let (since, at) = (self.marks.shown(), self.at());
         let watches = vec![watch(key)];
@@ -45,7 +46,8 @@ impl Rig {
     }
 
     fn read(&self, path: &str, query: &str, acl: Acl) -> Option<Bytes> {
-        let (query, audience) = (Query::parse(query).unwrap(), audience(acl));
+        let query = Query::parse(query).unwrap();
+        let audience = audience(acl);
         let key = ReadKey { path, query: &query, ignored: &IGNORED, audience };
         match self.cache.find_read(&key, &self.marks, self.at())?.body {
             Body::Json(text) => Some(text),
@@ -95,7 +97,9 @@ fn a_change_of_a_key_invalidates_the_response() {
 fn a_view_that_replaces_all_rows_invalidates_responses_at_the_same_index() {
     let rig = Rig::of(1 << 20);
     rig.store("/a", "", Acl::Off, "k", "one");
-    let (query, audience, at) = (Query::default(), audience(Acl::Off), rig.at());
+    let query = Query::default();
+    let audience = audience(Acl::Off);
+    let at = rig.at();
     let key = ReadKey { path: "/a", query: &query, ignored: &IGNORED, audience };
     assert!(rig.cache.find_read(&key, &rig.marks, at).is_some());
     rig.marks.publish(&Touched::everything(), || {});

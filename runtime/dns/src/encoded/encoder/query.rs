@@ -175,7 +175,8 @@ impl Encoder {
         selection: &QuerySelection,
         offers: Vec<Offer<'v>>,
     ) -> Vec<Draft> {
-        // One by one, because of many withheld instances only the first get a cause. Those may be removed later.
+        // Each instance is judged alone. In one call only the first withheld instances would get a cause, and no row could
+        // explain an empty response once those were removed.
         let judged = offers
             .into_iter()
             .flat_map(|offer| selection.criteria.judge(&encoded.view, vec![offer]));

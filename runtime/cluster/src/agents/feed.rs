@@ -6,6 +6,7 @@ use super::dispatch::Subscription;
 use super::encoded::Parts;
 use super::presented::Presented;
 use super::sender::Sender;
+use super::turns::Ticket;
 use crate::protocol::agents::{Cause, Failure, Follow, MAX_SHOWN, Response, decode_interests};
 use bytes::{Buf, Bytes};
 use catalog::{Changes, Interest, Interests, KvRowKey, Position, Topic, View, Visibility};
@@ -42,6 +43,8 @@ pub(super) struct Feed {
     /// The changes that the agent has yet to request.
     pub unsent: Parts,
     pub permit: Option<OwnedSemaphorePermit>,
+    /// Its place in the queue for fetches, while the rows that it wants are deferred.
+    pub ticket: Option<Ticket>,
     pub used: Instant,
 }
 
@@ -116,6 +119,7 @@ impl Feed {
             sent: None,
             unsent,
             permit: None,
+            ticket: None,
             used: Instant::now(),
         }
     }

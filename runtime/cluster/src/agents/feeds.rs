@@ -3,25 +3,29 @@
 //! An agent has one request at a time, with its position. The server responds when a row of its interests has changed,
 //! or after [`HEARTBEAT`].
 
+mod fetch;
+
 use super::dispatch::Dispatcher;
 use super::encoded::{Encoded, Parts};
-use super::feed::{Feed, Step, no_feed};
+use super::feed::{Feed, no_feed};
+use super::log_state::LogState;
 use super::pace::Pace;
 use super::sender::Sender;
+use super::turns::Turns;
 use crate::protocol::agents::{
-    Cause, Failure, Follow, HEARTBEAT, LARGE_BYTES, Relayed, Response, Server, decode_interests,
+    Cause, Failure, Follow, HEARTBEAT, Relayed, Response, Server, decode_interests,
     encode_interests, millis,
 };
 use crate::protocol::conditions::follower_key;
 use bytes::Bytes;
-use catalog::{Interest, Interests, Position, format};
-use consensus::Consensus;
+use catalog::{Interests, Position};
+use fetch::{Delivery, Serving};
 use model::Index;
 use rutter_core::{Consistency, Reader, TokenInUse};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// How long a request waits for the leader's confirmation or for an index, or three round trips. The agent's other
@@ -46,13 +50,13 @@ const MAX_AGENTS: usize = 100_000;
 
 /// How many agents get all rows of interests at a time: small ones, and large ones. The latter keep their permits until
 /// they have all pages.
-const FETCHES: usize = 2;
+pub(super) const FETCHES: usize = 2;
 const LARGE_FETCHES: usize = 4;
 
 /// The feeds of a server.
 pub(crate) struct Feeds {
     reader: Arc<dyn Reader>,
-    consensus: Consensus,
+    log: Box<dyn LogState>,
     dispatcher: Arc<Dispatcher>,
     encoded: Encoded,
     pace: Pace,
@@ -62,37 +66,24 @@ pub(crate) struct Feeds {
     feeds: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<Feed>>>>,
     /// The same agents for operators, because a feed is locked while it waits.
     subscribers: Mutex<HashMap<u64, Subscriber>>,
-    fetches: Arc<Semaphore>,
+    pub(super) fetches: Turns,
     large_fetches: Arc<Semaphore>,
 }
 
-/// A request for all rows of some interests.
-struct Fetch {
-    step: Step,
-    held: Interests,
-    wanted: Vec<Interest>,
-    /// Those that were wanted, and are above the agent's limit.
-    refused: Vec<Interest>,
-}
-
 impl Feeds {
-    pub fn new(reader: Arc<dyn Reader>, consensus: Consensus) -> Feeds {
-        let [fetches, large_fetches] =
-            [FETCHES, LARGE_FETCHES].map(|n| Arc::new(Semaphore::new(n)));
-        let (dispatcher, started) = (Dispatcher::new(Arc::clone(&reader)), Instant::now());
-        let (encoded, pace, servers, feeds, subscribers) = Default::default();
+    pub fn new(reader: Arc<dyn Reader>, log: impl LogState + 'static) -> Feeds {
         Feeds {
+            dispatcher: Dispatcher::new(Arc::clone(&reader)),
             reader,
-            consensus,
-            dispatcher,
-            encoded,
-            pace,
-            servers,
-            started,
-            feeds,
-            subscribers,
-            fetches,
-            large_fetches,
+            log: Box::new(log),
+            encoded: Encoded::default(),
+            pace: Pace::default(),
+            servers: Mutex::default(),
+            started: Instant::now(),
+            feeds: Mutex::default(),
+            subscribers: Mutex::default(),
+            fetches: Turns::new(FETCHES),
+            large_fetches: Arc::new(Semaphore::new(LARGE_FETCHES)),
         }
     }
 
@@ -132,7 +123,7 @@ impl Feeds {
 
     /// For ever: wakes the agents that changes concern.
     pub async fn dispatch(self: Arc<Self>) {
-        self.dispatcher.run(self.consensus.leadership()).await;
+        self.dispatcher.run(self.log.leadership()).await;
     }
 
     /// For ever: forgets the feeds of agents that have gone.
@@ -173,8 +164,10 @@ impl Feeds {
         let feed = self.feed(request.agent, request.is_first.then_some(sender))?;
         let mut feed = feed.lock().await;
         if request.is_first {
-            let cluster = self.consensus.status().cluster_id.filter(|_| self.reader.is_complete());
-            let cluster = cluster.ok_or_else(|| unavailable("the server has no cluster yet"))?;
+            let cluster = match self.log.cluster_id() {
+                Some(cluster) if self.reader.is_complete() => cluster,
+                _ => return Err(unavailable("the server has no cluster yet")),
+            };
             feed.cluster = Bytes::copy_from_slice(&cluster.to_be_bytes());
         }
         let cluster = feed.cluster.clone();
@@ -183,18 +176,11 @@ impl Feeds {
         feed.update(&request, from, sender)?;
         feed.presented.update(&request, failovers)?;
         let is_confirmed = self.catch_up(&request, from).await?;
-        let (wanted, stated) = (decode_interests(&request.wanted)?, (from, request.visibility));
-        let changes = match wanted.is_empty() {
-            true => self.next_changes(&mut feed, sender, stated, &request).await?,
-            false => None,
-        };
-        let refused;
-        (feed.unsent, refused) = match changes {
-            Some(changes) => (changes, Vec::new()),
-            None => {
-                Box::pin(self.fetch(&mut feed, sender, stated, (wanted, request.max_bytes))).await?
-            }
-        };
+
+        let serving = Serving { feed: &mut feed, sender, request: &request, from };
+        let delivery = self.deliver(serving).await?;
+        feed.unsent = delivery.changes;
+
         if request.is_first
             || request.configured.is_some()
             || ![&request.wanted, &request.added, &request.released].iter().all(|it| it.is_empty())
@@ -207,11 +193,11 @@ impl Feeds {
             );
         }
         let is_led_alike = !feed.leadership.borrow_and_update().has_changed();
-        let large = encode_interests(&refused);
         Ok(Response {
             is_confirmed,
             cluster,
-            large,
+            large: encode_interests(&delivery.too_large),
+            deferred: encode_interests(&delivery.deferred),
             ..self.with_state(feed.page(), request.waits && is_led_alike)
         })
     }
@@ -237,14 +223,13 @@ impl Feeds {
         if feeds.len() >= MAX_AGENTS {
             return Err(unavailable(format!("the server has {MAX_AGENTS} agents; add a server")));
         }
-        let feed =
-            Feed::new(self.dispatcher.subscribe(), &sender.name, self.consensus.leadership());
+        let feed = Feed::new(self.dispatcher.subscribe(), &sender.name, self.log.leadership());
         Ok(Arc::clone(feeds.entry(agent).or_insert(Arc::new(feed.into()))))
     }
 
     /// Waits until this server has what the agent has seen. Returns whether the leader has confirmed its view.
     async fn catch_up(&self, request: &Follow, from: Position) -> Result<bool, Failure> {
-        let (reader, limit) = (&*self.reader, CATCH_UP_LIMIT.max(self.consensus.heartbeat() * 3));
+        let (reader, limit) = (&*self.reader, CATCH_UP_LIMIT.max(self.log.heartbeat() * 3));
         let seen = from.index.max(Index(request.at_least));
         let is_behind = || reader.view().index() < seen;
         if is_behind() {
@@ -264,34 +249,43 @@ impl Feeds {
         }
     }
 
+    async fn deliver(&self, mut serving: Serving<'_>) -> Result<Delivery, Failure> {
+        let wanted = decode_interests(&serving.request.wanted)?;
+        if wanted.is_empty()
+            && let Some(changes) = self.next_changes(&mut serving).await?
+        {
+            return Ok(Delivery { changes, ..Delivery::default() });
+        }
+
+        // Boxed, because each of thousands of waiting requests would otherwise have room for it.
+        Box::pin(self.fetch(serving, wanted)).await
+    }
+
     /// The changes since a position; `None` if more than the history must be read for them.
-    async fn next_changes(
-        &self,
-        feed: &mut Feed,
-        sender: &Sender,
-        stated: (Position, u64),
-        request: &Follow,
-    ) -> Result<Option<Parts>, Failure> {
-        let is_short = request.max_bytes.is_none() || feed.subscription.is_lazy();
+    async fn next_changes(&self, serving: &mut Serving<'_>) -> Result<Option<Parts>, Failure> {
+        let is_short = serving.request.max_bytes.is_none() || serving.feed.subscription.is_lazy();
         let deadline = self.on_grid(if is_short { SHORT_HEARTBEAT } else { HEARTBEAT });
+
         loop {
-            let is_led_alike = matches!(feed.leadership.has_changed(), Ok(false));
-            let waits = request.waits && is_led_alike && Instant::now() < deadline;
-            let step = feed.step(stated, sender)?;
+            let is_led_alike = matches!(serving.feed.leadership.has_changed(), Ok(false));
+            let waits = serving.request.waits && is_led_alike && Instant::now() < deadline;
+
+            let step = serving.step()?;
             if !waits || !step.is_empty() {
                 if !step.continues() {
                     return Ok(None);
                 }
-                let changes = step.changes(&feed.interests, &[]);
+                let changes = step.changes(&serving.feed.interests, &[]);
                 if !waits || !changes.is_empty() {
-                    feed.send(&step);
+                    serving.feed.send(&step);
                     return Ok(Some(self.encoded.encode(changes)));
                 }
             }
-            feed.skip(step, stated);
+
+            serving.skip(step);
             tokio::select! {
                 biased;
-                () = feed.subscription.woken() => {}
+                () = serving.feed.subscription.woken() => {}
                 () = sleep_until(deadline) => {}
             }
         }
@@ -303,41 +297,11 @@ impl Feeds {
         self.started + Duration::from_millis(end - end % HEARTBEAT_GRID_MS)
     }
 
-    /// Collects and encodes all rows of interests, on a thread that may block. Also returns those that are too large.
-    async fn fetch(
-        &self,
-        feed: &mut Feed,
-        sender: &Sender,
-        stated: (Position, u64),
-        (wanted, max_bytes): (Vec<Interest>, Option<u64>),
-    ) -> Result<(Parts, Vec<Interest>), Failure> {
-        let permit = Arc::clone(&self.fetches).acquire_owned().await.ok();
-        let held = feed.interests.clone();
-        feed.add(&wanted);
-        let mut fetch =
-            Fetch { step: feed.step(stated, sender)?, held, wanted, refused: Vec::new() };
-        let measure = move || (fetch.is_small(max_bytes).then(|| fetch.encode()), fetch);
-        let (small, mut fetch) = blocking(permit, measure).await?.0;
-        fetch.refused.retain(|interest| !fetch.held.contains(interest));
-        feed.release(&fetch.refused);
-        let refused = std::mem::take(&mut fetch.refused);
-        if let Some(small) = small {
-            feed.send(&fetch.step);
-            return Ok((small, refused));
-        }
-        let permit = Arc::clone(&self.large_fetches).acquire_owned().await.ok();
-        fetch.step = feed.step(stated, sender)?;
-        feed.send(&fetch.step);
-        let large;
-        (large, feed.permit) = blocking(permit, move || fetch.encode()).await?;
-        Ok((large, refused))
-    }
-
     /// Adds what this server knows of the leader and the other servers.
     fn with_state(&self, response: Response, may_be_old: bool) -> Response {
         let mut known = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
         known.take_if(|(at, _)| !may_be_old || at.elapsed() > SERVERS_AGE);
-        let servers = known.get_or_insert_with(|| (Instant::now(), self.read_servers())).1.clone();
+        let servers = known.get_or_insert_with(|| (Instant::now(), self.log.servers())).1.clone();
         drop(known);
         let leadership = self.reader.leadership();
         Response {
@@ -348,53 +312,9 @@ impl Feeds {
         }
     }
 
-    fn read_servers(&self) -> Vec<Server> {
-        let status = self.consensus.status();
-        let server = |has_vote| {
-            move |one: consensus::Server| Server {
-                address: one.address,
-                has_vote,
-                ..Server::default()
-            }
-        };
-        let voters = status.voters.into_iter().map(server(true));
-        voters.chain(status.learners.into_iter().map(server(false))).collect()
-    }
-
     fn lock(&self) -> MutexGuard<'_, HashMap<u64, Arc<tokio::sync::Mutex<Feed>>>> {
         self.feeds.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-impl Fetch {
-    /// Refuses the wanted interests above a limit. Returns whether the rest has no large one.
-    fn is_small(&mut self, max_bytes: Option<u64>) -> bool {
-        let Step { view, visibility, .. } = &self.step;
-        let exceeds =
-            |interest: &Interest, limit| view.size_of(interest, Some(visibility), limit) > limit;
-        let mut is_small = true;
-        self.refused.extend(self.wanted.extract_if(.., |interest| {
-            let is_large = exceeds(interest, LARGE_BYTES);
-            let is_refused =
-                is_large && max_bytes.is_some_and(|max| max < u64::MAX && exceeds(interest, max));
-            is_small &= is_refused || !is_large;
-            is_refused
-        }));
-        is_small && !(self.step.is_whole() && self.held.iter().any(|it| exceeds(it, LARGE_BYTES)))
-    }
-
-    fn encode(&self) -> Parts {
-        [Bytes::new(), format::encode_changes(&self.step.changes(&self.held, &self.wanted)).into()]
-    }
-}
-
-/// Does work on a thread that may block. The permit lasts until its end, also if the request is cancelled.
-async fn blocking<T: Send + 'static>(
-    permit: Option<OwnedSemaphorePermit>,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<(T, Option<OwnedSemaphorePermit>), Failure> {
-    let done = tokio::task::spawn_blocking(move || (work(), permit)).await;
-    done.map_err(|error| unavailable(error.to_string()))
 }
 
 fn unavailable(text: impl Into<String>) -> Failure {

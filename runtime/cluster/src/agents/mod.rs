@@ -7,7 +7,7 @@
 //! | what is done for it | `execute`, `relay`, `leases` |
 //! | the requests for rows and changes; what is remembered of one agent; which rows it gets | `feeds`; `feed`; `presented` |
 //! | which agents a change concerns; its bytes, which they share | `dispatch`; `encoded` |
-//! | how many agents may begin to follow in a second | `pace` |
+//! | how many agents may begin to follow in a second; how many get rows at a time | `pace`; `turns` |
 //! | what operators are shown | `findings` |
 //! | the other end | `client/` |
 //!
@@ -21,11 +21,13 @@ mod feed;
 mod feeds;
 pub(crate) mod findings;
 mod leases;
+mod log_state;
 mod pace;
 mod permissions;
 mod presented;
 mod relay;
 mod sender;
+mod turns;
 mod writes;
 
 use crate::backups::ServerBackups;
@@ -168,5 +170,7 @@ fn topic(operation: &Operation) -> Option<Topic> {
     }
 }
 
+#[cfg(test)]
+mod sim;
 #[cfg(test)]
 mod tests;

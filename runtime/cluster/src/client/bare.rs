@@ -2,7 +2,7 @@
 
 use super::cache::Cache;
 use super::link::{Link, Route};
-use super::replicator::Replicator;
+use super::replicator::{Replicator, random};
 use super::tokens::Presenter;
 use super::{Shared, access};
 use crate::machine::Published;
@@ -57,20 +57,41 @@ pub struct BareClient {
 impl BareClient {
     /// Must be called within a tokio runtime.
     pub fn start(options: BareOptions) -> BareClient {
-        let BareOptions { node, datacenter, members, tokens, pinned } = options;
         let identity = Identity {
-            datacenter,
-            node: node.id.unwrap_or_default().as_u128(),
+            datacenter: options.datacenter.clone(),
+            node: options.node.id.unwrap_or_default().as_u128(),
             ..Identity::default()
         };
         let peers = Peers::quiet(Secrets::default().with_identity(move || identity.clone()));
-        let link =
-            Link::new(Route::Direct(peers), Presenter::new(node.name.as_str(), Some(tokens)), None);
+
+        BareClient::with_route(options, Route::Direct(peers), Duration::from_secs(3600), random())
+    }
+
+    /// An agent on a simulated network, which releases rows that nobody has read for `idle_time`.
+    #[cfg(test)]
+    pub(crate) fn simulated(
+        options: BareOptions,
+        network: Arc<dyn super::SimulatedNetwork>,
+        idle_time: Duration,
+        seed: u64,
+    ) -> BareClient {
+        BareClient::with_route(options, Route::Simulated(network), idle_time, seed)
+    }
+
+    fn with_route(
+        options: BareOptions,
+        route: Route,
+        idle_time: Duration,
+        seed: u64,
+    ) -> BareClient {
+        let BareOptions { node, members, tokens, pinned, .. } = options;
+        let link = Link::new(route, Presenter::new(node.name.as_str(), Some(tokens)), None);
         let published = Arc::new(Published::new(Acl::Off, Vec::new(), Waiters::default()));
         let cache = Cache::new(Acl::Off, Arc::clone(&published), pinned, u64::MAX / 2);
         let shared = Shared::new(node, published, cache, link, None);
+
         let replicator =
-            Replicator::new(Arc::clone(&shared), members.0.subscribe(), Duration::from_secs(3600));
+            Replicator::seeded(Arc::clone(&shared), members.0.subscribe(), idle_time, seed);
         BareClient {
             access: access(&shared),
             replicator: tokio::spawn(replicator.run()),
@@ -85,7 +106,7 @@ impl Drop for BareClient {
     }
 }
 
-fn server((id, address): (u128, SocketAddr)) -> Member {
+pub(super) fn server((id, address): (u128, SocketAddr)) -> Member {
     let mut tags =
         Tags::from([("role".into(), "consul".into()), ("port".into(), address.port().to_string())]);
     ServerTags::default().add_to(&mut tags);

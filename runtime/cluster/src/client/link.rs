@@ -54,6 +54,18 @@ pub(super) enum Route {
     Direct(Peers),
     /// Through this agent's own server, to the datacenter with this name.
     Through(std::sync::Arc<super::Shared>, String),
+    #[cfg(test)]
+    Simulated(std::sync::Arc<dyn SimulatedNetwork>),
+}
+
+/// Carries a request to a server of the same process, and its response back.
+#[cfg(test)]
+pub(crate) trait SimulatedNetwork: Send + Sync {
+    fn call(
+        &self,
+        server: &Target,
+        request: bytes::Bytes,
+    ) -> rutter_core::BoxFuture<'_, Result<Response, Failure>>;
 }
 
 /// What the last response of a server said.
@@ -121,6 +133,10 @@ impl Round {
         // A caller may have given up.
         self.waiting.into_iter().for_each(|waiting| _ = waiting.send(reached));
     }
+}
+
+fn too_slow() -> Failure {
+    Failure::new(Cause::Unknown, "the server did not respond in time")
 }
 
 impl Link {
@@ -240,6 +256,11 @@ impl Link {
     ) -> Result<Response, Failure> {
         let peers = match &self.route {
             Route::Direct(peers) => peers,
+            #[cfg(test)]
+            Route::Simulated(network) => {
+                let response = timeout(limit, network.call(server, request)).await;
+                return response.map_err(|_elapsed| too_slow())?;
+            }
             Route::Through(home, datacenter) => {
                 use crate::protocol::federation::{Operation::Relay as Relayed, Relay, Request};
                 let own = home.link.contact.borrow().server.clone();
@@ -269,9 +290,7 @@ impl Link {
                     _ => Failure::new(Cause::Unknown, error.to_string()),
                 });
             }
-            Err(_) => {
-                return Err(Failure::new(Cause::Unknown, "the server did not respond in time"));
-            }
+            Err(_elapsed) => return Err(too_slow()),
         };
         let response = Response::decode(bytes);
         let mut response =

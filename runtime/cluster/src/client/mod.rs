@@ -7,7 +7,7 @@
 //! | which rows are held, and for how long | `cache` |
 //! | how they stay up to date | `replicator`, `exchange`; the server's end is `agents/` |
 //! | which interests are large; how they are fetched | `large`; `transfer` |
-//! | which server is used, and what is known of it | `servers`, `link` |
+//! | which server is used and when it is left; what is known of it | `follower`, `servers`, `patience`; `link` |
 //! | reads, and writes | `reader`, `writer` |
 //! | the tokens that decide which rows it gets; requests for which it lacks them | `tokens`; `api` |
 //! | the same parts for another datacenter | `site` |
@@ -24,6 +24,7 @@ mod backups;
 mod bare;
 mod cache;
 mod exchange;
+mod follower;
 mod large;
 mod link;
 mod log_servers;
@@ -72,6 +73,9 @@ use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
 pub use bare::{BareClient, BareMembers, BareOptions};
+
+#[cfg(test)]
+pub(crate) use link::SimulatedNetwork;
 
 /// A running client agent. Cloning shares it.
 #[derive(Clone)]

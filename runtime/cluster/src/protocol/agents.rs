@@ -192,6 +192,9 @@ pub(crate) struct Follow {
     /// What each of the `configured` tokens is used for. Older versions do not say.
     #[prost(string, repeated, tag = "21")]
     pub purposes: Vec<String>,
+    /// Whether the server may leave wanted interests for a later request, so that they do not delay changes.
+    #[prost(bool, tag = "22")]
+    pub may_defer: bool,
 }
 
 impl Follow {
@@ -294,6 +297,9 @@ pub(crate) struct Response {
     pub keeps_roots: bool,
     #[prost(bool, tag = "17")]
     pub adds_roots: bool,
+    /// With changes: the wanted interests that were not added, and that the agent must request again.
+    #[prost(bytes = "vec", repeated, tag = "18")]
+    pub deferred: Vec<Vec<u8>>,
 }
 
 impl Response {

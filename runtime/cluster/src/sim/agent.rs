@@ -1,5 +1,5 @@
 //! The writes of a client agent: its choice of a server, the check at the beginning of its connection, and the server's
-//! relay. The rest of an agent needs tokio's timers, and is tested with real processes.
+//! relay. `agents/sim` simulates how agents follow.
 
 use super::clients::put;
 use super::server::Server;

@@ -1,0 +1,212 @@
+//! Sends an agent all rows of interests, without delaying the changes of the rows that it has.
+//!
+//! Collecting rows takes time, so only a few agents are served at once. An agent whose rows change while it is in that queue
+//! gets the changes first and keeps its place. One response has at most about [`LARGE_BYTES`] of new rows, and the agent
+//! requests the rest again.
+
+use super::{Feeds, unavailable};
+use crate::agents::encoded::Parts;
+use crate::agents::feed::{Feed, Step};
+use crate::agents::sender::Sender;
+use crate::agents::turns::Turn;
+use crate::protocol::agents::{Failure, Follow, LARGE_BYTES};
+use bytes::Bytes;
+use catalog::{Interest, Interests, Position, format};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long an agent stays in the queue although it has changes. Otherwise one whose rows change all the time would never
+/// be there when its turn comes.
+const LEAST_WAIT: Duration = Duration::from_millis(5);
+
+/// What an agent is sent.
+#[derive(Default)]
+pub(super) struct Delivery {
+    pub changes: Parts,
+    /// The wanted interests that are above the agent's limit.
+    pub too_large: Vec<Interest>,
+    /// The wanted interests that it must request again.
+    pub deferred: Vec<Interest>,
+}
+
+/// One request of an agent, with its feed.
+pub(super) struct Serving<'r> {
+    pub feed: &'r mut Feed,
+    pub sender: &'r Sender,
+    pub request: &'r Follow,
+    /// The position that the agent has stated, if it is from this cluster.
+    pub from: Position,
+}
+
+/// What an agent in the queue gets first.
+enum Awaited {
+    Turn(Turn),
+    Changes(Parts),
+}
+
+/// The rows to collect.
+struct Fetch {
+    step: Step,
+    held: Interests,
+    wanted: Vec<Interest>,
+    too_large: Vec<Interest>,
+    deferred: Vec<Interest>,
+}
+
+impl Serving<'_> {
+    /// The way from the agent's rows to the newest view.
+    pub fn step(&mut self) -> Result<Step, Failure> {
+        self.feed.step((self.from, self.request.visibility), self.sender)
+    }
+
+    /// Notes that a step has nothing for the agent.
+    pub fn skip(&mut self, step: Step) {
+        self.feed.skip(step, (self.from, self.request.visibility));
+    }
+
+    /// A first request has no changes to deliver but those that come with its rows.
+    fn may_defer(&self) -> bool {
+        self.request.may_defer && !self.request.is_first
+    }
+}
+
+impl Feeds {
+    /// Collects and encodes all rows of interests, on a thread that may block.
+    pub(super) async fn fetch(
+        &self,
+        mut serving: Serving<'_>,
+        wanted: Vec<Interest>,
+    ) -> Result<Delivery, Failure> {
+        let turn = match self.await_turn(&mut serving).await? {
+            Awaited::Turn(turn) => turn,
+            Awaited::Changes(changes) => {
+                return Ok(Delivery { changes, deferred: wanted, ..Delivery::default() });
+            }
+        };
+        serving.feed.ticket = None;
+
+        let held = serving.feed.interests.clone();
+        serving.feed.add(&wanted);
+        let step = serving.step()?;
+        let mut fetch = Fetch { step, held, wanted, too_large: Vec::new(), deferred: Vec::new() };
+
+        let max_bytes = serving.request.max_bytes;
+        let may_defer = serving.may_defer();
+        let (small, mut fetch) = blocking(move || {
+            let small = fetch.select(max_bytes, may_defer).then(|| fetch.encode());
+            // The turn lasts as long as the work, also if the request is cancelled.
+            drop(turn);
+            (small, fetch)
+        })
+        .await?;
+
+        let too_large = std::mem::take(&mut fetch.too_large);
+        let deferred = std::mem::take(&mut fetch.deferred);
+        let omitted = too_large.iter().chain(&deferred).filter(|it| !fetch.held.contains(it));
+        serving.feed.release(&Vec::from_iter(omitted.cloned()));
+
+        let changes = match small {
+            Some(changes) => {
+                serving.feed.send(&fetch.step);
+                changes
+            }
+            None => self.fetch_large(serving, fetch).await?,
+        };
+        Ok(Delivery { changes, too_large, deferred })
+    }
+
+    async fn await_turn(&self, serving: &mut Serving<'_>) -> Result<Awaited, Failure> {
+        let ticket = *serving.feed.ticket.get_or_insert_with(|| self.fetches.ticket());
+        let mut turn = pin!(self.fetches.wait(ticket));
+        if let Ok(turn) = timeout(LEAST_WAIT, &mut turn).await {
+            return Ok(Awaited::Turn(turn));
+        }
+
+        // A writer or a consistent reader waits for a response even if no row has changed.
+        let is_awaited = serving.request.confirms || serving.request.at_least > 0;
+        while serving.may_defer() {
+            let step = serving.step()?;
+            if !step.continues() {
+                // After new permissions or a restore, the changes themselves are a fetch.
+                break;
+            }
+
+            let changes = step.changes(&serving.feed.interests, &[]);
+            if is_awaited || !changes.is_empty() {
+                serving.feed.send(&step);
+                return Ok(Awaited::Changes(self.encoded.encode(changes)));
+            }
+
+            serving.skip(step);
+            tokio::select! {
+                biased;
+                turn = &mut turn => return Ok(Awaited::Turn(turn)),
+                () = serving.feed.subscription.woken() => {}
+            }
+        }
+
+        Ok(Awaited::Turn(turn.await))
+    }
+
+    /// The agent keeps its permit until it has all pages, which bounds the memory of such responses.
+    async fn fetch_large(
+        &self,
+        mut serving: Serving<'_>,
+        mut fetch: Fetch,
+    ) -> Result<Parts, Failure> {
+        let permit = Arc::clone(&self.large_fetches).acquire_owned().await.ok();
+        fetch.step = serving.step()?;
+        serving.feed.send(&fetch.step);
+
+        let (changes, permit) = blocking(move || (fetch.encode(), permit)).await?;
+        serving.feed.permit = permit;
+        Ok(changes)
+    }
+}
+
+impl Fetch {
+    /// Decides which of the wanted interests are sent now. Returns whether the response has no large one.
+    fn select(&mut self, max_bytes: Option<u64>, may_defer: bool) -> bool {
+        let Step { view, visibility, .. } = &self.step;
+        let size_of = |interest: &Interest, limit| view.size_of(interest, Some(visibility), limit);
+        let exceeds_max = |interest: &Interest| {
+            max_bytes.is_some_and(|max| max < u64::MAX && size_of(interest, max) > max)
+        };
+
+        let mut is_small = true;
+        let mut bytes = 0;
+        for interest in std::mem::take(&mut self.wanted) {
+            if may_defer && bytes >= LARGE_BYTES {
+                self.deferred.push(interest);
+                continue;
+            }
+
+            let size = size_of(&interest, LARGE_BYTES);
+            if size > LARGE_BYTES && exceeds_max(&interest) {
+                self.too_large.push(interest);
+                continue;
+            }
+
+            is_small &= size <= LARGE_BYTES;
+            bytes += size;
+            self.wanted.push(interest);
+        }
+
+        let resends_large = || self.held.iter().any(|it| size_of(it, LARGE_BYTES) > LARGE_BYTES);
+        is_small && !(self.step.is_whole() && resends_large())
+    }
+
+    fn encode(&self) -> Parts {
+        let changes = self.step.changes(&self.held, &self.wanted);
+        [Bytes::new(), format::encode_changes(&changes).into()]
+    }
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Failure> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|error| unavailable(error.to_string()))
+}

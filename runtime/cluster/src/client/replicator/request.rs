@@ -1,0 +1,290 @@
+//! One request for changes: what it states, and what its response does to the agent's rows.
+
+use super::Replicator;
+use crate::client::cache::Cache;
+use crate::client::exchange::{self, FETCH_LIMIT};
+use crate::client::follower::{Attempt, Exchange, Resend};
+use crate::client::link::Round;
+use crate::client::{Shared, cluster_id};
+use crate::protocol::agents::{
+    Cause, Failure, Follow, HEARTBEAT, LARGE_BYTES, Operation, Response, decode_interests,
+    encode_interests,
+};
+use crate::protocol::federation::millis;
+use catalog::Interest;
+use model::Timestamp;
+use net::peers::Target;
+use rutter_core::Consistency;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, SystemTime};
+use tokio::time::Instant;
+use tracing::{debug, info};
+
+/// How long a server may take for changes. One that does not even answer the connection's pings is given up sooner.
+const CHANGES_LIMIT: Duration = HEARTBEAT.saturating_add(Duration::from_secs(4));
+
+/// A request that is ready to be sent.
+struct Prepared {
+    request: Follow,
+    /// The interests whose rows it requests.
+    wanted: Vec<Interest>,
+}
+
+impl Replicator {
+    /// Sends one request, and applies its response.
+    pub(super) async fn exchange(&mut self, attempt: &Attempt) -> Exchange {
+        let peer = &attempt.server.address;
+        let exchange = match self.try_exchange(attempt).await {
+            Ok(exchange) => exchange,
+            Err(failure) if failure.cause() == Cause::NoFeed => Exchange::Resend(Resend::Forgotten),
+            Err(failure) => Exchange::Failed(failure.text),
+        };
+
+        match &exchange {
+            Exchange::Failed(error) => debug!(peer, error, "server not followed"),
+            Exchange::Resend(reason) => debug!(peer, %reason, "first request sent again"),
+            Exchange::Applied { .. } | Exchange::Cancelled => {}
+        }
+        exchange
+    }
+
+    async fn try_exchange(&mut self, attempt: &Attempt) -> Result<Exchange, Failure> {
+        let Prepared { request, mut wanted } = self.prepare(attempt.is_first).await;
+        let mut response = match self.send(&attempt.server, request).await {
+            None => return Ok(Exchange::Cancelled),
+            Some(Ok(response)) => response,
+            Some(Err(failure)) => {
+                if failure == Failure::too_new() && self.drop_names(&wanted).await {
+                    return Ok(Exchange::Resend(Resend::LacksNames));
+                }
+                return Err(failure);
+            }
+        };
+        self.accept(&attempt.server, &response)?;
+
+        let shared = Arc::clone(&self.shared);
+        let count_page = || shared.link.count_page();
+        let bytes = self.feed.read((&shared, &attempt.server), &mut response, count_page).await?;
+
+        // The readers of deferred interests find their rows missing after this round, and request them again.
+        let mut omitted = decode_interests(&response.deferred)?;
+        for interest in decode_interests(&response.large)? {
+            shared.large.found(interest.clone());
+            omitted.push(interest);
+        }
+        omitted.sort();
+        wanted.retain(|interest| omitted.binary_search(interest).is_err());
+
+        let has_new_tokens = || shared.link.tokens.has_unsent(&shared.published.view.load());
+        if attempt.is_first && attempt.may_repeat && has_new_tokens() {
+            return Ok(Exchange::Resend(Resend::NewTokens));
+        }
+        if let Err(reason) = self.apply(bytes, wanted, &response).await? {
+            return Ok(Exchange::Resend(reason));
+        }
+
+        let has_leader = response.leader.is_some();
+        let is_confirmed = response.is_confirmed;
+        self.on_response(&attempt.server, response);
+        Ok(Exchange::Applied { has_leader, is_confirmed })
+    }
+
+    /// Returns the response, or `None` if the request was cancelled.
+    async fn send(
+        &mut self,
+        server: &Target,
+        request: Follow,
+    ) -> Option<Result<Response, Failure>> {
+        let is_fetch = request.is_first || !request.wanted.is_empty();
+        let limit = if is_fetch { FETCH_LIMIT } else { CHANGES_LIMIT };
+
+        // After a restart thousands of first requests wait for their turn, and their pings would delay it.
+        let waits = request.waits;
+        let is_patient = waits || request.is_first && !self.round.is_requested();
+
+        let shared = Arc::clone(&self.shared);
+        let bytes = shared.link.encode(Operation::Follow(request).own());
+        tokio::select! {
+            biased;
+            response = shared.link.send_encoded(server, (bytes, is_patient), limit) => Some(response),
+            // A request that only waits changes nothing at the server, and nobody waits for it.
+            () = shared.link.woken(), if waits => None,
+            Some(Ok(ended)) = self.transfers.join_next(), if waits => {
+                self.on_transferred(ended);
+                None
+            }
+        }
+    }
+
+    /// Drops the interests in the names of services, which an older server refuses. Returns whether there were any.
+    async fn drop_names(&self, wanted: &[Interest]) -> bool {
+        let mut cache = self.shared.cache.lock().await;
+        let all = cache.replica.interests().iter().chain(wanted);
+        let names: Vec<_> =
+            all.filter(|it| matches!(it, Interest::ServiceNames(_))).cloned().collect();
+        if names.is_empty() {
+            return false;
+        }
+
+        cache.lacks_names = true;
+        cache.release(&names);
+        true
+    }
+
+    /// Takes over the cluster and the time of a response, unless it is from another cluster than the expected one:
+    /// servers of older versions do not state that when they are connected.
+    fn accept(&self, server: &Target, response: &Response) -> Result<(), Failure> {
+        let cluster = cluster_id(&response.cluster);
+        if server.cluster.is_some() && server.cluster != cluster {
+            return Err(Failure::new(
+                Cause::Unavailable,
+                "the address now belongs to a server of another cluster",
+            ));
+        }
+
+        if let Some(id) = cluster
+            && self.shared.site.is_none()
+        {
+            self.shared.set_cluster(id, "it was recovered from the former one");
+        }
+        if let Some((day, log)) = response.clock_ms.zip(response.log_clock_ms) {
+            self.shared.published.clock.follow_server([day, log].map(Timestamp));
+        }
+        Ok(())
+    }
+
+    async fn prepare(&mut self, is_first: bool) -> Prepared {
+        let shared = Arc::clone(&self.shared);
+        let mut cache = shared.cache.lock().await;
+        self.release_unused(&mut cache, is_first);
+
+        let wanted = shared.wanted(&mut cache, &self.round);
+        let added = std::mem::take(&mut cache.added);
+        let released = std::mem::take(&mut self.released);
+
+        let is_quiet = added.is_empty() && released.is_empty() && wanted.is_empty();
+        let has_transfer =
+            self.fetched.is_some() || self.transfers.is_empty() && shared.large.next().is_some();
+        let mut request = Follow {
+            max_bytes: Some(LARGE_BYTES),
+            may_defer: true,
+            at_least: self.round.at_least.0,
+            confirms: self.round.confirm.is_some(),
+            needs_quorum: self.round.confirm == Some(Consistency::Consistent),
+            waits: is_quiet && !is_first && !self.round.is_requested() && !has_transfer,
+            ..self.feed.request((&cache.replica, &cache.cluster), is_first, &wanted)
+        };
+
+        // A first request lists all interests instead.
+        if !is_first {
+            request.added = encode_interests(&added);
+            request.released = encode_interests(&released);
+        }
+        shared.link.tokens.add_to(&mut request);
+        shared.add_queries(&mut request, cache.replica.interests(), &wanted);
+
+        Prepared { request, wanted }
+    }
+
+    /// Releases the rows that nobody has read for long, and those for which there is no room.
+    fn release_unused(&mut self, cache: &mut Cache, is_first: bool) {
+        // While the servers are away, nothing is forgotten.
+        let is_due =
+            Instant::now() >= self.sweep_at && self.shared.link.contact.borrow().leader.is_some();
+        if !is_first && (is_due || cache.is_full()) {
+            self.sweep_at = Instant::now() + self.idle_time;
+            self.released.extend(cache.sweep());
+        }
+
+        let too_large = cache.shrink();
+        if let Some(largest) = too_large.first() {
+            self.warn_of_room(largest);
+        }
+        self.released.extend(too_large);
+
+        self.shared.metrics.bytes.store(cache.replica.bytes(), Relaxed);
+    }
+
+    /// The outer error is the server's fault. The inner one is a response that does not fit the agent's rows.
+    async fn apply(
+        &self,
+        bytes: Vec<u8>,
+        wanted: Vec<Interest>,
+        response: &Response,
+    ) -> Result<Result<(), Resend>, Failure> {
+        let shared = Arc::clone(&self.shared);
+        let cluster = response.cluster.clone();
+
+        exchange::apply(bytes, move |changes| async move {
+            shared.metrics.rows.inc_by(changes.rows() as u64);
+            let mut cache = shared.cache.lock().await;
+            if !cache.replica.accepts(&changes) {
+                cache.start_again();
+                return Ok(Err(Resend::NeedsAllRows));
+            }
+
+            let is_new_history = changes.is_whole();
+            cache.cluster = cluster;
+            cache.apply(changes, &wanted);
+
+            if is_new_history {
+                shared.histories.send_modify(|count| *count += 1);
+            }
+            if !wanted.is_empty() {
+                shared.fetched.notify_one();
+            }
+            Ok(Ok(()))
+        })
+        .await
+    }
+
+    /// Publishes what a response says about the cluster.
+    fn on_response(&mut self, server: &Target, response: Response) {
+        let now = Instant::now();
+        self.warn_at = now;
+        self.shared.large.expire();
+
+        let own_clock = millis(SystemTime::now());
+        let clocks_apart = response.clock_ms.map_or(0, |there| there.abs_diff(own_clock));
+
+        self.shared.link.contact.send_if_modified(|contact| {
+            let is_new = contact.server.as_ref() != Some(server);
+            if is_new {
+                info!(datacenter = self.shared.site, peer = server.address, "following a server");
+                self.shared.metrics.servers.inc();
+                contact.server = Some(server.clone());
+            }
+            let has_changed =
+                is_new || contact.leader != response.leader || contact.pool != response.pool;
+
+            contact.pool = response.pool;
+            contact.clocks_apart = Duration::from_millis(clocks_apart);
+            contact.leader = response.leader;
+            contact.servers = response.servers;
+            contact.age = Some(Duration::from_millis(response.age_ms));
+            contact.heard = now;
+            has_changed
+        });
+    }
+}
+
+impl Shared {
+    /// The interests whose rows a round must request. Large ones get a transfer of their own.
+    fn wanted(&self, cache: &mut Cache, round: &Round) -> Vec<Interest> {
+        let all = cache.missing().chain(&round.wanted);
+        let mut wanted: Vec<Interest> = all.map(|it| cache.available(it.clone())).collect();
+        wanted.sort();
+        wanted.dedup();
+        wanted.retain(|interest| {
+            if cache.show(interest) {
+                return false;
+            }
+            if cache.is_pinned(interest) {
+                self.large.want(interest);
+            }
+            self.large.size(interest).is_none()
+        });
+        wanted
+    }
+}

@@ -19,6 +19,16 @@ pub trait Names: Send + Sync {
         None
     }
 
+    /// Whether responses with this host name also have its addresses: it is in one of the zones, or has a recursor.
+    fn resolves(&self, _host: &str) -> bool {
+        true
+    }
+
+    /// Whether DNS is on port 53, where programs use it as their name server, and refuses the names outside its zones.
+    fn refuses_names_on_port_53(&self) -> bool {
+        false
+    }
+
     /// The full domain name of a service, optionally with a tag; `None` if it has no valid domain name.
     fn of_service(&self, service: &str, tag: Option<&str>) -> Option<String>;
 

@@ -48,6 +48,8 @@ pub struct Edns {
     pub udp_size: u16,
     /// EDNS version; only 0 is known.
     pub version: u8,
+    /// The DO bit (RFC 3225). Caching resolvers set it even if they do not validate, and stub resolvers rarely do.
+    pub wants_dnssec: bool,
     /// The client subnet option, if there is one.
     pub subnet: Option<Subnet>,
 }
@@ -73,7 +75,8 @@ impl Edns {
         let length = usize::from(u16::from_be_bytes([fixed[9], fixed[10]]));
         let mut options = rest.get(..length)?;
         let udp_size = u16::from_be_bytes([fixed[3], fixed[4]]);
-        let mut edns = Edns { udp_size, version: fixed[6], subnet: None };
+        let wants_dnssec = fixed[7] & 0x80 != 0;
+        let mut edns = Edns { udp_size, version: fixed[6], wants_dnssec, subnet: None };
         while !options.is_empty() {
             let (head, rest) = options.split_at_checked(4)?;
             let code = u16::from_be_bytes([head[0], head[1]]);

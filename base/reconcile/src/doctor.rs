@@ -131,7 +131,8 @@ fn is_local(address: &str) -> bool {
     ip.is_ok_and(|ip| ip.is_loopback()) || name.eq_ignore_ascii_case("localhost")
 }
 
-fn is_host_name(address: &str) -> bool {
+/// Whether an address is a valid host name.
+pub fn is_host_name(address: &str) -> bool {
     let name = address.strip_suffix('.').unwrap_or(address);
     let is_label = |label: &str| {
         (1..=63).contains(&label.len())

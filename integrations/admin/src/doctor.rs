@@ -2,6 +2,8 @@
 //!
 //! The rules about rows are in `reconcile::doctor`. Those about DNS query the code that answers packets.
 
+mod resolvers;
+
 use super::findings::{self, Viewer};
 use catalog::{Authorizer, Held, View};
 use consul_api::{blocking::with_meta, params};
@@ -106,7 +108,7 @@ fn shape(mut findings: Vec<Finding>, skipped: &[&str]) -> Value {
 }
 
 fn of_dns(names: &dyn Names, view: &View, rights: &Authorizer) -> Held<Vec<Finding>> {
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(resolvers::of_port(names));
     for key in view.service_keys(rights.tenant())? {
         let offers = view.service(key)?;
         let Some(first) = offers.iter().find(|offer| rights.instance_read(offer.instance)) else {
@@ -121,9 +123,13 @@ fn of_dns(names: &dyn Names, view: &View, rights: &Authorizer) -> Held<Vec<Findi
                 it.note_if(first.instance.mesos.is_some() || first.instance.cloud_map.is_some())
             }),
             of_size.and_then(|name| size(names, view, name)),
+            name.as_ref().and_then(|name| resolvers::of_set(names, view, name, offers.len())),
         ];
         let about = |it| Finding { service: service.to_owned(), ..it };
         findings.extend(found.into_iter().flatten().map(about));
+
+        let readable = offers.iter().filter(|offer| rights.instance_read(offer.instance));
+        findings.extend(readable.filter_map(|offer| resolvers::of_host_name(names, offer)));
     }
     for node in view.nodes(rights.tenant())?.value {
         let name = node.name.as_str();

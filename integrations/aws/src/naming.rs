@@ -9,7 +9,7 @@
 mod data_hosts;
 
 use catalog::why::{Cause, Family};
-use catalog::{Held, NodeKey, Offer, Touched, View, Watch};
+use catalog::{Held, Interest, NodeKey, Offer, Touched, View, Watch};
 use data_hosts::DataHosts;
 use dns::Soa;
 use dns::{Apex, Audience, BadDomain};
@@ -117,6 +117,10 @@ impl Scheme for Namespaces {
         namespaces.into_iter().filter_map(|row| apex(row)).collect()
     }
 
+    fn zones_depend_on(&self) -> Option<Interest> {
+        Some(Interest::CloudMap(TENANT))
+    }
+
     fn look_up<'n>(&self, name: &'n Name, before: usize, _: u16) -> Lookup<'n> {
         Lookup::rows(name.joined(0, before))
     }
@@ -172,6 +176,12 @@ impl Scheme for Namespaces {
             true => Renewal::Zones,
             false => Renewal::Nothing,
         }
+    }
+
+    /// The instances of a service are on a node of its own.
+    fn watches(&self, view: &View, key: &Folded) -> Vec<Watch> {
+        let nodes = services(view, key).map(|(service, _)| NodeKey::new(TENANT, &service.node()));
+        nodes.map(Watch::Node).chain([Watch::CloudMapServices(TENANT)]).collect()
     }
 
     fn offers<'v>(

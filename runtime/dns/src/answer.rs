@@ -265,6 +265,8 @@ struct Answer<'a, 'p, 'b> {
     scratch: &'b mut Scratch,
     /// Whether a record did not fit.
     overflowed: bool,
+    /// Whether a chain of CNAME records ends before the records of its target.
+    is_chain_cut: bool,
     /// The number of instances or records that could be returned.
     candidates: u32,
     /// Why the response is empty or incomplete, as far as known.
@@ -301,6 +303,7 @@ impl<'a, 'p, 'b> Answer<'a, 'p, 'b> {
             writer,
             scratch,
             overflowed: false,
+            is_chain_cut: false,
             candidates: 0,
             why: Why::Complete,
             withheld_reason: &[],
@@ -573,7 +576,7 @@ impl<'a> Answer<'a, '_, '_> {
         let recurses = self.context.options.recurses;
         let head = Head {
             authoritative,
-            truncated: sets_tc && (self.overflowed || self.omits_error),
+            truncated: self.is_chain_cut || sets_tc && (self.overflowed || self.omits_error),
             recursion_available: self.rules.recursion_available.unwrap_or(recurses),
             rcode: code,
         };

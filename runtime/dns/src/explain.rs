@@ -35,6 +35,20 @@ impl Names for Live {
         Some(Arc::new(Live { table, elsewhere: Some(name), ..self.clone() }))
     }
 
+    fn resolves(&self, host: &str) -> bool {
+        let Some(name) = parse(host) else { return false };
+        let encoded = self.table.load();
+        let is_foreign =
+            matches!(encoded.zones.find_for(&name, &Viewer::Operator), ZoneMatch::Foreign);
+
+        !is_foreign || self.settings.load().routes.has_recursors_for(&name)
+    }
+
+    fn refuses_names_on_port_53(&self) -> bool {
+        let is_on_port_53 = self.own.iter().any(|address| address.port() == 53);
+        is_on_port_53 && !self.settings.load().routes.has_recursors_for_all()
+    }
+
     fn of_service(&self, service: &str, tag: Option<&str>) -> Option<String> {
         let domain = self.domain();
         let tagged = tag.map_or(String::new(), |tag| format!("{tag}."));
@@ -309,16 +323,13 @@ fn of_query(
     let Ok(result) = encoder.execute(&query, request) else { return Vec::new() };
     let want = Want::of(qtype, CONSUL);
     let rows = |offer, health| encoder.rows_of(view, offer, Ok(health));
-    let has_records = LazyCell::new(|| {
+    let has_addresses = LazyCell::new(|| {
         let mut served = result.served.iter();
-        served.any(|(offer, health)| Chunk::new(rows(*offer, *health)).wanted(want) != 0)
+        served.any(|(offer, health)| Chunk::new(rows(*offer, *health)).wanted(Want::Ip) != 0)
     });
     let served = result.served.iter().map(|(offer, health)| {
         let mut causes = Causes::default();
-        let cause = match want {
-            Want::Nothing => Some(Cause::Address(family(want, qtype))),
-            _ => cause_of_records(rows(*offer, *health), want, || *has_records),
-        };
+        let cause = cause_of_records(rows(*offer, *health), want, qtype, || *has_addresses);
         cause.into_iter().for_each(|cause| causes.push(cause));
         (*offer, causes)
     });
@@ -409,8 +420,7 @@ impl<'v> OfService<'v> {
     /// Every instance, perhaps only those on one node, with all reasons why the response does not have it.
     fn instances(&self, qtype: u16, on: Option<&str>) -> Vec<(NodeName, InstanceId, Causes)> {
         let want = self.want(qtype);
-        // Host names are returned only if no instance has the wanted records.
-        let has_records = LazyCell::new(|| self.has_served(|chunk| chunk.wanted(want) != 0));
+        let has_addresses = LazyCell::new(|| self.has_served(|chunk| chunk.wanted(Want::Ip) != 0));
         let judge = self.encoder.judge(self.view);
         let (mut judged, mut explained) = (Vec::new(), 0);
         for (instance, rows) in self.drafts(on) {
@@ -428,12 +438,15 @@ impl<'v> OfService<'v> {
             if !rows.iter().any(|row| self.is_meant(row)) {
                 causes.push(self.lacks(instance));
             }
-            if want == Want::Nothing {
+            let cause = match is_served {
+                true => cause_of_records(rows, want, qtype, || *has_addresses),
+                false => (want == Want::Nothing).then(|| Cause::Address(family(want, qtype))),
+            };
+            match cause {
                 // It has no such records, whatever its health.
-                causes.push_front(Cause::Address(family(want, qtype)));
-            } else if is_served {
-                let cause = cause_of_records(rows, want, || *has_records);
-                cause.into_iter().for_each(|cause| causes.push(cause));
+                Some(cause) if want == Want::Nothing => causes.push_front(cause),
+                Some(cause) => causes.push(cause),
+                None => {}
             }
             causes.settle(&mut explained);
             judged.push((instance.node.clone(), instance.id.clone(), causes));
@@ -466,17 +479,26 @@ impl<'v> OfService<'v> {
 fn cause_of_records(
     rows: Vec<Draft>,
     want: Want,
-    has_records: impl FnOnce() -> bool,
+    qtype: u16,
+    has_addresses: impl FnOnce() -> bool,
 ) -> Option<Cause> {
     let served = rows.into_iter().filter(|row| row.is_served);
     let chunks: Vec<Chunk> = served.map(|row| Chunk::new(vec![row])).collect();
-    if chunks.iter().any(|chunk| chunk.wanted(want) != 0) {
+    if want != Want::Host && chunks.iter().any(|chunk| chunk.wanted(want) != 0) {
         return None;
     }
-    match chunks.iter().find(|chunk| chunk.host != 0 && want.may_be_alias()) {
-        None => Some(Cause::Address(missing(&chunks, want))),
-        Some(chunk) => has_records().then(|| Cause::HostName(host(chunk))),
+
+    // A host name answers every type, but only while no instance has an address.
+    let with_host = chunks.iter().find(|chunk| chunk.host != 0);
+    if with_host.is_some() && !has_addresses() {
+        return None;
     }
+
+    Some(match with_host {
+        _ if want == Want::Nothing => Cause::Address(family(want, qtype)),
+        Some(chunk) if want.may_be_alias() => Cause::HostName(host(chunk)),
+        _ => Cause::Address(missing(&chunks, want)),
+    })
 }
 
 /// What instances with these rows do not have.

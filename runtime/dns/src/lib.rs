@@ -55,7 +55,7 @@ mod tcp;
 
 pub use answer::{Channel, Cut, DetourReason, Outcome, Reply, Why};
 pub use config::{Config, Limits, Prefer, Recursors, Soa, Strategy};
-pub use endpoints::Endpoint;
+pub use endpoints::{Destination, Endpoint, Undecided, ZoneName};
 pub use live::Live;
 pub use metrics::{Answers, Count, Metrics, Path, Snapshot, Transport};
 pub use naming::{

@@ -23,9 +23,9 @@ pub use rules::ResponseRules;
 
 use crate::answer::Cut;
 use crate::zone::Apex;
-use catalog::{Held, Offer, Touched, View};
+use catalog::{Held, Interest, Offer, Touched, View, Watch};
 use dnswire::Name;
-use model::Folded;
+use model::{Folded, Tenant};
 use std::any::Any;
 use std::fmt;
 use std::net::IpAddr;
@@ -34,6 +34,11 @@ use std::net::IpAddr;
 pub trait Scheme: Any + fmt::Debug + Send + Sync {
     /// The scheme's zones, given a catalog view; before the first one, the view is empty.
     fn zones(&self, view: &View) -> Vec<Apex>;
+
+    /// The rows of the catalog that decide which zones it has; `None`, the default, if the configuration does.
+    fn zones_depend_on(&self) -> Option<Interest> {
+        None
+    }
 
     /// What a name refers to. Its first `before` labels, at least one, are below the apex. In a zone with
     /// a scope ([`Apex::scoped`]), the last of them is the scope.
@@ -94,6 +99,12 @@ pub trait Scheme: Any + fmt::Debug + Send + Sync {
     ) -> Option<Held<Vec<Offer<'v>>>> {
         let _ = (view, key, on);
         None
+    }
+
+    /// What is touched when the rows under a key change; by default, by any change of an instance or a check.
+    fn watches(&self, view: &View, key: &Folded) -> Vec<Watch> {
+        let _ = (view, key);
+        Interest::Registry(Tenant::DEFAULT).watches()
     }
 
     /// Whether a client that has a record reaches the instance itself; true by default.

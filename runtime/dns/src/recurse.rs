@@ -15,8 +15,8 @@
 //! | `metrics` | the metrics |
 //!
 //! NOERROR and NXDOMAIN are passed on; after any other response the next recursor is queried. Identical queries share
-//! a flight. So a recursor that forwards our queries to us waits for its own query, and the loop ends with the
-//! timeout. Then we send it a query with a unique name; if that comes back, the recursor is not used for a while.
+//! a flight. So a recursor that forwards a query back to us waits for its own query. `recursor` finds that out, and only
+//! that query fails.
 
 mod cache;
 mod health;
@@ -27,7 +27,7 @@ mod recursor;
 mod routes;
 mod transport;
 
-pub(crate) use hosts::{HostRecord, Hosts};
+pub(crate) use hosts::{HostRecord, Hosts, Resolution};
 pub(crate) use metrics::Metrics;
 pub(crate) use routes::{Route, Routes};
 
@@ -38,7 +38,7 @@ use dnswire::{ExtendedError, Head, Name, Question, Writer};
 use message::{Age, Key, Query, Response};
 use metrics::Result as Counted;
 use net::connections::Connections;
-use recursor::{Failure, PROBE};
+use recursor::PROBE;
 use std::collections::HashMap;
 use std::fmt::Write;
 use std::net::IpAddr;
@@ -71,6 +71,23 @@ pub(crate) struct Recursion {
     /// Permits for queries to recursors.
     sent: Semaphore,
     metrics: Metrics,
+}
+
+/// Why a forwarded query has no response.
+pub(crate) struct Unanswered {
+    pub reason: Reason,
+    /// Whether all recursors send the query back, and so take us for the authority.
+    pub is_loop: bool,
+}
+
+/// A query to forward.
+pub(crate) struct Forwarding<'q> {
+    pub channel: Channel,
+    pub packet: &'q [u8],
+    pub question: &'q Question<'q>,
+    pub client: IpAddr,
+    /// The longest TTL in the response.
+    pub max_ttl: Option<u32>,
 }
 
 /// A response for a client.
@@ -109,16 +126,24 @@ impl Recursion {
     pub async fn forward(
         self: &Arc<Self>,
         route: Route,
-        channel: Channel,
-        (packet, question): (&[u8], &Question<'_>),
-        client: IpAddr,
-    ) -> Option<Result<Forwarded, Reason>> {
+        forwarding: Forwarding<'_>,
+    ) -> Option<Result<Forwarded, Unanswered>> {
+        let Forwarding { channel, packet, question, client, max_ttl } = forwarding;
         let query = Query::new(channel, packet, question)?;
-        let obtained = self.obtain(route, &query, client).await;
-        Some(obtained.map(|(response, age)| {
-            let (message, is_truncated) = response.for_client(&query, age);
-            Forwarded { message, is_truncated, rcode: response.rcode() }
-        }))
+
+        let (response, age) = match self.obtain(route.clone(), &query, client).await {
+            Ok(obtained) => obtained,
+            Err(reason) => {
+                let is_loop = route.recursors.iter().all(|recursor| recursor.loops(&query));
+                return Some(Err(Unanswered { reason, is_loop }));
+            }
+        };
+
+        let (mut message, is_truncated) = response.for_client(&query, age);
+        if let Some(max_ttl) = max_ttl {
+            response.limit_ttls(&mut message, max_ttl);
+        }
+        Some(Ok(Forwarded { message, is_truncated, rcode: response.rcode() }))
     }
 
     /// The response to a query, from the cache or from a recursor.
@@ -204,20 +229,15 @@ impl Recursion {
         let mut reasons = String::new();
         for recursor in &route.recursors {
             let begun = Instant::now();
-            let received = recursor.exchange(query, route.timeout).await;
+            let received =
+                recursor.exchange(query, route.timeout, || self.is_queried_twice(query)).await;
             let result = received.as_ref().map_or_else(|failure| failure.name(), |_| "answered");
             self.metrics.responded(recursor.address, result, begun.elapsed());
-            let mut failure = match received {
-                Ok(response) => {
-                    recursor.note(None);
-                    return Ok(Arc::new(response));
-                }
+            let failure = match received {
+                Ok(response) => return Ok(Arc::new(response)),
                 Err(failure) => failure,
             };
-            if self.is_queried_twice(query) && recursor.sends_back(query).await {
-                failure = Failure::Loop;
-            }
-            recursor.note(Some(failure));
+
             tracing::debug!(recursor = %recursor.address, error = %failure, "dns query failed");
             let separator = if reasons.is_empty() { "" } else { "; " };
             let _ = write!(reasons, "{separator}{}: {failure}", recursor.address);

@@ -3,18 +3,19 @@
 //! The `domain` crate parses an unusual message, which is then converted to a plain question. Rows that the
 //! table lacks are obtained by `rows`. Names that recursors have to resolve are resolved here, too.
 
+mod forward;
 mod rows;
 
 pub(crate) use rows::Lanes;
 
-use crate::answer::{self, Channel, Context, Detour, DetourReason, Outcome, Reply, Why};
+use crate::answer::{self, Channel, Context, Detour, DetourReason, Outcome, Reply};
 use crate::encoded::{EncodedView, Part, QueryRequest};
 use crate::live::Settings;
 use crate::metrics::{Count, Tally};
 use crate::options::Options;
 use crate::other::Other;
 use crate::pick::Scratch;
-use crate::recurse::{self, Forwarded, Hosts, Recursion};
+use crate::recurse::{Hosts, Recursion};
 use crate::responder::now;
 use crate::table::Table;
 use crate::zone::Viewer;
@@ -238,30 +239,6 @@ impl Slow {
                 Err(_) => return None,
             }
         }
-    }
-
-    /// Has recursors answer a query; `None` if there are none for it.
-    async fn forward(
-        &self,
-        channel: Channel,
-        (packet, question): (&[u8], &Question<'_>),
-        client: IpAddr,
-    ) -> Answered {
-        let options = Arc::clone(&self.settings.load());
-        if recurse::probe_number(&question.name).is_some_and(|it| options.routes.came_back(it)) {
-            return Some(recurse::failure(question, rcode::NXDOMAIN, "forwarding loop"));
-        }
-        let route = options.routes.find(&question.name)?;
-        let asked = (packet, question);
-        let forwarded = self.recursion.forward(route, channel, asked, client).await?;
-        Some(match forwarded {
-            Ok(Forwarded { message, is_truncated, rcode }) => {
-                let (length, qtype) = (message.len(), question.qtype);
-                let why = Why::Complete;
-                (Reply { length, rcode, qtype, truncated: is_truncated, why }, message)
-            }
-            Err(reason) => recurse::failure(question, rcode::SERVFAIL, &reason),
-        })
     }
 
     /// A response from an encoded view, or else what is missing.

@@ -1,326 +1,337 @@
-//! Addresses that are host names: a CNAME record, and the records that we have for its target.
+//! Addresses that are host names: CNAME records, and the records of the queried type that their target has.
 //!
-//! | the query is for | records of the target |
+//! A name with a CNAME record may have no other records (RFC 1034 §3.6.2), so a cache that holds one answers every type
+//! from it. But a service also has SRV records, and a node may have TXT records. No cache may keep the CNAME of such a name:
+//!
+//! | the client | gets |
 //! |---|---|
-//! | a service | addresses and CNAMEs with the service's TTL; at most five without EDNS |
-//! | a node | all that a query for ANY would return, also TXT records, each with its own TTL |
+//! | a caching resolver, if we can resolve the target | the target's records under the name itself |
+//! | any other | the CNAME record with a TTL of 0 |
 //!
-//! A target outside our zones is resolved by recursors, if there are any. The hot path only notes its name, and the
-//! slow path makes the response again when it is resolved. The client has to resolve a target that is unknown or too
-//! deep in a chain.
+//! A TTL of 0 is not enough for resolvers, because Unbound uses such a record for the rest of the second.
+//!
+//! A target outside our zones is resolved by recursors, if there are any. The hot path only notes its name, and the slow path
+//! makes the response again when it is resolved. Decision 0052.
 
+mod chain;
+
+pub(super) use chain::{Alias, Known};
+
+use super::Answer;
 use super::reason::Cut;
-use super::{Answer, Context, Detour};
 use crate::encoded::{NodeFacts, ServiceRow, Target};
-use crate::naming::Lookup;
 use crate::pick::Want;
-use crate::recurse::HostRecord;
-use crate::zone::ZoneMatch;
-use dnswire::{Name, Owner, Section, rtype};
+use crate::recurse::Resolution;
+use chain::{Chain, End};
+use dnswire::{Owner, Section, rtype};
 use std::net::IpAddr;
 
-/// The most targets in a chain of CNAMEs that are looked up.
-const DEPTH: usize = 3;
-
-/// The most records of a service's target in a response to a client without EDNS.
+/// The most addresses of a service's target in a response to a client without EDNS.
 const MOST: usize = 5;
 
-/// A host name in the response, and the aliases that led to it.
-#[derive(Clone, Copy)]
-struct AliasChain<'t> {
-    host: &'t [u8],
-    before: Option<&'t AliasChain<'t>>,
-}
-
-impl<'t> AliasChain<'t> {
-    fn steps(&self) -> impl Iterator<Item = &AliasChain<'t>> {
-        std::iter::successors(Some(self), |step| step.before)
-    }
-
-    /// Length bytes are at most 63 and no letters, so wire forms can be compared without regard to case.
-    fn has(&self, host: &[u8]) -> bool {
-        self.steps().any(|step| step.host.eq_ignore_ascii_case(host))
-    }
-}
-
-/// Which records of a target may be written, and to which section.
-struct TargetLimits {
+/// Where and how the records of a chain are written.
+struct Output<'a> {
     section: Section,
+    /// The owner of the next record.
+    owner: Owner<'a>,
+    /// The type of the target's records; ANY for its addresses of both families.
+    qtype: u16,
     /// The TTL of all records; `None` if each has its own.
     ttl: Option<u32>,
-    /// How many more records may be written.
-    left: usize,
-    texts: bool,
+    /// Whether CNAME records are left out, so that the owner stays.
+    is_flat: bool,
+    /// The shortest TTL of those that were left out.
+    longest_ttl: u32,
+    /// How many records of the target were written, and how many may be.
+    written: usize,
+    most: usize,
 }
 
-/// What a host name in our zones refers to.
-pub(super) enum Known<'a> {
-    Node(&'a NodeFacts),
-    /// A service: its instances with a tag, or all.
-    Service(&'a ServiceRow, Option<u64>),
-    Address(IpAddr),
+impl<'a> Output<'a> {
+    fn answer(qtype: u16) -> Output<'a> {
+        Output {
+            section: Section::Answer,
+            owner: Owner::Question,
+            qtype,
+            ttl: None,
+            is_flat: false,
+            longest_ttl: u32::MAX,
+            written: 0,
+            most: usize::MAX,
+        }
+    }
+
+    /// The TTL to send for a record that has this one.
+    fn ttl_for(&self, own: u32) -> u32 {
+        self.ttl.unwrap_or(own).min(self.longest_ttl)
+    }
+
+    /// The addresses that are wanted.
+    fn want(&self) -> Want {
+        match self.qtype {
+            rtype::A => Want::V4,
+            rtype::AAAA => Want::V6,
+            rtype::ANY => Want::Ip,
+            _ => Want::Nothing,
+        }
+    }
 }
 
 impl<'a> Answer<'a, '_, '_> {
-    /// Writes a service's alias: a CNAME to `host`, and the records that we have for `host`.
-    pub(super) fn put_service_alias(&mut self, host: &[u8], ttl: u32) {
-        self.put_alias(host, ttl, self.service_extras(Section::Answer, ttl));
+    /// Answers for a service that is an alias. All records have the service's TTL, as in Consul.
+    #[inline(never)]
+    pub(super) fn put_service_alias(&mut self, alias: Alias<'a>) {
+        let output = Output {
+            ttl: Some(alias.ttl),
+            most: self.most_of_target(),
+            ..Output::answer(self.question.qtype)
+        };
+        self.put_alias(alias, output);
     }
 
-    /// Writes a node's alias, in the same way.
-    pub(super) fn put_node_alias(&mut self, host: &[u8], ttl: u32) {
-        let section = Section::Answer;
-        self.put_alias(
-            host,
-            ttl,
-            TargetLimits { section, ttl: None, left: usize::MAX, texts: true },
-        );
+    /// Answers for a node that is an alias. Each record has its own TTL.
+    #[inline(never)]
+    pub(super) fn put_node_alias(&mut self, alias: Alias<'a>) {
+        self.put_alias(alias, Output::answer(self.question.qtype));
     }
 
     /// Writes the glue of an SRV record whose target `host` is at offset `at`.
-    pub(super) fn put_host_glue(&mut self, host: &[u8], at: usize, ttl: u32) {
-        let mut limits = self.service_extras(Section::Additional, ttl);
-        self.put_target(at, AliasChain { host, before: None }, &mut limits);
-    }
-
-    fn service_extras(&self, section: Section, ttl: u32) -> TargetLimits {
-        let left = if self.edns.is_some() { usize::MAX } else { MOST };
-        TargetLimits { section, ttl: Some(ttl), left, texts: false }
-    }
-
-    fn put_alias(&mut self, host: &[u8], ttl: u32, mut limits: TargetLimits) {
-        match self.writer.record(Section::Answer, Owner::Question, rtype::CNAME, ttl, &[host]) {
-            Ok(at) => self.put_target(at, AliasChain { host, before: None }, &mut limits),
-            Err(_) => self.overflow(Cut::Size),
-        }
-    }
-
-    /// Writes the records that we have for the chain's last host name, which is at offset `at`.
-    fn put_target(&mut self, at: usize, chain: AliasChain<'_>, limits: &mut TargetLimits) {
-        let owner = Owner::Earlier { at, copy: chain.host, suffix: None };
-        match self.known(chain.host) {
-            Some(Known::Node(node)) => self.put_node_target(owner, node, chain, limits),
-            Some(Known::Service(service, tag)) => {
-                self.put_service_target(owner, service, tag, chain, limits);
-            }
-            Some(Known::Address(ip)) => {
-                self.put_extra_address(owner, ip, self.context.options.node_ttl, limits);
-            }
-            None => self.put_foreign_target(owner, chain.host, limits),
-        }
-    }
-
-    /// Writes the records that recursors have for a host name outside our zones.
-    fn put_foreign_target(&mut self, owner: Owner<'_>, host: &[u8], limits: &mut TargetLimits) {
-        for record in self.foreign_records(host) {
-            if !self.has_room(limits) {
-                return;
-            }
-            let is_host = record.owner.eq_ignore_ascii_case(host);
-            let owner = if is_host { owner } else { Owner::Whole(&record.owner) };
-            let ttl = limits.ttl.unwrap_or(record.ttl);
-            let data: [&[u8]; 1] = [&record.data];
-            let written = self.writer.record(limits.section, owner, record.rtype, ttl, &data);
-            self.note(written.is_ok(), limits);
-        }
-    }
-
-    /// Whether a host name is in none of the zones that the client sees.
-    pub(super) fn is_foreign(&self, host: &[u8]) -> bool {
-        let Context { encoded, viewer, .. } = self.context;
-        let zone = |name: Name| encoded.zones.find_for(&name, viewer);
-        matches!(Name::parse(host).map(zone), Ok(ZoneMatch::Foreign))
-    }
-
-    /// The records that recursors have for a host name outside our zones. If they were not queried yet, there are
-    /// none, and the name is noted for the slow path.
-    pub(super) fn foreign_records(&mut self, host: &[u8]) -> &'a [HostRecord] {
-        if !self.context.options.recurses || !self.is_foreign(host) {
-            return &[];
-        }
-        self.context.hosts.and_then(|hosts| hosts.find(host)).unwrap_or_else(|| {
-            self.scratch.unresolved.push(host.into());
-            &[]
-        })
-    }
-
-    /// What a host name refers to, if it is in our zones. Rows that are not held are noted for the slow path.
-    pub(super) fn known(&mut self, host: &[u8]) -> Option<Known<'a>> {
-        let Context { encoded, viewer, .. } = self.context;
-        let name = Name::parse(host).ok()?;
-        let ZoneMatch::Inside(zone, before) = encoded.zones.find_for(&name, viewer) else {
-            return None;
+    #[inline(never)]
+    pub(super) fn put_host_glue(&mut self, host: &'a [u8], at: usize, ttl: u32) {
+        let mut output = Output {
+            section: Section::Additional,
+            owner: Owner::Earlier { at, copy: host, suffix: None },
+            ttl: Some(ttl),
+            most: self.most_of_target(),
+            ..Output::answer(rtype::ANY)
         };
-        let (name, before) = zone.rewritten(&name, before).unwrap_or((name, before));
-        let is_here = |named| self.is_here(named) == Ok(true);
-        match zone.look_up(&name, before, rtype::ANY) {
-            Lookup::Node { node, datacenter } if is_here(datacenter) => {
-                let found = encoded.node(node);
-                if found.is_none() && !encoded.has_all_nodes {
-                    self.scratch.not_held.push(Detour::Node(node.to_vec().into()));
-                }
-                found.map(Known::Node)
-            }
-            Lookup::Rows { key, tag, datacenter } if is_here(datacenter) => {
-                let found = encoded.rows(zone.number).service(key);
-                if found.is_none() && !encoded.is_absent(zone.number, key) {
-                    self.scratch.not_held.push(Detour::Service(zone.number, key.to_vec().into()));
-                }
-                let (service, tag) = encoded.selected(found?, tag);
-                Some(Known::Service(service, tag))
-            }
-            Lookup::Address(ip) => Some(Known::Address(ip)),
-            _ => None,
+
+        // The SRV record stands in the place of the first alias.
+        let candidates = std::mem::take(&mut self.candidates);
+        let chain = self.chain_from(Alias { host, ttl, has_other_records: false });
+        self.candidates = candidates;
+
+        if chain.aliases()[1..].iter().all(|alias| self.put_link(alias, &mut output)) {
+            self.put_end(&chain, &mut output);
         }
     }
 
-    /// Whether there are records for the chain's last host name that the response does not have yet.
-    fn has_more(&mut self, chain: AliasChain<'_>, limits: &TargetLimits) -> bool {
-        match self.known(chain.host) {
-            Some(Known::Node(node)) => {
-                let next = node.addresses.host.as_ref().is_some_and(|next| !chain.has(next));
-                let texts = limits.texts && node.text_count > 0;
-                node.addresses.any.is_some() || next || texts
-            }
-            Some(Known::Service(service, tag)) => service.chunks.iter().any(|chunk| {
-                let addresses = chunk.served_with(tag) & chunk.ip;
-                addresses != 0 || chunk.hosts(tag).any(|next| !chain.has(next))
-            }),
-            Some(Known::Address(_)) => true,
-            None => false,
-        }
+    fn most_of_target(&self) -> usize {
+        if self.edns.is_some() { usize::MAX } else { MOST }
     }
 
-    fn put_node_target(
-        &mut self,
-        owner: Owner<'_>,
-        node: &NodeFacts,
-        chain: AliasChain<'_>,
-        limits: &mut TargetLimits,
-    ) {
-        let ttl = self.context.options.node_ttl;
-        match (node.addresses.any, &node.addresses.host) {
-            (Some(ip), _) => self.put_extra_address(owner, ip, ttl, limits),
-            (None, Some(next)) => self.put_next(owner, next, ttl, chain, limits),
-            (None, None) => {}
-        }
-        if !limits.texts {
-            return;
-        }
-        for text in node.texts() {
-            if !self.has_room(limits) {
+    fn put_alias(&mut self, first: Alias<'a>, mut output: Output<'a>) {
+        let is_for_resolver = self.question.edns.is_some_and(|edns| edns.wants_dnssec);
+        let hides = |alias: &Alias<'_>| is_for_resolver && alias.has_other_records;
+
+        // A query for the CNAME record itself is not followed (RFC 1034 §4.3.2). Nor is one for SRV records, because
+        // recursors are then asked for glue.
+        let chain = match self.question.qtype {
+            rtype::CNAME | rtype::SRV if !hides(&first) => Chain::of(first),
+            _ => self.chain_from(first),
+        };
+
+        for alias in chain.aliases() {
+            output.is_flat |= hides(alias) && chain.is_resolved();
+            if !self.put_link(alias, &mut output) {
                 return;
             }
-            let written = self.writer.record(limits.section, owner, rtype::TXT, ttl, &[text]);
-            self.note(written.is_ok(), limits);
+        }
+
+        self.put_end(&chain, &mut output);
+        self.put_soa_if_empty();
+    }
+
+    /// Writes the CNAME record of an alias, unless the output is flat. Returns false if it does not fit.
+    fn put_link(&mut self, alias: &Alias<'a>, output: &mut Output<'a>) -> bool {
+        let ttl = output.ttl_for(alias.ttl);
+        if output.is_flat {
+            output.longest_ttl = ttl;
+            return true;
+        }
+
+        let ttl = if alias.has_other_records { 0 } else { ttl };
+        let written =
+            self.writer.record(output.section, output.owner, rtype::CNAME, ttl, &[alias.host]);
+        let Ok(at) = written else {
+            self.on_full(output);
+            return false;
+        };
+
+        self.mark_link_room(output);
+        output.owner = Owner::Earlier { at, copy: alias.host, suffix: None };
+        true
+    }
+
+    /// An extended error may take the place of glue, but not that of a record which a chain needs.
+    fn mark_link_room(&mut self, output: &Output<'_>) {
+        if output.section == Section::Answer && output.written <= 1 {
+            self.error_mark = None;
+        }
+        self.mark_error_room();
+    }
+
+    fn put_end(&mut self, chain: &Chain<'a>, output: &mut Output<'a>) {
+        let node_ttl = self.context.options.node_ttl;
+
+        match chain.end {
+            End::Known(Known::Node(node)) => self.put_node_target(node, output),
+            End::Known(Known::Service(service, tag)) => {
+                self.put_service_target(service, tag, output)
+            }
+            End::Known(Known::Address(ip)) => {
+                let own_type = if ip.is_ipv4() { rtype::A } else { rtype::AAAA };
+                if output.qtype == own_type || output.qtype == rtype::ANY {
+                    self.put_target_address(ip, node_ttl, output);
+                }
+            }
+            End::Foreign(resolution) => self.put_foreign_target(chain.host(), resolution, output),
+            End::Unresolved => {}
+            End::TooDeep if output.section == Section::Answer => self.cut_chain(Cut::Depth),
+            End::TooDeep => self.shorten_uncounted(Cut::Depth),
+        }
+    }
+
+    fn put_node_target(&mut self, node: &NodeFacts, output: &mut Output<'a>) {
+        let ttl = self.context.options.node_ttl;
+        let address = match output.want() {
+            Want::V4 => node.addresses.v4.map(IpAddr::V4),
+            Want::V6 => node.addresses.v6.map(IpAddr::V6),
+            Want::Ip => node.addresses.any,
+            _ => None,
+        };
+        if let Some(ip) = address {
+            self.put_target_address(ip, ttl, output);
+        }
+
+        // As in Consul, ANY has the TXT records for a node, but not for a service.
+        if output.qtype == rtype::TXT || output.qtype == rtype::ANY && output.ttl.is_none() {
+            for text in node.texts() {
+                if !self.put_target_record(rtype::TXT, ttl, text, output) {
+                    return;
+                }
+            }
         }
     }
 
     fn put_service_target(
         &mut self,
-        owner: Owner<'_>,
         service: &ServiceRow,
         tag: Option<u64>,
-        chain: AliasChain<'_>,
-        limits: &mut TargetLimits,
+        output: &mut Output<'a>,
     ) {
-        let (service, selected) = self.select(service, tag, Want::Ip);
-        let ttl = service.ttl();
-        if selected.wanted == 0 {
-            self.scratch.select(service, tag, Want::Host);
-            let hosts = self.prefer_near(service, tag, Want::Host, selected.hosts);
-            let Some(place) = self.scratch.pick(service) else { return };
-            if hosts > 1 && service.has_several_hosts(tag) {
-                self.shorten_uncounted(Cut::OneAlias);
-            }
-            let (chunk, row) = place.find(service);
-            if let Some(next) = chunk.host_name(row) {
-                self.put_next(owner, next, ttl.alias, chain, limits);
-            }
+        let want = output.want();
+        let (service, selected) = self.select(service, tag, want);
+        if want == Want::Nothing || selected.wanted == 0 {
             return;
         }
-        self.prefer_near(service, tag, Want::Ip, selected.wanted);
-        let (most, mut written) = (self.most_addresses(), 0);
+
+        self.prefer_near(service, tag, want, selected.wanted);
         while let Some(place) = self.scratch.pick(service) {
             let row = place.find(service).1;
-            // The client follows an alias with a query of its own.
-            let Some(ip) = row.any().filter(|_| row.target != Target::Alias) else { continue };
+            // The client follows an alias of Route 53 with a query of its own.
+            if row.target == Target::Alias {
+                continue;
+            }
+            let Some(ip) = row.address(want) else { continue };
             if !self.scratch.is_new(service, super::service::key(ip)) {
                 continue;
             }
-            if written == most {
+
+            if output.written == self.most_addresses() {
                 return self.shorten_uncounted(Cut::Addresses);
             }
-            if let Some(limit) = service.selection().reached(written) {
+            if let Some(limit) = service.selection().reached(output.written) {
                 return self.shorten_uncounted(limit);
             }
-            if !self.has_room(limits) {
+            if !self.put_target_address(ip, service.ttl().of(ip), output) {
                 return;
             }
-            self.put_extra_address(owner, ip, ttl.of(ip), limits);
-            written += 1;
         }
     }
 
-    fn put_next(
+    /// Writes the records that recursors have for a host name, with the CNAME records that lead to them.
+    fn put_foreign_target(
         &mut self,
-        owner: Owner<'_>,
-        next: &[u8],
-        ttl: u32,
-        chain: AliasChain<'_>,
-        limits: &mut TargetLimits,
+        host: &[u8],
+        resolution: &'a Resolution,
+        output: &mut Output<'a>,
     ) {
-        if chain.has(next) || !self.has_room(limits) {
-            return;
+        let mut name = host;
+        for _ in 0..resolution.records.len() {
+            let Some(record) = resolution.of(name).find(|it| it.rtype == rtype::CNAME) else {
+                break;
+            };
+            let alias = Alias { host: &record.data, ttl: record.ttl, has_other_records: false };
+            if !self.put_link(&alias, output) {
+                return;
+            }
+            name = alias.host;
         }
-        let ttl = limits.ttl.unwrap_or(ttl);
-        let written = self.writer.record(limits.section, owner, rtype::CNAME, ttl, &[next]);
-        self.note(written.is_ok(), limits);
-        let Ok(at) = written else { return };
-        let next = AliasChain { host: next, before: Some(&chain) };
-        if chain.steps().count() < DEPTH {
-            self.put_target(at, next, limits);
-        } else if self.has_more(next, limits) {
-            self.shorten_uncounted(Cut::Depth);
+
+        // The recursors were asked for glue, which does not answer a query for another type.
+        let is_asked =
+            output.section != Section::Answer || !matches!(output.qtype, rtype::CNAME | rtype::SRV);
+        for record in resolution.of(name).filter(|it| is_asked && it.rtype != rtype::CNAME) {
+            if !self.put_target_record(record.rtype, record.ttl, &record.data, output) {
+                return;
+            }
         }
     }
 
-    fn put_extra_address(
+    fn put_target_address(&mut self, ip: IpAddr, ttl: u32, output: &mut Output<'a>) -> bool {
+        match ip {
+            IpAddr::V4(v4) => self.put_target_record(rtype::A, ttl, &v4.octets(), output),
+            IpAddr::V6(v6) => self.put_target_record(rtype::AAAA, ttl, &v6.octets(), output),
+        }
+    }
+
+    /// Writes a record of the chain's last name. Returns false if a limit is reached.
+    ///
+    /// The limits on the number of records select among instances, so CNAME records do not count for them.
+    fn put_target_record(
         &mut self,
-        owner: Owner<'_>,
-        ip: IpAddr,
+        rtype: u16,
         ttl: u32,
-        limits: &mut TargetLimits,
-    ) {
-        if self.has_room(limits) {
-            let ttl = limits.ttl.unwrap_or(ttl);
-            let written = self.put_address(limits.section, owner, ip, ttl);
-            self.note(written, limits);
-        }
-    }
-
-    /// Whether one more record may be written. Small responses have the same limit for these records as for
-    /// others.
-    fn has_room(&mut self, limits: &TargetLimits) -> bool {
-        let is_answer = limits.section == Section::Answer;
-        let written = usize::from(self.writer.count(Section::Answer));
-        if is_answer && self.limit.is_small && written >= self.limit.addresses {
+        data: &[u8],
+        output: &mut Output<'a>,
+    ) -> bool {
+        let is_answer = output.section == Section::Answer;
+        if is_answer && self.limit.is_small && output.written >= self.limit.addresses {
             self.overflow(Cut::SmallAnswer);
             return false;
         }
-        if limits.left == 0 {
+        if output.written >= output.most {
             self.shorten_uncounted(Cut::Target);
+            return false;
         }
-        limits.left > 0
+
+        let ttl = output.ttl_for(ttl);
+        if self.writer.record(output.section, output.owner, rtype, ttl, &[data]).is_err() {
+            self.on_full(output);
+            return false;
+        }
+
+        output.written += 1;
+        self.mark_link_room(output);
+        true
     }
 
-    fn note(&mut self, written: bool, limits: &mut TargetLimits) {
-        limits.left = if written { limits.left - 1 } else { 0 };
-        // Additional records that do not fit do not set TC (RFC 2181 §9).
-        match (limits.section, written) {
-            (_, true) => self.mark_error_room(),
-            (Section::Answer, false) => self.overflow(Cut::Size),
-            (_, false) => self.shorten_uncounted(Cut::Additional),
+    /// Notes that a record does not fit.
+    fn on_full(&mut self, output: &Output<'_>) {
+        match output.section {
+            Section::Answer if output.written == 0 => self.cut_chain(Cut::Size),
+            Section::Answer => self.overflow(Cut::Size),
+            // Additional records that do not fit do not set TC (RFC 2181 §9).
+            _ => self.shorten_uncounted(Cut::Additional),
         }
+    }
+
+    /// Notes that a chain ends before its records. That sets TC whatever the configuration says (RFC 2181 §9), because a
+    /// program would take the response for a name without an address.
+    pub(super) fn cut_chain(&mut self, by: Cut) {
+        self.is_chain_cut = true;
+        self.error_mark = None;
+        self.overflow(by);
     }
 }

@@ -1,5 +1,6 @@
 //! Nodes, and names that contain an address.
 
+use super::hosts::Known;
 use super::reason::Cut;
 use super::{Answer, Detour, Reply};
 use crate::encoded::NodeFacts;
@@ -22,6 +23,13 @@ impl<'a> Answer<'a, '_, '_> {
             }
             None => return Err(Detour::Node(name.into())),
         };
+
+        let has_texts_to_send = self.question.qtype == rtype::TXT && node.text_count > 0;
+        if !has_texts_to_send && let Some(alias) = self.alias_of(Known::Node(node)) {
+            self.put_node_alias(alias);
+            return Ok(self.finish(rcode::NOERROR, true));
+        }
+
         let ttl = self.context.options.node_ttl;
         let addresses = &node.addresses;
         let address = match self.question.qtype {
@@ -35,12 +43,10 @@ impl<'a> Answer<'a, '_, '_> {
             }
             _ => return Ok(self.no_data(Absence::NoSuchType)),
         };
-        if let Some(ip) = address {
-            if !self.put_address(Section::Answer, Owner::Question, ip, ttl) {
-                self.overflow(Cut::Size);
-            }
-        } else if let Some(host) = &addresses.host {
-            self.put_node_alias(host, ttl);
+        if let Some(ip) = address
+            && !self.put_address(Section::Answer, Owner::Question, ip, ttl)
+        {
+            self.overflow(Cut::Size);
         }
         if self.question.qtype == rtype::ANY {
             self.put_answer_texts(node, ttl);

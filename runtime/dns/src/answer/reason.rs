@@ -127,7 +127,14 @@ impl<'a> Answer<'a, '_, '_> {
         if service.withheld == 0 {
             return;
         }
-        let count = self.count_withheld(service, |chunk| chunk.withheld_making(want, tag));
+
+        // A host name would not be returned beside addresses, even if its instance were healthy.
+        let hides_hosts =
+            want.may_be_alias() && self.scratch.select(service, tag, Want::Ip).wanted > 0;
+        let count = self.count_withheld(service, |chunk| {
+            let hidden = if hides_hosts { chunk.withheld_making(Want::Host, tag) } else { 0 };
+            chunk.withheld_making(want, tag) & !hidden
+        });
         if count > 0 {
             self.why = Why::Withheld(count);
         }

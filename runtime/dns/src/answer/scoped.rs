@@ -149,7 +149,7 @@ impl<'a> Answer<'a, '_, '_> {
         let mut written = 0;
         while let Some(place) = self.scratch.pick(rows) {
             let (chunk, row) = place.find(rows);
-            let Some(ip) = address(row, want) else { continue };
+            let Some(ip) = row.address(want) else { continue };
             let alias = chunk.alias(row);
             if alias.is_none() && !self.scratch.is_new(rows, key(ip)) {
                 continue;
@@ -179,7 +179,7 @@ impl<'a> Answer<'a, '_, '_> {
             visited[depth] = host;
             match link {
                 Link::Alias(_, row, ttl) if !self.can_resolve(host) => {
-                    let own = address(row, want).filter(|ip| !ip.is_unspecified());
+                    let own = row.address(want).filter(|ip| !ip.is_unspecified());
                     own.into_iter().for_each(|ip| _ = self.put_chained(chain, ip, ttl));
                     return;
                 }
@@ -189,7 +189,7 @@ impl<'a> Answer<'a, '_, '_> {
                     let section = Section::Answer;
                     let written =
                         self.writer.record(section, chain.owner, rtype::CNAME, ttl, &[host]);
-                    let Ok(at) = written else { return self.overflow(Cut::Size) };
+                    let Ok(at) = written else { return self.cut_chain(Cut::Size) };
                     self.mark_error_room();
                     chain.owner = Owner::Earlier { at, copy: host, suffix: None };
                 }
@@ -199,7 +199,7 @@ impl<'a> Answer<'a, '_, '_> {
             let Some(next) = next.flatten() else { return };
             link = next;
         }
-        self.shorten_uncounted(Cut::Depth);
+        self.cut_chain(Cut::Depth);
     }
 
     /// Whether our zones or recursors are responsible for a host name.
@@ -263,13 +263,5 @@ impl<'a> Answer<'a, '_, '_> {
             false => self.overflow(Cut::Size),
         }
         fits
-    }
-}
-
-fn address(row: &Row, want: Want) -> Option<IpAddr> {
-    match want {
-        Want::V4 => row.v4.map(IpAddr::V4),
-        Want::V6 => row.v6.map(IpAddr::V6),
-        _ => row.any(),
     }
 }

@@ -2,6 +2,7 @@
 
 mod near;
 
+use super::hosts::Known;
 use super::reason::{Cut, Why};
 use super::{Answer, Detour, Reply};
 use crate::encoded::{CONSUL, Row, ServiceRow, Target, above, port_of};
@@ -68,16 +69,11 @@ impl<'a> Answer<'a, '_, '_> {
                 self.put_addresses(service, want);
                 self.put_apex_records_for_any();
             }
-            // IP addresses take precedence over host names. Only one CNAME is returned, selected at random.
-            _ if want.may_be_alias() && selected.hosts > 0 => {
-                if !self.put_one_alias(service, tag) {
-                    return Ok(self.no_data(Absence::NoHostName));
-                }
-            }
             Want::Srv if selected.wanted > 0 => match encoded.enough_near {
                 None => self.put_targets(service),
                 Some(_) => self.put_targets_near_first(service, tag),
             },
+            _ if selected.hosts > 0 && self.put_one_alias(service, tag, selected.hosts) => {}
             // Names in Consul's zone have addresses or nothing.
             Want::Ip if scheme != CONSUL && service.wanted(Want::Srv) > 0 => {
                 self.candidates = self.scratch.select(service, tag, Want::Srv).wanted;
@@ -92,21 +88,16 @@ impl<'a> Answer<'a, '_, '_> {
         Ok(self.finish(rcode::NOERROR, true))
     }
 
-    /// Writes the CNAME of one of the rows with a host name; returns false if there is none.
-    fn put_one_alias(&mut self, service: &ServiceRow, tag: Option<u64>) -> bool {
-        let hosts = self.scratch.select(service, tag, Want::Host).wanted;
-        let hosts = self.prefer_near(service, tag, Want::Host, hosts);
-        let Some(place) = self.scratch.pick(service) else { return false };
-        if hosts > 1 && service.has_several_hosts(tag) {
-            self.candidates = hosts;
-            self.shorten(Cut::OneAlias);
-        }
-        // The records of its target are not counted.
-        self.candidates = 0;
-        let (chunk, row) = place.find(service);
-        if let Some(host) = chunk.host_name(row) {
-            self.put_service_alias(host, service.ttl().alias);
-        }
+    /// Answers for a service whose instances have only host names; returns false if one has an address.
+    #[inline(never)]
+    fn put_one_alias(&mut self, service: &'a ServiceRow, tag: Option<u64>, hosts: u32) -> bool {
+        let wanted = std::mem::replace(&mut self.candidates, hosts);
+        let Some(alias) = self.alias_of(Known::Service(service, tag)) else {
+            self.candidates = wanted;
+            return false;
+        };
+
+        self.put_service_alias(alias);
         true
     }
 
@@ -181,12 +172,8 @@ impl<'a> Answer<'a, '_, '_> {
         let mut written = 0;
         while let Some(place) = self.scratch.pick(service) {
             let row = place.find(service).1;
-            let ip = match want {
-                Want::V4 => row.v4.map(IpAddr::V4),
-                Want::V6 => row.v6.map(IpAddr::V6),
-                _ => row.any(),
-            };
-            let Some(ip) = ip.filter(|ip| self.scratch.is_new(service, key(*ip))) else {
+            let Some(ip) = row.address(want).filter(|ip| self.scratch.is_new(service, key(*ip)))
+            else {
                 continue;
             };
             if written == most {
@@ -227,7 +214,7 @@ impl<'a> Answer<'a, '_, '_> {
     }
 
     /// Writes SRV records in random order, as many as fit with their glue, then the glue.
-    pub(super) fn put_targets(&mut self, service: &ServiceRow) {
+    pub(super) fn put_targets(&mut self, service: &'a ServiceRow) {
         self.scratch.accepted.clear();
         let (ttl, selection) = (service.ttl().srv, service.selection());
         let mut glue_size = 0;
@@ -399,7 +386,7 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// Writes the glue of the nth SRV record. Records may share glue, so glue that does not fit is not missing
     /// if an earlier record wrote it already.
-    fn put_glue(&mut self, service: &ServiceRow, nth: usize) {
+    fn put_glue(&mut self, service: &'a ServiceRow, nth: usize) {
         let accepted = self.scratch.accepted[nth];
         let (chunk, row) = accepted.at.find(service);
         let (at, domain, ttl) = (accepted.target_at, self.domain_at(), service.ttl().srv);

@@ -79,6 +79,16 @@ impl Row {
         }
     }
 
+    /// The address for a query that wants one family, or any.
+    #[inline]
+    pub fn address(&self, want: Want) -> Option<IpAddr> {
+        match want {
+            Want::V4 => self.v4.map(IpAddr::V4),
+            Want::V6 => self.v6.map(IpAddr::V6),
+            _ => self.any(),
+        }
+    }
+
     /// The key of its instance; `None` for a node and for rows from other tables.
     pub fn instance(&self) -> Option<InstanceKey> {
         let (node, id) = (self.node.key.clone(), self.id.clone());

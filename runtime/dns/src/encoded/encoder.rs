@@ -165,7 +165,13 @@ impl Encoder {
         SchemeRows::new(&self.hasher, self.schemes[at].keys_are_names())
     }
 
-    fn facts(&self, node: &Node) -> Arc<NodeFacts> {
+    /// The schemes by their numbers.
+    pub fn schemes(&self) -> &[Arc<dyn Scheme>] {
+        &self.schemes
+    }
+
+    /// What responses need of a node.
+    pub fn facts(&self, node: &Node) -> Arc<NodeFacts> {
         let (key, domain) =
             (NodeKey::new(TENANT, &node.name), consul::longest_domain(&self.config));
         Arc::new(NodeFacts::new(&key, node, &self.datacenter, domain, self.config.is_translated))

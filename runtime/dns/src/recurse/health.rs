@@ -1,52 +1,71 @@
-//! Whether a recursor responds, as far as known. Its state changes with every outcome, and each change is logged.
+//! What is known about a recursor: whether it responds at all, and which questions it sends back to us. Pure.
+//!
+//! A fault of one name or zone is not charged to the recursor, which may be the only one that knows the other names.
 
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 /// How long a recursor that did not respond is only queried after the others.
 const SILENT_PENALTY: Duration = Duration::from_secs(10);
 
-/// How long a recursor that sends our queries back is not queried.
-const LOOP_PENALTY: Duration = Duration::from_secs(60);
+/// How long a question that came back is not sent to the recursor again, and how many such questions are remembered.
+const LOOP_PENALTY: Duration = Duration::from_secs(10);
+const MAX_LOOPING: usize = 1024;
 
-/// Why a recursor is of no use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Trouble {
-    /// It does not respond.
-    Silent,
-    /// It sends our queries back.
-    Loop,
-}
+/// The shortest time between two warnings about loops.
+const WARNING_PERIOD: Duration = Duration::from_secs(600);
 
 /// What is known about a recursor.
 #[derive(Debug, Default)]
 pub(super) struct Health {
-    /// Its latest trouble, and until when it is avoided for that. Stays until the recursor responds.
-    trouble: Option<(Trouble, Instant)>,
+    /// When its last response arrived, to whichever query.
+    responded: Option<Instant>,
+    /// When it last failed to respond at all; `None` once it responds again.
+    fell_silent: Option<Instant>,
+    /// The questions that came back, and when they did.
+    looping: HashMap<Box<[u8]>, Instant>,
+    warned_of_loop: Option<Instant>,
 }
 
 impl Health {
-    /// The reason for which the recursor is avoided now.
-    pub fn trouble(&self, now: Instant) -> Option<Trouble> {
-        self.trouble.filter(|(_, until)| now < *until).map(|(trouble, _)| trouble)
+    /// Whether it should be queried after the others now.
+    pub fn is_avoided(&self, now: Instant) -> bool {
+        self.fell_silent.is_some_and(|at| now < at + SILENT_PENALTY)
     }
 
-    /// Notes the outcome of a query; returns whether this is news.
-    ///
-    /// While the recursor is known to send queries back, outcomes do not count: they are those of queries that went
-    /// round, or were not sent at all.
-    pub fn note(&mut self, outcome: Option<Trouble>, now: Instant) -> bool {
-        if self.trouble(now) == Some(Trouble::Loop) {
-            return false;
+    pub fn has_responded_since(&self, time: Instant) -> bool {
+        self.responded.is_some_and(|at| at >= time)
+    }
+
+    /// Notes a response. Returns whether the recursor was silent before.
+    pub fn on_response(&mut self, now: Instant) -> bool {
+        self.responded = Some(now);
+        self.fell_silent.take().is_some()
+    }
+
+    /// Notes that a query which was sent at `sent` has failed without a response. Returns whether the recursor has fallen
+    /// silent, which it has not if it responded to another query meanwhile.
+    pub fn on_silence(&mut self, sent: Instant, now: Instant) -> bool {
+        !self.has_responded_since(sent) && self.fell_silent.replace(now).is_none()
+    }
+
+    /// Whether it has recently sent this question back.
+    pub fn loops(&self, question: &[u8], now: Instant) -> bool {
+        self.looping.get(question).is_some_and(|at| now < *at + LOOP_PENALTY)
+    }
+
+    /// Notes that a question came back. Returns whether a warning is due.
+    pub fn on_loop(&mut self, question: &[u8], now: Instant) -> bool {
+        if self.looping.len() >= MAX_LOOPING {
+            self.looping.clear();
         }
-        let before = self.trouble.map(|(trouble, _)| trouble);
-        self.trouble = outcome.map(|trouble| {
-            let penalty = match trouble {
-                Trouble::Silent => SILENT_PENALTY,
-                Trouble::Loop => LOOP_PENALTY,
-            };
-            (trouble, now + penalty)
-        });
-        before != outcome
+        self.looping.insert(question.into(), now);
+
+        let is_due = self.warned_of_loop.is_none_or(|at| now >= at + WARNING_PERIOD);
+        if is_due {
+            self.warned_of_loop = Some(now);
+        }
+        is_due
     }
 }
 
@@ -55,29 +74,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_change_is_news_once_and_queries_that_went_round_change_nothing() {
-        let (mut health, begun) = (Health::default(), Instant::now());
-        let (silent, looping) = (Some(Trouble::Silent), Some(Trouble::Loop));
-        // Second, outcome, whether it is news, and the trouble afterwards.
-        let steps = [
-            (0, None, false, None),
-            (1, silent, true, silent),
-            (5, silent, false, silent),
-            (16, silent, false, silent),
-            (30, None, true, None),
-            (31, looping, true, looping),
-            (31, None, false, looping),
-            (32, silent, false, looping),
-            (90, looping, false, looping),
-            (91, looping, false, looping),
-            (153, None, true, None),
-        ];
-        for (second, outcome, is_news, after) in steps {
-            let now = begun + Duration::from_secs(second);
-            assert_eq!(health.note(outcome, now), is_news, "second {second}");
-            assert_eq!(health.trouble(now), after, "second {second}");
-        }
-        assert!(health.note(silent, begun));
-        assert_eq!(health.trouble(begun + SILENT_PENALTY), None);
+    fn a_recursor_is_avoided_only_if_it_has_responded_to_nothing() {
+        let start = Instant::now();
+        let at = |second| start + Duration::from_secs(second);
+        let mut health = Health::default();
+
+        assert!(!health.on_response(at(1)));
+        assert!(!health.on_silence(at(0), at(2)));
+        assert!(!health.is_avoided(at(2)));
+
+        assert!(health.on_silence(at(2), at(4)));
+        assert!(!health.on_silence(at(3), at(5)), "it is reported once");
+        assert!(health.is_avoided(at(14)));
+        assert!(!health.is_avoided(at(15)));
+        assert!(health.on_response(at(20)));
+    }
+
+    #[test]
+    fn a_loop_concerns_only_its_question_and_ends() {
+        let start = Instant::now();
+        let mut health = Health::default();
+
+        assert!(health.on_loop(b"a", start));
+        assert!(!health.on_loop(b"b", start));
+
+        assert!(health.loops(b"a", start));
+        assert!(!health.loops(b"c", start));
+        assert!(!health.loops(b"a", start + LOOP_PENALTY));
+        assert!(!health.is_avoided(start));
     }
 }

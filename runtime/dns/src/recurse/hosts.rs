@@ -1,10 +1,11 @@
 //! Host names outside our zones that instances and nodes have as their addresses.
 
 use super::message::{Age, Query, Response};
-use super::{Recursion, Routes};
-use dnswire::{Name, rtype};
+use super::{Recursion, Route, Routes};
+use dnswire::{Name, rcode, rtype};
+use domain::base::Message;
 use domain::base::name::ToName;
-use domain::base::{Message, Rtype};
+use domain::base::rdata::ComposeRecordData;
 use domain::rdata::AllRecordData;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -18,22 +19,39 @@ const MAX_NAMES: usize = 64;
 #[derive(Debug, Default)]
 pub(crate) struct Hosts {
     /// By the lower-cased name in wire form.
-    resolved: BTreeMap<Box<[u8]>, Vec<HostRecord>>,
+    resolved: BTreeMap<Box<[u8]>, Resolution>,
     /// Whether names that are not resolved yet have no records.
     pub is_final: bool,
 }
 
-/// An address of a host, or a CNAME record that leads to it.
+/// What recursors know of a host name.
+#[derive(Debug, Default)]
+pub(crate) struct Resolution {
+    /// False if they deny the name, fail, or were not queried.
+    pub exists: bool,
+    pub records: Vec<HostRecord>,
+}
+
+static UNRESOLVED: Resolution = Resolution { exists: false, records: Vec::new() };
+
+/// A record of a host, or a CNAME record that leads to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct HostRecord {
     /// Its owner in wire form.
     pub owner: Box<[u8]>,
-    /// A, AAAA or CNAME.
+    /// The queried type, or CNAME.
     pub rtype: u16,
     /// What is left of its TTL.
     pub ttl: u32,
     /// Its data in wire form, without compression.
     pub data: Box<[u8]>,
+}
+
+impl Resolution {
+    /// The records with this owner.
+    pub fn of(&self, owner: &[u8]) -> impl Iterator<Item = &HostRecord> {
+        self.records.iter().filter(move |record| record.owner.eq_ignore_ascii_case(owner))
+    }
 }
 
 impl Hosts {
@@ -42,14 +60,13 @@ impl Hosts {
         Hosts { is_final: true, ..Hosts::default() }
     }
 
-    /// The records of a host name; `None` if it was not resolved yet. A name that does not exist has none.
-    pub fn find(&self, name: &[u8]) -> Option<&[HostRecord]> {
-        let records = self.resolved.get(&*name.to_ascii_lowercase()).map(Vec::as_slice);
-        records.or(self.is_final.then_some(&[]))
+    /// What is known of a host name; `None` if it was not resolved yet.
+    pub fn find(&self, name: &[u8]) -> Option<&Resolution> {
+        let resolved = self.resolved.get(&*name.to_ascii_lowercase());
+        resolved.or(self.is_final.then_some(&UNRESOLVED))
     }
 
-    /// Resolves further host names, all at once. Clients that want IPv6 addresses get only these; others get IPv4
-    /// addresses if there are any.
+    /// Resolves further host names, all at once.
     pub async fn resolve(
         &mut self,
         names: Vec<Box<[u8]>>,
@@ -59,54 +76,79 @@ impl Hosts {
     ) {
         let mut pending = JoinSet::new();
         for (nth, name) in names.into_iter().enumerate() {
-            let route = Name::parse(&name).ok().and_then(|name| routes.find(&name));
-            let Some(route) = route.filter(|_| nth < MAX_NAMES) else {
-                self.resolved.insert(name.to_ascii_lowercase().into(), Vec::new());
-                continue;
-            };
-            let recursion = Arc::clone(recursion);
-            pending.spawn(async move {
-                let types: &[u16] = match qtype {
-                    rtype::AAAA => &[rtype::AAAA],
-                    rtype::A => &[rtype::A],
-                    _ => &[rtype::A, rtype::AAAA],
-                };
-                let mut records = Vec::new();
-                for rtype in types {
-                    let query = Query::own(&name, *rtype);
-                    let obtained = recursion.obtain(route.clone(), &query, client).await;
-                    let Ok((response, age)) = obtained else { break };
-                    records = read(&response, age).unwrap_or_default();
-                    if records.iter().any(|record| record.rtype == *rtype) {
-                        break;
-                    }
+            match Name::parse(&name).ok().and_then(|name| routes.find(&name)) {
+                Some(route) if nth < MAX_NAMES => {
+                    let recursion = Arc::clone(recursion);
+                    pending.spawn(async move {
+                        let resolution = recursion.resolve_host(route, &name, qtype, client).await;
+                        (name, resolution)
+                    });
                 }
-                (name, records)
-            });
+                _ => {
+                    _ = self
+                        .resolved
+                        .insert(name.to_ascii_lowercase().into(), Resolution::default())
+                }
+            }
         }
+
         while let Some(resolved) = pending.join_next().await {
-            if let Ok((name, records)) = resolved {
-                self.resolved.insert(name.to_ascii_lowercase().into(), records);
+            if let Ok((name, resolution)) = resolved {
+                self.resolved.insert(name.to_ascii_lowercase().into(), resolution);
             }
         }
     }
 }
 
-/// The addresses and CNAME records in a response; `None` if it is malformed.
-fn read(response: &Response, age: Age) -> Option<Vec<HostRecord>> {
+impl Recursion {
+    /// The records of a host name for a query of this type.
+    async fn resolve_host(
+        self: &Arc<Self>,
+        route: Route,
+        name: &[u8],
+        qtype: u16,
+        client: IpAddr,
+    ) -> Resolution {
+        // These types stand for any address, and IPv4 comes first.
+        let types: &[u16] = match qtype {
+            rtype::ANY | rtype::SRV | rtype::CNAME => &[rtype::A, rtype::AAAA],
+            _ => &[qtype],
+        };
+
+        let mut resolution = Resolution::default();
+        for &rtype in types {
+            let query = Query::own(name, rtype);
+            let Ok((response, age)) = self.obtain(route.clone(), &query, client).await else {
+                break;
+            };
+            let Some(records) = read(&response, rtype, age) else { break };
+
+            resolution = Resolution { exists: response.rcode() == rcode::NOERROR, records };
+            if resolution.records.iter().any(|record| record.rtype == rtype) {
+                break;
+            }
+        }
+        resolution
+    }
+}
+
+/// The records of this type and the CNAME records in a response; `None` if it is malformed.
+fn read(response: &Response, wanted: u16, age: Age) -> Option<Vec<HostRecord>> {
     let message = Message::from_octets(response.message()).ok()?;
+
     let mut records = Vec::new();
     for record in message.answer().ok()?.limit_to::<AllRecordData<_, _>>() {
         let record = record.ok()?;
-        let data: Box<[u8]> = match record.data() {
-            AllRecordData::A(a) => a.addr().octets().into(),
-            AllRecordData::Aaaa(aaaa) => aaaa.addr().octets().into(),
-            AllRecordData::Cname(cname) => cname.cname().to_vec().as_slice().into(),
-            _ => continue,
-        };
+        let rtype = record.rtype().to_int();
+        if rtype != wanted && rtype != rtype::CNAME {
+            continue;
+        }
+
+        let mut data = Vec::new();
+        record.data().compose_rdata(&mut data).ok()?;
         let owner = record.owner().to_vec().as_slice().into();
         let ttl = age.left(record.ttl().as_secs());
-        records.push(HostRecord { owner, rtype: Rtype::to_int(record.rtype()), ttl, data });
+        records.push(HostRecord { owner, rtype, ttl, data: data.into() });
     }
     Some(records)
 }

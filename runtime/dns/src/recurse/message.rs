@@ -302,6 +302,19 @@ impl Response {
 }
 
 impl Response {
+    /// Lowers the TTLs in a message from [`Response::for_client`]. That of the SOA record also limits a denial (RFC 2308 §5).
+    pub fn limit_ttls(&self, message: &mut [u8], max_ttl: u32) {
+        // It was replaced by its question.
+        if message.len() < self.message.len() {
+            return;
+        }
+
+        for at in self.ttls.iter().map(|at| usize::from(*at)) {
+            let ttl = u32::from_be_bytes([0, 1, 2, 3].map(|byte| message[at + byte]));
+            message[at..at + 4].copy_from_slice(&ttl.min(max_ttl).to_be_bytes());
+        }
+    }
+
     /// Adds the extended error to the OPT record, if there is one and it is the last record.
     fn add_stale(&self, message: &mut Vec<u8>) {
         let Some(opt) = self.opt.as_ref().filter(|opt| opt.end == message.len()) else { return };

@@ -1,38 +1,50 @@
-//! One recursor: sends it queries, and remembers whether it responds.
+//! One recursor: sends it queries, and finds out why one gets no response.
+//!
+//! | suspicion | test |
+//! |---|---|
+//! | it forwards the question back to us, where it waits for itself | a query for a unique name below the queried one |
+//! | it is down, and not only slow for this name | a query for `localhost`, which resolvers answer themselves |
 
-use super::health::{Health, Trouble};
+use super::health::Health;
 use super::message::{Query, Response};
 use super::transport;
-use dnswire::rcode;
+use dnswire::{Name, rcode, rtype};
+use std::collections::HashMap;
 use std::fmt;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
 
 /// The beginning of the label that shows whether a query comes back; sixteen digits follow.
 pub(super) const PROBE: &[u8] = b"rutter-";
 
-/// How long to wait for a query to come back. If it takes longer, the loop is noted then.
-const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
+/// How often a query without a response checks whether it may have come back.
+const SUSPICION_PERIOD: Duration = Duration::from_millis(50);
 
-/// The shortest time between two such queries.
-const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+/// After a probe that did not come back, no other is sent for this time. A slow and popular name looks like a loop too.
+const PROBE_PAUSE: Duration = Duration::from_secs(1);
+
+const LOCALHOST: &[u8] = b"\x09localhost\0";
 
 /// A recursor.
 #[derive(Debug)]
 pub(crate) struct Recursor {
     pub address: SocketAddr,
     state: Mutex<State>,
-    /// Held while a query is sent to see whether it comes back.
-    probing: tokio::sync::Mutex<()>,
+    /// Held during the query for `localhost`.
+    testing: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     health: Health,
-    /// The number of the latest query that was sent to see whether it comes back, and when the next one may be.
-    probe: Option<(Instant, u64)>,
+    /// The probes that may still come back, by their numbers.
+    probes: HashMap<u64, oneshot::Sender<()>>,
+    /// When a probe last got a response without coming back.
+    cleared: Option<Instant>,
 }
 
 /// Why a recursor gave no usable response.
@@ -72,32 +84,63 @@ impl fmt::Display for Failure {
             Failure::Rejected(rcode::REFUSED) => f.write_str("REFUSED"),
             Failure::Rejected(code) => write!(f, "response code {code}"),
             Failure::Malformed => f.write_str("malformed response"),
-            Failure::Loop => f.write_str("forwards queries to this server"),
+            Failure::Loop => f.write_str("forwards this query back to this server"),
         }
     }
 }
 
 impl Recursor {
     pub fn new(address: SocketAddr) -> Recursor {
-        Recursor { address, state: Mutex::default(), probing: tokio::sync::Mutex::default() }
+        Recursor { address, state: Mutex::default(), testing: tokio::sync::Mutex::default() }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Why it should be queried after the others, or not at all.
-    pub fn trouble(&self, now: Instant) -> Option<Trouble> {
-        self.state().health.trouble(now)
+    /// Whether it should be queried after the others.
+    pub fn is_avoided(&self, now: Instant) -> bool {
+        self.state().health.is_avoided(now)
     }
 
-    /// Sends a query and waits for the response.
-    pub async fn exchange(&self, query: &Query, timeout: Duration) -> Result<Response, Failure> {
-        if self.loops() {
+    /// Whether it has recently sent this question back.
+    pub fn loops(&self, query: &Query) -> bool {
+        self.state().health.loops(&query.key.question, Instant::now())
+    }
+
+    /// Sends a query and waits for the response. `is_repeated` says whether the same question has arrived again meanwhile.
+    pub async fn exchange(
+        &self,
+        query: &Query,
+        limit: Duration,
+        is_repeated: impl Fn() -> bool,
+    ) -> Result<Response, Failure> {
+        if self.loops(query) {
             return Err(Failure::Loop);
         }
-        let sent = tokio::time::timeout(timeout, transport::exchange(self.address, query));
-        let received = sent.await.unwrap_or(Err(Failure::Silent))?;
+
+        let sent = Instant::now();
+        let result = tokio::select! {
+            biased;
+            result = timeout(limit, self.send(query)) => result.unwrap_or(Err(Failure::Silent)),
+            () = self.find_loop(query, is_repeated) => Err(Failure::Loop),
+            never = self.test_after(limit / 2, sent) => match never {},
+        };
+
+        if matches!(result, Err(Failure::Silent | Failure::Unreachable))
+            && self.state().health.on_silence(sent, Instant::now())
+        {
+            tracing::warn!(recursor = %self.address, "dns recursor does not respond");
+        }
+        result
+    }
+
+    async fn send(&self, query: &Query) -> Result<Response, Failure> {
+        let received = transport::exchange(self.address, query).await?;
+        if self.state().health.on_response(Instant::now()) {
+            tracing::info!(recursor = %self.address, "dns recursor responds again");
+        }
+
         let response = Response::read(received, query).ok_or(Failure::Malformed)?;
         match response.rcode() {
             rcode::NOERROR | rcode::NXDOMAIN => Ok(response),
@@ -105,61 +148,91 @@ impl Recursor {
         }
     }
 
-    /// Notes whether the recursor responded, and logs each change.
-    pub fn note(&self, failure: Option<Failure>) {
-        let trouble = match failure {
-            Some(Failure::Silent | Failure::Unreachable) => Some(Trouble::Silent),
-            Some(Failure::Loop) => Some(Trouble::Loop),
-            None | Some(Failure::Rejected(_) | Failure::Malformed) => None,
-        };
-        let (recursor, mut state) = (self.address, self.state());
-        if !state.health.note(trouble, Instant::now()) {
-            return;
+    /// Gives the recursor a chance to show that it is alive, if it has responded to nothing since `sent`.
+    async fn test_after(&self, delay: Duration, sent: Instant) -> std::convert::Infallible {
+        sleep(delay).await;
+
+        let testing = self.testing.lock().await;
+        if !self.state().health.has_responded_since(sent) {
+            // Any response will do, also an error.
+            drop(self.send(&Query::own(LOCALHOST, rtype::A)).await);
         }
-        match trouble {
-            Some(Trouble::Silent) => tracing::warn!(%recursor, "dns recursor does not respond"),
-            Some(Trouble::Loop) => {
-                tracing::warn!(%recursor, "dns recursor forwards queries to this server and is not used");
+        drop(testing);
+
+        std::future::pending().await
+    }
+
+    /// Returns once it is known that the recursor sends this question back.
+    async fn find_loop(&self, query: &Query, is_repeated: impl Fn() -> bool) {
+        // Another query for the same question may find that out first.
+        let found_by_other = async {
+            while !self.loops(query) {
+                sleep(SUSPICION_PERIOD).await;
             }
-            None => tracing::info!(%recursor, "dns recursor responds again"),
+        };
+        let found_by_probe = async {
+            loop {
+                sleep(SUSPICION_PERIOD).await;
+                let may_probe = self.state().cleared.is_none_or(|at| at.elapsed() >= PROBE_PAUSE);
+
+                // dnsmasq does not forward a question again while it waits for the response, so no repetition shows its loop.
+                let is_suspect = || query.qtype() == rtype::PTR || is_repeated();
+                if may_probe && is_suspect() && self.probe_comes_back(query).await {
+                    return self.on_loop(query);
+                }
+            }
+        };
+
+        tokio::select! {
+            () = found_by_other => {}
+            () = found_by_probe => {}
         }
     }
 
-    /// Whether the recursor sends our queries back. Unless this is known, it gets a query for a unique name below the
-    /// queried one.
-    pub async fn sends_back(&self, query: &Query) -> bool {
-        let _probing = self.probing.lock().await;
+    async fn probe_comes_back(&self, query: &Query) -> bool {
         let number = RandomState::new().build_hasher().finish();
         let label = [PROBE, format!("{number:016x}").as_bytes()].concat();
         let name = [&[label.len() as u8], &label[..], query.name()].concat();
-        if !self.loops() && name.len() <= dnswire::MAX_NAME && self.begin_probe(number) {
-            // The response does not matter, only whether the query comes back.
-            let _ = self.exchange(&Query::own(&name, query.qtype()), PROBE_TIMEOUT).await;
+        if name.len() > dnswire::MAX_NAME {
+            return false;
         }
-        self.loops()
-    }
 
-    fn loops(&self) -> bool {
-        self.trouble(Instant::now()) == Some(Trouble::Loop)
-    }
-
-    /// Takes the number of a query that shows whether the recursor sends queries back. Returns false if there was
-    /// such a query lately.
-    fn begin_probe(&self, number: u64) -> bool {
-        let (now, mut state) = (Instant::now(), self.state());
-        let is_due = state.probe.is_none_or(|(next, _)| now >= next);
-        if is_due {
-            state.probe = Some((now + PROBE_INTERVAL, number));
+        let (sender, came_back) = oneshot::channel();
+        {
+            let probes = &mut self.state().probes;
+            probes.retain(|_, earlier| !earlier.is_closed());
+            probes.insert(number, sender);
         }
-        is_due
+
+        let probe = Query::own(&name, query.qtype());
+        tokio::select! {
+            biased;
+            Ok(()) = came_back => true,
+            _ = self.send(&probe) => {
+                self.state().cleared = Some(Instant::now());
+                false
+            }
+        }
     }
 
-    /// Notes that the query with this number came back; returns whether it was this recursor's.
+    fn on_loop(&self, query: &Query) {
+        if self.state().health.on_loop(&query.key.question, Instant::now()) {
+            let name =
+                Name::parse(query.name()).map(|name| format!("{name:?}")).unwrap_or_default();
+            tracing::warn!(
+                recursor = %self.address,
+                name,
+                "dns recursor forwards queries to this server; it is still used for other names"
+            );
+        }
+    }
+
+    /// Notes that the probe with this number came back; returns whether it was this recursor's.
     pub fn came_back(&self, number: u64) -> bool {
-        let is_ours = self.state().probe.is_some_and(|(_, probe)| probe == number);
-        if is_ours {
-            self.note(Some(Failure::Loop));
-        }
-        is_ours
+        let Some(probe) = self.state().probes.remove(&number) else { return false };
+
+        // Its query may have ended meanwhile.
+        let _ = probe.send(());
+        true
     }
 }

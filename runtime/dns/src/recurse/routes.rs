@@ -101,6 +101,11 @@ impl Routes {
         !self.list(name).is_empty()
     }
 
+    /// Whether there are recursors for the names that are in none of the listed zones.
+    pub fn has_recursors_for_all(&self) -> bool {
+        !self.recursors.is_empty() || self.zones.iter().any(|(zone, _)| zone.labels == 0)
+    }
+
     /// Whether there are no recursors at all.
     pub fn is_empty(&self) -> bool {
         self.recursors.is_empty() && self.zones.iter().all(|(_, recursors)| recursors.is_empty())
@@ -114,11 +119,11 @@ impl Routes {
             recursors.sort_by_cached_key(|recursor| random.hash_one(recursor.address));
         }
         let now = Instant::now();
-        recursors.sort_by_cached_key(|recursor| recursor.trouble(now).is_some());
+        recursors.sort_by_cached_key(|recursor| recursor.is_avoided(now));
         (!recursors.is_empty()).then_some(Route { recursors, timeout: self.config.timeout })
     }
 
-    /// Whether a query with this number was sent to see if it comes back. Its recursor is not used for a while.
+    /// Whether a query with this number was sent to see if it comes back.
     pub fn came_back(&self, number: u64) -> bool {
         self.all().any(|recursor| recursor.came_back(number))
     }

@@ -25,6 +25,17 @@ struct Build<'t> {
 }
 
 impl Table {
+    /// Whether a name that is in none of its zones is certainly not ours. `is_complete` is false for a server that has not
+    /// received the catalog yet.
+    pub(crate) fn knows_zones(&self, is_complete: bool) -> bool {
+        let view = &self.load().view;
+        let has_catalog = is_complete && view.index().0 > 0;
+
+        let encoder = self.encoder();
+        let mut needed = encoder.schemes().iter().filter_map(|scheme| scheme.zones_depend_on());
+        needed.all(|rows| has_catalog && view.require(rows).is_ok())
+    }
+
     /// An encoded view that has a part. The table keeps the part for later queries.
     ///
     /// It may take as long as the part is large.

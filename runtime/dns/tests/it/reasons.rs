@@ -105,7 +105,13 @@ fn catalog(random: &mut Random) -> Vec<Command> {
     let on = &names[0];
     for (service, address) in [
         ("to", "web.service.consul"),
-        ("c1", "c2.service.consul"),
+        // The chain from `c1` is one alias too long.
+        ("c1", "d1.service.consul"),
+        ("d1", "d2.service.consul"),
+        ("d2", "d3.service.consul"),
+        ("d3", "d4.service.consul"),
+        ("d4", "d5.service.consul"),
+        ("d5", "c2.service.consul"),
         ("c2", "c3.service.consul"),
         ("c3", "c4.service.consul"),
         (
@@ -272,10 +278,16 @@ impl Fixture {
         if returned.is_empty() && !is_foreign {
             return true;
         }
+
+        // A node has no SRV records, so its alias is returned without being followed.
+        if query.qtype == "SRV" && query.name.contains(".node.") {
+            return false;
+        }
+
         let aliases = returned.union(&records(answer, "additional")).cloned().collect();
         returned.len() < there.len()
-            || self.has_other_cnames(&aliases)
-            || self.has_more_records(&aliases)
+            || self.has_other_cnames(&aliases, query.qtype)
+            || self.has_more_records(&aliases, query.qtype)
             || self.lacks_servers(query, answer)
             || query.qtype == "SRV"
                 && (lacks_addresses(answer, &all, self.most(query)) || lacks_texts(answer, &all))
@@ -292,11 +304,17 @@ impl Fixture {
     }
 
     /// Whether one of these names, or a target of theirs, has several CNAMEs to select from.
-    fn has_other_cnames(&mut self, returned: &BTreeSet<(String, String, String)>) -> bool {
+    fn has_other_cnames(
+        &mut self,
+        returned: &BTreeSet<(String, String, String)>,
+        qtype: &str,
+    ) -> bool {
         let aliases = returned.iter().filter(|(_, rtype, _)| rtype == "cname");
         let owners: BTreeSet<&str> = aliases.map(|(owner, ..)| owner.as_str()).collect();
         let leading = returned.iter().filter(|(_, rtype, _)| ["cname", "srv"].contains(&&**rtype));
-        let ends = leading.map(|(_, _, data)| data.rsplit(' ').next().expect("a target"));
+        // A query for the CNAME record itself is not followed.
+        let followed = leading.take(if qtype == "CNAME" { 0 } else { usize::MAX });
+        let ends = followed.map(|(_, _, data)| data.rsplit(' ').next().expect("a target"));
         owners.union(&ends.collect()).any(|name| {
             let query = name.trim_end_matches('.');
             let beyond = records(&self.all(query, "ANY"), "answer");
@@ -307,18 +325,31 @@ impl Fixture {
         })
     }
 
-    /// Whether the last CNAME has a target with records that were not returned.
-    fn has_more_records(&mut self, returned: &BTreeSet<(String, String, String)>) -> bool {
+    /// Whether the last CNAME has a target with records for this type of query that were not returned.
+    fn has_more_records(
+        &mut self,
+        returned: &BTreeSet<(String, String, String)>,
+        qtype: &'static str,
+    ) -> bool {
+        let followed = match qtype {
+            "CNAME" => return false,
+            "SRV" => "ANY",
+            other => other,
+        };
+        let is_wanted = |rtype: &str| {
+            followed == "ANY" || rtype == "cname" || rtype.eq_ignore_ascii_case(followed)
+        };
+
         let owners: BTreeSet<&str> = returned.iter().map(|(owner, ..)| owner.as_str()).collect();
         let aliases = returned.iter().filter(|(_, rtype, _)| rtype == "cname");
         let mut ends = aliases.map(|(_, _, end)| end).filter(|end| !owners.contains(end.as_str()));
         ends.any(|end| {
-            let beyond = self.all(end.trim_end_matches('.'), "ANY");
+            let beyond = self.all(end.trim_end_matches('.'), followed);
             let back = |(_, rtype, target): &(String, String, String)| {
                 rtype == "cname" && (target == end || owners.contains(target.as_str()))
             };
             let beyond = records(&beyond, "answer");
-            beyond.iter().any(|record| record.0 == *end && !back(record))
+            beyond.iter().any(|record| record.0 == *end && is_wanted(&record.1) && !back(record))
         })
     }
 
@@ -331,7 +362,7 @@ impl Fixture {
         };
         let servers = targets(&self.all("consul.service.consul", "SRV"), "answer");
         let safe = |name: &&String| name.contains(".node.dc1.") && !name.contains('_');
-        if query.name.ends_with("arpa") {
+        if query.name.ends_with("arpa") || answer["answer"][0]["type"] == "CNAME" {
             return false;
         }
         let (named, beside) = (records(answer, section), records(answer, "additional"));
@@ -427,7 +458,11 @@ impl Fixture {
                 let room = query.limit() - reply.length;
                 assert!(room < 6 && (!reply.truncated || returned <= 1), "{room}: {what}");
                 let has_tc = answer["flags"].as_array().expect("flags").contains(&json!("tc"));
-                assert_eq!(has_tc, self.world.config.enable_truncate, "{what}");
+                let is_chain = answer["answer"][0]["type"] == "CNAME";
+                assert!(
+                    has_tc == self.world.config.enable_truncate || has_tc && is_chain,
+                    "{what}"
+                );
                 "no space".to_owned()
             }
             None => "complete".to_owned(),

@@ -255,11 +255,39 @@ fn a_recursor_that_sends_queries_back_is_found_out() {
     };
     assert_eq!(addresses(&ask("a.test"))[0].0, "192.0.2.1");
     assert_eq!(good.names(), ["a.test."]);
-    // A query with a unique name showed that it is a loop, so nothing is sent there any more.
+
+    // A query with a unique name showed that it is a loop, so this question is not sent there again for a while.
     let sent = looping.names();
-    assert!(matches!(&sent[..], [_, probe] if probe.starts_with("rutter-")), "{sent:?}");
+    assert!(matches!(&sent[..], [_, probe, ..] if probe.starts_with("rutter-")), "{sent:?}");
+
     assert_eq!(addresses(&ask("b.test"))[0].0, "192.0.2.1");
-    assert_eq!(looping.names(), sent);
+    assert!(looping.names().contains(&"b.test.".to_owned()), "it may know other names");
+}
+
+#[test]
+fn an_address_whose_look_up_comes_back_has_no_name() {
+    let (looping, ours) = looping();
+    let running = serve_with(config(&[&looping]));
+    *ours.lock().expect("an address") = Some(running.address);
+
+    let response = running.udp(&query("9.9.9.10.in-addr.arpa", "PTR")).expect("a response");
+
+    assert_eq!(response["rcode"], "NXDOMAIN");
+}
+
+#[test]
+fn a_zone_that_does_not_respond_leaves_its_recursor_the_first_for_other_names() {
+    let first = Upstream::new(|query, _| match read(query)["question"][0][0].as_str() {
+        Some("a.dead.test.") => Vec::new(),
+        _ => vec![respond(query, 0, &[("192.0.2.9", 60)])],
+    });
+    let second = Upstream::good();
+    let running = serve_with(config(&[&first, &second]));
+
+    for (name, address) in [("a.dead.test", "192.0.2.1"), ("b.test", "192.0.2.9")] {
+        let response = running.udp(&query(name, "A")).expect("a response");
+        assert_eq!(addresses(&response)[0].0, address);
+    }
 }
 
 #[test]
@@ -274,7 +302,7 @@ fn with_only_a_loop_every_client_gets_that_reason() {
         let asked = json!({"name": "a.test", "type": qtype, "options": {"bufsize": 1232}});
         socket.send_to(&packet(&asked), running.address).expect("sent");
     }
-    let expected = format!("{}: forwards queries to this server", looping.address);
+    let expected = format!("{}: forwards this query back to this server", looping.address);
     for _ in 0..2 {
         let mut response = [0; 512];
         let length = socket.recv(&mut response).expect("a response");

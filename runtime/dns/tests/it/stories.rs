@@ -13,7 +13,8 @@ use testkit::dns::{packet, read};
 
 /// Known differences: the story, its steps, and the reason.
 const DIFFERENT: &[(&str, &[u64], &str)] = &[
-    ("01-nodes", &[7, 10, 11, 12, 13, 17, 22], NODATA_HAS_SOA),
+    ("01-nodes", &[7, 10, 11, 12, 13, 17], NODATA_HAS_SOA),
+    ("01-nodes", &[22], ALIAS_FOR_EVERY_TYPE),
     ("01-nodes", &[14, 15, 31], ONLY_AT_APEX),
     ("01-nodes", &[43, 44], HAS_NAMES_BELOW),
     ("01-nodes", &[52], SOA_OF_ZONE),
@@ -27,6 +28,7 @@ const DIFFERENT: &[(&str, &[u64], &str)] = &[
     ("10-limits", &[58], ADDRESS_REMOVED),
     ("11-truncate", &[53, 54], OPT_KEPT),
     ("11-truncate", &[56], ADDRESS_REMOVED),
+    ("13-hostnames", &[30], FOLLOWED_WITH_TYPE),
     ("16-odd-packets", &[16, 40], HAS_NAMES_BELOW),
     ("16-odd-packets", &[28, 30], HAS_REASON),
     ("16-odd-packets", &[33, 34, 37, 38], NODATA_HAS_SOA),
@@ -56,6 +58,12 @@ const ADDRESS_REMOVED: &str = "an address is removed for the reason";
 
 /// Clients with EDNS get the reason for an empty or incomplete response (RFC 8914). All else is compared.
 const HAS_REASON: &str = "the reason is returned";
+
+/// A name that is an alias has its CNAME record for every type (RFC 1034 §3.6.2). All else is compared.
+const ALIAS_FOR_EVERY_TYPE: &str = "an alias has its CNAME";
+
+/// After a CNAME record come only records of the queried type (RFC 1034 §4.3.2). All else is compared.
+const FOLLOWED_WITH_TYPE: &str = "no records of another type";
 
 /// Stories that need the slow path. The black-box test replays them.
 const UNSUPPORTED: &[&str] = &["06-prepared-queries", "14-recursors"];
@@ -143,6 +151,14 @@ fn check_difference(why: &str, step: &Value, mut got: Value, here: &str) {
             let section = if got["rcode"] == "NOERROR" { "answer" } else { "authority" };
             assert!(queried.ends_with(soa_of(&got[section])), "{here}: {got}");
             return;
+        }
+        ALIAS_FOR_EVERY_TYPE => {
+            assert_eq!(got["answer"][0]["type"], "CNAME", "{here}");
+            got["answer"] = json!([]);
+        }
+        FOLLOWED_WITH_TYPE => {
+            assert_eq!(got["answer"], json!([wanted["answer"][0]]), "{here}");
+            got["answer"] = wanted["answer"].clone();
         }
         OPT_KEPT => {
             assert_eq!(got["edns"]["udp"], step["query"]["options"]["bufsize"], "{here}");

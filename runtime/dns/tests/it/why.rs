@@ -295,6 +295,13 @@ fn explanations_match_responses_and_an_instance_is_served_once_its_causes_are_un
         let only_addresses =
             still.iter().all(|cause| matches!(cause, Cause::Address(_) | Cause::HostName(_)));
         assert!(only_addresses, "seed {seed}: {causes:?} were undone and {still:?} are left");
+
+        // A name has no CNAME record while another instance has an address.
+        let has_only_address = |causes: &[Cause]| causes == [Cause::Address(Family::Host)];
+        if left.iter().any(|(other, causes)| other.id != instance.id && has_only_address(causes)) {
+            continue;
+        }
+
         if !still.is_empty() {
             let mut commands = Vec::new();
             still.iter().for_each(|cause| undo(cause, &mut instance, &mut commands));

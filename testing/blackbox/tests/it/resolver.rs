@@ -279,6 +279,7 @@ fn a_host_needs_no_other_name_server_if_there_are_recursors() -> Result<()> {
     finds(&host, "ext", &["192.0.2.7"])?;
 
     finds(&host, "loop.corp.example", &[])?;
-    agent.wait_for_output(&["dns recursor forwards queries to this server and is not used"])?;
+    agent.wait_for_output(&["dns recursor forwards queries to this server"])?;
+    finds(&host, "www.corp.example", &["192.0.2.8"])?;
     finds(&host, "www.example", &["192.0.2.7"])
 }

@@ -68,11 +68,11 @@ impl Upstream {
         Upstream::new(|query, _| vec![respond(query, 0, &[("192.0.2.1", 60)])])
     }
 
-    /// The names that were queried.
+    /// The names that were queried, without the one that only shows whether the recursor is alive.
     pub fn names(&self) -> Vec<String> {
         let received = self.received.lock().expect("a list");
         let name = |query: &Value| query["question"][0][0].as_str().expect("a name").to_owned();
-        received.iter().map(name).collect()
+        received.iter().map(name).filter(|name| name != "localhost.").collect()
     }
 }
 

@@ -16,7 +16,7 @@ use catalog::why::{FAR_PRIORITY, Nearness};
 /// Length of an SRV record's priority, weight and port, which precede its target.
 const BEFORE_TARGET: usize = 6;
 
-impl Answer<'_, '_, '_> {
+impl<'a> Answer<'a, '_, '_> {
     /// Narrows the `selected` rows to the near ones if these are enough, and otherwise puts them first. Returns how
     /// many rows are left.
     #[inline(always)]
@@ -43,7 +43,7 @@ impl Answer<'_, '_, '_> {
 
     /// Writes the SRV records of the selected rows, near ones first, so that far ones are dropped first.
     #[inline(never)]
-    pub(super) fn put_targets_near_first(&mut self, service: &ServiceRow, tag: Option<u64>) {
+    pub(super) fn put_targets_near_first(&mut self, service: &'a ServiceRow, tag: Option<u64>) {
         let Some(nearness) = self.nearness(service, tag, Want::Srv) else {
             return self.put_targets(service);
         };

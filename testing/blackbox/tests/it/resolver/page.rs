@@ -1,5 +1,7 @@
 //! The setups of `docs/manual/resolvers.md`, each with the configuration that the page prints.
 
+mod generated;
+
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};

@@ -34,6 +34,7 @@ const SETS: &[Set] = &[
     Set { name: "stack", pins: &["packages.txt"], install: conda },
     Set { name: "kubernetes", pins: &["packages.txt"], install: conda },
     Set { name: "java", pins: &["pom.xml"], install: maven },
+    Set { name: "grpc-java", pins: &["pom.xml"], install: maven },
     Set { name: "docker", pins: &["packages.txt"], install: debian },
     Set { name: "podman", pins: &["packages.txt"], install: debian },
     Set { name: "zookeeper", pins: &["packages.txt"], install: debian },

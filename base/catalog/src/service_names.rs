@@ -77,6 +77,19 @@ impl View {
         self.service_names.is_some()
     }
 
+    /// Whether [`View::service_names`] is known to be the same as in an earlier view. It reads only what has changed since,
+    /// and returns false if that is not enough.
+    pub fn has_service_names_of(&self, earlier: &View) -> bool {
+        match (&self.service_names, &earlier.service_names) {
+            (Some(now), Some(then)) => now.ptr_eq(then),
+            (None, None) if self.require(Interest::Everything).is_ok() && self.follows(earlier) => {
+                let mut changed = self.state().relisted_since(earlier.index()).into_iter();
+                changed.all(|key| self.listing(&key) == earlier.listing(&key))
+            }
+            _ => false,
+        }
+    }
+
     pub(crate) fn listing(&self, key: &ServiceKey) -> Listing {
         if let Some(table) = &self.service_names {
             return table.get(key).cloned().unwrap_or_default();

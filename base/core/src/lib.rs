@@ -92,7 +92,7 @@ pub use source::{
 pub use subscribers::{Subscriber, Subscribers};
 pub use tokens::{AgentTokens, TokenInUse, TokenUse};
 pub use vips::{LocalEndpoint, LocalFront, LocalVips};
-pub use waiters::{Subscription, Waiters};
+pub use waiters::{Changed, Subscription, Waiters};
 pub use writer::{Committed, Proposal, WriteError, Writer};
 
 /// A boxed future, which all methods of these traits return.

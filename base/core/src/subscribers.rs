@@ -11,7 +11,7 @@ pub trait Subscribers: Send + Sync {
     /// The subscriptions that lack a change up to this index.
     fn behind(&self, index: Index) -> Vec<Subscriber>;
 
-    /// Those whose client has this instance of the own datacenter, or is about to.
+    /// Those whose client has this instance of the own datacenter, is about to, or may still have it because it is refused.
     fn using(&self, instance: &InstanceKey) -> Vec<Subscriber>;
 
     /// Those to a service of the own datacenter, or of the named one.
@@ -36,6 +36,8 @@ pub struct Subscriber {
     pub version: Option<Index>,
     /// The version that it has rejected since then, with its reason.
     pub rejected: Option<(Index, String)>,
+    /// Why it is refused or gets nothing.
+    pub problem: Option<String>,
 }
 
 impl std::fmt::Display for Subscriber {
@@ -46,6 +48,9 @@ impl std::fmt::Display for Subscriber {
             None => write!(f, "no version")?,
         }
         write!(f, " of {}", model::escaped(&self.name))?;
+        if let Some(problem) = &self.problem {
+            return write!(f, ", and gets nothing: {}", model::escaped(problem));
+        }
         match &self.rejected {
             Some((version, reason)) => {
                 write!(f, ", and rejected version {version}: {}", model::escaped(reason))

@@ -6,10 +6,10 @@
 
 use catalog::{KvRowKey, Touched, Watch};
 use model::KvKey;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use tokio::sync::Notify;
 
 const SHARDS: usize = 16;
@@ -31,14 +31,44 @@ struct Inner {
     woken: AtomicU64,
 }
 
-type Shard = HashMap<Watch, HashMap<u64, Arc<Notify>>>;
+type Shard = HashMap<Watch, HashMap<u64, Arc<Signal>>>;
 
 /// A subscription to changes of some keys; ends when dropped.
 pub struct Subscription {
     waiters: Waiters,
     id: u64,
     watches: Vec<Watch>,
-    signal: Arc<Notify>,
+    signal: Arc<Signal>,
+}
+
+/// Wakes one subscription.
+#[derive(Default)]
+struct Signal {
+    notify: Notify,
+    /// Set by [`Subscription::record`]. Boxed, because few subscriptions have it.
+    changed: OnceLock<Box<Mutex<Changed>>>,
+}
+
+/// The keys of a subscription that have changed.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Changed {
+    /// Only these.
+    Keys(BTreeSet<Watch>),
+    /// Any of them may have.
+    Unknown,
+}
+
+impl Signal {
+    /// Without a key, all keys have changed.
+    fn wake(&self, key: Option<&Watch>) {
+        if let Some(changed) = self.changed.get() {
+            match (&mut *lock(changed), key) {
+                (Changed::Keys(keys), Some(key)) => _ = keys.insert(key.clone()),
+                (changed, _) => *changed = Changed::Unknown,
+            }
+        }
+        self.notify.notify_one();
+    }
 }
 
 impl Waiters {
@@ -80,11 +110,13 @@ impl Waiters {
 
     fn wake_all(&self) -> usize {
         let shards = self.inner.shards.iter();
-        shards.map(|shard| lock(shard).values().map(notify).sum::<usize>()).sum()
+        shards
+            .map(|shard| lock(shard).values().map(|waiting| notify(waiting, None)).sum::<usize>())
+            .sum()
     }
 
     fn wake_key(&self, watch: &Watch) -> usize {
-        let exact = lock(self.shard(watch)).get(watch).map_or(0, notify);
+        let exact = lock(self.shard(watch)).get(watch).map_or(0, |it| notify(it, Some(watch)));
         let Watch::Kv(row) = watch else { return exact };
         let key = row.key.as_bytes();
         let lengths: Vec<usize> =
@@ -92,7 +124,7 @@ impl Waiters {
         let of_prefixes = lengths.into_iter().map(|len| {
             let prefix = KvRowKey { tenant: row.tenant, key: KvKey::new(&key[..len]) };
             let watch = Watch::KvPrefix(prefix);
-            lock(self.shard(&watch)).get(&watch).map_or(0, notify)
+            lock(self.shard(&watch)).get(&watch).map_or(0, |it| notify(it, Some(&watch)))
         });
         exact + of_prefixes.sum::<usize>()
     }
@@ -103,8 +135,8 @@ impl Waiters {
     }
 }
 
-fn notify(waiting: &HashMap<u64, Arc<Notify>>) -> usize {
-    waiting.values().for_each(|signal| signal.notify_one());
+fn notify(waiting: &HashMap<u64, Arc<Signal>>, key: Option<&Watch>) -> usize {
+    waiting.values().for_each(|signal| signal.wake(key));
     waiting.len()
 }
 
@@ -136,7 +168,20 @@ impl Subscription {
     ///
     /// No change is lost if the future is dropped.
     pub async fn changed(&self) {
-        self.signal.notified().await;
+        self.signal.notify.notified().await;
+    }
+
+    /// From now on, records which keys change. That pays for a subscriber with many keys.
+    pub fn record(&self) {
+        self.signal.changed.get_or_init(|| Box::new(Mutex::new(Changed::Unknown)));
+    }
+
+    /// The keys that have changed since the last call; unknown without [`Subscription::record`].
+    pub fn take_changed(&self) -> Changed {
+        match self.signal.changed.get() {
+            Some(changed) => std::mem::replace(&mut lock(changed), Changed::Keys(BTreeSet::new())),
+            None => Changed::Unknown,
+        }
     }
 }
 
@@ -192,6 +237,23 @@ mod tests {
         check(Watch::KvPrefix(row("a/b/")), "a/b", 0);
         check(Watch::KvPrefix(row("b")), "a/b", 0);
         check(Watch::Sessions(Tenant::DEFAULT), "a/b", 0);
+    }
+
+    #[test]
+    fn a_subscription_that_records_learns_which_of_its_keys_have_changed() {
+        let key = |name: &str| Watch::Kv(KvRowKey::new(Tenant::DEFAULT, name.as_bytes()));
+        let waiters = Waiters::default();
+        let subscription = waiters.subscribe(&[key("a"), key("b")]);
+        subscription.record();
+        assert_eq!(subscription.take_changed(), Changed::Unknown);
+
+        waiters.wake(&touched_by_put("b"));
+        waiters.wake(&touched_by_put("c"));
+        assert_eq!(subscription.take_changed(), Changed::Keys([key("b")].into()));
+
+        waiters.wake(&Touched::everything());
+        waiters.wake(&touched_by_put("a"));
+        assert_eq!(subscription.take_changed(), Changed::Unknown);
     }
 
     #[tokio::test]

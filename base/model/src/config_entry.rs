@@ -1,4 +1,4 @@
-//! Consul's config entries, which are stored and returned but have no effect.
+//! Consul's config entries, which are stored and returned. Only xDS reads a few of their fields.
 
 use crate::Text;
 

@@ -13,12 +13,13 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::future::{poll_fn, ready};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
@@ -53,6 +54,12 @@ pub trait Service: Send + Sync + 'static {
         request: http::Request<Incoming>,
         client: SocketAddr,
     ) -> http::Response<Self::Body>;
+
+    /// Whether a client may connect now. If not, its connection is closed, so that it tries the next address of its list.
+    fn admits(&self, client: IpAddr) -> bool;
+
+    /// Each change of it closes all connections.
+    fn dismissals(&self) -> watch::Receiver<()>;
 }
 
 /// Limits the connections.
@@ -75,11 +82,18 @@ impl Limits {
 
 /// Serves a listener until the future is dropped, which also ends its connections.
 pub async fn serve<S: Service>(listener: TcpListener, tls: Tls, limits: Limits, service: Arc<S>) {
-    let (mut tasks, mut warned) = (JoinSet::new(), None::<Instant>);
+    let mut tasks = JoinSet::new();
+    let mut warned = None::<Instant>;
+    let mut dismissals = service.dismissals();
+
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
             Some(_) = tasks.join_next() => continue,
+            Ok(()) = dismissals.changed() => {
+                tasks.abort_all();
+                continue;
+            }
         };
         let Ok((stream, client)) =
             accepted.inspect_err(|error| debug!(%error, "connection not accepted"))
@@ -87,7 +101,11 @@ pub async fn serve<S: Service>(listener: TcpListener, tls: Tls, limits: Limits, 
             sleep(ACCEPT_PAUSE).await;
             continue;
         };
+
         let client = crate::client(client);
+        if !service.admits(client.ip()) {
+            continue;
+        }
         match limits.acquire(client) {
             Ok(permit) => drop(tasks.spawn(connection(
                 (stream, permit),

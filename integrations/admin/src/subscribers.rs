@@ -29,6 +29,9 @@ pub struct ClientShape {
     current: bool,
     rejected_version: Option<u64>,
     error: Option<String>,
+    /// Why it is refused or gets nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<String>,
     /// The same in words.
     text: String,
 }
@@ -68,6 +71,7 @@ pub fn of_service(call: &Call, service: &ServiceKey) -> (Vec<ClientShape>, usize
         current: it.is_current,
         rejected_version: it.rejected.as_ref().map(|(version, _)| version.0),
         error: it.rejected.map(|(_, error)| error),
+        problem: it.problem,
     });
     (shapes.collect(), more)
 }
@@ -79,7 +83,8 @@ pub fn findings(
     rights: &Authorizer,
     service: &ServiceKey,
 ) -> Vec<Finding> {
-    const ADVICE: &str = "register it with an IP address, a port and a weight above 0";
+    const ADVICE: &str =
+        "register it with a plain service name, an IP address, a port and a weight above 0";
     let protocols = call.context.subscribers.iter().filter(|_| call.site.is_none());
     let left_out = protocols
         .flat_map(|of| of.left_out(view, service).into_iter().map(|it| (of.protocol(), it)));

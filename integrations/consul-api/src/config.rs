@@ -118,11 +118,18 @@ pub async fn put(mut call: Call) -> Result<Answer, Problem> {
     })
 }
 
-/// Reports in the log and in the response to a write that its entry has no effect.
+/// Reports in the log and in the response to a write that its entry has no effect, or hardly any.
 pub(super) fn without_effect(answer: Answer, kind: &str, name: &str) -> Answer {
-    const WARNING: &str = "config entry is stored but has no effect: there is no service mesh";
-    tracing::warn!(kind, name, "{WARNING}");
-    answer.with(HeaderName::from_static("x-rutter-warning"), HeaderValue::from_static(WARNING))
+    let warning = match kind {
+        "service-defaults" | "proxy-defaults" | "service-resolver" | "service-router" => {
+            "config entry is stored but has no effect: there is no service mesh; \
+             only clients of xDS get its protocol, timeouts and retries"
+        }
+        _ => "config entry is stored but has no effect: there is no service mesh",
+    };
+
+    tracing::warn!(kind, name, "{warning}");
+    answer.with(HeaderName::from_static("x-rutter-warning"), HeaderValue::from_static(warning))
 }
 
 /// `DELETE /v1/config/:kind/:name`; with `?cas`, whether the entry is gone.

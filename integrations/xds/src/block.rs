@@ -1,5 +1,6 @@
 //! The block `xds`, and the server that it starts.
 
+use crate::catalogs::Catalogs;
 use crate::hub::Hub;
 use crate::topics::{Preference, Topics};
 use futures_util::future::join_all;
@@ -30,7 +31,13 @@ const CONNECTIONS_PER_CLIENT: Key = Key::whole(
 pub const KEYS: &[Key] = &[PORT, LISTENER, TLS, CONNECTIONS_PER_CLIENT];
 
 /// The block.
-pub const BLOCK: Block = Block { name: "xds", read, domain: |_| None, fixed: KEYS, holds: &[] };
+pub const BLOCK: Block = Block {
+    name: "xds",
+    read,
+    domain: |_| None,
+    fixed: KEYS,
+    holds: &[catalog::Interest::ConfigEntries(model::Tenant::DEFAULT)],
+};
 
 #[derive(Clone)]
 struct Config {
@@ -88,12 +95,9 @@ impl Extension for Xds {
     }
 
     fn serve(&self, own: OwnPorts) -> std::io::Result<Option<Served>> {
-        let topics = Topics::new(
-            own.datacenters.clone(),
-            own.dns,
-            own.access.clone(),
-            self.at_start.clone(),
-        );
+        let catalogs =
+            Catalogs { datacenters: own.datacenters.clone(), access: own.access.clone() };
+        let topics = Topics::new(catalogs, own.dns, self.at_start.clone());
         let hub = Arc::clone(self.hub.get_or_init(|| Arc::new(Hub::new(topics))));
         hub.register(own.registry);
         let tls = if self.config.has_tls { own.tls.clone() } else { net::tls::Tls::default() };
@@ -104,7 +108,12 @@ impl Extension for Xds {
             Ok(net::http2::serve(socket.try_into()?, tls.clone(), limits.clone(), Arc::clone(&hub)))
         };
         let all = own.sockets.into_iter().map(serve).collect::<std::io::Result<Vec<_>>>()?;
-        Ok(Some((Box::pin(async { drop(join_all(all).await) }), hub)))
+
+        let maintained = Arc::clone(&hub);
+        let task = async move {
+            tokio::join!(join_all(all), maintained.maintain());
+        };
+        Ok(Some((Box::pin(task), hub)))
     }
 
     fn reconfigure(&self, setup: &Setup) {

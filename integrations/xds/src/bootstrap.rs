@@ -143,6 +143,10 @@ impl Bootstrap {
             "typed_extension_protocol_options": { OPTIONS: http2 },
             "load_assignment": { "cluster_name": AGENT, "endpoints": [{ "lb_endpoints": [endpoint] }] },
         });
+        if !is_ip {
+            // By default Envoy tries only the IPv6 addresses of a name that has any, such as `::1` for `localhost`.
+            cluster["dns_lookup_family"] = json!("V4_PREFERRED");
+        }
         if let Some(file) = &self.ca_file {
             let name = json!({ "san_type": if is_ip { "IP_ADDRESS" } else { "DNS" }, "matcher": { "exact": host } });
             let trust = json!({ "trusted_ca": { "filename": file }, "match_typed_subject_alt_names": [name] });

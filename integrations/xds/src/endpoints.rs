@@ -7,6 +7,7 @@
 //! | the weights of endpoints, in gRPC | there is a locality for each zone and weight, with the sum as its own |
 //! | priority 1 without 0 | far instances have 1 only while enough are near |
 //! | a sum of weights above 32 bits | all are scaled down |
+//! | a response above 4 MiB, in gRPC | the number of endpoints and the length of a zone's name are limited |
 //!
 //! Source: gRPC's proposal A27.
 
@@ -17,6 +18,10 @@ use crate::messages::{
 use dns::Endpoint;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+
+/// The most endpoints of a name, and the most bytes of a zone's name. With these, a resource stays below 4 MiB.
+const MAX_ENDPOINTS: usize = 20_000;
+const MAX_ZONE: usize = 64;
 
 /// Why an instance that DNS serves cannot be sent.
 pub fn refusal(endpoint: &Endpoint) -> Option<&'static str> {
@@ -41,7 +46,8 @@ pub fn assignment(
     };
     let mut take = |it: &Endpoint, nth| socket(it, nth).filter(|socket| taken.insert(*socket));
     // A further address must not take the place of another instance's first one.
-    let distinct: Vec<_> = all.iter().filter_map(|it| Some((it, take(it, 0)?))).collect();
+    let distinct: Vec<_> =
+        all.iter().filter_map(|it| Some((it, take(it, 0)?))).take(MAX_ENDPOINTS).collect();
     let is_enough = |(zone, enough): &(&str, u32)| {
         distinct.iter().filter(|(it, _)| it.zone.as_str() == *zone).count()
             >= (*enough).max(1) as usize
@@ -57,10 +63,8 @@ pub fn assignment(
     for (endpoint, first) in distinct {
         let priority = u32::from(near.is_some_and(|zone| zone != endpoint.zone.as_str()));
         let weight = u32::from(endpoint.weight).div_ceil(divisor);
-        localities
-            .entry((priority, endpoint.zone.as_str(), weight))
-            .or_default()
-            .push((first, take(endpoint, 1)));
+        let zone = &endpoint.zone[..endpoint.zone.floor_char_boundary(MAX_ZONE)];
+        localities.entry((priority, zone, weight)).or_default().push((first, take(endpoint, 1)));
     }
     let localities = localities.into_iter().map(|((priority, zone, weight), mut sockets)| {
         sockets.sort();

@@ -6,7 +6,7 @@
 use crate::hub::Hub;
 use crate::messages::{DiscoveryRequest, DiscoveryResponse};
 use crate::session::Response;
-use crate::stream::Stream;
+use crate::stream::{Outgoing, Stream};
 use bytes::{Buf, Bytes};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
@@ -17,7 +17,7 @@ use prost::Message as _;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io::IoSlice;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tonic::codec::{BufferSettings, DecodeBuf, Decoder};
 use tonic::{Status, Streaming};
@@ -67,6 +67,14 @@ impl Service for Hub {
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
         response
     }
+
+    fn admits(&self, client: IpAddr) -> bool {
+        Hub::admits(self, client)
+    }
+
+    fn dismissals(&self) -> tokio::sync::watch::Receiver<()> {
+        Hub::dismissals(self)
+    }
 }
 
 /// The secret in the headers, if they have one.
@@ -102,9 +110,10 @@ impl Decoder for Requests {
 pub struct Message(VecDeque<Bytes>);
 
 impl Message {
-    fn of(Response { kind, version, nonce, resources }: Response) -> Message {
+    fn of(Outgoing { response, version }: Outgoing) -> Message {
+        let Response { kind, nonce, resources } = response;
         let own = DiscoveryResponse {
-            version_info: version.to_string(),
+            version_info: version,
             type_url: kind.type_url().to_owned(),
             nonce: nonce.to_string(),
             ..DiscoveryResponse::default()

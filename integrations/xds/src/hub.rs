@@ -1,35 +1,59 @@
-//! All streams of this agent, and what operators see of them.
-//!
-//! A change is not recorded for each stream. Who lags is found when it is requested, by comparing what each has
-//! acknowledged with what it would get now.
+//! All streams of this agent.
 
+mod gate;
+mod refusals;
+mod report;
+
+use crate::catalogs::Caller;
+use crate::lock;
 use crate::resources::Kind;
-use crate::session::{Session, Slot};
-use crate::topics::{Caller, Preference, Topic, Topics};
-use crate::{endpoints, lock};
-use catalog::{Authorizer, InstanceKey, ServiceKey, Token, View};
-use model::{Index, Text};
+use crate::session::Session;
+use crate::topics::{Preference, Topic, Topics};
+use catalog::Token;
+use gate::{Freshness, Gate};
+use model::Text;
 use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use rutter_core::{Subscriber, Subscribers};
+use refusals::Refusals;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
-use tokio::sync::Notify;
-use tonic::Status;
+use std::time::Duration;
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::time::{Instant, sleep};
+use tonic::{Code, Status};
+use tracing::warn;
 
 /// The most streams, and the most names of all of them.
 const MAX_STREAMS: usize = 100_000;
 const MAX_NAMES: i64 = 2_000_000;
 
+/// How often the node checks whether it still has a leader.
+const PERIOD: Duration = Duration::from_secs(1);
+
+/// The most warnings about clients in one period.
+const MAX_WARNINGS: usize = 5;
+
+/// Why a client that is not refused gets no endpoints.
+const DENIED: &str = "its token needs service:read and node:read";
+
 /// The server.
 pub struct Hub {
     pub topics: Topics,
-    /// By the address of each.
+    pub refusals: Refusals,
+    /// Lets one stream at a time have a zone of DNS encoded.
+    pub encoding: Arc<Semaphore>,
+    /// By the address of each in memory.
     clients: Mutex<BTreeMap<usize, Arc<Client>>>,
+    gate: Mutex<Gate>,
+    dismissals: watch::Sender<()>,
+    /// The warnings that were logged in this period.
+    warnings: Mutex<usize>,
     streams: Gauge,
     names: Gauge,
+    refused: Family<[(&'static str, &'static str); 1], Counter>,
     pub responses: Counter,
     pub rejections: Counter,
 }
@@ -37,32 +61,52 @@ pub struct Hub {
 /// What others see of a stream.
 pub struct Client {
     pub address: SocketAddr,
+    pub began: Instant,
     pub state: Mutex<ClientState>,
     /// Makes it look at its resources again.
     pub wake: Notify,
 }
 
-#[derive(Default)]
 pub struct ClientState {
     pub id: Text,
     pub caller: Caller,
     pub session: Session<Arc<Topic>>,
+    /// What the stream waits for.
+    pub problem: Option<Text>,
     /// The names that are counted for it.
     names: i64,
 }
 
 impl Hub {
     pub fn new(topics: Topics) -> Hub {
-        let (clients, streams, names, responses, rejections) = Default::default();
-        Hub { topics, clients, streams, names, responses, rejections }
+        Hub {
+            topics,
+            refusals: Refusals::default(),
+            encoding: Arc::new(Semaphore::new(1)),
+            clients: Mutex::default(),
+            gate: Mutex::default(),
+            dismissals: watch::Sender::new(()),
+            warnings: Mutex::default(),
+            streams: Gauge::default(),
+            names: Gauge::default(),
+            refused: Family::default(),
+            responses: Counter::default(),
+            rejections: Counter::default(),
+        }
     }
 
     pub fn register(&self, registry: &mut Registry) {
+        // A series that appears only with its first event has no rate.
+        for reason in ["unauthenticated", "unavailable", "too_large", "denied", "stale"] {
+            self.count_refusals(reason, 0);
+        }
+
         let own = registry.sub_registry_with_prefix("xds");
         own.register("streams", "Open streams", self.streams.clone());
         own.register("names", "Names of resources that the streams want", self.names.clone());
         own.register("responses", "Responses that were sent", self.responses.clone());
         own.register("rejections", "Responses that clients rejected", self.rejections.clone());
+        own.register("refusals", "Streams that were ended or got nothing", self.refused.clone());
         own.register(
             "encodings",
             "Resources that were encoded after a change",
@@ -76,15 +120,72 @@ impl Hub {
         lock(&self.clients).values().for_each(|it| it.wake.notify_one());
     }
 
+    /// For ever: sends the clients elsewhere while this node has no leader, and forgets what nobody needs.
+    pub async fn maintain(&self) {
+        loop {
+            sleep(PERIOD).await;
+            *lock(&self.warnings) = 0;
+            self.refusals.expire(Instant::now());
+            self.topics.forget_unused_clusters();
+
+            let reader = self.topics.catalogs.own();
+            let age = if reader.leased().is_some() { Duration::ZERO } else { reader.contact().1 };
+            let freshness = Freshness::of(age, self.topics.dns.max_stale());
+            let addresses = || lock(&self.clients).values().map(|it| it.address.ip()).collect();
+            if lock(&self.gate).update(freshness, addresses, Instant::now()) {
+                self.dismiss_all(age);
+            }
+        }
+    }
+
+    fn dismiss_all(&self, age: Duration) {
+        let streams = lock(&self.clients).len();
+        if streams > 0 {
+            self.count_refusals("stale", streams as u64);
+            warn!(
+                streams,
+                elapsed_s = age.as_secs(),
+                "no leader; xds clients are sent to other nodes"
+            );
+        }
+        self.dismissals.send_replace(());
+    }
+
+    /// Whether a client may connect now.
+    pub fn admits(&self, client: IpAddr) -> bool {
+        lock(&self.gate).admits(client, Instant::now())
+    }
+
+    /// Changes when all connections must be closed.
+    pub fn dismissals(&self) -> watch::Receiver<()> {
+        self.dismissals.subscribe()
+    }
+
     /// Adds a stream, which must be [removed](Hub::remove).
-    pub fn add(&self, address: SocketAddr) -> Result<Arc<Client>, Status> {
+    pub fn add(&self, address: SocketAddr, token: Option<Token>) -> Result<Arc<Client>, Status> {
         let mut clients = lock(&self.clients);
         if clients.len() >= MAX_STREAMS {
+            self.count_refusals("too_large", 1);
             return Err(Status::resource_exhausted(format!(
                 "this agent has {MAX_STREAMS} streams; use another"
             )));
         }
-        let client = Arc::new(Client { address, state: Mutex::default(), wake: Notify::new() });
+
+        let caller = Caller { token, zone: Text::EMPTY, address: address.ip(), is_java: false };
+        let state = ClientState {
+            id: Text::EMPTY,
+            caller,
+            session: Session::default(),
+            problem: None,
+            names: 0,
+        };
+        let client = Arc::new(Client {
+            address,
+            began: Instant::now(),
+            state: state.into(),
+            wake: Notify::new(),
+        });
+
         clients.insert(Arc::as_ptr(&client).addr(), Arc::clone(&client));
         self.streams.inc();
         Ok(client)
@@ -100,100 +201,48 @@ impl Hub {
     pub fn count_names(&self, state: &mut ClientState) -> Result<(), Status> {
         let now = Kind::ALL.iter().map(|kind| state.session.slots(*kind).len() as i64).sum();
         let more = now - std::mem::replace(&mut state.names, now);
-        match self.names.inc_by(more) + more > MAX_NAMES && more > 0 {
-            true => Err(Status::resource_exhausted(format!(
+
+        let total = self.names.inc_by(more) + more;
+        if total > MAX_NAMES && more > 0 {
+            return Err(Status::resource_exhausted(format!(
                 "the streams of this agent want {MAX_NAMES} names; use another"
-            ))),
-            false => Ok(()),
+            )));
+        }
+        Ok(())
+    }
+
+    /// Notes that a stream ends with an error of ours.
+    pub fn on_refusal(&self, client: &Client, status: &Status) {
+        let reason = match status.code() {
+            Code::Unauthenticated => "unauthenticated",
+            Code::ResourceExhausted => "too_large",
+            _ => "unavailable",
+        };
+        self.count_refusals(reason, 1);
+
+        let state = lock(&client.state);
+        let is_new = self.refusals.add(client, &state, status.message(), Instant::now());
+        if is_new && self.may_warn() {
+            let id = state.id.as_str();
+            warn!(client = %client.address, id, cause = status.message(), "xds client is refused, and keeps the endpoints that it has");
         }
     }
 
-    /// The subscriptions to endpoints in a datacenter for which `is_meant` holds. It gets whether one is current.
-    fn find(
-        &self,
-        datacenter: Option<&str>,
-        is_meant: impl Fn(&Slot<Arc<Topic>>, &dyn Fn() -> bool) -> bool,
-    ) -> Vec<Subscriber> {
-        let (clients, mut found) =
-            (Vec::from_iter(lock(&self.clients).values().cloned()), Vec::new());
-        for client in clients {
-            let state = lock(&client.state);
-            for slot in state
-                .session
-                .slots(Kind::Endpoints)
-                .iter()
-                .filter(|it| it.topic.target.datacenter.as_deref() == datacenter)
-            {
-                let is_current = || {
-                    let (accepted, now) = (
-                        slot.accepted.as_ref(),
-                        self.topics.resource(Kind::Endpoints, &slot.topic, &state.caller),
-                    );
-                    !slot.is_in_flight
-                        && accepted
-                            .zip(now.ok())
-                            .is_some_and(|((has, _), (now, _))| has.bytes == now.bytes)
-                };
-                found.extend(is_meant(slot, &is_current).then(|| {
-                    Subscriber {
-                        is_current: is_current(),
-                        id: state.id.to_string(),
-                        address: client.address,
-                        name: slot.name.to_string(),
-                        version: slot.accepted.as_ref().map(|(_, version)| *version),
-                        rejected: slot
-                            .sent
-                            .as_ref()
-                            .zip(slot.rejection.as_ref())
-                            .map(|((_, version), why)| (*version, why.to_string())),
-                    }
-                }));
-            }
+    /// Notes that a stream gets no endpoints for a name because of its token.
+    pub fn on_denial(&self, client: SocketAddr, name: &str) {
+        self.count_refusals("denied", 1);
+        if self.may_warn() {
+            warn!(%client, name, cause = DENIED, "xds client gets no endpoints");
         }
-        found
-    }
-}
-
-impl Subscribers for Hub {
-    fn protocol(&self) -> &'static str {
-        "xds"
     }
 
-    fn behind(&self, index: Index) -> Vec<Subscriber> {
-        self.find(None, |slot, is_current| {
-            slot.accepted.as_ref().is_none_or(|(_, version)| *version < index) && !is_current()
-        })
+    fn count_refusals(&self, reason: &'static str, streams: u64) {
+        self.refused.get_or_create(&[("reason", reason)]).inc_by(streams);
     }
 
-    fn using(&self, instance: &InstanceKey) -> Vec<Subscriber> {
-        self.find(None, |slot, _| {
-            let coming = slot.sent.iter().filter(|_| slot.is_in_flight);
-            slot.accepted
-                .iter()
-                .chain(coming)
-                .any(|(it, _)| it.instances.binary_search(instance).is_ok())
-        })
+    fn may_warn(&self) -> bool {
+        let mut warnings = lock(&self.warnings);
+        *warnings += 1;
+        *warnings <= MAX_WARNINGS
     }
-
-    fn of_service(&self, service: &ServiceKey, datacenter: Option<&str>) -> Vec<Subscriber> {
-        self.find(datacenter, |slot, _| slot.topic.target.service == *service)
-    }
-
-    fn left_out(&self, view: &View, service: &ServiceKey) -> Vec<(InstanceKey, &'static str)> {
-        let all = self
-            .topics
-            .dns
-            .endpoints((view, None), (service, ""), &everything(view))
-            .unwrap_or_default();
-        all.into_iter()
-            .filter_map(|it| endpoints::refusal(&it).map(|why| (it.instance, why)))
-            .collect()
-    }
-}
-
-/// The rights to read all rows of a view.
-fn everything(view: &View) -> Authorizer {
-    let mut token = Token::default();
-    token.leave_unchecked();
-    view.authorizer(&token)
 }

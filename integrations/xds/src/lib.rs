@@ -4,18 +4,20 @@
 //! |---|---|
 //! | `block` | reads `xds {}`, and starts the server |
 //! | `grpc` | decodes requests and frames responses |
-//! | `stream` | serves one stream: its token, its subscription to the catalog, the rows that an agent must fetch |
-//! | `session` | decides what a stream is sent: names, nonces, acknowledgements; pure |
+//! | `stream` | serves one stream: its subscription to the catalogs, and the wait for what the agent lacks |
+//! | `session`, `version` | decide what a stream is sent: names, nonces, acknowledgements, versions; pure |
+//! | `catalogs` | reads a catalog with the token of a client |
 //! | `target`, `topics` | what a name means; its resources, encoded once for all streams |
-//! | `resources`, `endpoints` | build the resources of a name; pure |
+//! | `resources`, `endpoints`, `settings` | build the resources of a name; pure |
 //! | `messages` | the parts of Envoy's messages that we use |
-//! | `hub` | all streams, for `why`, `converge` and `drain` |
+//! | `hub` | all streams: who is admitted, who was refused, and what `why`, `converge` and `drain` learn |
 //! | `bootstrap` | `rutter xds bootstrap` |
 //!
 //! Decision 0045.
 
 mod block;
 mod bootstrap;
+mod catalogs;
 mod endpoints;
 mod grpc;
 mod hub;
@@ -24,9 +26,12 @@ mod messages;
 #[allow(missing_docs, reason = "it is public only for `judged`")]
 mod resources;
 mod session;
+#[allow(missing_docs, reason = "it is public only for `judged`")]
+mod settings;
 mod stream;
 mod target;
 mod topics;
+mod version;
 
 use integration::{Command, Integration};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -39,6 +44,7 @@ pub mod judged {
     pub use crate::endpoints::assignment;
     pub use crate::messages::{DiscoveryRequest, DiscoveryResponse};
     pub use crate::resources::{Kind, Resource, cluster, listener};
+    pub use crate::settings::{Protocol, RouteSettings, Settings};
 }
 
 /// What it adds to the program.

@@ -26,6 +26,7 @@ macro_rules! named {
 named!(Cluster in "envoy.config.cluster.v3");
 named!(ClusterLoadAssignment in "envoy.config.endpoint.v3");
 named!(HttpConnectionManager in "envoy.extensions.filters.network.http_connection_manager.v3");
+named!(HttpProtocolOptions in "envoy.extensions.upstreams.http.v3");
 named!(Listener in "envoy.config.listener.v3");
 named!(Router in "envoy.extensions.filters.http.router.v3");
 
@@ -38,6 +39,8 @@ pub const DISCOVERY_BY_EDS: i32 = 3;
 /// A client's subscription to one type of resources, which also answers the last response.
 #[derive(Clone, PartialEq, Message)]
 pub struct DiscoveryRequest {
+    #[prost(string, tag = "1")]
+    pub version_info: String,
     #[prost(message, optional, tag = "2")]
     pub node: Option<Node>,
     #[prost(string, repeated, tag = "3")]
@@ -66,6 +69,8 @@ pub struct Node {
     pub metadata: Option<Struct>,
     #[prost(message, optional, tag = "4")]
     pub locality: Option<Locality>,
+    #[prost(string, tag = "6")]
+    pub user_agent_name: String,
 }
 
 /// An object as in JSON.
@@ -178,6 +183,8 @@ pub struct Route {
 pub struct RouteMatch {
     #[prost(string, optional, tag = "1")]
     pub prefix: Option<String>,
+    #[prost(string, optional, tag = "2")]
+    pub path: Option<String>,
 }
 
 /// The destination of a route.
@@ -185,6 +192,35 @@ pub struct RouteMatch {
 pub struct RouteAction {
     #[prost(string, optional, tag = "1")]
     pub cluster: Option<String>,
+    #[prost(message, optional, tag = "9")]
+    pub retry_policy: Option<RetryPolicy>,
+    #[prost(message, optional, tag = "36")]
+    pub max_stream_duration: Option<MaxStreamDuration>,
+}
+
+/// Which failed requests are sent again, and how often.
+#[derive(Clone, PartialEq, Message)]
+pub struct RetryPolicy {
+    #[prost(string, tag = "1")]
+    pub retry_on: String,
+    #[prost(message, optional, tag = "2")]
+    pub num_retries: Option<UInt32Value>,
+}
+
+/// The timeout of a call. gRPC ignores the field `timeout` of a route.
+#[derive(Clone, PartialEq, Message)]
+pub struct MaxStreamDuration {
+    #[prost(message, optional, tag = "1")]
+    pub max_stream_duration: Option<Duration>,
+}
+
+/// A `google.protobuf.Duration`.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct Duration {
+    #[prost(int64, tag = "1")]
+    pub seconds: i64,
+    #[prost(int32, tag = "2")]
+    pub nanos: i32,
 }
 
 /// A group of endpoints, and where a client finds them.
@@ -196,7 +232,53 @@ pub struct Cluster {
     pub r#type: Option<i32>,
     #[prost(message, optional, tag = "3")]
     pub eds_cluster_config: Option<EdsClusterConfig>,
+    #[prost(message, optional, tag = "4")]
+    pub connect_timeout: Option<Duration>,
+    #[prost(message, optional, tag = "10")]
+    pub circuit_breakers: Option<CircuitBreakers>,
+    #[prost(btree_map = "string, message", tag = "36")]
+    pub typed_extension_protocol_options: BTreeMap<String, Any>,
 }
+
+/// The limits of a cluster, for each priority of requests.
+#[derive(Clone, PartialEq, Message)]
+pub struct CircuitBreakers {
+    #[prost(message, repeated, tag = "1")]
+    pub thresholds: Vec<Thresholds>,
+}
+
+/// The limits for the default priority.
+#[derive(Clone, PartialEq, Message)]
+pub struct Thresholds {
+    #[prost(message, optional, tag = "2")]
+    pub max_connections: Option<UInt32Value>,
+    #[prost(message, optional, tag = "3")]
+    pub max_pending_requests: Option<UInt32Value>,
+    #[prost(message, optional, tag = "4")]
+    pub max_requests: Option<UInt32Value>,
+}
+
+/// The version of HTTP that Envoy speaks to a cluster. Exactly one field must be set.
+#[derive(Clone, PartialEq, Message)]
+pub struct HttpProtocolOptions {
+    #[prost(message, optional, tag = "3")]
+    pub explicit_http_config: Option<HttpVersions>,
+    #[prost(message, optional, tag = "4")]
+    pub use_downstream_protocol_config: Option<HttpVersions>,
+}
+
+/// The versions that may be used. `ExplicitHttpConfig` and `UseDownstreamHttpConfig` have the same fields.
+#[derive(Clone, PartialEq, Message)]
+pub struct HttpVersions {
+    #[prost(message, optional, tag = "1")]
+    pub http_protocol_options: Option<DefaultOptions>,
+    #[prost(message, optional, tag = "2")]
+    pub http2_protocol_options: Option<DefaultOptions>,
+}
+
+/// The options of a version of HTTP, of which we set none.
+#[derive(Clone, PartialEq, Message)]
+pub struct DefaultOptions {}
 
 /// The settings of a cluster with the type [`DISCOVERY_BY_EDS`].
 #[derive(Clone, PartialEq, Message)]

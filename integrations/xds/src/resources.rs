@@ -1,16 +1,22 @@
-//! The smallest listeners and clusters that gRPC and Envoy accept: pure. Both depend only on their name.
+//! Listeners and clusters: pure. With the default settings, a client behaves as it would with the instances' addresses.
 //!
-//! Source: gRPC's proposal A27; Envoy, "xDS REST and gRPC protocol".
+//! Source: gRPC's proposals A27, A31, A32 and A44; Envoy, "xDS REST and gRPC protocol".
 
 use crate::messages::{
-    API_V3, AggregatedConfigSource, Any, ApiListener, Cluster, ConfigSource, DISCOVERY_BY_EDS,
-    DiscoveryResponse, EdsClusterConfig, HttpConnectionManager, HttpFilter, Listener, Route,
-    RouteAction, RouteConfiguration, RouteMatch, Router, VirtualHost,
+    self, API_V3, AggregatedConfigSource, Any, ApiListener, CircuitBreakers, Cluster, ConfigSource,
+    DISCOVERY_BY_EDS, DefaultOptions, DiscoveryResponse, EdsClusterConfig, HttpConnectionManager,
+    HttpFilter, HttpProtocolOptions, HttpVersions, Listener, MaxStreamDuration, RetryPolicy, Route,
+    RouteAction, RouteConfiguration, RouteMatch, Router, Thresholds, UInt32Value, VirtualHost,
 };
+use crate::settings::{Protocol, RouteSettings, Settings};
 use bytes::Bytes;
-use catalog::InstanceKey;
-use model::Text;
+use catalog::{InstanceKey, ServiceKey, Watch};
+use model::{Index, Text};
 use prost::{Message, Name};
+use std::time::Duration;
+
+/// Replaces the limits of 1,024 that clients assume. Older versions of gRPC for Java read the number as signed.
+const UNLIMITED: UInt32Value = UInt32Value { value: i32::MAX.unsigned_abs() };
 
 /// The types of resources, in the order in which they are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,14 +27,47 @@ pub enum Kind {
 }
 
 /// What a name has of one kind, or all clusters.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct Resource {
     /// As the field `resources` of a response.
     pub bytes: Bytes,
-    /// Of endpoints: their instances, sorted.
+    /// Of endpoints: their instances in the own datacenter, sorted.
     pub instances: Box<[InstanceKey]>,
     /// Of all clusters: their names, sorted.
     pub names: Box<[Text]>,
+    /// Of clusters: a hash of their settings.
+    pub settings: u64,
+    pub origin: Origin,
+}
+
+/// What a resource was made from.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Origin {
+    /// The service, if the name stands for instances of one.
+    pub service: Option<ServiceKey>,
+    /// The other datacenter that has the instances, and the index of its catalog.
+    pub remote: Option<(Text, Index)>,
+    /// What is touched when the resource may have changed.
+    pub sources: Vec<Source>,
+    /// Whether it also depends on which datacenters respond, for which there is no event.
+    pub fails_over: bool,
+    /// Whether it has endpoints.
+    pub has_endpoints: bool,
+    /// Whether it has none because the client's token may not read them.
+    pub is_denied: bool,
+}
+
+/// A key in the catalog of a datacenter, which is `None` for the own one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Source {
+    pub datacenter: Option<Text>,
+    pub watch: Watch,
+}
+
+impl Source {
+    pub fn here(watch: Watch) -> Source {
+        Source { datacenter: None, watch }
+    }
 }
 
 impl Kind {
@@ -64,13 +103,22 @@ fn any<M: Name>(message: M) -> Any {
 }
 
 /// The listener by which gRPC sends all calls to the cluster with its name.
-pub fn listener(name: &str) -> Listener {
-    let route = Route {
-        r#match: Some(RouteMatch { prefix: Some(String::new()) }),
-        route: Some(RouteAction { cluster: Some(name.to_owned()) }),
-    };
-    let host =
-        VirtualHost { name: "all".to_owned(), domains: vec!["*".to_owned()], routes: vec![route] };
+pub fn listener(name: &str, settings: &Settings) -> Listener {
+    let for_all_calls = RouteSettings::default();
+    let routes = settings.routes.iter().chain([&for_all_calls]);
+
+    listener_with(name, routes.map(|it| route(name, it, settings.request_timeout)).collect())
+}
+
+/// A listener with which all calls fail.
+///
+/// gRPC for Java needs it while a service has no instance. It takes empty endpoints for an error, and keeps its connections.
+pub fn listener_without_routes(name: &str) -> Listener {
+    listener_with(name, Vec::new())
+}
+
+fn listener_with(name: &str, routes: Vec<Route>) -> Listener {
+    let host = VirtualHost { name: "all".to_owned(), domains: vec!["*".to_owned()], routes };
 
     let router = HttpFilter { name: "router".to_owned(), typed_config: Some(any(Router {})) };
     let manager = HttpConnectionManager {
@@ -85,14 +133,68 @@ pub fn listener(name: &str) -> Listener {
     }
 }
 
+fn route(cluster: &str, settings: &RouteSettings, default_timeout: Option<Duration>) -> Route {
+    let path = Some(settings.path.clone());
+    let matching = match settings.is_exact {
+        true => RouteMatch { prefix: None, path },
+        false => RouteMatch { prefix: path, path: None },
+    };
+
+    let retry_policy = (!settings.retry_on.is_empty()).then(|| RetryPolicy {
+        retry_on: settings.retry_on.join(","),
+        num_retries: settings.retries.map(|value| UInt32Value { value }),
+    });
+    let timeout = settings.timeout.or(default_timeout).map(duration);
+
+    let action = RouteAction {
+        cluster: Some(cluster.to_owned()),
+        retry_policy,
+        max_stream_duration: timeout.map(|it| MaxStreamDuration { max_stream_duration: Some(it) }),
+    };
+    Route { r#match: Some(matching), route: Some(action) }
+}
+
 /// The cluster whose endpoints come on the same stream, under its name.
-pub fn cluster(name: &str) -> Cluster {
+pub fn cluster(name: &str, settings: &Settings) -> Cluster {
     let same_stream =
         ConfigSource { ads: Some(AggregatedConfigSource {}), resource_api_version: API_V3 };
+    let no_limits = Thresholds {
+        max_connections: Some(UNLIMITED),
+        max_pending_requests: Some(UNLIMITED),
+        max_requests: Some(UNLIMITED),
+    };
+    let protocol = any(protocol_options(settings.protocol));
 
     Cluster {
         name: name.to_owned(),
         r#type: Some(DISCOVERY_BY_EDS),
         eds_cluster_config: Some(EdsClusterConfig { eds_config: Some(same_stream) }),
+        connect_timeout: settings.connect_timeout.map(duration),
+        circuit_breakers: Some(CircuitBreakers { thresholds: vec![no_limits] }),
+        typed_extension_protocol_options: [(HttpProtocolOptions::full_name(), protocol)].into(),
+    }
+}
+
+/// Without these, Envoy speaks HTTP/1.1 to the instances, and so cannot pass on a call of gRPC.
+fn protocol_options(protocol: Protocol) -> HttpProtocolOptions {
+    let versions = Some(HttpVersions {
+        http_protocol_options: (protocol != Protocol::Http2).then_some(DefaultOptions {}),
+        http2_protocol_options: (protocol != Protocol::Http1).then_some(DefaultOptions {}),
+    });
+
+    match protocol {
+        Protocol::AsClient => {
+            HttpProtocolOptions { use_downstream_protocol_config: versions, ..Default::default() }
+        }
+        Protocol::Http1 | Protocol::Http2 => {
+            HttpProtocolOptions { explicit_http_config: versions, ..Default::default() }
+        }
+    }
+}
+
+fn duration(time: Duration) -> messages::Duration {
+    messages::Duration {
+        seconds: time.as_secs().try_into().unwrap_or(i64::MAX),
+        nanos: time.subsec_nanos().cast_signed(),
     }
 }

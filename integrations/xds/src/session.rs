@@ -1,27 +1,34 @@
 //! What one stream wants, has been sent, and has acknowledged: pure.
 //!
 //! Of each kind, one response is unanswered at a time. What changes meanwhile goes into the next one, so a slow client has
-//! no queue. A resource is sent if its bytes differ from those sent last, so a rejected one is not repeated.
+//! no queue. A resource is sent if its bytes differ from those sent last, so a rejected one is not repeated. Only the names
+//! that were marked as due are looked up again.
 //!
 //! Source: Envoy, "xDS REST and gRPC protocol".
 
-use crate::resources::{Kind, Resource};
-use crate::topics::WILDCARD;
+use crate::resources::{Kind, Resource, Source};
+use crate::target::WILDCARD;
 use bytes::Bytes;
 use model::{Index, Text};
 use std::sync::Arc;
 
 /// The subscriptions of a stream. `T` is what it keeps for each name.
 pub struct Session<T> {
-    kinds: [Wanted<T>; 3],
+    kinds: [Subscribed<T>; 3],
     nonce: u64,
+    /// Whether the resources depend on other keys of the catalogs than at the last call of [`Session::take_new_sources`].
+    has_new_sources: bool,
 }
 
-struct Wanted<T> {
+/// The names of one kind.
+struct Subscribed<T> {
     /// Sorted by name.
     slots: Vec<Slot<T>>,
+    has_requested: bool,
     /// Whether a request has had a name. After that, an empty list is no wildcard.
     has_named: bool,
+    /// Whether a slot is due.
+    is_due: bool,
     /// The nonce of the response that is not answered.
     unanswered: Option<u64>,
 }
@@ -36,30 +43,95 @@ pub struct Slot<T> {
     pub accepted: Option<Versioned>,
     /// The client's reason, if it has rejected what was sent last.
     pub rejection: Option<Text>,
+    /// Whether the client may have the resource from an earlier stream.
+    pub may_be_held: bool,
+    /// Whether the resource may have changed since it was last looked up.
+    is_due: bool,
+    /// Whether it must be sent even if it has not.
+    is_forced: bool,
 }
 
-/// A resource, with the version of its response.
-pub type Versioned = (Arc<Resource>, Index);
+/// A resource, with the index up to which it has all changes.
+#[derive(Clone)]
+pub struct Versioned {
+    pub resource: Arc<Resource>,
+    pub index: Index,
+}
+
+/// The names in a request.
+pub struct Request<'r> {
+    pub kind: Kind,
+    pub names: Vec<&'r str>,
+    /// Whether the client states a version, and so has resources of this kind.
+    pub has_version: bool,
+}
 
 /// What is sent.
 #[derive(Debug)]
 pub struct Response {
     pub kind: Kind,
-    pub version: Index,
     pub nonce: u64,
     pub resources: Vec<Bytes>,
 }
 
 impl<T> Default for Session<T> {
     fn default() -> Session<T> {
-        Session {
-            kinds: [(); 3].map(|()| Wanted {
-                slots: Vec::new(),
-                has_named: false,
-                unanswered: None,
-            }),
-            nonce: 0,
+        let unused = |_| Subscribed {
+            slots: Vec::new(),
+            has_requested: false,
+            has_named: false,
+            is_due: false,
+            unanswered: None,
+        };
+        Session { kinds: Kind::ALL.map(unused), nonce: 0, has_new_sources: false }
+    }
+}
+
+impl<T> Slot<T> {
+    fn new(name: &str, topic: T, may_be_held: bool) -> Slot<T> {
+        Slot {
+            name: name.into(),
+            topic,
+            sent: None,
+            is_in_flight: false,
+            accepted: None,
+            rejection: None,
+            may_be_held,
+            is_due: true,
+            is_forced: false,
         }
+    }
+
+    /// The resource that was sent last.
+    pub fn resource(&self) -> Option<&Resource> {
+        self.sent.as_ref().map(|sent| &*sent.resource)
+    }
+
+    /// Whether a response that has all resources of its kind may lack this one, because the client has nothing to delete.
+    pub fn may_be_omitted(&self) -> bool {
+        self.sent.is_none() && !self.may_be_held && self.name.as_str() != WILDCARD
+    }
+
+    /// Takes the present resource. Returns whether it must be sent.
+    fn update(&mut self, resource: Arc<Resource>, index: Index) -> bool {
+        self.is_due = false;
+        let is_forced = std::mem::take(&mut self.is_forced);
+
+        if let Some(sent) = &mut self.sent
+            && sent.resource.bytes == resource.bytes
+            && !is_forced
+        {
+            // Other instances may have the same addresses.
+            if let (Some(accepted), None) = (&mut self.accepted, &self.rejection) {
+                accepted.resource = Arc::clone(&resource);
+            }
+            sent.resource = resource;
+            return false;
+        }
+
+        self.sent = Some(Versioned { resource, index });
+        self.is_in_flight = true;
+        true
     }
 }
 
@@ -69,14 +141,56 @@ impl<T> Session<T> {
         &self.kinds[kind as usize].slots
     }
 
+    /// The resources of all kinds that were sent last.
+    pub fn resources(&self) -> impl Iterator<Item = &Resource> {
+        self.kinds.iter().flat_map(|it| &it.slots).filter_map(Slot::resource)
+    }
+
+    /// Whether any response was sent.
+    pub fn has_responded(&self) -> bool {
+        self.nonce > 0
+    }
+
+    /// Whether a request of this kind has arrived.
+    pub fn has_requested(&self, kind: Kind) -> bool {
+        self.kinds[kind as usize].has_requested
+    }
+
+    /// Whether the stream must subscribe again.
+    pub fn take_new_sources(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_sources)
+    }
+
+    /// Marks the resources as due that depend on a key for which `has_changed` holds.
+    pub fn mark(&mut self, has_changed: impl Fn(&Source) -> bool) {
+        self.mark_slots(|slot| {
+            slot.resource().is_some_and(|it| it.origin.sources.iter().any(&has_changed))
+        });
+    }
+
+    pub fn mark_all(&mut self) {
+        self.mark_slots(|_| true);
+    }
+
+    fn mark_slots(&mut self, is_concerned: impl Fn(&Slot<T>) -> bool) {
+        for subscribed in &mut self.kinds {
+            for slot in subscribed.slots.iter_mut().filter(|slot| is_concerned(slot)) {
+                slot.is_due = true;
+                subscribed.is_due = true;
+            }
+        }
+    }
+
     /// Takes the nonce of a request, and its error. Returns whether it answers the last response.
     pub fn answer(&mut self, kind: Kind, nonce: &str, error: Option<&Text>) -> bool {
-        let wanted = &mut self.kinds[kind as usize];
-        if wanted.unanswered.take_if(|sent| nonce.parse() == Ok(*sent)).is_none() {
+        let subscribed = &mut self.kinds[kind as usize];
+        if subscribed.unanswered.take_if(|sent| nonce.parse() == Ok(*sent)).is_none() {
             return false;
         }
-        for slot in wanted.slots.iter_mut().filter(|it| it.is_in_flight) {
-            (slot.is_in_flight, slot.rejection) = (false, error.cloned());
+
+        for slot in subscribed.slots.iter_mut().filter(|it| it.is_in_flight) {
+            slot.is_in_flight = false;
+            slot.rejection = error.cloned();
             if error.is_none() {
                 slot.accepted.clone_from(&slot.sent);
             }
@@ -86,37 +200,34 @@ impl<T> Session<T> {
 
     /// Takes the names of a request, also of one with an older nonce: the client has forgotten those that it drops. Returns
     /// whether they have changed.
-    pub fn want(
-        &mut self,
-        kind: Kind,
-        mut names: Vec<&str>,
-        mut topic: impl FnMut(&str) -> T,
-    ) -> bool {
-        let wanted = &mut self.kinds[kind as usize];
-        wanted.has_named |= !names.is_empty();
-        if kind.is_whole() && !wanted.has_named {
+    pub fn subscribe(&mut self, request: Request<'_>, mut topic: impl FnMut(&str) -> T) -> bool {
+        let Request { kind, mut names, has_version } = request;
+        let subscribed = &mut self.kinds[kind as usize];
+
+        // A later request has the version of this stream's own responses.
+        let may_be_held = has_version && !subscribed.has_requested;
+        subscribed.has_requested = true;
+
+        subscribed.has_named |= !names.is_empty();
+        if kind.is_whole() && !subscribed.has_named {
             names.push(WILDCARD);
         }
         names.retain(|it| !it.is_empty() && (kind.is_whole() || *it != WILDCARD));
         names.sort_unstable();
         names.dedup();
-        if wanted.slots.iter().map(|it| it.name.as_str()).eq(names.iter().copied()) {
+        if subscribed.slots.iter().map(|it| it.name.as_str()).eq(names.iter().copied()) {
             return false;
         }
-        let mut old = std::mem::take(&mut wanted.slots).into_iter().peekable();
+
+        let mut old = std::mem::take(&mut subscribed.slots).into_iter().peekable();
         let slot = |name: &str| {
             while old.next_if(|it| it.name.as_str() < name).is_some() {}
-            let new = || Slot {
-                name: name.into(),
-                topic: topic(name),
-                sent: None,
-                is_in_flight: false,
-                accepted: None,
-                rejection: None,
-            };
-            old.next_if(|it| it.name.as_str() == name).unwrap_or_else(new)
+            let kept = old.next_if(|it| it.name.as_str() == name);
+            kept.unwrap_or_else(|| Slot::new(name, topic(name), may_be_held))
         };
-        wanted.slots = names.iter().copied().map(slot).collect();
+        subscribed.slots = names.iter().copied().map(slot).collect();
+        subscribed.is_due = true;
+        self.has_new_sources = true;
         true
     }
 
@@ -124,62 +235,84 @@ impl<T> Session<T> {
     pub fn respond(
         &mut self,
         kind: Kind,
-        version: Index,
-        mut current: impl FnMut(&T) -> Option<Versioned>,
+        index: Index,
+        current: impl FnMut(&Slot<T>) -> Option<Arc<Resource>>,
     ) -> Option<Response> {
-        let wanted = &mut self.kinds[kind as usize];
-        if wanted.unanswered.is_some() {
+        let subscribed = &mut self.kinds[kind as usize];
+        if subscribed.unanswered.is_some() || !subscribed.is_due {
             return None;
         }
-        let now = Vec::from_iter(wanted.slots.iter().map(|it| current(&it.topic)));
-        if kind.is_whole() && now.iter().any(Option::is_none) {
+
+        let mut has_changes = false;
+        let mut has_new_settings = false;
+        for (position, resource) in subscribed.look_up(kind, current)? {
+            let slot = &mut subscribed.slots[position];
+            let before = slot.resource();
+            self.has_new_sources |=
+                before.is_none_or(|it| it.origin.sources != resource.origin.sources);
+            has_new_settings |= before.is_some_and(|it| it.settings != resource.settings);
+            has_changes |= slot.update(resource, index);
+        }
+        if !has_changes {
             return None;
         }
-        let version = now
-            .iter()
-            .flatten()
-            .map(|(_, index)| *index)
-            .filter(|it| it.0 > 0)
-            .max()
-            .unwrap_or(version);
-        let mut has_news = false;
-        for (slot, (resource, _)) in
-            wanted.slots.iter_mut().zip(now).filter_map(|(slot, now)| Some((slot, now?)))
-        {
-            if slot.sent.as_ref().is_some_and(|(sent, _)| sent.bytes == resource.bytes) {
-                // Other instances may have the same addresses.
-                slot.sent
-                    .iter_mut()
-                    .chain(slot.accepted.as_mut().filter(|_| slot.rejection.is_none()))
-                    .for_each(|it| it.0 = Arc::clone(&resource));
-            } else {
-                (slot.sent, slot.is_in_flight, has_news) = (Some((resource, version)), true, true);
-            }
-        }
-        if !has_news {
-            return None;
-        }
+
         self.nonce += 1;
-        wanted.unanswered = Some(self.nonce);
-        Some(Response { kind, version, nonce: self.nonce, resources: wanted.resources(kind) })
+        subscribed.unanswered = Some(self.nonce);
+        let response = Response { kind, nonce: self.nonce, resources: subscribed.encoded(kind) };
+
+        // Envoy does not use a changed cluster until it has received its endpoints again.
+        if has_new_settings {
+            self.kinds[Kind::Endpoints as usize].force();
+        }
+        Some(response)
     }
 }
 
-impl<T> Wanted<T> {
+impl<T> Subscribed<T> {
+    /// The resources of the slots that are due, by position; `None` if a response would make the client delete one.
+    fn look_up(
+        &mut self,
+        kind: Kind,
+        mut current: impl FnMut(&Slot<T>) -> Option<Arc<Resource>>,
+    ) -> Option<Vec<(usize, Arc<Resource>)>> {
+        let mut found = Vec::new();
+        let mut is_any_lacking = false;
+        let mut is_blocked = false;
+
+        for (position, slot) in self.slots.iter().enumerate().filter(|(_, slot)| slot.is_due) {
+            match current(slot) {
+                Some(resource) => found.push((position, resource)),
+                None => {
+                    is_any_lacking = true;
+                    is_blocked |= kind.is_whole() && slot.sent.is_none() && !slot.may_be_omitted();
+                }
+            }
+        }
+
+        self.is_due = is_any_lacking;
+        (!is_blocked).then_some(found)
+    }
+
+    fn force(&mut self) {
+        self.is_due = true;
+        for slot in &mut self.slots {
+            slot.is_due = true;
+            slot.is_forced = true;
+        }
+    }
+
     /// What a response has. A name is not repeated beside the wildcard.
-    fn resources(&self, kind: Kind) -> Vec<Bytes> {
-        let wildcard = self
-            .slots
-            .iter()
-            .find(|it| it.name.as_str() == WILDCARD)
-            .and_then(|it| it.sent.as_ref());
-        let is_covered = |slot: &Slot<T>| {
-            slot.name.as_str() != WILDCARD
-                && wildcard.is_some_and(|(all, _)| all.names.binary_search(&slot.name).is_ok())
-        };
-        let slots =
-            self.slots.iter().filter(|it| (kind.is_whole() || it.is_in_flight) && !is_covered(it));
-        slots.flat_map(|it| &it.sent).map(|(resource, _)| resource.bytes.clone()).collect()
+    fn encoded(&self, kind: Kind) -> Vec<Bytes> {
+        if !kind.is_whole() {
+            let changed = self.slots.iter().filter(|slot| slot.is_in_flight);
+            return changed.filter_map(Slot::resource).map(|it| it.bytes.clone()).collect();
+        }
+
+        let wildcard = self.slots.iter().find(|it| it.name.as_str() == WILDCARD);
+        let covered = wildcard.and_then(Slot::resource).map_or(&[][..], |all| &all.names);
+        let slots = self.slots.iter().filter(|slot| covered.binary_search(&slot.name).is_err());
+        slots.filter_map(Slot::resource).map(|it| it.bytes.clone()).collect()
     }
 }
 

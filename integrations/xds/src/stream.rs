@@ -1,39 +1,37 @@
 //! Serves one stream. It runs only while its client reads, and holds nothing but references to shared resources.
 
+mod waiting;
+mod watching;
+
+use crate::catalogs::{Caller, Lack};
 use crate::hub::{Client, ClientState, Hub};
 use crate::lock;
 use crate::messages::{DiscoveryRequest, Node};
-use crate::resources::Kind;
-use crate::session::Response;
-use crate::topics::{Lack, Topic};
-use catalog::{Token, Watch};
-use futures_util::future::{OptionFuture, select_all};
-use model::Text;
-use rutter_core::{BoxFuture, Consistency, Reader, Subscription};
-use std::collections::BTreeMap;
+use crate::resources::{Kind, Resource};
+use crate::session::{Request, Response, Slot};
+use crate::target::{MAX_NAME, MAX_NAMES};
+use crate::topics::Topic;
+use crate::version::Version;
+use catalog::Token;
+use model::{Index, Text};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep};
 use tonic::{Code, Status, Streaming};
-use tracing::warn;
-
-/// The most names of one kind in a request, and the most bytes of each.
-const MAX_NAMES: usize = 20_000;
-const MAX_NAME: usize = 1024;
+use tracing::{debug, warn};
+use waiting::{Lacks, TIMEOUT, Waiting};
+use watching::Watching;
 
 /// The most characters that are kept of a client's id, its zone, and its reason for a rejection.
 const MAX_TEXT: usize = 256;
 
-/// How long a stream waits for its first request, and for rows that the agent lacks. gRPC gives a resource up after 15 s.
-const PATIENCE: Duration = Duration::from_secs(8);
-
-/// The time between two attempts to get what is lacking.
-const RETRY: Duration = Duration::from_millis(200);
-
 /// How often a stream looks at what has no event: the end of its token, another default token, a datacenter that has left.
 const PERIOD: Duration = Duration::from_secs(20);
+
+/// The same while a prepared query has failed over, which depends on the datacenters that respond.
+const FAILOVER_PERIOD: Duration = Duration::from_secs(2);
 
 /// A stream.
 pub struct Stream {
@@ -41,20 +39,23 @@ pub struct Stream {
     client: Arc<Client>,
     requests: Streaming<Box<DiscoveryRequest>>,
     has_begun: bool,
-    /// One for each catalog that it reads; `None` after its names have changed.
-    subscriptions: Option<Vec<Subscription>>,
+    /// `None` when it must subscribe again.
+    watching: Option<Watching>,
     timer: Pin<Box<Sleep>>,
     waiting: Option<Box<Waiting>>,
-    /// Only its first rejection is logged.
+    /// What the client has from earlier streams. It gets nothing older, unless a leader confirms that.
+    floor: Version,
+    /// The version of the next response.
+    version: Version,
+    /// Only the first rejection and the first denial are logged.
     has_rejected: bool,
+    was_denied: bool,
 }
 
-/// The wait for what the agent lacks.
-struct Waiting {
-    since: Instant,
-    /// Ends with the catalog whose leader has confirmed that it has all tokens.
-    fetch: Option<BoxFuture<'static, Option<Arc<dyn Reader>>>>,
-    confirmed: Option<Arc<dyn Reader>>,
+/// A response with its version.
+pub struct Outgoing {
+    pub response: Response,
+    pub version: String,
 }
 
 impl Stream {
@@ -65,157 +66,215 @@ impl Stream {
         token: Option<String>,
         requests: Streaming<Box<DiscoveryRequest>>,
     ) -> Result<Box<Stream>, Status> {
-        let client = hub.add(address)?;
-        lock(&client.state).caller.token = token.as_deref().map(Token::new);
-        let (hub, timer) = (Arc::clone(hub), Box::pin(sleep(PATIENCE)));
         Ok(Box::new(Stream {
-            hub,
-            client,
+            hub: Arc::clone(hub),
+            client: hub.add(address, token.as_deref().map(Token::new))?,
             requests,
             has_begun: false,
-            subscriptions: None,
-            timer,
+            watching: None,
+            timer: Box::pin(sleep(TIMEOUT)),
             waiting: None,
+            floor: Version::default(),
+            version: Version::default(),
             has_rejected: false,
+            was_denied: false,
         }))
     }
 
     /// The next response. The error ends the stream, also if it is no failure.
-    pub async fn next(&mut self) -> Result<Response, Status> {
+    pub async fn next(&mut self) -> Result<Outgoing, Status> {
         loop {
             if self.has_begun
-                && let Some(response) = self.look()?
+                && let Some(outgoing) = self.advance().map_err(|status| self.refused(status))?
             {
                 self.hub.responses.inc();
-                return Ok(response);
+                return Ok(outgoing);
             }
-            let fetch = self.waiting.as_mut().and_then(|it| it.fetch.as_mut());
+
             tokio::select! {
                 biased;
-                request = self.requests.message() => self.take(&*request.map_err(too_large)?.ok_or_else(|| Status::ok(""))?)?,
-                () = changed(self.subscriptions.as_deref().unwrap_or_default()) => {}
-                () = self.client.wake.notified() => {}
-                Some(confirmed) = OptionFuture::from(fetch) => {
-                    self.waiting.iter_mut().for_each(|it| (it.fetch, it.confirmed) = (None, confirmed.clone()));
-                    self.subscriptions = None;
+                request = self.requests.message() => match request {
+                    Ok(Some(request)) => self.handle_request(&request).map_err(|it| self.refused(it))?,
+                    // The client has closed its side. A stream can only be ended through its error, even with the status OK.
+                    Ok(None) => return Err(Status::ok("")),
+                    // tonic has another code for a request that is too large than gRPC's own libraries.
+                    Err(status) if status.code() == Code::OutOfRange => {
+                        return Err(self.refused(Status::resource_exhausted(status.message())));
+                    }
+                    Err(status) => return Err(status),
+                },
+                () = watching::changed(self.watching.as_ref()) => {
+                    let session = &mut lock(&self.client.state).session;
+                    self.watching.iter().for_each(|watching| watching.mark(session));
+                }
+                () = self.client.wake.notified() => self.watching = None,
+                current = waiting::fetched(self.waiting.as_deref_mut()) => {
+                    // The leader has no newer state, so the client's is from before a restore, or from another cluster.
+                    for datacenter in current {
+                        self.floor.set(datacenter.as_ref(), Index(0));
+                    }
                 }
                 () = &mut self.timer => {
                     if !self.has_begun {
                         return Err(Status::deadline_exceeded("the client has sent no request"));
                     }
                     self.timer.as_mut().reset(Instant::now() + PERIOD);
-                    self.subscriptions = None;
+                    self.watching = None;
                 }
             }
         }
     }
 
-    fn take(&mut self, request: &DiscoveryRequest) -> Result<(), Status> {
+    /// Records that we end the stream, because the client goes on calling the endpoints that it has.
+    fn refused(&self, status: Status) -> Status {
+        self.hub.on_refusal(&self.client, &status);
+        status
+    }
+
+    fn handle_request(&mut self, request: &DiscoveryRequest) -> Result<(), Status> {
         let state = &mut *lock(&self.client.state);
-        if !std::mem::replace(&mut self.has_begun, true) {
+        if !self.has_begun {
+            self.has_begun = true;
             request.node.iter().for_each(|node| introduce(state, node));
         }
+
         let names = &request.resource_names;
         if names.len() > MAX_NAMES || names.iter().any(|it| it.len() > MAX_NAME) {
             return Err(Status::resource_exhausted(format!(
                 "a request may have {MAX_NAMES} names of {MAX_NAME} bytes"
             )));
         }
+
         // Nothing that is sent refers to another type.
         let Some(kind) = Kind::ALL.into_iter().find(|it| it.type_url() == request.type_url) else {
             return Ok(());
         };
+        if !state.session.has_requested(kind) {
+            self.floor.raise_to(&request.version_info);
+        }
+
         let error = request.error_detail.as_ref().map(|it| shortened(&it.message));
-        if state.session.answer(kind, &request.response_nonce, error.as_ref())
-            && let Some(error) = error
-        {
-            self.hub.rejections.inc();
-            if !std::mem::replace(&mut self.has_rejected, true) {
-                warn!(client = %self.client.address, id = state.id.as_str(), ?kind, error = error.as_str(), "xds client has rejected a response");
+        if state.session.answer(kind, &request.response_nonce, error.as_ref()) {
+            match error {
+                None => self.hub.refusals.on_acknowledgement(&self.client, state, kind),
+                Some(error) => {
+                    self.hub.rejections.inc();
+                    if !std::mem::replace(&mut self.has_rejected, true) {
+                        warn!(client = %self.client.address, id = state.id.as_str(), ?kind, error = error.as_str(), "xds client has rejected a response");
+                    }
+                }
             }
         }
-        if state.session.want(kind, names.iter().map(String::as_str).collect(), |name| {
-            self.hub.topics.get(name)
-        }) {
-            self.subscriptions = None;
+
+        let has_version = !request.version_info.is_empty();
+        let request =
+            Request { kind, names: names.iter().map(String::as_str).collect(), has_version };
+        if state.session.subscribe(request, |name| self.hub.topics.get(name)) {
+            debug!(client = %self.client.address, ?kind, names = names.len(), "xds client subscribes");
             self.hub.count_names(state)?;
         }
         Ok(())
     }
 
     /// The next response, if one is due. Begins to fetch what is lacking.
-    fn look(&mut self) -> Result<Option<Response>, Status> {
-        let (topics, client) = (&self.hub.topics, Arc::clone(&self.client));
+    fn advance(&mut self) -> Result<Option<Outgoing>, Status> {
+        let client = Arc::clone(&self.client);
         let state = &mut *lock(&client.state);
-        if self.subscriptions.is_none() {
-            self.subscriptions = Some(self.subscribe(state));
-        }
-        let (ClientState { caller, session, .. }, mut lacks) = (state, Vec::new());
-        let own = topics.reader(None).and_then(|reader| topics.view(&reader, caller));
-        let response = own.map_err(|lack| lacks.push(lack)).ok().and_then(|(view, _)| {
-            Kind::ALL.into_iter().find_map(|kind| {
-                let current = |topic: &Arc<Topic>| {
-                    topics.resource(kind, topic, caller).map_err(|lack| lacks.push(lack)).ok()
-                };
-                session.respond(kind, view.index(), current)
-            })
-        });
-        // The next look comes at once after a response.
-        if response.is_none() {
-            self.wait_for(lacks)?;
-        }
-        Ok(response)
-    }
 
-    fn subscribe(&self, state: &ClientState) -> Vec<Subscription> {
-        // The second key is touched when the leader enables or disables ACLs.
-        let rights =
-            || vec![self.hub.topics.token(&state.caller).watch(), Token::default().watch()];
-        let mut by_datacenter: BTreeMap<Option<&str>, Vec<Watch>> = [(None, rights())].into();
-        for (kind, slot) in Kind::ALL
-            .into_iter()
-            .flat_map(|kind| state.session.slots(kind).iter().map(move |it| (kind, it)))
-        {
-            if let Some(watch) = slot.topic.watch(kind) {
-                by_datacenter
-                    .entry(slot.topic.target.datacenter.as_deref())
-                    .or_insert_with(rights)
-                    .push(watch);
+        loop {
+            // Subscribing comes before reading, so that no change is missed.
+            if state.session.take_new_sources() || self.watching.is_none() {
+                self.subscribe(state);
             }
+
+            let mut lacks = Lacks::default();
+            if let Some(response) = self.respond(state, &mut lacks) {
+                // The next call comes at once, and finds what else is lacking.
+                return Ok(Some(self.outgoing(response, state)));
+            }
+
+            // A resource may have kept its bytes, and depend on other keys now.
+            if state.session.take_new_sources() {
+                self.watching = None;
+                continue;
+            }
+
+            state.problem = lacks.first().map(|lack| shortened(lack.text()));
+            return waiting::wait_for(&mut self.waiting, lacks, &self.hub).map(|()| None);
         }
-        let subscribe = |(datacenter, mut watches): (Option<&str>, Vec<Watch>)| {
-            watches.sort();
-            watches.dedup();
-            Some(self.hub.topics.reader(datacenter).ok()?.subscribe(&watches))
-        };
-        by_datacenter.into_iter().filter_map(subscribe).collect()
     }
 
-    fn wait_for(&mut self, lacks: Vec<Lack>) -> Result<(), Status> {
-        let Some(first) = lacks.first() else {
-            self.waiting = None;
-            return Ok(());
+    fn subscribe(&mut self, state: &mut ClientState) {
+        self.watching = Some(Watching::new(&self.hub.topics.catalogs, state));
+        state.session.mark_all();
+
+        if state.session.resources().any(|it| it.origin.fails_over) {
+            self.timer.as_mut().reset(Instant::now() + FAILOVER_PERIOD);
+        }
+    }
+
+    fn respond(&mut self, state: &mut ClientState, lacks: &mut Lacks) -> Option<Response> {
+        let ClientState { caller, session, .. } = state;
+        let index = match self.own_index(caller) {
+            Ok(index) => index,
+            Err(lack) => {
+                lacks.add(lack, true);
+                return None;
+            }
         };
-        let waiting = self.waiting.get_or_insert_with(|| {
-            self.timer.as_mut().reset(Instant::now() + PATIENCE);
-            Box::new(Waiting { since: Instant::now(), fetch: None, confirmed: None })
-        });
-        let is_confirmed =
-            |reader| waiting.confirmed.as_ref().is_some_and(|it| Arc::ptr_eq(it, reader));
-        if lacks.iter().any(|lack| matches!(lack, Lack::Token(reader) if is_confirmed(reader))) {
-            return Err(Status::unauthenticated("the token does not exist or has expired"));
+
+        // A stream that has had a response may carry other targets, and its end would not be an error for the client.
+        let has_responded = session.has_responded();
+        Kind::ALL.into_iter().find_map(|kind| {
+            session.respond(kind, index, |slot| {
+                let is_harmless = has_responded && kind.is_whole() && slot.may_be_omitted();
+                self.resource(kind, slot, caller).map_err(|lack| lacks.add(lack, !is_harmless)).ok()
+            })
+        })
+    }
+
+    /// The index of the own catalog, if the client may be served from it.
+    fn own_index(&self, caller: &Caller) -> Result<Index, Lack> {
+        let seen = self.hub.topics.catalogs.see(None, caller)?;
+        if seen.view.index() < self.floor.of(None) {
+            return Err(Lack::Behind(seen.reader, None));
         }
-        if waiting.since.elapsed() >= PATIENCE {
-            return Err(Status::unavailable(match first {
-                Lack::Rows(..) | Lack::Catalog(_) => {
-                    "this agent does not have the instances, and no server has sent them in time"
-                }
-                Lack::Token(_) => "this agent does not know the token, and no leader responds",
-                Lack::Other(text) => text,
-            }));
+        Ok(seen.view.index())
+    }
+
+    fn resource(
+        &mut self,
+        kind: Kind,
+        slot: &Slot<Arc<Topic>>,
+        caller: &Caller,
+    ) -> Result<Arc<Resource>, Lack> {
+        let topics = &self.hub.topics;
+        let resource = topics.resource(kind, &slot.topic, caller)?;
+
+        if let Some((datacenter, made_at)) = &resource.origin.remote {
+            // The resource has not changed since it was made, so the catalog's present index counts for the floor.
+            let reader = topics.catalogs.reader(Some(datacenter))?;
+            if reader.view().index() < self.floor.of(Some(datacenter)) {
+                return Err(Lack::Behind(reader, Some(datacenter.clone())));
+            }
+            self.version.raise(Some(datacenter), *made_at.max(&self.floor.of(Some(datacenter))));
         }
-        waiting.fetch.get_or_insert_with(|| Box::pin(fetch(lacks)));
-        Ok(())
+
+        if resource.origin.is_denied && !self.was_denied {
+            self.was_denied = true;
+            self.hub.on_denial(self.client.address, &slot.name);
+        }
+        Ok(resource)
+    }
+
+    fn outgoing(&mut self, response: Response, state: &ClientState) -> Outgoing {
+        // Read last, so that no resource is from a newer view than its version says.
+        self.version.set(None, self.hub.topics.catalogs.own().view().index());
+
+        let version = self.version.to_string();
+        let resources = response.resources.len();
+        debug!(id = state.id.as_str(), kind = ?response.kind, version, resources, "xds response sent");
+        Outgoing { response, version }
     }
 }
 
@@ -225,42 +284,12 @@ impl Drop for Stream {
     }
 }
 
-/// Gets all at once, so that a datacenter that does not respond delays no other.
-async fn fetch(lacks: Vec<Lack>) -> Option<Arc<dyn Reader>> {
-    let one = async |lack| {
-        let fetched = match lack {
-            Lack::Token(reader) => {
-                reader.current(Consistency::Default).await.ok().map(|_| Some(reader))
-            }
-            Lack::Catalog(reader) => reader
-                .current(Consistency::Default)
-                .await
-                .ok()
-                .filter(|_| reader.is_complete())
-                .map(|_| None),
-            Lack::Rows(reader, rows) => reader.hold(rows, PATIENCE).await.ok().map(|_| None),
-            Lack::Other(_) => None,
-        };
-        if fetched.is_none() {
-            sleep(RETRY).await;
-        }
-        fetched.flatten()
-    };
-    futures_util::future::join_all(lacks.into_iter().map(one)).await.into_iter().flatten().next()
-}
-
-async fn changed(subscriptions: &[Subscription]) {
-    match subscriptions {
-        [] => std::future::pending().await,
-        [only] => only.changed().await,
-        all => drop(select_all(all.iter().map(|it| Box::pin(it.changed()))).await),
-    }
-}
-
 /// Takes what a client says of itself. Its metadata may have a token, so it is never kept or logged.
 fn introduce(state: &mut ClientState, node: &Node) {
     state.id = shortened(&node.id);
     state.caller.zone = node.locality.as_ref().map(|it| shortened(&it.zone)).unwrap_or_default();
+    state.caller.is_java = node.user_agent_name == "gRPC Java";
+
     let given = node.metadata.as_ref().and_then(|it| it.fields.get("token")?.string_value.as_ref());
     if let (None, Some(secret)) = (&state.caller.token, given) {
         state.caller.token = Some(secret.trim()).filter(|it| !it.is_empty()).map(Token::new);
@@ -269,13 +298,4 @@ fn introduce(state: &mut ClientState, node: &Node) {
 
 fn shortened(text: &str) -> Text {
     String::from_iter(text.chars().take(MAX_TEXT)).into()
-}
-
-/// tonic has another code for a request that is too large than gRPC's own libraries.
-fn too_large(status: Status) -> Status {
-    if status.code() == Code::OutOfRange {
-        Status::resource_exhausted(status.message())
-    } else {
-        status
-    }
 }

@@ -4,7 +4,7 @@
 
 mod case;
 
-use crate::chronicle::{Chronicle, Trouble, Way};
+use crate::chronicle::{Chronicle, Way};
 use crate::judge::{Finding, Rule, Subject};
 use case::Case;
 
@@ -39,49 +39,22 @@ pub static ALL: &[KnownFailure] = &[
                 && case.is_task_of_a_dead_agent()
         },
     },
-    // Resolvers and xDS.
-    KnownFailure {
-        name: "unknown-zone-denied",
-        cause: "a node that does not have the catalog yet passes the names of Cloud Map to the recursor",
-        explains: |case| {
-            (case.breaks(Rule::NeverEmpty) || case.breaks(Rule::NothingReturns))
-                && case.is_seen_by(Way::CloudMapDns)
-                && case.server_was_separated()
-        },
-    },
-    KnownFailure {
-        name: "xds-goes-backwards",
-        cause: "a node that has restarted sends older endpoints to a client of xDS that holds newer ones",
-        explains: |case| {
-            let has_restarted = match case.is_xds_at_any_server() {
-                true => case.follows_the_loss_of_a_server(),
-                false => case.server_was_separated(),
-            };
-
-            case.breaks(Rule::NothingReturns) && case.is_seen_by(Way::Xds) && has_restarted
-        },
-    },
-    KnownFailure {
-        name: "xds-stays-behind",
-        cause: "a server that is cut off from the others keeps its clients of xDS",
-        explains: |case| {
-            case.breaks(Rule::EndedInstancesLeave)
-                && case.is_xds_at_any_server()
-                && case.follows(
-                    |trouble| matches!(trouble, Trouble::CutFromServers(node) if node.is_server()),
-                )
-        },
-    },
+    // Nodes that start with older rows. DNS and HTTP clients, unlike those of xDS, state no version.
     KnownFailure {
         name: "older-saved-rows",
         cause: "a client agent that was killed serves its saved rows, which lack the last seconds, until it has a server",
-        explains: |case| case.breaks(Rule::NothingReturns) && case.is_seen_at_a_restarted_agent(),
+        explains: |case| {
+            case.breaks(Rule::NothingReturns)
+                && !case.is_seen_by(Way::Xds)
+                && case.is_seen_at_a_restarted_agent()
+        },
     },
     KnownFailure {
         name: "older-server",
         cause: "a node that starts with older data serves it to clients that have seen newer data",
         explains: |case| {
             case.breaks(Rule::NothingReturns)
+                && !case.is_seen_by(Way::Xds)
                 && case.is_during("disk-rolled-back")
                 && case.server_was_separated()
         },

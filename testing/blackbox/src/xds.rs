@@ -26,6 +26,8 @@ use crate::wait::SOON;
 pub struct Stream {
     /// What its requests say of the client.
     pub node: Node,
+    /// The version of the last response, which the first request of each type states.
+    pub version: String,
     requests: UnboundedSender<DiscoveryRequest>,
     responses: Streaming<DiscoveryResponse>,
     /// The last request of each type, with the nonce of the last response.
@@ -50,13 +52,27 @@ impl Stream {
             .block_on(AggregatedDiscoveryServiceClient::connect(format!("http://{address}")))?;
         let responses = runtime.block_on(client.stream_aggregated_resources(request))?.into_inner();
         let node = Node { id: id.to_owned(), ..Node::default() };
-        Ok(Stream { node, requests, responses, last: BTreeMap::new(), client, runtime })
+        Ok(Stream {
+            node,
+            version: String::new(),
+            requests,
+            responses,
+            last: BTreeMap::new(),
+            client,
+            runtime,
+        })
     }
 
     /// Requests the resources of a type with these names.
     pub fn want<R: Name>(&mut self, names: &[&str]) -> Result<()> {
-        let request = self.last.entry(R::type_url()).or_default();
-        (request.type_url, request.node) = (R::type_url(), Some(self.node.clone()));
+        let first = || DiscoveryRequest {
+            type_url: R::type_url(),
+            version_info: self.version.clone(),
+            ..DiscoveryRequest::default()
+        };
+        let request = self.last.entry(R::type_url()).or_insert_with(first);
+
+        request.node = Some(self.node.clone());
         request.resource_names = names.iter().map(|it| (*it).to_owned()).collect();
         Ok(self.requests.send(request.clone())?)
     }
@@ -85,6 +101,7 @@ impl Stream {
     pub fn receive<R: Name + Default>(&mut self) -> Result<Vec<R>> {
         let response = self.message()??.context("the stream has ended")?;
         anyhow::ensure!(response.type_url == R::type_url(), "{response:?}");
+        self.version = response.version_info;
         self.last.entry(response.type_url).or_default().response_nonce = response.nonce;
         Ok(response.resources.iter().map(|it| R::decode(&*it.value)).collect::<Result<_, _>>()?)
     }

@@ -111,3 +111,21 @@ proptest! {
         prop_assert!(all.iter().all(|it| sent.contains(&SocketAddr::new(it.addresses[0].to_canonical(), it.port as u16))));
     }
 }
+
+#[test]
+fn the_largest_service_fits_into_the_default_message_of_grpc() {
+    let of_number = |number: u16| {
+        let addresses = [
+            format!("1111:2222:3333:4444:5555:6666:7777:{:x}", number | 0x8000),
+            format!("200.200.{}.{}", number / 200, number % 200),
+        ];
+        let zone = format!("{number:0>64}{}", "x".repeat(100));
+        instance(&addresses.each_ref().map(String::as_str), 65_535, 65_535, &zone)
+    };
+    let all = Vec::from_iter((0..30_000).map(of_number));
+
+    let resource = assignment("web", &all, None);
+
+    assert_valid(&resource);
+    assert!(prost::Message::encoded_len(&resource) < 4 << 20);
+}

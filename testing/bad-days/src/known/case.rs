@@ -1,6 +1,5 @@
 //! A finding together with its day, and the questions by which a known failure recognises it.
 
-use crate::cast::Node;
 use crate::chronicle::{Chronicle, Observer, Span, Trouble, Way};
 use crate::judge::{Finding, RECOVERY, Rule, Subject};
 
@@ -25,10 +24,6 @@ impl Case<'_> {
         self.observer().is_some_and(|observer| observer.way == way)
     }
 
-    pub fn is_xds_at_any_server(&self) -> bool {
-        self.observer() == Some(Observer { way: Way::Xds, node: None })
-    }
-
     /// Whether the node that served the client has recently been away from the cluster.
     pub fn server_was_separated(&self) -> bool {
         let node = self.observer().and_then(|observer| observer.node);
@@ -51,11 +46,6 @@ impl Case<'_> {
         let was_down = |host| self.follows(|trouble| trouble == Trouble::Down(host));
 
         !service.orchestrators().is_empty() && instance.host.is_some_and(was_down)
-    }
-
-    /// Whether a lease can recently have changed hands.
-    pub fn follows_the_loss_of_a_server(&self) -> bool {
-        self.follows(|trouble| Node::SERVERS.into_iter().any(|server| trouble.separates(server)))
     }
 
     /// Whether a matching trouble lasted at the time of the finding, or within the time for recovery before it.

@@ -1,6 +1,8 @@
 //! xDS, with a client that does what each test says. `clients` has the real ones.
 
 mod clients;
+mod outages;
+mod targets;
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;

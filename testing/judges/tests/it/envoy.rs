@@ -1,10 +1,13 @@
 //! The code that is generated from Envoy's API reads our resources, and writes the requests that we read.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use catalog::NodeKey;
-use envoy_types::pb::envoy::config::cluster::v3::{Cluster, cluster};
+use envoy_types::pb::envoy::config::cluster::v3::{
+    CircuitBreakers, Cluster, circuit_breakers, cluster,
+};
 use envoy_types::pb::envoy::config::core::v3::{
     Address, AggregatedConfigSource, ApiVersion, ConfigSource, Locality, Node, SocketAddress,
     address, config_source, socket_address,
@@ -14,19 +17,22 @@ use envoy_types::pb::envoy::config::endpoint::v3::{
 };
 use envoy_types::pb::envoy::config::listener::v3::{ApiListener, Listener};
 use envoy_types::pb::envoy::config::route::v3::{
-    Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost, route, route_action,
-    route_match,
+    RetryPolicy, Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost, route,
+    route_action, route_match,
 };
 use envoy_types::pb::envoy::extensions::filters::http::router::v3::Router;
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
     HttpConnectionManager, HttpFilter, http_connection_manager::RouteSpecifier, http_filter,
 };
+use envoy_types::pb::envoy::extensions::upstreams::http::v3::{
+    HttpProtocolOptions, http_protocol_options,
+};
 use envoy_types::pb::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResponse};
-use envoy_types::pb::google::protobuf::{Any, Struct, UInt32Value, Value, value};
+use envoy_types::pb::google::protobuf::{self, Any, Struct, UInt32Value, Value, value};
 use envoy_types::pb::google::rpc;
 use model::Tenant;
 use prost::{Message, Name};
-use xds::judged::{self as ours, Kind, Resource};
+use xds::judged::{self as ours, Kind, Protocol, Resource, RouteSettings, Settings};
 
 fn any<M: Name>(message: &M) -> Any {
     Any { type_url: M::type_url(), value: message.encode_to_vec() }
@@ -41,26 +47,50 @@ fn assert_same<M: Name>(kind: Kind, resource: &Resource, expected: &M) {
     assert_eq!(resource.bytes, response.encode_to_vec());
 }
 
+/// Settings in which every field is set.
+fn settings(protocol: Protocol) -> Settings {
+    let route = RouteSettings {
+        path: "/a/b".into(),
+        is_exact: true,
+        timeout: Some(Duration::from_millis(1500)),
+        retry_on: vec!["unavailable".into(), "internal".into()],
+        retries: Some(3),
+    };
+    let connect_timeout = Some(Duration::from_secs(2));
+    Settings { protocol, connect_timeout, request_timeout: None, routes: vec![route] }
+}
+
+fn route(path: route_match::PathSpecifier, action: RouteAction) -> Route {
+    let cluster_specifier = Some(route_action::ClusterSpecifier::Cluster("web".into()));
+
+    Route {
+        r#match: Some(RouteMatch { path_specifier: Some(path), ..Default::default() }),
+        action: Some(route::Action::Route(RouteAction { cluster_specifier, ..action })),
+        ..Default::default()
+    }
+}
+
 #[test]
 #[ignore = "full tier: Envoy's generated code"]
 fn a_listener_has_the_bytes_of_the_generated_code() {
-    let route = Route {
-        r#match: Some(RouteMatch {
-            path_specifier: Some(route_match::PathSpecifier::Prefix(String::new())),
+    let with_settings = RouteAction {
+        retry_policy: Some(RetryPolicy {
+            retry_on: "unavailable,internal".into(),
+            num_retries: Some(UInt32Value { value: 3 }),
             ..Default::default()
         }),
-        action: Some(route::Action::Route(RouteAction {
-            cluster_specifier: Some(route_action::ClusterSpecifier::Cluster("web".into())),
+        max_stream_duration: Some(route_action::MaxStreamDuration {
+            max_stream_duration: Some(protobuf::Duration { seconds: 1, nanos: 500_000_000 }),
             ..Default::default()
-        })),
+        }),
         ..Default::default()
     };
-    let host = VirtualHost {
-        name: "all".into(),
-        domains: vec!["*".into()],
-        routes: vec![route],
-        ..Default::default()
-    };
+    let routes = vec![
+        route(route_match::PathSpecifier::Path("/a/b".into()), with_settings),
+        route(route_match::PathSpecifier::Prefix(String::new()), RouteAction::default()),
+    ];
+    let host =
+        VirtualHost { name: "all".into(), domains: vec!["*".into()], routes, ..Default::default() };
     let routes =
         RouteConfiguration { name: "web".into(), virtual_hosts: vec![host], ..Default::default() };
     let router = HttpFilter {
@@ -80,12 +110,55 @@ fn a_listener_has_the_bytes_of_the_generated_code() {
         ..Default::default()
     };
 
-    assert_same(Kind::Listener, &Resource::of([ours::listener("web")]), &expected);
+    assert_same(
+        Kind::Listener,
+        &Resource::of([ours::listener("web", &settings(Protocol::AsClient))]),
+        &expected,
+    );
 }
 
 #[test]
 #[ignore = "full tier: Envoy's generated code"]
 fn a_cluster_has_the_bytes_of_the_generated_code() {
+    use http_protocol_options::explicit_http_config::ProtocolConfig;
+    use http_protocol_options::{
+        ExplicitHttpConfig, UpstreamProtocolOptions, UseDownstreamHttpConfig,
+    };
+
+    let explicit = |version| {
+        UpstreamProtocolOptions::ExplicitHttpConfig(ExplicitHttpConfig {
+            protocol_config: Some(version),
+        })
+    };
+    let both = UseDownstreamHttpConfig {
+        http_protocol_options: Some(Default::default()),
+        http2_protocol_options: Some(Default::default()),
+        ..Default::default()
+    };
+
+    check_cluster(
+        Protocol::Http1,
+        explicit(ProtocolConfig::HttpProtocolOptions(Default::default())),
+    );
+    check_cluster(
+        Protocol::Http2,
+        explicit(ProtocolConfig::Http2ProtocolOptions(Default::default())),
+    );
+    check_cluster(Protocol::AsClient, UpstreamProtocolOptions::UseDownstreamProtocolConfig(both));
+}
+
+#[track_caller]
+fn check_cluster(protocol: Protocol, expected: http_protocol_options::UpstreamProtocolOptions) {
+    let options =
+        HttpProtocolOptions { upstream_protocol_options: Some(expected), ..Default::default() };
+    let unlimited = Some(UInt32Value { value: i32::MAX as u32 });
+    let thresholds = vec![circuit_breakers::Thresholds {
+        max_connections: unlimited,
+        max_pending_requests: unlimited,
+        max_requests: unlimited,
+        ..Default::default()
+    }];
+
     let ads = config_source::ConfigSourceSpecifier::Ads(AggregatedConfigSource {});
     let source = ConfigSource {
         config_source_specifier: Some(ads),
@@ -100,11 +173,16 @@ fn a_cluster_has_the_bytes_of_the_generated_code() {
             eds_config: Some(source),
             ..Default::default()
         }),
+        connect_timeout: Some(protobuf::Duration { seconds: 2, nanos: 0 }),
+        circuit_breakers: Some(CircuitBreakers { thresholds, ..Default::default() }),
+        typed_extension_protocol_options: [(HttpProtocolOptions::full_name(), any(&options))]
+            .into(),
         ..Default::default()
     };
 
     // The generated code writes a `oneof` at the place of its lowest number, so the order of the bytes differs here.
-    let response = DiscoveryResponse::decode(Resource::of([ours::cluster("web")]).bytes).unwrap();
+    let encoded = Resource::of([ours::cluster("web", &settings(protocol))]);
+    let response = DiscoveryResponse::decode(encoded.bytes).unwrap();
     let [resource] = &response.resources[..] else { panic!("{response:?}") };
     assert_eq!(resource.type_url, Cluster::type_url());
     assert_eq!(Kind::Cluster.type_url(), Cluster::type_url());
@@ -201,11 +279,12 @@ fn a_request_is_read_among_fields_that_we_do_not_know() -> Result<()> {
         cluster: "unknown to us".into(),
         metadata: Some(Struct { fields }),
         locality: Some(Locality { region: "r".into(), zone: "z".into(), sub_zone: "s".into() }),
+        user_agent_name: "gRPC Java".into(),
         client_features: vec!["unknown to us".into()],
         ..Default::default()
     };
     let sent = DiscoveryRequest {
-        version_info: "unknown to us".into(),
+        version_info: "12".into(),
         node: Some(node),
         resource_names: vec!["web".into(), "db".into()],
         type_url: "type".into(),
@@ -217,12 +296,14 @@ fn a_request_is_read_among_fields_that_we_do_not_know() -> Result<()> {
     let read = ours::DiscoveryRequest::decode(&*sent.encode_to_vec())?;
 
     assert_eq!(read.resource_names, ["web", "db"]);
+    assert_eq!(read.version_info, "12");
     assert_eq!(read.type_url, "type");
     assert_eq!(read.response_nonce, "nonce");
     assert_eq!(read.error_detail.context("no error")?.message, "why");
 
     let node = read.node.context("no node")?;
     assert_eq!(node.id, "client");
+    assert_eq!(node.user_agent_name, "gRPC Java");
     assert_eq!(node.locality.context("no locality")?.zone, "z");
 
     let fields = node.metadata.context("no metadata")?.fields;

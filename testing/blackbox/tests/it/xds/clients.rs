@@ -1,4 +1,4 @@
-//! gRPC for Go and for Python, unchanged; and Envoy's own rules for its configuration.
+//! gRPC for Go, Python and Java, unchanged; and Envoy's own rules for its configuration.
 
 use super::*;
 use anyhow::Context;
@@ -6,8 +6,8 @@ use blackbox::binary::workspace;
 use blackbox::cluster::three_on_loopback;
 use blackbox::golang;
 use blackbox::server::Process;
-use blackbox::tools::{installed, printed};
-use blackbox::wait::SOON;
+use blackbox::tools::{find, installed, printed, require};
+use blackbox::wait::{SOON, until};
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -169,5 +169,55 @@ fn with_tls_and_acls_clients_obey_weights_and_envoys_rules_accept_all_that_it_ge
     envoy.args(["envoy", &bootstrap("-format=envoy")?]);
     contains(&printed(envoy)?, &["odd näme 10.0.0.1:80\n", "web 127.0.0.1:"])?;
     ensure!(open(&server, "plain", &["web"]).is_err());
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn grpc_for_java_stops_with_the_last_instance_and_obeys_a_timeout() -> Result<()> {
+    require(&["java", "javac"]);
+    let go = golang::program("xds")?;
+    let server = Launch::dev().args(&[XDS, "-node=n1"]).start()?;
+    let cli = Cli::of(server.http);
+    let _first = backend(&go, &server, "first", 1)?;
+
+    let address = format!("-address={}", server.address_of("xds")?);
+    let bootstrap =
+        format!("-Dio.grpc.xds.bootstrapConfig={}", cli.output(&["xds", "bootstrap", &address])?);
+    let java = Launch::bare(&["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", &bootstrap, "-cp"])
+        .program(&find("java").context("it is present")?)
+        .args(&[
+            installed("grpc-java").join("lib/*"),
+            workspace().join("testing/clients/grpc-java/Call.java"),
+        ])
+        .args(&["xds:///web"])
+        .spawn()?;
+    let last_result_is = |expected: &str| {
+        until(expected, 3 * SOON, || {
+            let output = java.output();
+            let last = output.lines().rev().find_map(|line| line.strip_prefix("result: "));
+            ensure!(last == Some(expected), "{output}");
+            Ok(())
+        })
+    };
+    last_result_is("first")?;
+
+    // The backend keeps running, so only the client can end the calls.
+    let drained = cli.run(&["drain", "-wait", "first@n1"])?;
+    ensure!(drained.code == 0, "{drained:?}");
+    last_result_is("UNAVAILABLE")?;
+
+    let second = backend(&go, &server, "second", 1)?;
+    last_result_is("second")?;
+
+    let retries =
+        json!({ "NumRetries": 2, "RetryOn": ["unavailable", "5xx"], "RequestTimeout": "300ms" });
+    let route = json!({ "Match": { "HTTP": { "PathExact": "/test.Backend/Name" } }, "Destination": retries });
+    put(&server, "config", &json!({ "Kind": "service-router", "Name": "web", "Routes": [route] }))?;
+    cli.output(&["converge"])?;
+    second.signal(nix::sys::signal::Signal::SIGSTOP)?;
+    last_result_is("DEADLINE_EXCEEDED")?;
+
+    ensure!(server.metric("rutter_xds_rejections_total")? == 0);
     Ok(())
 }

@@ -1,0 +1,137 @@
+//! Reads the catalogs for a client, and says what is lacking if that is not possible yet.
+//!
+//! A token and the rows are always read from one view: a client agent has only the rows that the tokens in that view may read.
+
+use catalog::{Authorizer, Interest, NotHeld, Token, View};
+use model::Text;
+use rutter_core::{Datacenters, Reader, TokenUse};
+use rutter_http::access::{AccessSettings, DownPolicy};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// The catalogs of all datacenters.
+pub struct Catalogs {
+    pub datacenters: Datacenters,
+    pub access: AccessSettings,
+}
+
+/// Who a stream is.
+#[derive(Debug)]
+pub struct Caller {
+    /// Without one, it has the agent's default token.
+    pub token: Option<Token>,
+    pub zone: Text,
+    /// Decides which private zones it sees.
+    pub address: IpAddr,
+    /// Whether it is gRPC for Java.
+    pub is_java: bool,
+}
+
+/// The newest view of a catalog, as a caller sees it.
+pub struct Seen {
+    pub reader: Arc<dyn Reader>,
+    pub view: Arc<View>,
+    pub token: Token,
+    pub permissions: Authorizer,
+}
+
+/// Why there is no resource yet. An empty or older one would replace the good one that the client has.
+pub enum Lack {
+    /// This node has not joined the cluster yet.
+    Catalog(Arc<dyn Reader>),
+    Rows(Arc<dyn Reader>, Interest),
+    /// The token may be newer than the view.
+    Token(Arc<dyn Reader>),
+    /// The client has seen a newer state of the catalog of this datacenter, which is `None` for the own one.
+    Behind(Arc<dyn Reader>, Option<Text>),
+    /// The table of DNS does not have the rows of this name yet.
+    Unencoded(dns::ZoneName),
+    /// Nothing can be done but wait.
+    Other(String),
+}
+
+impl Lack {
+    /// The cause, for the client and for operators.
+    pub fn text(&self) -> &str {
+        match self {
+            Lack::Catalog(_) | Lack::Rows(..) | Lack::Unencoded(_) => {
+                "this agent does not have the instances, and no server has sent them in time"
+            }
+            Lack::Token(_) => "this agent does not know the token, and no leader responds",
+            Lack::Behind(..) => {
+                "the client has newer endpoints than this node, which has no leader"
+            }
+            Lack::Other(text) => text,
+        }
+    }
+}
+
+impl Seen {
+    /// What is lacking if the view does not hold some rows.
+    pub fn lack(&self, NotHeld(rows): NotHeld) -> Lack {
+        Lack::Rows(Arc::clone(&self.reader), rows)
+    }
+}
+
+impl Catalogs {
+    pub fn own(&self) -> &Arc<dyn Reader> {
+        &self.datacenters.here().reader
+    }
+
+    /// The catalog of the own datacenter, or of the named one.
+    pub fn reader(&self, datacenter: Option<&str>) -> Result<Arc<dyn Reader>, Lack> {
+        let Some(name) = datacenter else { return Ok(Arc::clone(self.own())) };
+
+        match self.datacenters.site(name) {
+            Some(site) => Ok(Arc::clone(&site.access.reader)),
+            None => Err(Lack::Other(format!("there is no path to the datacenter {name}"))),
+        }
+    }
+
+    /// The token that a stream has now.
+    pub fn token(&self, caller: &Caller) -> Token {
+        caller.token.clone().unwrap_or_else(|| self.access.tokens.get(TokenUse::Default))
+    }
+
+    /// Reads the catalog of the own datacenter, or of the named one.
+    pub fn see(&self, datacenter: Option<&str>, caller: &Caller) -> Result<Seen, Lack> {
+        let reader = self.reader(datacenter)?;
+        let is_complete = reader.is_complete();
+        let view = reader.view();
+        if !is_complete || view.index().0 == 0 {
+            return Err(Lack::Catalog(reader));
+        }
+
+        let token = match view.acl_settings() {
+            None => Token::default(),
+            Some(_) => self.presented_token(&*reader, &view, caller)?,
+        };
+        let permissions = view.authorizer(&token);
+        if permissions.is_unknown() {
+            return Err(Lack::Token(reader));
+        }
+
+        Ok(Seen { reader, view, token, permissions })
+    }
+
+    fn presented_token(
+        &self,
+        reader: &dyn Reader,
+        view: &View,
+        caller: &Caller,
+    ) -> Result<Token, Lack> {
+        let mut token = self.token(caller);
+        token.present_at(reader.now());
+        reader.present(&token);
+
+        let is_down = || matches!(reader.contact(), (false, age) if age > self.access.token_ttl);
+        match self.access.down_policy {
+            DownPolicy::Deny if is_down() => {
+                return Err(Lack::Other("no leader confirms the token".to_owned()));
+            }
+            DownPolicy::Allow if is_down() && !view.is_filtered() => token.leave_unchecked(),
+            _ => {}
+        }
+        Ok(token)
+    }
+}

@@ -1,0 +1,179 @@
+//! The clients whose streams we have ended. They keep their endpoints, and go on calling them.
+//!
+//! A client that still runs connects again and again. So it is remembered for a little longer than its next attempt can take,
+//! or until it is served again.
+
+use super::{Client, ClientState};
+use crate::lock;
+use crate::resources::Kind;
+use crate::session::{Slot, Versioned};
+use crate::target::WILDCARD;
+use crate::topics::Topic;
+use model::Text;
+use model::acl::SecretDigest;
+use std::collections::{BTreeMap, HashMap};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a client is remembered after its last attempt. gRPC waits 1.6 times as long after each failure, up to 120 s and a
+/// fifth, so the pause never exceeds the time since the first refusal by much.
+const LEAST_MEMORY: Duration = Duration::from_secs(10);
+const LONGEST_MEMORY: Duration = Duration::from_secs(150);
+
+/// The most clients that are remembered, and the most names of all of them.
+const MAX_CLIENTS: usize = 10_000;
+const MAX_NAMES: usize = 200_000;
+
+/// The refused clients.
+#[derive(Default)]
+pub struct Refusals(Mutex<Remembered>);
+
+#[derive(Default)]
+struct Remembered {
+    clients: HashMap<Identity, Refused>,
+    /// The names of all clients, or more.
+    names: usize,
+}
+
+/// What stays the same when a client connects again. Several programs of a machine often have the same id.
+#[derive(PartialEq, Eq, Hash)]
+struct Identity {
+    address: IpAddr,
+    id: Text,
+    token: Option<SecretDigest>,
+}
+
+/// One refused client.
+pub(super) struct Refused {
+    pub address: SocketAddr,
+    pub id: Text,
+    pub cause: String,
+    pub names: BTreeMap<Text, RefusedName>,
+    first: Instant,
+    last: Instant,
+}
+
+/// A name that a refused client has requested.
+pub(super) struct RefusedName {
+    pub topic: Arc<Topic>,
+    pub holding: Holding,
+}
+
+/// The endpoints that a client has for a name.
+#[derive(Clone)]
+pub(super) enum Holding {
+    Nothing,
+    Known(Versioned),
+    /// It has them from another node, or has not said whether it has received the last ones.
+    Unknown,
+}
+
+impl Identity {
+    fn of(client: &Client, state: &ClientState) -> Identity {
+        let token = state.caller.token.as_ref().map(|token| token.digest());
+        Identity { address: client.address.ip(), id: state.id.clone(), token }
+    }
+}
+
+impl Holding {
+    fn of(kind: Kind, slot: &Slot<Arc<Topic>>) -> Holding {
+        match &slot.accepted {
+            _ if kind == Kind::Endpoints && slot.is_in_flight => Holding::Unknown,
+            Some(accepted) if kind == Kind::Endpoints => Holding::Known(accepted.clone()),
+            _ if slot.may_be_held => Holding::Unknown,
+            _ => Holding::Nothing,
+        }
+    }
+}
+
+impl Refusals {
+    /// Remembers a client. Returns whether it is new.
+    pub(super) fn add(
+        &self,
+        client: &Client,
+        state: &ClientState,
+        cause: &str,
+        now: Instant,
+    ) -> bool {
+        let Remembered { clients, names } = &mut *lock(&self.0);
+        let identity = Identity::of(client, state);
+        let is_new = !clients.contains_key(&identity);
+        if is_new && clients.len() >= MAX_CLIENTS {
+            return true;
+        }
+
+        let refused = clients.entry(identity).or_insert_with(|| Refused {
+            address: client.address,
+            id: state.id.clone(),
+            cause: String::new(),
+            names: BTreeMap::new(),
+            first: now,
+            last: now,
+        });
+        cause.clone_into(&mut refused.cause);
+        refused.last = now;
+
+        // Endpoints come last, because they say best what the client has.
+        for kind in [Kind::Listener, Kind::Endpoints] {
+            for slot in state.session.slots(kind).iter().filter(|it| it.name.as_str() != WILDCARD) {
+                let is_listed = refused.names.contains_key(&slot.name);
+                let was_served = kind == Kind::Endpoints && slot.sent.is_some();
+                let knows_better = was_served || is_new && slot.may_be_held;
+                if is_listed && !knows_better || !is_listed && *names >= MAX_NAMES {
+                    continue;
+                }
+
+                let name = RefusedName {
+                    topic: Arc::clone(&slot.topic),
+                    holding: Holding::of(kind, slot),
+                };
+                refused.names.insert(slot.name.clone(), name);
+                *names += usize::from(!is_listed);
+            }
+        }
+        is_new
+    }
+
+    /// Forgets the names for which a refused client has now accepted endpoints.
+    pub fn on_acknowledgement(&self, client: &Client, state: &ClientState, kind: Kind) {
+        let clients = &mut lock(&self.0).clients;
+        if clients.is_empty() {
+            return;
+        }
+
+        // A stream that is older than the refusal belongs to another program with the same id.
+        let identity = Identity::of(client, state);
+        let Some(refused) = clients.get_mut(&identity).filter(|it| it.first < client.began) else {
+            return;
+        };
+
+        for slot in state.session.slots(kind) {
+            // Without routes, gRPC for Java requests no endpoints.
+            let is_served = kind == Kind::Endpoints
+                || state.caller.is_java
+                    && slot.resource().is_some_and(|it| !it.origin.has_endpoints);
+            if is_served && kind != Kind::Cluster && slot.accepted.is_some() {
+                refused.names.remove(&slot.name);
+            }
+        }
+    }
+
+    /// Forgets the clients that have stopped connecting.
+    pub(super) fn expire(&self, now: Instant) {
+        let Remembered { clients, names } = &mut *lock(&self.0);
+
+        clients.retain(|_, it| {
+            now < it.last + LONGEST_MEMORY.min(LEAST_MEMORY + (it.last - it.first))
+        });
+        *names = clients.values().map(|it| it.names.len()).sum();
+    }
+
+    /// Calls `visit` for each name of each refused client.
+    pub(super) fn for_each(&self, mut visit: impl FnMut(&Refused, &RefusedName)) {
+        for refused in lock(&self.0).clients.values() {
+            refused.names.values().for_each(|name| visit(refused, name));
+        }
+    }
+}

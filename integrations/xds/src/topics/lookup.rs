@@ -1,0 +1,223 @@
+//! Finds the endpoints of a target, with the code of DNS, and notes what they depend on.
+
+use super::Topics;
+use crate::catalogs::{Caller, Lack, Seen};
+use crate::resources::{Origin, Source};
+use crate::target::{Selector, Target};
+use catalog::acl::{Access, Resource};
+use catalog::query::{self, Resolved};
+use catalog::{Authorizer, Interest, NodeKey, ServiceKey, Watch};
+use dns::{Endpoint, Undecided, ZoneName};
+use model::{Index, Tenant, Text};
+use rutter_core::{Following, Reader};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// What a target means now, for one client.
+pub(super) enum Subject<'t> {
+    /// `changed` is the last change of the instances or their health.
+    Service {
+        service: &'t ServiceKey,
+        tag: &'t str,
+        changed: Index,
+    },
+    Query(&'t str),
+    Node(&'t NodeKey),
+    Address(IpAddr),
+    /// A name of Cloud Map, of Mesos, or of a virtual IP.
+    Zone(ZoneName),
+}
+
+/// The result of a look-up.
+#[derive(Default)]
+pub(super) struct Found {
+    pub endpoints: Vec<Endpoint>,
+    pub origin: Origin,
+    /// The other datacenters that a failover has read, with their indexes.
+    pub others: Vec<(Arc<dyn Reader>, Index)>,
+}
+
+impl Found {
+    fn watch(&mut self, datacenter: Option<&Text>, watches: impl IntoIterator<Item = Watch>) {
+        let source = |watch| Source { datacenter: datacenter.cloned(), watch };
+        self.origin.sources.extend(watches.into_iter().map(source));
+    }
+}
+
+impl Topics {
+    pub(super) fn subject<'t>(
+        &self,
+        target: &'t Target,
+        seen: &Seen,
+        caller: &Caller,
+    ) -> Result<Subject<'t>, Lack> {
+        let mark = |service| seen.view.service_mark(service).map_err(|it| seen.lack(it));
+
+        Ok(match &target.selector {
+            Selector::Service { service, tag } => {
+                Subject::Service { service, tag, changed: mark(service)?.health }
+            }
+            Selector::Query(name) => Subject::Query(name),
+            Selector::Node(node) => Subject::Node(node),
+            Selector::Address(ip) => Subject::Address(*ip),
+            Selector::Dotted(service) => {
+                let mark = mark(service)?;
+                let in_zone = match mark.count {
+                    0 => self.zone_name(service.service.as_str(), caller)?,
+                    _ => None,
+                };
+                in_zone.map_or(
+                    Subject::Service { service, tag: "", changed: mark.health },
+                    Subject::Zone,
+                )
+            }
+        })
+    }
+
+    fn zone_name(&self, name: &str, caller: &Caller) -> Result<Option<ZoneName>, Lack> {
+        match self.dns.zone_name(name, caller.address) {
+            Ok(Some(name)) if !name.is_encoded() => Err(Lack::Unencoded(name)),
+            Ok(found) => Ok(found),
+            Err(Undecided::UnknownZones) => {
+                Err(Lack::Other("this agent does not know its DNS zones yet".to_owned()))
+            }
+            Err(Undecided::UnknownToken) => {
+                Err(Lack::Other("the DNS token of this agent does not exist".to_owned()))
+            }
+        }
+    }
+
+    pub(super) fn look_up(
+        &self,
+        target: &Target,
+        subject: &Subject<'_>,
+        seen: &Seen,
+        caller: &Caller,
+    ) -> Result<Found, Lack> {
+        let datacenter = target.datacenter.as_ref();
+        let catalog = (&*seen.view, target.datacenter.as_deref());
+        let port = target.port.unwrap_or(0);
+
+        let mut found = Found::default();
+        found.origin.remote = datacenter.map(|name| (name.clone(), seen.view.index()));
+        found.watch(datacenter, target.service().cloned().map(Watch::Service));
+        if matches!(target.selector, Selector::Dotted(_)) {
+            found.watch(None, [Watch::Namespaces(Tenant::DEFAULT)]);
+        }
+
+        match subject {
+            Subject::Service { service, tag, .. } => {
+                let endpoints = self.dns.endpoints(catalog, (service, tag), &seen.permissions);
+                found.endpoints = endpoints.map_err(|it| seen.lack(it))?;
+                found.origin.service = Some((*service).clone());
+                found.origin.is_denied = is_denied(service, &seen.permissions);
+            }
+            Subject::Query(name) => self.execute(name, target, seen, caller, &mut found)?,
+            Subject::Node(key) => {
+                let node = seen.view.node(key).map_err(|it| seen.lack(it))?.value;
+                found.watch(datacenter, [Watch::Node((*key).clone())]);
+                found.origin.is_denied = !seen.permissions.node_read(key.node.as_str());
+                if let Some(node) = node
+                    && !found.origin.is_denied
+                {
+                    found.endpoints.push(self.dns.endpoint_of_node(catalog.1, node, port));
+                }
+            }
+            Subject::Address(ip) => found.endpoints.push(Endpoint::plain(vec![*ip], port)),
+            Subject::Zone(name) => {
+                found.endpoints = name.endpoints(&seen.permissions, target.port);
+                found.watch(None, self.dns.watches_of(name));
+            }
+        }
+        Ok(found)
+    }
+
+    fn execute(
+        &self,
+        name: &str,
+        target: &Target,
+        seen: &Seen,
+        caller: &Caller,
+        found: &mut Found,
+    ) -> Result<(), Lack> {
+        let datacenter = target.datacenter.as_ref();
+        found.watch(datacenter, [Watch::Queries(Tenant::DEFAULT)]);
+
+        let resolved = query::resolve(&seen.view, Tenant::DEFAULT, name);
+        let Ok(query) = resolved.map_err(|it| seen.lack(it))? else { return Ok(()) };
+        found.watch(datacenter, watches_of(&query));
+        found.origin.service = Some(query.service_key());
+        found.origin.is_denied =
+            query.row.token.is_empty() && is_denied(&query.service_key(), &seen.permissions);
+
+        let catalog = (&*seen.view, target.datacenter.as_deref());
+        let endpoints = self.dns.endpoints_of_query(catalog, &query, &seen.token);
+        found.endpoints = endpoints.map_err(|it| seen.lack(it))?;
+
+        if found.endpoints.is_empty() {
+            self.fail_over(&query, target, caller, found)?;
+        }
+        Ok(())
+    }
+
+    /// Tries the datacenters of a query's failover as DNS does, and passes over those that do not respond.
+    fn fail_over(
+        &self,
+        query: &Resolved<'_>,
+        home: &Target,
+        caller: &Caller,
+        found: &mut Found,
+    ) -> Result<(), Lack> {
+        let own = self.catalogs.datacenters.own();
+        let others = self.dns.other_datacenters();
+        let mut names = Vec::from_iter([own].into_iter().chain(others.iter().map(String::as_str)));
+        names.retain(|name| *name != home.datacenter.as_deref().unwrap_or(own));
+
+        // A datacenter of the failover may also be one that has not joined yet.
+        found.origin.fails_over = query.service.failover != model::Failover::default();
+
+        for position in query.failover(&names) {
+            let datacenter = (names[position] != own).then(|| Text::from(names[position]));
+            let Ok(reader) = self.catalogs.reader(datacenter.as_deref()) else { continue };
+            found.watch(datacenter.as_ref(), watches_of(query));
+            if reader.following() == Following::Lost {
+                continue;
+            }
+
+            // A token that this datacenter does not know finds nothing there, and is no reason to end the stream.
+            let mut token = self.catalogs.token(caller);
+            token.present_at(reader.now());
+            reader.present(&token);
+
+            let view = reader.view();
+            let catalog = (&*view, datacenter.as_deref());
+            let endpoints = self.dns.endpoints_of_query(catalog, &query.elsewhere(&view), &token);
+            found.endpoints = endpoints.map_err(|it| Lack::Rows(Arc::clone(&reader), it.0))?;
+            found.others.push((reader, view.index()));
+
+            if !found.endpoints.is_empty() {
+                found.origin.remote = datacenter.map(|name| (name, view.index()));
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What the result of a query depends on, apart from the query itself.
+fn watches_of(query: &Resolved<'_>) -> Vec<Watch> {
+    // The proxies of a service are instances of other services.
+    let mut watches = match query.service.connect {
+        true => Interest::Registry(Tenant::DEFAULT).watches(),
+        false => vec![Watch::Service(query.service_key())],
+    };
+
+    // The query may have a token of its own.
+    watches.push(Watch::Acl(Tenant::DEFAULT));
+    watches
+}
+
+fn is_denied(service: &ServiceKey, permissions: &Authorizer) -> bool {
+    !permissions.service_read(service.service.as_str())
+        || !permissions.allows_any(Resource::Node, Access::Read)
+}

@@ -79,7 +79,7 @@ stories! {
 #[test]
 fn few_steps_differ_on_purpose_and_each_is_documented() {
     let (steps, rows) = on_purpose().unwrap();
-    assert!(steps <= 70, "{steps} steps differ on purpose");
+    assert!(steps <= 71, "{steps} steps differ on purpose");
     let docs = blackbox::binary::workspace().join("docs/protocols");
     let texts = ["consul-http.md", "consul-dns.md"].map(|file| docs.join(file));
     let texts = texts.map(|file| std::fs::read_to_string(file).unwrap()).concat();

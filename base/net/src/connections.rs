@@ -4,6 +4,10 @@ use crate::counts::Counts;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+/// Connections whose requests wait leave one in so many of all connections to the others, up to [`MAX_RESERVE`].
+const RESERVED_SHARE: usize = 16;
+const MAX_RESERVE: usize = 256;
+
 /// Counts open connections and enforces the limits. Clones share the counts.
 #[derive(Debug, Clone)]
 pub struct Connections {
@@ -18,8 +22,12 @@ pub struct Pool(Arc<Mutex<Open>>);
 
 #[derive(Default)]
 struct Open {
+    /// The connections of each client, without those in `waiting_by_client`.
     by_client: Counts<IpAddr>,
     all: usize,
+    /// The connections at which a request has waited. They count in `all` too.
+    waiting_by_client: Counts<IpAddr>,
+    waiting: usize,
 }
 
 /// The limit that was reached.
@@ -36,7 +44,8 @@ pub enum ConnectionLimit {
 pub struct Permit {
     /// `None` if it counts only for the total.
     client: Option<IpAddr>,
-    open: Arc<Mutex<Open>>,
+    is_waiting: bool,
+    connections: Connections,
 }
 
 impl std::fmt::Debug for Open {
@@ -71,7 +80,7 @@ impl Connections {
         let mut open = lock(&self.open);
         (open.all < self.all).then(|| {
             open.all += 1;
-            Permit { client: None, open: Arc::clone(&self.open) }
+            Permit { client: None, is_waiting: false, connections: self.clone() }
         })
     }
 
@@ -88,15 +97,46 @@ impl Connections {
         }
         open.by_client.add(client, 1);
         open.all += 1;
-        Ok(Permit { client: Some(client), open: Arc::clone(&self.open) })
+        Ok(Permit { client: Some(client), is_waiting: false, connections: self.clone() })
+    }
+}
+
+impl Permit {
+    /// Counts the connection among those whose requests wait. A client may have as many of these as of the others.
+    pub(crate) fn count_as_waiting(&mut self) -> Result<(), ConnectionLimit> {
+        let Some(client) = self.client else { return Ok(()) };
+        if self.is_waiting {
+            return Ok(());
+        }
+
+        let Connections { per_client, all, open } = &self.connections;
+        let reserve = (all / RESERVED_SHARE).min(MAX_RESERVE);
+        let mut open = lock(open);
+        if open.waiting >= all - reserve {
+            return Err(ConnectionLimit::All);
+        }
+        if open.waiting_by_client.of(&client) >= *per_client {
+            return Err(ConnectionLimit::Client);
+        }
+
+        open.by_client.take(&client, 1);
+        open.waiting_by_client.add(client, 1);
+        open.waiting += 1;
+        self.is_waiting = true;
+        Ok(())
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let mut open = lock(&self.open);
+        let mut open = lock(&self.connections.open);
         open.all -= 1;
-        if let Some(client) = &self.client {
+
+        let Some(client) = &self.client else { return };
+        if self.is_waiting {
+            open.waiting -= 1;
+            open.waiting_by_client.take(client, 1);
+        } else {
             open.by_client.take(client, 1);
         }
     }
@@ -119,5 +159,26 @@ mod tests {
         drop(first);
         drop(connections.acquire(a).unwrap());
         assert_eq!(lock(&connections.open).by_client.len(), 2);
+    }
+
+    #[test]
+    fn connections_that_wait_leave_room_for_others() {
+        let connections = Connections::new(10, 16);
+        let waiting_of = |client: u8| {
+            let mut permit = connections.acquire(IpAddr::from([10, 0, 0, client]))?;
+            permit.count_as_waiting()?;
+            Ok::<Permit, ConnectionLimit>(permit)
+        };
+
+        let mut permits: Vec<Permit> = (0..10).map(|_| waiting_of(1).unwrap()).collect();
+        assert_eq!(waiting_of(1).unwrap_err(), ConnectionLimit::Client);
+
+        permits.extend((0..5).map(|_| waiting_of(2).unwrap()));
+        assert_eq!(waiting_of(3).unwrap_err(), ConnectionLimit::All);
+        assert!(connections.acquire(IpAddr::from([10, 0, 0, 1])).is_ok());
+
+        permits.clear();
+        let open = lock(&connections.open);
+        assert_eq!([open.all, open.waiting, open.waiting_by_client.len()], [0; 3]);
     }
 }

@@ -1,4 +1,4 @@
-//! An HTTP/1.1 server with limits, which all HTTP APIs share.
+//! An HTTP server with limits, which all HTTP APIs share. It speaks HTTP/1.1, and over TLS also HTTP/2.
 //!
 //! Everything that a client can occupy has a limit: connections, the time for a header, the rates of sending a
 //! body and of reading a response, the size of a body, and the total size of bodies and responses. Most limits
@@ -9,10 +9,14 @@ mod body;
 mod dispatcher;
 mod listener;
 mod local;
+mod multiplexed;
 mod pieces;
 mod pool;
+mod presence;
 mod rejection;
+mod request_line;
 mod response_budget;
+mod seat;
 mod socket;
 mod stream;
 mod traffic;
@@ -24,18 +28,20 @@ pub use pieces::{Body, NextPiece, PIECE, PieceSource};
 pub use traffic::{Limit, Traffic};
 
 use crate::connections::{ConnectionLimit, Connections, Permit, Pool};
-use body::{BodyBudget, BodySpace};
+use body::{BodyBudget, BodySpace, Source};
 use bytes::Bytes;
-use dispatcher::{Dispatcher, Parked, WaitFlag};
+use dispatcher::{Dispatcher, Parked};
 use http::{HeaderValue, StatusCode, header};
-use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use listener::Listener;
+use multiplexed::Multiplexed;
 use pieces::SendLimits;
+use presence::Presence;
 use rejection::Rejections;
 use response_budget::ResponseBudget;
-use socket::{Socket, WATCH_DELAY, Watch};
+use seat::{Seat, WaitFlag};
+use socket::Socket;
 use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
@@ -51,7 +57,8 @@ use tracing::{debug, warn};
 /// The limits of a server.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// The most connections from one client address; further ones get a 429 and are closed.
+    /// The most connections from one client address; further ones get a 429 and are closed. Those at which a request has
+    /// waited do not count, and the client may have as many of them.
     pub connections_per_client: usize,
     /// The most connections in total; further ones get a 503 and are closed.
     pub connections: usize,
@@ -127,11 +134,11 @@ pub struct Request {
     pub forwarded_for: Option<Box<SocketAddr>>,
     /// A body that was received already.
     given: Option<Box<Bytes>>,
-    /// Like `watch`, `None` for a request of this process itself.
-    body: Option<Incoming>,
+    /// It is `None` for a request of this process itself.
+    body: Option<Source>,
     space: BodySpace,
     wait_flag: WaitFlag,
-    watch: Option<Watch>,
+    presence: Presence,
     received_at: Instant,
 }
 
@@ -139,27 +146,22 @@ impl Request {
     /// Whether the client has disconnected, for work that is not cancelled by dropping the response's future.
     /// In the first second, a client that only closed its sending side is not treated as disconnected.
     pub fn has_gone(&self) -> bool {
-        self.received_at.elapsed() >= WATCH_DELAY
-            && self.watch.as_ref().is_some_and(Watch::has_gone)
+        self.presence.has_gone(self.received_at)
     }
 
     /// Waits until the client disconnects or `ending` is cancelled, for a response that has begun and may have nothing
     /// to send for long.
     pub fn ended(&self, ending: CancellationToken) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        let watch = self.watch.clone();
+        let presence = self.presence.clone();
         Box::pin(async move {
-            let Some(watch) = watch else { return ending.cancelled().await };
-            tokio::select! {
-                () = ending.cancelled() => {}
-                _ = async { watch.delay().await; watch.gone().await } => {}
-            }
+            ending.run_until_cancelled(presence.gone()).await;
         })
     }
 
     /// Marks the request as waiting, so that its connection frees memory. Of the head, only the method and the
-    /// target are kept.
+    /// target are kept. If the client has too many connections that wait, the server refuses the request.
     pub fn waits(&mut self) {
-        self.wait_flag.set();
+        self.wait_flag.declare();
         // Headers and extensions keep the buffer alive that the head was read into.
         self.head.headers = http::HeaderMap::new();
         self.head.extensions = http::Extensions::new();
@@ -294,10 +296,7 @@ fn admit(stream: TcpStream, peer: SocketAddr, service: &Arc<dyn Service>, shared
             shared.tasks.spawn(connection(permit, stream, peer, service, held));
         }
         Err(limit) => {
-            shared.traffic.refuse(match limit {
-                ConnectionLimit::Client => Limit::ConnectionsOfClient,
-                ConnectionLimit::All => Limit::Connections,
-            });
+            shared.traffic.refuse(limit.into());
             // A response with TLS would need a handshake, which costs too much under such a load.
             if service.tls().is_none_or(|tls| tls.accepts().1)
                 && let Some(responding) = shared.rejections.reject(stream, limit)
@@ -316,7 +315,8 @@ async fn connection(
     service: Arc<dyn Service>,
     shared: Arc<Shared>,
 ) {
-    let _held = (permit, shared.traffic.count_open());
+    let seat = Seat::new(permit);
+    let _counted = shared.traffic.count_open();
     // Small responses must not wait for the acknowledgement of the previous one.
     let _ = stream.set_nodelay(true);
     let (socket, watch) = Socket::new(stream, &shared.limits, shared.traffic.clone());
@@ -327,8 +327,13 @@ async fn connection(
         Ok(stream) => stream,
         Err(refusal) => return tls.refuse(peer, &refusal),
     };
+    if stream.is_multiplexed() {
+        let multiplexed = Multiplexed::new(&shared, service, peer, Arc::clone(&seat));
+        return Box::pin(multiplexed.serve(stream)).await;
+    }
+
     let mut is_readable = true;
-    let dispatcher = Dispatcher::new(&shared, service, peer, watch);
+    let dispatcher = Dispatcher::new(&shared, service, peer, watch, &seat);
     // An idle connection has no HTTP engine, which saves its buffers.
     while is_readable {
         let Some((mut idle, parked)) = Box::pin(engine(stream, &dispatcher, &shared)).await else {
@@ -361,7 +366,11 @@ async fn engine(
 ) -> Option<(Idle, Parked)> {
     #[cfg(test)]
     shared.traffic.start_engine();
-    let service = service_fn(|request| Arc::clone(dispatcher).handle(request));
+    let service = service_fn(|request| {
+        // The engine may read the body before it first polls the future.
+        dispatcher.note_body(&request);
+        Arc::clone(dispatcher).handle(request)
+    });
     let mut serving = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(shared.limits.header_timeout)
@@ -394,11 +403,16 @@ async fn engine(
             }
         }
     };
-    if let Err(error) = ended {
+    if let Err(error) = &ended {
         if error.is_timeout() {
             shared.traffic.refuse(Limit::HeadTime);
         }
         debug!(peer = %dispatcher.peer(), %error, "connection ended early");
+    }
+
+    // After any other error there is no response that the client could read.
+    if ended.as_ref().err().is_none_or(hyper::Error::is_parse) {
+        dispatcher.linger(ended.is_err()).await;
     }
     None
 }
@@ -423,6 +437,12 @@ impl Shared {
                 }
             }
         })
+    }
+
+    /// The response to a request that may not wait.
+    fn refuse_to_wait(&self, limit: ConnectionLimit) -> Response {
+        self.traffic.refuse(limit.into());
+        rejection::response(limit)
     }
 
     /// Waits until the grace period at shutdown is over.
@@ -457,9 +477,14 @@ const SMALLEST_COUNTED: usize = 16 << 10;
 
 /// Counts the response's bytes against the limit, or replaces it with a 503.
 fn counted(response: Response, client: IpAddr, shared: &Shared) -> Response {
+    counted_from(SMALLEST_COUNTED, response, client, shared)
+}
+
+/// The same, for a body of at least `smallest` bytes.
+fn counted_from(smallest: usize, response: Response, client: IpAddr, shared: &Shared) -> Response {
     let (head, body) = response.into_parts();
     let body = match body.into_whole() {
-        Ok(bytes) if bytes.len() < SMALLEST_COUNTED => Body::whole(bytes),
+        Ok(bytes) if bytes.len() < smallest => Body::whole(bytes),
         Ok(bytes) => match shared.answers.send(client, bytes) {
             Some(bytes) => Body::whole(bytes),
             None => {

@@ -4,7 +4,7 @@
 //! by pings, and a connection without streams is closed.
 
 use crate::connections::{ConnectionLimit, Connections, Permit};
-use crate::tls::{Connection, HANDSHAKE, HANDSHAKE_LIMIT, Refusal, Tls};
+use crate::tls::{Connection, HANDSHAKE, HANDSHAKE_LIMIT, HTTP_2, Refusal, Tls};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hyper::body::Body;
@@ -130,7 +130,7 @@ async fn begin(stream: TcpStream, tls: &Tls) -> Result<Connection, Refusal> {
         return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into());
     }
     match first == [HANDSHAKE] {
-        true => Ok(Box::new(tls.accept_for(b"h2", stream).await?)),
+        true => Ok(Box::new(tls.accept_for(HTTP_2, stream).await?)),
         false if tls.accepts().1 => Ok(Box::new(stream)),
         false => Err(Refusal::Plain),
     }

@@ -12,6 +12,7 @@ use super::pool::{Pool, Share};
 use super::{Limit, Limits, Request, Traffic};
 use bytes::Bytes;
 use http_body_util::BodyExt;
+use hyper::body::Incoming;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,6 +86,37 @@ impl BodyError {
             BodyError::Busy => Some(Limit::Bodies),
             BodyError::Cut => None,
         }
+    }
+}
+
+/// Where the bytes of a body come from.
+pub(super) enum Source {
+    /// A connection of HTTP/1.1.
+    Connection(Incoming),
+    /// A stream of HTTP/2.
+    Stream(Box<h2::RecvStream>),
+}
+
+impl Source {
+    /// The next bytes, if they arrive by the deadline. Returns `None` at the end of the body.
+    async fn next(&mut self, deadline: Instant) -> Result<Option<Bytes>, BodyError> {
+        let next = async {
+            match self {
+                Source::Connection(body) => {
+                    let frame = body.frame().await.transpose().map_err(|_| BodyError::Cut)?;
+                    // Trailers are no part of the body.
+                    Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
+                }
+                Source::Stream(body) => {
+                    let data = body.data().await.transpose().map_err(|_| BodyError::Cut)?;
+                    let length = data.as_ref().map_or(0, Bytes::len);
+                    body.flow_control().release_capacity(length).map_err(|_| BodyError::Cut)?;
+                    Ok(data)
+                }
+            }
+        };
+
+        timeout_at(deadline, next).await.map_err(|_| BodyError::TooSlow)?
     }
 }
 
@@ -171,9 +203,10 @@ impl Request {
             while let Some(body) = &mut self.body {
                 // A fast beginning must not allow a long silence.
                 let deadline = budget.deadline(began, length).min(Instant::now() + MAX_SILENCE);
-                let next = timeout_at(deadline, body.frame()).await;
-                let Some(frame) = next.map_err(|_| BodyError::TooSlow)? else { break };
-                let Ok(data) = frame.map_err(|_| BodyError::Cut)?.into_data() else { continue };
+                let Some(data) = body.next(deadline).await? else { break };
+                if data.is_empty() {
+                    continue;
+                }
                 length += data.len();
                 if length > most {
                     return Err(BodyError::TooLarge(length as u64));
@@ -196,9 +229,7 @@ impl Request {
         let mut kept = Vec::new();
         let mut length = 0usize;
         while let Some(body) = &mut self.body {
-            let next = timeout_at(budget.deadline(began, length), body.frame()).await;
-            let Some(frame) = next.map_err(|_| BodyError::TooSlow)? else { break };
-            let Ok(data) = frame.map_err(|_| BodyError::Cut)?.into_data() else { continue };
+            let Some(data) = body.next(budget.deadline(began, length)).await? else { break };
             length += data.len();
             if length > budget.one {
                 return Err(BodyError::TooLarge(length as u64));

@@ -4,7 +4,9 @@
 //! request waits, or is not answered within a second, it is taken out of its engine, and the engine is dropped.
 //! `writer` then writes the response, and a new engine handles the next request.
 
-use super::body::BodySpace;
+use super::body::{BodySpace, Source};
+use super::presence::Presence;
+use super::seat::{Seat, WaitFlag};
 use super::socket::Watch;
 use super::stream::Stream;
 use super::writer::ResponseFormat;
@@ -14,10 +16,8 @@ use hyper::body::{Body, Incoming};
 use std::future::poll_fn;
 use std::io::Error;
 use std::net::SocketAddr;
-use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Instant;
 use tracing::debug;
 
@@ -38,17 +38,6 @@ struct Current {
     format: Option<ResponseFormat>,
 }
 
-/// Set when the current request waits.
-#[derive(Clone, Default)]
-pub(super) struct WaitFlag(Arc<AtomicBool>);
-
-impl WaitFlag {
-    /// Marks the request as waiting.
-    pub fn set(&self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-}
-
 /// A waiting request whose engine was dropped.
 pub(super) struct Parked {
     answer: ResponseFuture,
@@ -61,9 +50,21 @@ impl Dispatcher {
         service: Arc<dyn Service>,
         peer: SocketAddr,
         watch: Watch,
+        seat: &Arc<Seat>,
     ) -> Arc<Dispatcher> {
-        let (shared, wait_flag) = (Arc::clone(shared), WaitFlag::default());
-        Arc::new(Dispatcher { shared, service, peer, watch, wait_flag, current: Mutex::default() })
+        Arc::new(Dispatcher {
+            shared: Arc::clone(shared),
+            service,
+            peer,
+            watch,
+            wait_flag: WaitFlag::at(seat),
+            current: Mutex::default(),
+        })
+    }
+
+    /// Notes whether the bytes that follow may be those of a body.
+    pub fn note_body(&self, request: &http::Request<Incoming>) {
+        self.watch.set_has_body(!request.body().is_end_stream());
     }
 
     /// Handles a request for the engine. An error ends the connection.
@@ -84,7 +85,7 @@ impl Dispatcher {
     /// Whether the current request waits and can be taken out of the engine.
     pub fn may_park(&self) -> bool {
         // If the previous response is not fully sent yet, this is called again afterwards.
-        if self.watch.is_behind() || !self.wait_flag.0.swap(false, Ordering::Relaxed) {
+        if self.watch.is_behind() || !self.wait_flag.take() {
             return false;
         }
         let current = self.lock();
@@ -103,7 +104,7 @@ impl Dispatcher {
         let Parked { mut answer, format } = parked;
         let response = tokio::select! {
             biased;
-            response = &mut answer => self.counted(response),
+            response = poll_fn(|context| self.poll_answer(&mut answer, context)) => response,
             _ = self.watch.gone() => return false,
         };
         // Frees the data that the response was made from, because the client may read slowly.
@@ -114,6 +115,14 @@ impl Dispatcher {
             debug!(peer = %self.peer, %error, "connection ended early");
             false
         })
+    }
+
+    /// Lets the client read the last response, if it may still be sending the request.
+    pub async fn linger(&self, is_head_refused: bool) {
+        let may_be_sending = is_head_refused || self.watch.has_body();
+        if may_be_sending {
+            self.shared.ending.run_until_cancelled(self.watch.linger()).await;
+        }
     }
 
     /// The client's address.
@@ -129,21 +138,18 @@ impl Dispatcher {
             return Some(head_too_large());
         }
         current.format = body.is_end_stream().then(|| ResponseFormat::of(&head)).flatten();
-        self.wait_flag.0.store(false, Ordering::Relaxed);
-        let space = BodySpace::empty(&self.shared.bodies, self.peer.ip());
-        let wait_flag = self.wait_flag.clone();
-        let (watch, received_at) = (Some(self.watch.clone()), Instant::now());
-        let body = Some(body);
+        self.wait_flag.take();
+
         let request = Request {
             head,
             peer: self.peer,
             forwarded_for: None,
             given: None,
-            body,
-            space,
-            wait_flag,
-            watch,
-            received_at,
+            body: Some(Source::Connection(body)),
+            space: BodySpace::empty(&self.shared.bodies, self.peer.ip()),
+            wait_flag: self.wait_flag.clone(),
+            presence: Presence::Connection(self.watch.clone()),
+            received_at: Instant::now(),
         };
         current.answer = Some(self.service.call(request));
         None
@@ -153,13 +159,24 @@ impl Dispatcher {
         let mut current = self.lock();
         // The request was taken out of the engine, so the engine gets no response.
         let Some(answer) = &mut current.answer else { return Poll::Pending };
-        let response = ready!(Pin::new(answer).poll(context));
-        current.answer = None;
-        Poll::Ready(self.counted(response))
+        let polled = self.poll_answer(answer, context);
+        if polled.is_ready() {
+            current.answer = None;
+        }
+        polled
     }
 
-    fn counted(&self, response: Response) -> Response {
-        counted(response, self.peer.ip(), &self.shared)
+    /// The service's response, or a refusal if the request may not wait for it.
+    fn poll_answer(
+        &self,
+        answer: &mut ResponseFuture,
+        context: &mut Context<'_>,
+    ) -> Poll<Response> {
+        let polled = answer.as_mut().poll(context);
+        match self.wait_flag.refusal() {
+            Some(limit) => Poll::Ready(self.shared.refuse_to_wait(limit)),
+            None => polled.map(|response| counted(response, self.peer.ip(), &self.shared)),
+        }
     }
 
     /// Waits until the client disconnects. Marks the request as waiting if it is not answered within a second.

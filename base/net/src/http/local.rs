@@ -3,7 +3,8 @@
 //! They work whichever addresses are served, and do not count as connections of a client.
 
 use super::body::BodySpace;
-use super::dispatcher::WaitFlag;
+use super::presence::Presence;
+use super::seat::WaitFlag;
 use super::{Request, Service, Shared, counted};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
@@ -49,7 +50,7 @@ impl Local {
             body: None,
             space: BodySpace::empty(&self.shared.bodies, peer.ip()),
             wait_flag: WaitFlag::default(),
-            watch: None,
+            presence: Presence::Local,
             received_at: Instant::now(),
         };
         let response = self.service.call(request).await;

@@ -3,7 +3,9 @@
 //! A response needs a file descriptor and a task for a moment, so their number is limited. Further connections
 //! are closed without a response.
 
+use super::{Body, Response};
 use crate::connections::ConnectionLimit;
+use http::{HeaderValue, StatusCode, header};
 use std::io::Error;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,12 +44,29 @@ impl Rejections {
     }
 }
 
+fn status_and_text(limit: ConnectionLimit) -> (StatusCode, &'static str) {
+    match limit {
+        ConnectionLimit::Client => (StatusCode::TOO_MANY_REQUESTS, TOO_MANY_OF_CLIENT),
+        ConnectionLimit::All => (StatusCode::SERVICE_UNAVAILABLE, TOO_MANY),
+    }
+}
+
+/// The same rejection, for a request that has been read.
+pub(super) fn response(limit: ConnectionLimit) -> Response {
+    let (status, text) = status_and_text(limit);
+    let mut response = Response::new(Body::whole(text));
+    *response.status_mut() = status;
+
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("text/plain"));
+    headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+    headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+    response
+}
+
 /// The connection is closed before the permit is released.
 async fn reject(_permit: OwnedSemaphorePermit, mut stream: TcpStream, limit: ConnectionLimit) {
-    let (status, text) = match limit {
-        ConnectionLimit::Client => ("429 Too Many Requests", TOO_MANY_OF_CLIENT),
-        ConnectionLimit::All => ("503 Service Unavailable", TOO_MANY),
-    };
+    let (status, text) = status_and_text(limit);
     let answer = format!(
         "HTTP/1.1 {status}\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\
          Retry-After: 1\r\nConnection: close\r\n\r\n{text}",

@@ -16,7 +16,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, Sleep, sleep, sleep_until};
+use tokio::time::{Instant, Sleep, sleep, sleep_until, timeout};
 
 /// A connection that fails if the client reads too slowly.
 pub(super) struct Socket {
@@ -31,6 +31,8 @@ struct SharedSocket {
     socket: TcpStream,
     /// Whether written bytes are waiting for the client to read.
     is_behind: AtomicBool,
+    /// Whether the last request that the engine has parsed has a body.
+    has_body: AtomicBool,
 }
 
 impl SharedSocket {
@@ -67,9 +69,14 @@ pub(super) const WATCH_DELAY: Duration = Duration::from_secs(1);
 /// initial size.
 const MAX_READ: usize = (16 << 10) - 1;
 
+/// The longest silence, and the longest time in total, for which the rest of a refused request is read.
+const LINGER_SILENCE: Duration = Duration::from_millis(500);
+const LINGER_LIMIT: Duration = Duration::from_secs(10);
+
 impl Socket {
     pub fn new(socket: TcpStream, limits: &Limits, traffic: Traffic) -> (Socket, Watch) {
-        let shared = Arc::new(SharedSocket { socket, is_behind: AtomicBool::new(false) });
+        let shared =
+            Arc::new(SharedSocket { socket, is_behind: false.into(), has_body: false.into() });
         let watch = Watch(Arc::clone(&shared));
         let (grace, rate) = (limits.write_timeout, limits.write_rate.max(1));
         (Socket { shared, grace, rate, behind: None, traffic }, watch)
@@ -79,6 +86,11 @@ impl Socket {
     pub async fn peek(&self) -> Result<Option<u8>> {
         let mut first = [0];
         Ok((self.shared.socket.peek(&mut first).await? > 0).then_some(first[0]))
+    }
+
+    /// Whether the next bytes may be those of a body.
+    pub fn has_body(&self) -> bool {
+        self.shared.has_body.load(Ordering::Relaxed)
     }
 
     /// Sends a short response to a client that speaks the wrong protocol.
@@ -202,6 +214,15 @@ impl Watch {
         self.0.is_behind.load(Ordering::Relaxed)
     }
 
+    /// Whether the last request has a body.
+    pub fn has_body(&self) -> bool {
+        self.0.has_body.load(Ordering::Relaxed)
+    }
+
+    pub fn set_has_body(&self, has_body: bool) {
+        self.0.has_body.store(has_body, Ordering::Relaxed);
+    }
+
     /// Whether the client is known to have disconnected; does not wait.
     pub fn has_gone(&self) -> bool {
         let state = tokio::task::unconstrained(self.0.socket.ready(Interest::READABLE));
@@ -229,6 +250,24 @@ impl Watch {
         }
     }
 
+    /// Ends the sending side, and discards what the client still sends.
+    ///
+    /// Closing a socket with unread bytes resets the connection. A client that is still writing its request would then
+    /// report that reset, and never read the response that tells it what was wrong.
+    pub async fn linger(&self) {
+        let socket = &self.0.socket;
+        if SockRef::from(socket).shutdown(Shutdown::Write).is_err() {
+            return;
+        }
+
+        let end = Instant::now() + LINGER_LIMIT;
+        let mut discarded = vec![0; MAX_READ];
+        while Instant::now() < end {
+            let read = socket.async_io(Interest::READABLE, || socket.try_read(&mut discarded));
+            let Ok(Ok(1..)) = timeout(LINGER_SILENCE, read).await else { return };
+        }
+    }
+
     /// Waits until the client sends something or disconnects. Returns whether it is still connected.
     async fn is_connected(&self) -> Result<bool> {
         Ok(self.0.wait_readable().await? && !self.0.is_ended().await?)
@@ -241,7 +280,6 @@ mod tests {
     use std::future::poll_fn;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
-    use tokio::time::timeout;
 
     const HOUR: Duration = Duration::from_secs(3600);
 

@@ -1,7 +1,8 @@
 //! What the HTTP engine reads and writes: a socket, with TLS if its port has that.
 
+use super::request_line;
 use super::socket::Socket;
-use crate::tls::{HANDSHAKE, HANDSHAKE_LIMIT, Refusal, Tls};
+use crate::tls::{HANDSHAKE, HANDSHAKE_LIMIT, HTTP_2, Refusal, Tls};
 use bytes::{Buf, Bytes};
 use std::io::{IoSlice, Result};
 use std::pin::Pin;
@@ -71,6 +72,19 @@ impl Stream {
         Ok(Stream { layer, before: Bytes::new() })
     }
 
+    /// Whether the handshake has selected HTTP/2.
+    pub fn is_multiplexed(&self) -> bool {
+        matches!(&self.layer, Layer::Tls(tls) if tls.get_ref().1.alpn_protocol() == Some(HTTP_2))
+    }
+
+    /// Whether the next bytes are known to belong to a head of HTTP/1.1. A body may look like one, and must not change.
+    fn reads_head(&self) -> bool {
+        match &self.layer {
+            Layer::Plain(socket) => !socket.has_body(),
+            Layer::Tls(tls) => !self.is_multiplexed() && !tls.get_ref().0.has_body(),
+        }
+    }
+
     /// The same connection, which returns these bytes first, then those that no engine has read yet.
     pub fn after(self, mut before: Vec<u8>) -> Stream {
         before.extend_from_slice(&self.before);
@@ -105,7 +119,18 @@ impl AsyncRead for Stream {
             buffer.put_slice(&self.before.split_to(length));
             return Poll::Ready(Ok(()));
         }
-        layer!(self, poll_read(context, buffer))
+
+        let start = buffer.filled().len();
+        ready!(layer!(self, poll_read(context, buffer)))?;
+
+        if self.reads_head()
+            && let Some(escaped) = request_line::escaped(&buffer.filled()[start..])
+        {
+            buffer.set_filled(start);
+            self.before = escaped.into();
+            return self.poll_read(context, buffer);
+        }
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -1,5 +1,7 @@
 //! Tests a running server over loopback.
 
+mod multiplexed;
+
 use super::rejection::{TOO_MANY, TOO_MANY_OF_CLIENT};
 use super::*;
 use bytes::Bytes;
@@ -26,6 +28,7 @@ struct Echo {
     began: Arc<Notify>,
     polls: Arc<AtomicUsize>,
     large: Bytes,
+    tls: Option<crate::tls::Tls>,
 }
 
 /// More than a gigabyte in total.
@@ -43,6 +46,10 @@ impl Drop for Blocked {
 }
 
 impl Service for Echo {
+    fn tls(&self) -> Option<&crate::tls::Tls> {
+        self.tls.as_ref()
+    }
+
     fn call(&self, mut request: Request) -> ResponseFuture {
         let (ending, keep) = (self.ending.clone(), self.keep);
         let (blocked, began) = (Arc::clone(&self.blocked), Arc::clone(&self.began));
@@ -148,6 +155,10 @@ struct Running {
 }
 
 fn start(limits: Limits, keep: usize) -> Running {
+    start_with(limits, keep, None)
+}
+
+fn start_with(limits: Limits, keep: usize, tls: Option<crate::tls::Tls>) -> Running {
     let listener = crate::listen(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let (blocked, began, news) = (Arc::default(), Arc::default(), Arc::<Notify>::default());
     let (ending, polls) = (CancellationToken::new(), Arc::default());
@@ -159,6 +170,7 @@ fn start(limits: Limits, keep: usize) -> Running {
         began: Arc::clone(&began),
         polls: Arc::clone(&polls),
         large: vec![b'x'; LARGE].into(),
+        tls,
     };
     let traffic = Traffic::default();
     let server = serve(vec![(listener, Arc::new(echo))], limits, traffic.clone(), ending).unwrap();
@@ -200,6 +212,59 @@ async fn a_body_announced_too_large_is_not_read() {
     let answer = send(&mut connect(&running).await, request).await;
     assert!(answer.ends_with("request body of 99 bytes is too large"), "{answer}");
     assert_eq!(running.traffic.refused(Limit::Body), 1);
+}
+
+#[tokio::test]
+async fn quotes_are_accepted_in_a_query_and_stay_in_a_body() {
+    let running = start(Limits::default(), 100);
+    let line = "GET /news?pieces&a=\"<b>\" HTTP/1.0\r\n\r\n";
+
+    running.news.notify_one();
+    let answer = send(&mut connect(&running).await, line).await;
+    assert!(answer.ends_with("news of /news?pieces&a=%22%3Cb%3E%22"), "{answer}");
+
+    // The body arrives in a read of its own.
+    let running = start(Limits::default(), 100);
+    let mut client = connect(&running).await;
+    let request = put(line).replace("/x", "/slow");
+    client.write_all(request.strip_suffix(line).unwrap().as_bytes()).await.unwrap();
+    running.began.notified().await;
+    assert!(send(&mut client, line).await.ends_with(line));
+}
+
+/// Go's client reports a failed write instead of the response.
+#[tokio::test]
+async fn a_client_can_finish_writing_a_refused_request() {
+    let running = start(Limits { body: 10, ..Limits::default() }, 100);
+
+    let answer = send(&mut connect(&running).await, &put(&"x".repeat(LARGE))).await;
+    assert!(answer.ends_with("bytes is too large"), "{answer}");
+
+    let long_head = format!("GET / HTTP/1.1\r\nX-Large: {}\r\n\r\n", "x".repeat(LARGE));
+    let answer = send(&mut connect(&running).await, &long_head).await;
+    assert!(answer.starts_with("HTTP/1.1 431"), "{answer}");
+}
+
+#[tokio::test]
+async fn waiting_requests_leave_connections_for_other_requests() {
+    let running = start(Limits { connections_per_client: 2, ..Limits::default() }, 100);
+    let watch = "GET /news HTTP/1.1\r\nHost: h\r\n\r\n";
+    let mut waiting = Vec::new();
+    for _ in 0..2 {
+        let mut client = connect(&running).await;
+        client.write_all(watch.as_bytes()).await.unwrap();
+        running.began.notified().await;
+        waiting.push(client);
+    }
+
+    let refused = send(&mut connect(&running).await, watch).await;
+    assert!(
+        refused.starts_with("HTTP/1.1 429") && refused.ends_with(TOO_MANY_OF_CLIENT),
+        "{refused}"
+    );
+
+    let answer = send(&mut connect(&running).await, &put("heartbeat")).await;
+    assert!(answer.ends_with("heartbeat"), "{answer}");
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Counts a server's connections and rejections. Reading the counters does not slow down the server.
 
+use crate::connections::ConnectionLimit;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -69,6 +70,15 @@ impl Limit {
             Limit::Bodies => "bodies",
             Limit::Answers => "answers",
             Limit::WriteTime => "write_time",
+        }
+    }
+}
+
+impl From<ConnectionLimit> for Limit {
+    fn from(limit: ConnectionLimit) -> Limit {
+        match limit {
+            ConnectionLimit::Client => Limit::ConnectionsOfClient,
+            ConnectionLimit::All => Limit::Connections,
         }
     }
 }

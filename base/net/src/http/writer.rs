@@ -134,7 +134,7 @@ impl ResponseFormat {
 }
 
 /// Whether responses with this status have a length header.
-fn has_length(status: StatusCode) -> bool {
+pub(super) fn has_length(status: StatusCode) -> bool {
     !matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED)
 }
 

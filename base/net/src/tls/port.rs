@@ -6,6 +6,7 @@ use super::refusal::Refusal;
 use super::rejections::Rejections;
 use super::settings::{BetweenNodes, OwnCertificate, Prepared};
 use rustls::pki_types::ServerName;
+use rustls::server::Acceptor;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::SocketAddr;
@@ -14,11 +15,14 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio_rustls::{TlsAcceptor, TlsConnector, server};
+use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor, TlsConnector, server};
 use tracing::warn;
 
 /// The first byte of a handshake.
 pub const HANDSHAKE: u8 = 0x16;
+
+/// The name by which HTTP/2 is negotiated.
+pub const HTTP_2: &[u8] = b"h2";
 
 /// The time for a handshake on the ports for clients.
 pub const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
@@ -120,13 +124,21 @@ impl Tls {
         }
     }
 
-    /// Makes the handshake as the server.
+    /// Makes the handshake as a server of HTTP, and selects HTTP/2 if the client offers it.
+    ///
+    /// With a fixed list of protocols, the library would refuse each client that offers only others.
     pub async fn accept<S: Duplex>(&self, stream: S) -> Result<server::TlsStream<S>, Refusal> {
         let config = self.prepared().and_then(|prepared| prepared.server.clone());
-        Ok(TlsAcceptor::from(config.ok_or(Refusal::NoTlsHere)?).accept(stream).await?)
+        let mut config = config.ok_or(Refusal::NoTlsHere)?;
+
+        let begun = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+        if begun.client_hello().alpn().is_some_and(|mut offered| offered.any(|it| it == HTTP_2)) {
+            Arc::make_mut(&mut config).alpn_protocols = vec![HTTP_2.to_vec()];
+        }
+        Ok(begun.into_stream(config).await?)
     }
 
-    /// The same for a protocol that clients negotiate, such as `h2`.
+    /// Makes the handshake as a server of one protocol, which clients negotiate.
     pub async fn accept_for<S: Duplex>(
         &self,
         protocol: &[u8],

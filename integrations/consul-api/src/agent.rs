@@ -108,12 +108,15 @@ fn allow_check(call: &Call, service: Option<&str>) -> Result<(), Problem> {
 }
 
 /// The id of the check in the path, if it exists and the caller may write it.
+///
+/// As in Consul, an unknown id is not found whatever the token allows. RabbitMQ registers again only after that response.
 fn known_check(call: &Call) -> Result<CheckId, Problem> {
     let id = call.name();
     let check = call.context.registrar.check(&CheckId::from(id.as_str()));
-    let service = check.as_ref().map(|check| check.service.as_str());
-    allow_check(call, service)?;
-    check.map(|check| check.id).ok_or_else(|| RegisterError::UnknownCheck(id).into())
+    let check = check.ok_or(RegisterError::UnknownCheck(id))?;
+
+    allow_check(call, Some(check.service.as_str()))?;
+    Ok(check.id)
 }
 
 /// `PUT check/deregister/:id`.

@@ -64,6 +64,15 @@ impl ReadFormat for ReadKind {
         *self == ReadKind::Kv
     }
 
+    /// APISIX and Spring Cloud read the instances again when the index of the list of services moves, and other clients
+    /// read the values again when that of the names of keys does.
+    fn signals_by_index(&self, call: &Call) -> bool {
+        match self {
+            ReadKind::Kv => call.query.has("keys"),
+            _ => call.endpoint.pattern == "/v1/catalog/services",
+        }
+    }
+
     fn found(
         &self,
         call: &Call,

@@ -23,11 +23,14 @@ pub fn instance_to_read(call: &Call, id: &str) -> Result<Option<Instance>, Probl
 }
 
 /// An instance of this agent that must exist, if the token may write it.
+///
+/// As in Consul, an unknown id is not found whatever the token allows. A client can then tell that it must register again.
 pub fn instance_to_write(call: &Call, id: &str) -> Result<Instance, Problem> {
     let instance = local_rows::instance(call, &id.into());
-    let name = instance.as_ref().map_or(id, |instance| instance.service.as_str());
-    must_write_service(&call.authorizer(), name)?;
-    instance.ok_or_else(|| RegisterError::UnknownInstance(id.to_owned()).into())
+    let instance = instance.ok_or_else(|| RegisterError::UnknownInstance(id.to_owned()))?;
+
+    must_write_service(&call.authorizer(), instance.service.as_str())?;
+    Ok(instance)
 }
 
 fn must_write_service(rights: &Authorizer, name: &str) -> Result<(), Problem> {

@@ -85,27 +85,27 @@ const WHOLE: &str = "struct { LockDelay interface {}; *structs.Alias }";
 
 fn read(json: &Json, session: &mut Session) -> Result<(), Problem> {
     let path = FieldPath::alias();
-    let (mut node, mut behavior) = (None, Text::default());
+    let mut node = session.node.text().clone();
+    let mut behavior = Text::default();
+    let mut older_checks = session.node_checks.clone();
+
     members(json, WHOLE, false, &mut |key, value| {
         match key {
             "name" => path.text("Name", value, &mut session.name)?,
-            "node" => path.text("Node", value, node.get_or_insert_default())?,
+            "node" => path.text("Node", value, &mut node)?,
             "ttl" => path.text("TTL", value, &mut session.ttl)?,
             "behavior" => path.text("Behavior", value, &mut behavior)?,
             "lockdelay" => lock_delay(value, &mut session.lock_delay)?,
-            "nodechecks" | "checks" => {
-                if let Some(checks) = ids(&path, value)? {
-                    session.node_checks = checks;
-                }
-            }
+            "nodechecks" => session.node_checks = ids(&path, "NodeChecks", value)?,
+            "checks" => older_checks = ids(&path, "Checks", value)?,
             "servicechecks" => service_checks(&path, value, &mut session.service_checks)?,
             _ => return Ok(false),
         }
         Ok(true)
     })?;
-    if let Some(node) = node {
-        session.node = NodeName::new(node);
-    }
+
+    session.node = NodeName::new(node);
+    session.node_checks = combine(std::mem::take(&mut session.node_checks), older_checks);
     session.behavior = match behavior.as_str() {
         "" | "release" => Behavior::Release,
         "delete" => Behavior::Delete,
@@ -135,13 +135,30 @@ fn lock_delay(json: &Json, out: &mut Nanos) -> Result<(), Problem> {
     Ok(())
 }
 
-fn ids(path: &FieldPath, json: &Json) -> Result<Option<Vec<CheckId>>, Problem> {
-    if *json == Json::Null {
-        return Ok(None);
-    }
+/// Reads a list of checks. As in Go, `null` is the empty list and replaces the default.
+fn ids(path: &FieldPath, name: &str, json: &Json) -> Result<Vec<CheckId>, Problem> {
     let mut texts = Vec::new();
-    path.texts("NodeChecks", json, &mut texts)?;
-    Ok(Some(texts.into_iter().map(CheckId::new).collect()))
+    path.texts(name, json, &mut texts)?;
+    Ok(texts.into_iter().map(CheckId::new).collect())
+}
+
+/// Combines `NodeChecks` with the older field `Checks`, as Consul does. The default of each is the node's liveness.
+///
+/// An empty list in either field asks for a session that depends on no check of its node.
+fn combine(mut node_checks: Vec<CheckId>, older: Vec<CheckId>) -> Vec<CheckId> {
+    if older.is_empty() || node_checks.is_empty() {
+        return Vec::new();
+    }
+    if older == [CheckId::from(LIVENESS)] {
+        return node_checks;
+    }
+
+    for check in older {
+        if !node_checks.contains(&check) {
+            node_checks.push(check);
+        }
+    }
+    node_checks
 }
 
 fn service_checks(
@@ -266,6 +283,40 @@ mod tests {
         check("-1s", Err(&format!("Invalid Session TTL '-1000000000', {bounds}")));
         check("24h1s", Err(&format!("Invalid Session TTL '86401000000000', {bounds}")));
         check("x", Err("Session TTL 'x' invalid: time: invalid duration \"x\""));
+    }
+
+    fn read_body(body: &str) -> Session {
+        let node_checks = vec![CheckId::from(LIVENESS)];
+        let mut session = Session { node: "own".into(), node_checks, ..Session::default() };
+        read(&parse(body.as_bytes()).unwrap(), &mut session).unwrap();
+        session
+    }
+
+    #[test]
+    fn both_fields_for_checks_are_combined_as_in_consul() {
+        for (body, expected) in [
+            (r#"{}"#, &["serfHealth"][..]),
+            (r#"{"Checks": ["db"]}"#, &["serfHealth", "db"]),
+            (r#"{"Checks": ["db", "serfHealth"]}"#, &["serfHealth", "db"]),
+            (r#"{"NodeChecks": ["disk"]}"#, &["disk"]),
+            (r#"{"NodeChecks": ["disk"], "Checks": ["serfHealth"]}"#, &["disk"]),
+            (r#"{"Checks": ["db"], "NodeChecks": ["disk"]}"#, &["disk", "db"]),
+            (r#"{"Checks": []}"#, &[]),
+            (r#"{"Checks": null}"#, &[]),
+            (r#"{"NodeChecks": null}"#, &[]),
+            (r#"{"Checks": [], "NodeChecks": ["disk"]}"#, &[]),
+            (r#"{"Checks": ["db"], "NodeChecks": []}"#, &[]),
+        ] {
+            let session = read_body(body);
+            let checks = Vec::from_iter(session.node_checks.iter().map(CheckId::as_str));
+            assert_eq!(checks, expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn null_as_the_node_is_the_agents_own() {
+        assert_eq!(read_body(r#"{"Node": null}"#).node.as_str(), "own");
+        assert_eq!(read_body(r#"{"Node": "other"}"#).node.as_str(), "other");
     }
 
     #[test]

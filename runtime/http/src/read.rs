@@ -145,6 +145,12 @@ pub trait ReadFormat: Send + Sync {
         false
     }
 
+    /// Whether clients use the index of this read as a signal. A blocking query then returns when the index has moved,
+    /// even with the same result.
+    fn signals_by_index(&self, _call: &Call) -> bool {
+        false
+    }
+
     /// The response with the result.
     fn found(&self, call: &Call, _: &ReadOptions, found: ReadOutput, _: &dyn Reader) -> Answer {
         match found.body {

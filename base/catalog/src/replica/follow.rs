@@ -98,9 +98,13 @@ impl Replica {
         let known = self.omitted.take().filter(|_| !is_whole);
         self.omitted = changes.omitted.map(|news| Arc::new(news.after(known.as_deref())));
         self.visibility = changes.visibility;
-        let renamed = self.apply_names(changes.names, is_whole || changes.has_all_names);
+        let is_renamed = self.apply_names(changes.names, is_whole || changes.has_all_names);
+        // Clients wait for the index of the list too. A server wakes no agent for that alone, but its heartbeats have it.
+        let is_relisted = is_renamed || tables.services != self.state.tables.services;
         let mut writing = Writing::new(&mut self.state, &mut self.bytes);
-        renamed.into_iter().for_each(|tenant| writing.touch(Watch::Services(tenant)));
+        if is_relisted {
+            self.interests.service_names().for_each(|it| writing.touch(Watch::Services(it)));
+        }
         let sent = || rows.iter().map(Before::key).collect::<BTreeSet<RowKey>>();
         if is_whole {
             let sent = sent();
@@ -131,15 +135,14 @@ impl Replica {
         touched
     }
 
-    /// Returns the tenants whose names have changed.
-    fn apply_names(&mut self, names: Vec<(ServiceKey, Listing)>, has_all: bool) -> Vec<Tenant> {
+    /// Returns whether the names have changed.
+    fn apply_names(&mut self, names: Vec<(ServiceKey, Listing)>, has_all: bool) -> bool {
         let before = has_all.then(|| std::mem::take(&mut self.service_names));
         let is_sent = !names.is_empty();
         for (key, listing) in names {
             service_names::put(&mut self.service_names, key, listing);
         }
-        let has_changed = before.map_or(is_sent, |before| before != self.service_names);
-        self.interests.service_names().filter(|_| has_changed).collect()
+        before.map_or(is_sent, |before| before != self.service_names)
     }
 
     /// Removes interests, and the rows that only they needed.

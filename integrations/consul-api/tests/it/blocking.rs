@@ -1,5 +1,5 @@
-//! Blocking queries return when their own result has changed, and only then. The exception are empty lists of
-//! keys.
+//! Blocking queries return when their own result has changed, and only then. The exceptions are empty lists of
+//! keys, and the reads whose index is a signal.
 
 use crate::support::{Reply, TestServer, start, until};
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, View};
@@ -41,13 +41,14 @@ const FILTERED: [&str; 6] = [
 struct Waiting {
     path: &'static str,
     result: String,
+    index: u64,
     task: JoinHandle<Reply>,
 }
 
 async fn wait(face: &TestServer, path: &'static str) -> Waiting {
     let now = face.get(path).await;
     let task = face.begin(&format!("{path}&index={}&wait=60s", now.index()));
-    Waiting { path, result: format!("{} {}", now.status, now.body), task }
+    Waiting { path, result: format!("{} {}", now.status, now.body), index: now.index(), task }
 }
 
 async fn run(readers: &[&'static str], writes: Vec<Command>) {
@@ -70,6 +71,13 @@ async fn run(readers: &[&'static str], writes: Vec<Command>) {
         for reader in waiting {
             let now = face.get(reader.path).await;
             let result = format!("{} {}", now.status, now.body);
+            let is_signal = reader.path.contains("/services?") || reader.path.contains("?keys");
+            if is_signal && result == reader.result && now.index() != reader.index {
+                // It returns only after a second, which a test of its own waits for.
+                reader.task.abort();
+                next.push(wait(&face, reader.path).await);
+                continue;
+            }
             if result == reader.result && !watched_key_changed(&before, &after, reader.path) {
                 assert!(!reader.task.is_finished(), "{} answered by {command}", reader.path);
                 next.push(reader);
@@ -185,15 +193,15 @@ async fn without_a_change_a_query_returns_the_same_result_and_index() {
 }
 
 #[tokio::test]
-async fn a_write_without_a_change_ends_no_query_but_increases_the_index() {
+async fn a_query_for_names_returns_when_only_their_index_has_moved() {
     let face = start();
     face.must("/v1/kv/k/a", "1").await;
     let now = face.get("/v1/kv/k/?keys").await;
-    let reader = face.begin(&format!("/v1/kv/k/?keys&index={}&wait=2s", now.index()));
+    let reader = face.begin(&format!("/v1/kv/k/?keys&index={}&wait=10m", now.index()));
     until("it waits", || face.catalog.waiters().watched() == 1).await;
     face.must("/v1/kv/k/a", "2").await;
     face.must("/v1/kv/elsewhere", "3").await;
-    let reply = reader.await.unwrap();
+    let reply = tokio::time::timeout(Duration::from_secs(30), reader).await.unwrap().unwrap();
     assert_eq!((reply.index(), &reply.body), (now.index() + 1, &now.body));
 }
 

@@ -4,7 +4,8 @@
 //! than the result's, it waits until one of those keys changes, evaluates the read again, and responds only
 //! if the result differs. When its time is over, it evaluates the read once more with the requested
 //! consistency. An unchanged result keeps its index, so that changes of unrelated rows do not affect it. The
-//! exception is an empty list of keys, see [`Body::NothingBelow`].
+//! exceptions are an empty list of keys, see [`Body::NothingBelow`], and reads whose index is a signal, see
+//! [`super::ReadFormat::signals_by_index`].
 
 use super::{Body, ReadOutput, ReadRequest, is_large};
 use crate::cache::WaiterGroup;
@@ -20,6 +21,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
+/// A query returns for a new index alone only once it has waited this long. However often the rows change, its client then
+/// repeats its reads at most once in this time.
+const SIGNAL_PACE: Duration = Duration::from_secs(1);
+
 /// What a waiting request remembers of its previous result. The result itself may be large and is dropped.
 pub(super) struct PreviousResult {
     pub fingerprint: u64,
@@ -33,14 +38,22 @@ pub(super) struct PreviousResult {
     subscription: Option<Subscription>,
     /// Whether there was a token to subscribe to. A stream gets one when ACLs are enabled.
     has_token: bool,
+    /// Whether a new index alone ends the wait.
+    signals_by_index: bool,
 }
 
 impl PreviousResult {
     pub fn of(found: &ReadOutput, fingerprint: u64, at: Index) -> PreviousResult {
-        let (index, watches, is_large) =
-            (found.index, found.watches.clone(), is_large(&found.body));
-        let (subscription, has_token) = (None, false);
-        PreviousResult { fingerprint, index, watches, at, is_large, subscription, has_token }
+        PreviousResult {
+            fingerprint,
+            index: found.index,
+            watches: found.watches.clone(),
+            at,
+            is_large: is_large(&found.body),
+            subscription: None,
+            has_token: false,
+            signals_by_index: false,
+        }
     }
 
     /// Remembers a result that is sent.
@@ -75,6 +88,8 @@ impl ReadRequest<'_> {
             self.call.request.waits();
             PreviousResult::of(&found, self.fingerprint(&found.body, Recipients::None).await, at)
         };
+        previous.signals_by_index = self.read.format.signals_by_index(&self.call);
+
         // The client may have its index from the system that was imported. It would miss all changes while it waits.
         if previous.index.0 < self.options.index && Box::pin(is_imported(reader)).await {
             self.options.wait = self.options.wait.min(FOREIGN_WAIT);
@@ -90,7 +105,8 @@ impl ReadRequest<'_> {
         reader: &dyn Reader,
         previous: &mut PreviousResult,
     ) -> Result<ReadOutput, Problem> {
-        let deadline = Instant::now() + self.options.wait + jitter(self.options.wait);
+        let began = Instant::now();
+        let mut deadline = began + self.options.wait + jitter(self.options.wait);
         let shared = Arc::clone(&self.call.shared);
         let (has_token, mut waiting) = (self.call.caller.is_some(), None);
         if previous.has_token != has_token {
@@ -126,6 +142,9 @@ impl ReadRequest<'_> {
                 return Ok(now);
             }
 
+            if previous.signals_by_index && previous.index.0 > self.options.index {
+                deadline = deadline.min(began + SIGNAL_PACE + jitter(SIGNAL_PACE));
+            }
             if let Some(pause) = self.pace.pause(&previous.watches, pauses) {
                 pauses += 1;
                 let end = deadline.min(Instant::now() + pause);
@@ -168,7 +187,7 @@ impl ReadRequest<'_> {
         }
         metrics.count_wake(Wake::Unchanged);
         // Otherwise the index may be that of a whole table, which unrelated changes increase.
-        if self.read.format.follows_rows() {
+        if self.read.format.follows_rows() || previous.signals_by_index {
             previous.index = now.index;
         }
         previous.evaluated(&now, at);
@@ -185,7 +204,7 @@ impl ReadRequest<'_> {
         self.call.context.metrics.count_wake(Wake::TimedOut);
         let (mut now, at) = self.evaluate_current(reader).await?;
         let fingerprint = self.fingerprint(&now.body, Recipients::One).await;
-        if fingerprint == previous.fingerprint {
+        if fingerprint == previous.fingerprint && !previous.signals_by_index {
             now.index = previous.index;
         }
         previous.replace(&now, fingerprint, at);

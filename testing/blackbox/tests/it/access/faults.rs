@@ -34,6 +34,29 @@ fn before_the_first_token_every_token_is_refused_with_the_remedy() -> Result<()>
     Ok(())
 }
 
+/// RabbitMQ registers again after a 404, and not after a 403.
+#[test]
+fn an_id_that_the_agent_does_not_have_is_not_found_with_any_token() -> Result<()> {
+    let server = start(&protected(Launch::dev(), ""))?;
+    let root = Caller::new(&server, ROOT);
+    let service =
+        json!({ "ID": "known", "Name": "db", "Check": { "CheckID": "known", "TTL": "1h" } });
+    root.ok("PUT", "/v1/agent/service/register", &service)?;
+    let other = root.issue("other", &finds("web"))?;
+
+    for action in [
+        "check/pass/ID",
+        "check/deregister/ID",
+        "service/deregister/ID",
+        "service/maintenance/ID?enable=true",
+    ] {
+        let path = |id| format!("/v1/agent/{}", action.replace("ID", id));
+        other.refused(("PUT", &path("lost"), &Value::Null), 404, "Unknown")?;
+        other.refused(("PUT", &path("known"), &Value::Null), 403, "Permission denied")?;
+    }
+    Ok(())
+}
+
 #[test]
 fn a_blocking_query_follows_the_rights_of_its_token() -> Result<()> {
     let server = start(&protected(Launch::dev(), ""))?;

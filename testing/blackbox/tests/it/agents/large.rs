@@ -121,6 +121,28 @@ fn beyond_its_limit_an_agent_releases_the_largest_rows_and_servers_answer() -> R
     Ok(())
 }
 
+/// APISIX reads the instances again when this index moves.
+#[test]
+fn a_query_for_the_list_of_services_returns_after_a_change_of_an_instance() -> Result<()> {
+    let (_, server) = server()?;
+    register(&server, "web", "10.0.0.1")?;
+    let agent = started(&client("c1", &server))?;
+    let before = agent.client().get("/v1/catalog/services")?;
+
+    let path = format!("/v1/catalog/services?index={}&wait=10m", before.index()?);
+    let mut http = agent.client();
+    let waiting = std::thread::spawn(move || http.get(&path));
+    eventually("the wait", || {
+        ensure!(agent.metric("rutter_http_blocked_queries")? == 1);
+        Ok(())
+    })?;
+    register(&server, "web", "10.0.0.2")?;
+
+    let after = waiting.join().expect("it does not panic")?;
+    ensure!(after.body == before.body && after.index()? > before.index()?);
+    Ok(())
+}
+
 #[test]
 fn the_list_of_services_needs_no_instance_and_outlives_a_restart_without_a_server() -> Result<()> {
     let (_, server) = server()?;

@@ -11,6 +11,7 @@
 //! | the sample service of `rutter dev` | `sample` |
 
 mod access;
+mod adoption;
 pub mod banner;
 mod data_directory;
 mod extensions;

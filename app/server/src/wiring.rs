@@ -12,6 +12,7 @@ mod role;
 mod settings;
 
 use crate::access;
+use crate::adoption::Adoption;
 use crate::banner::{self, Bound};
 use crate::extensions::BoundPort;
 use crate::metrics::Numbers;
@@ -240,15 +241,13 @@ async fn start(
         start_sources(config, process.extensions.setup.blocks.clone(), &settings, access.clone())?;
     let checks = settings.clone();
     let settings = agent::Config { surroundings, tokens: process.tokens(), ..settings };
+    let adoption = config.data.as_deref().and_then(Adoption::begin);
     let agent = agent::start(settings, access).await;
     let agent = agent.context("the agent's own registrations")?;
     cluster.report_on(&agent, process.tokens());
     let is_complete = cluster.wait_until_ready().await?;
     config_entries::start(config, cluster.access()).await;
-    let registered = agent.registrar().instances();
-    let definitions = loaded.definitions(registered.clone())?;
-    let followed = agent.files().follow(definitions).await;
-    followed.map_err(|error| loaded.refused(error, &registered))?;
+    register_at_start(&agent, loaded, adoption).await?;
     let core = Core { cluster, agent, sources, checks, table, shares, http_limits, secrets };
     let mut http =
         [sockets.http, sockets.https].map(|all| Vec::from_iter(all.into_iter().map(OwnedFd::from)));
@@ -264,6 +263,28 @@ async fn start(
     }
     running.joining = Some(complete(is_complete, &running.cluster, process));
     Ok(running)
+}
+
+/// Registers what the configuration defines, and what the agent of Consul has left in the data directory.
+async fn register_at_start(
+    agent: &agent::Agent,
+    loaded: &Loaded,
+    mut adoption: Option<Adoption>,
+) -> anyhow::Result<()> {
+    let registrar = agent.registrar();
+    if let Some(adoption) = &mut adoption {
+        adoption.register(&registrar).await;
+    }
+
+    let registered = registrar.instances();
+    let definitions = loaded.definitions(registered.clone())?;
+    let followed = agent.files().follow(definitions).await;
+    followed.map_err(|error| loaded.refused(error, &registered))?;
+
+    if let Some(adoption) = adoption {
+        adoption.finish(&registrar).await;
+    }
+    Ok(())
 }
 
 /// The parts that run before clients are served.

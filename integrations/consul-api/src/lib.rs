@@ -6,6 +6,7 @@
 mod absent;
 mod acl;
 mod agent;
+pub mod agent_files;
 pub mod autopilot;
 pub mod blocking;
 pub mod bodies;

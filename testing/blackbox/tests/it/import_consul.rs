@@ -1,5 +1,6 @@
 //! `rutter import consul`, from a Consul that is made of recorded responses.
 
+mod agents;
 mod clients;
 mod copying;
 mod faults;

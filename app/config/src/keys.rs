@@ -377,7 +377,7 @@ pub(super) const BLOCKS: &[(&str, &[&str], &[&str])] = &[
             "response_headers",
             "use_cache",
         ],
-        &[],
+        &["idle_timeout", "read_header_timeout", "read_timeout", "write_timeout"],
     ),
 ];
 

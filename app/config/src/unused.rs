@@ -89,6 +89,15 @@ const CONSEQUENCES: &[(&[&str], &str)] = &[
         "this agent's requests are not limited; set limits.request_limits on the servers",
     ),
     (
+        &[
+            "http_config.idle_timeout",
+            "http_config.read_header_timeout",
+            "http_config.read_timeout",
+            "http_config.write_timeout",
+        ],
+        "the times for a request and a response are fixed, and never end a blocking query",
+    ),
+    (
         &["limits.rpc_max_conns_per_client"],
         "only the total of the connections of agents is limited",
     ),

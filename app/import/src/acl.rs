@@ -29,6 +29,49 @@ pub const KINDS: [&AclKind; 5] = [POLICY, ROLE, METHOD, RULE, TOKEN];
 const LINKS: [(&str, &AclKind); 2] = [("Policies", POLICY), ("Roles", ROLE)];
 const IDENTITIES: [&str; 3] = ["ServiceIdentities", "NodeIdentities", "TemplatedPolicies"];
 
+/// The fields that rutter stores of a kind of object.
+fn stored_fields(kind: &AclKind) -> Vec<&'static str> {
+    let own: &[&str] = match kind.name {
+        "policy" => &["Name", "Rules", "Datacenters"],
+        "role" => &["Name", "Policies"],
+        "auth-method" => &["Type", "DisplayName", "MaxTokenTTL", "TokenLocality", "Config"],
+        "binding-rule" => &["AuthMethod", "Selector", "BindType", "BindName", "BindVars"],
+        // A token with `Rules` is not copied at all, and is reported.
+        _ => &["SecretID", "Policies", "Roles", "Local", "AuthMethod", "ExpirationTime", "Rules"],
+    };
+    [own, &IDENTITIES, &[kind.id, "Description"]].concat()
+}
+
+/// Removes the fields that a newer Consul has added, so that their objects can be copied, and notes them.
+pub fn drop_unknown_fields(consul: &mut Inventory) {
+    for (id, row) in &mut consul.rows {
+        let Id::Acl(kind, _) = id else { continue };
+        let Some(fields) = row.body.as_object_mut() else { continue };
+        let stored = stored_fields(kind);
+        let unknown = Vec::from_iter(fields.keys().filter(|it| !stored.contains(&&***it)).cloned());
+
+        for name in unknown {
+            if fields.remove(&name).is_some_and(|value| !is_empty(&value)) {
+                consul.unknown_fields.entry(name).or_default().push(id.clone());
+            }
+        }
+    }
+}
+
+/// Removes the objects that all datacenters share, for the import of a secondary one.
+///
+/// rutter stores them in its primary datacenter, whose own import decides about them. Otherwise this import would bring
+/// back a token that was revoked there after the switch.
+pub fn drop_global_objects(inventory: &mut Inventory) {
+    inventory.rows.retain(|id, row| match id {
+        Id::Acl(kind, _) if *kind == TOKEN => row.body["Local"] == true,
+        Id::Acl(kind, _) => *kind == METHOD || *kind == RULE,
+        _ => true,
+    });
+    inventory.renamed.retain(|id| inventory.rows.contains_key(id));
+    inventory.lacks_global_objects = true;
+}
+
 /// Whether each system creates the object itself: two policies, and the anonymous token.
 pub fn is_built_in(id: &str) -> bool {
     id.starts_with("00000000-0000-0000-0000-0000000000")
@@ -156,6 +199,42 @@ mod tests {
         assert_eq!(
             row(TOKEN, json!({ "AccessorID": "A" })),
             row(TOKEN, json!({ "AccessorID": "a" }))
+        );
+    }
+
+    #[test]
+    fn an_object_with_an_unknown_field_is_copied_without_it() {
+        let token = json!({ "AccessorID": "a", "SecretID": "s", "Local": true });
+        let mut named = token.clone();
+        named["Name"] = "job-1".into();
+        let mut source = of(vec![(TOKEN, named)]);
+        let target = of(vec![(TOKEN, token)]);
+
+        drop_unknown_fields(&mut source);
+        align(&mut source, &target, &Marks::new());
+
+        let id = Id::Acl(TOKEN, "a".to_owned());
+        assert_eq!(source.rows[&id].digest, target.rows[&id].digest);
+        assert_eq!(source.unknown_fields, BTreeMap::from([("Name".to_owned(), vec![id])]));
+    }
+
+    #[test]
+    fn a_secondary_datacenter_has_only_its_own_objects() {
+        let mut all = of(vec![
+            (POLICY, json!({ "ID": "policy" })),
+            (ROLE, json!({ "ID": "role" })),
+            (TOKEN, json!({ "AccessorID": "global" })),
+            (TOKEN, json!({ "AccessorID": "local", "Local": true })),
+            (METHOD, json!({ "Name": "method" })),
+            (RULE, json!({ "ID": "rule" })),
+        ]);
+
+        drop_global_objects(&mut all);
+
+        let left = BTreeSet::from_iter(all.rows.keys().map(Id::to_string));
+        assert_eq!(
+            Vec::from_iter(left),
+            ["auth-method method", "binding-rule rule", "token local"]
         );
     }
 

@@ -106,6 +106,10 @@ pub struct Inventory {
     pub missing: Vec<String>,
     /// Objects of access control that have another id in the target.
     pub renamed: Vec<Id>,
+    /// The fields that were removed because the target does not know them, each with the rows that had it.
+    pub unknown_fields: BTreeMap<String, Vec<Id>>,
+    /// Whether the objects of access control that all datacenters share were removed.
+    pub lacks_global_objects: bool,
 }
 
 impl Inventory {

@@ -98,7 +98,12 @@ impl Import {
             consul.add_managed_by_consul();
         }
         if part == Part::Acl {
+            super::acl::drop_unknown_fields(&mut consul);
             super::acl::align(&mut consul, &rutter, self.store.lock().await.record.marks(part));
+            if self.rutter.system.is_secondary().await? {
+                super::acl::drop_global_objects(&mut consul);
+                super::acl::drop_global_objects(&mut rutter);
+            }
         }
         Ok(direction.order(consul, rutter))
     }
@@ -314,6 +319,15 @@ fn note_gaps(
     for (id, why) in left_out {
         let topic = if *why == LeftOut::LegacyToken { Topic::Refused } else { Topic::LeftOut };
         report.note(topic, why.reason(), id);
+    }
+    for (field, ids) in &source.unknown_fields {
+        let text = format!("the field {field:?}, which rutter does not have; the rest is copied");
+        ids.iter().for_each(|id| report.note(Topic::LeftOut, &text, id));
+    }
+    if source.lacks_global_objects {
+        let text =
+            "policies, roles and global tokens; the import of the primary datacenter copies them";
+        report.remark(Topic::LeftOut, text);
     }
     for id in &source.renamed {
         report.note(

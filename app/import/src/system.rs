@@ -208,6 +208,14 @@ impl System {
         Ok(String::new())
     }
 
+    /// Whether another datacenter stores its global objects of access control.
+    pub async fn is_secondary(&self) -> Result<bool, Error> {
+        let agent = self.find("/v1/agent/self").await?.unwrap_or_default();
+        let primary = agent["Config"]["PrimaryDatacenter"].as_str().unwrap_or_default();
+
+        Ok(!primary.is_empty() && agent["Config"]["Datacenter"] != primary)
+    }
+
     /// The status and the beginning of the body of a response that is no success.
     pub fn complaint(&self, response: &Response) -> String {
         let body = self.scrubbed(&String::from_utf8_lossy(&response.body));

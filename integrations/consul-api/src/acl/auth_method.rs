@@ -9,6 +9,7 @@ use super::token::MIN_TTL;
 use crate::jwt::Config;
 use gocompat::duration;
 use gocompat::json::Json;
+use model::Text;
 use model::acl::{AuthMethod, Kind, Object};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
@@ -32,6 +33,8 @@ pub(super) fn decode(json: &Json) -> Result<AuthMethod, Problem> {
             "description" => at.text("Description", value, &mut method.description)?,
             "maxtokenttl" => body::duration(&at, "MaxTokenTTL", value, &mut method.max_token_ttl)?,
             "tokenlocality" => at.text("TokenLocality", value, &mut method.token_locality)?,
+            // It formats the names of tokens, which rutter's tokens do not have.
+            "tokennameformat" => at.text("TokenNameFormat", value, &mut Text::default())?,
             "config" => {
                 if at.object("Config", value, "map[string]interface {}")?.is_some() {
                     method.config = value.canonical().into();

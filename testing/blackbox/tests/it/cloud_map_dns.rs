@@ -193,3 +193,19 @@ fn a_drained_instance_leaves_its_name_and_why_says_so() -> Result<()> {
     ensure!(explained.lines().any(is_drained) && explained.contains("stays"), "{explained}");
     Ok(())
 }
+
+/// A resolver would keep the recursor's denial for as long as its zone says, also after the agent has joined.
+#[test]
+#[ignore = "full tier: other programs"]
+fn an_agent_that_does_not_know_its_zones_passes_on_no_denial() -> Result<()> {
+    require(&["dig"]);
+    let denier = Launch::dev().args(&["-domain=tutorial"]).start()?;
+    let recursor = format!("-recursor={}", denier.dns);
+
+    let new_agent = with_cloud_map(Launch::client(), "").args(&[&recursor]).listen()?;
+    let server = with_cloud_map(Launch::dev(), "").args(&[&recursor]).start()?;
+
+    assert_eq!(new_agent.dig("web.tutorial A")?.status, "SERVFAIL");
+    assert_eq!(server.dig("web.tutorial A")?.status, "NXDOMAIN");
+    Ok(())
+}

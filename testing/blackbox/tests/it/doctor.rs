@@ -106,3 +106,27 @@ fn a_token_gets_only_the_findings_about_what_it_may_read() -> Result<()> {
     ensure!(Cli::of(server.http).output(&["doctor"])?.contains("Clocks were not compared"));
     Ok(())
 }
+
+#[test]
+fn names_that_fail_behind_some_resolvers_are_noted() -> Result<()> {
+    let server = Launch::dev().start()?;
+    let mut http = server.client();
+    let mut register = |service: &str, address: &str| {
+        let service = json!({ "ID": address, "Service": service, "Address": address, "Port": 80 });
+        let body = json!({ "Node": "n2", "Address": "10.0.0.2", "Service": service });
+        http.put_ok("/v1/catalog/register", body.to_string())
+    };
+
+    register("foreign", "db.example.test")?;
+    register("ours", "n2.node.consul")?;
+    for number in 1..=100 {
+        register("most", &format!("10.1.0.{number}"))?;
+        register("too-many", &format!("10.2.0.{number}"))?;
+    }
+    register("too-many", "10.2.0.101")?;
+
+    let mut notes = findings(&server, "")?;
+    notes.retain(|finding| finding.starts_with("note"));
+    ensure!(notes == ["note host-name foreign n2", "note record-set too-many"], "{notes:?}");
+    Ok(())
+}

@@ -28,6 +28,29 @@ pub enum RunsOn {
     ThisNode,
     /// On this other node.
     Other(NodeName),
+    /// Not on this node, which may not take the lease for this reason.
+    Barred(Diagnostic),
+}
+
+impl RunsOn {
+    /// Why this node may not take the lease, if that is so.
+    pub fn obstacle(&self) -> Option<&Diagnostic> {
+        match self {
+            RunsOn::Barred(obstacle) => Some(obstacle),
+            _ => None,
+        }
+    }
+}
+
+/// Which system a job reaches from this node. Blocks with the same name may lead to different ones.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SystemIdentity {
+    /// A hash of what identifies the system.
+    Known(u64),
+    /// The system has no identity, or does not show it to this node. Only the name of the block counts.
+    Anonymous,
+    /// The system has not responded, for this reason.
+    Unreachable(String),
 }
 
 /// What the holder of a lease does.
@@ -37,6 +60,11 @@ pub trait Job: Send + Sync {
 
     /// Finds out whether the work would succeed on this node, and changes nothing anywhere.
     fn try_out(&self) -> BoxFuture<'_, Trial>;
+
+    /// Finds out which system the work would reach. A lease moves only among nodes that reach the same one.
+    fn identify(&self) -> BoxFuture<'_, SystemIdentity> {
+        Box::pin(std::future::ready(SystemIdentity::Anonymous))
+    }
 
     /// The state of the work. It is called every second while the work runs.
     fn status(&self) -> JobStatus;

@@ -57,7 +57,7 @@ pub use join::{Expect, Finding, Join, Lookup};
 pub use key_versions::KeyVersions;
 pub use leases::{
     Application, Candidacy, HolderState, Job, JobStatus, LeaseReport, Leases, NoLeases, RunsOn,
-    Trial, sink_of, sink_owner,
+    SystemIdentity, Trial, sink_of, sink_owner,
 };
 pub use lifecycle::{Lifecycle, ReloadError};
 pub use logged::LoggedDiagnostics;

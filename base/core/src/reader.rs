@@ -49,6 +49,8 @@ pub struct Leadership {
 /// The state of the log on this node, for operators.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LogPosition {
+    /// The identity of the cluster, once this node belongs to one. Servers that start on empty disks get a new one.
+    pub cluster: Option<u128>,
     /// The current term.
     pub term: u64,
     /// The index of the last entry.

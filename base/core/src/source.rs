@@ -8,7 +8,7 @@ mod publisher;
 mod recipe;
 mod set;
 
-use crate::BoxFuture;
+use crate::{BoxFuture, SystemIdentity};
 use model::{Registration, Text};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +25,11 @@ pub use set::{Ends, Item, Part, Set, Unread};
 pub trait Source: Send {
     /// Reads and publishes forever; dropping the future stops it.
     fn run(self: Box<Self>, publisher: Publisher) -> BoxFuture<'static, ()>;
+
+    /// Finds out which system it would read.
+    fn identify(&self) -> BoxFuture<'static, SystemIdentity> {
+        Box::pin(std::future::ready(SystemIdentity::Anonymous))
+    }
 }
 
 /// Where a source receives events that are sent to the HTTP API.

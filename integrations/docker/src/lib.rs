@@ -27,7 +27,7 @@ use integration::Integration;
 use model::NodeName;
 use net::docker::Daemon;
 use rutter_core::Source;
-use sources::tokens::TOKEN;
+use sources::tokens::{ENFORCE_PERMISSIONS, TOKEN};
 use sources::{Scope, SourceFactory, Tools};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -76,7 +76,17 @@ const FACTORY: SourceFactory = SourceFactory {
     scope: Scope::Node,
     stale_after: None,
     holds: &[],
-    keys: &[HOST, NETWORKS, EXPLICIT, TAGS, HOST_SCRIPTS, INTERVAL, TIMEOUT, TOKEN],
+    keys: &[
+        HOST,
+        NETWORKS,
+        EXPLICIT,
+        TAGS,
+        HOST_SCRIPTS,
+        INTERVAL,
+        TIMEOUT,
+        TOKEN,
+        ENFORCE_PERMISSIONS,
+    ],
     check: |settings| daemon(settings).err().into_iter().collect(),
     open,
 };

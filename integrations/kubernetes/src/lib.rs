@@ -8,7 +8,7 @@
 //! | `sink` | `sink "kubernetes"` |
 //! | `join` | finds other nodes among Pods |
 //!
-//! What talks to the API server needs the cargo feature `kubernetes`. Decision 0044.
+//! What talks to the API server needs the cargo feature `kubernetes`. Decisions 0044 and 0054.
 
 #![cfg_attr(
     not(feature = "kubernetes"),
@@ -59,6 +59,18 @@ const ANNOTATIONS: &str = "consul.hashicorp.com/";
 
 /// The label of all objects that a sink writes, whose value is its name.
 const SINK_LABEL: &str = "rutter/sink";
+
+/// The label of the Services that consul-k8s writes.
+const CONSUL_LABEL: &str = "consul";
+
+/// Whether consul-k8s has written a Service. People use its label for their own Services too, so the type must fit.
+#[cfg(feature = "kubernetes")]
+fn is_of_consul_k8s(service: &k8s_openapi::api::core::v1::Service) -> bool {
+    let label = kube::ResourceExt::labels(service).get(CONSUL_LABEL);
+    let is_alias = service.spec.as_ref().is_some_and(|spec| spec.external_name.is_some());
+
+    is_alias && label.is_some_and(|value| value == "true")
+}
 
 /// Whether a text can name a namespace or a port (RFC 1123).
 fn is_label(text: &str) -> bool {

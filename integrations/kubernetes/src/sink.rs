@@ -6,14 +6,27 @@
 //! | `exports` | selects the services and their endpoints from a view |
 //! | `slices` | distributes endpoints over slices, so that few of them change |
 //! | `objects` | makes the objects of the API |
-//! | `writer` | makes the namespace match, on the node that has the lease |
+//! | `ownership` | says whose a Service is |
+//! | `losses` | holds the endpoints of many services that vanish at once |
+//! | `known` | keeps the objects that exist, and writes them |
+//! | `namespace` | makes the objects of one service match |
+//! | `schedule` | decides which service is next |
+//! | `writer` | follows the exports and the objects, on the node that has the lease |
 //! | `running` | passes each view to it |
 
 mod exports;
 #[cfg(feature = "kubernetes")]
+mod known;
+mod losses;
+#[cfg(feature = "kubernetes")]
+mod namespace;
+#[cfg(feature = "kubernetes")]
 mod objects;
 #[cfg(feature = "kubernetes")]
+mod ownership;
+#[cfg(feature = "kubernetes")]
 mod running;
+mod schedule;
 mod settings;
 mod slices;
 #[cfg(feature = "kubernetes")]

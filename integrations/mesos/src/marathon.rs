@@ -29,7 +29,7 @@ pub use client::{MarathonClient, MarathonEvents};
 
 use gocompat::settings::{Key, Settings};
 use rutter_core::{BoxFuture, Publisher, Source};
-use sources::tokens::TOKEN;
+use sources::tokens::{ENFORCE_PERMISSIONS, TOKEN};
 use sources::upstream::{self, KEYS, RESYNC, Upstream};
 use sources::{Scope, SourceFactory, Tools};
 use std::time::Duration;
@@ -54,6 +54,7 @@ pub const FACTORY: SourceFactory = SourceFactory {
         KEYS[5],
         upstream::STALE_AFTER,
         TOKEN,
+        ENFORCE_PERMISSIONS,
     ],
     check,
     open,

@@ -32,7 +32,7 @@ use gocompat::settings::{Key, Settings};
 use leader::Leaders;
 use masters::Masters;
 use rutter_core::{BoxFuture, Publisher, Source};
-use sources::tokens::TOKEN;
+use sources::tokens::{ENFORCE_PERMISSIONS, TOKEN};
 use sources::upstream::{self, KEYS};
 use sources::{Scope, SourceFactory, Tools};
 use tracker::Tracker;
@@ -59,7 +59,7 @@ pub const FACTORY: SourceFactory = SourceFactory {
     holds: &[],
     keys: &{
         let [a, b, c, d, e, f] = KEYS;
-        [MASTERS, ZK, a, b, c, d, e, f, upstream::STALE_AFTER, TOKEN]
+        [MASTERS, ZK, a, b, c, d, e, f, upstream::STALE_AFTER, TOKEN, ENFORCE_PERMISSIONS]
     },
     check,
     open,

@@ -18,6 +18,7 @@ pub(crate) mod board;
 mod candidate;
 mod holder;
 mod reports;
+mod system;
 
 use crate::protocol::leases::{Operation, Reply};
 use candidate::Candidate;

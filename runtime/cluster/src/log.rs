@@ -82,6 +82,7 @@ impl Log for Consensus {
     fn position(&self) -> LogPosition {
         let status = self.status();
         LogPosition {
+            cluster: status.cluster_id,
             term: status.term,
             last_index: status.last_log_index,
             last_term: status.last_log_term,

@@ -7,7 +7,7 @@ use catalog::Token;
 use model::{Owner, Tenant};
 use rutter_core::{
     Application, BoxFuture, Candidacy, Credential, Job, JobStatus, Leases, NoLeases, Position,
-    Reader, RunsOn, Trial, sink_of, sink_owner,
+    Reader, RunsOn, SystemIdentity, Trial, sink_of, sink_owner,
 };
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -27,6 +27,10 @@ impl Job for SinkJob {
 
     fn try_out(&self) -> BoxFuture<'_, Trial> {
         self.writer.try_out()
+    }
+
+    fn identify(&self) -> BoxFuture<'_, SystemIdentity> {
+        self.writer.identify()
     }
 
     fn status(&self) -> JobStatus {

@@ -100,6 +100,7 @@ pub struct SetWriter {
     not_run: Vec<Diagnostic>,
     /// Keeps instances in the catalog if many disappear at once.
     guard: Guard,
+    limit: tokens::TokenLimit,
     began: Instant,
 }
 
@@ -144,6 +145,7 @@ impl SetWriter {
     ) -> SetWriter {
         SetWriter {
             guard: Guard::new(Tenant::DEFAULT, owner.clone()),
+            limit: tokens::TokenLimit::default(),
             access,
             prober,
             this,
@@ -165,6 +167,11 @@ impl SetWriter {
             not_run: Vec::new(),
             began: Instant::now(),
         }
+    }
+
+    /// The same follower, limited to the services that the source's token may write.
+    pub fn limited_by(self, limit: tokens::TokenLimit) -> SetWriter {
+        SetWriter { limit, ..self }
     }
 
     /// Follows the source. Returns only if the source withdraws, once its instances are removed.
@@ -481,8 +488,11 @@ impl SetWriter {
         services: &[Joined<'_>],
     ) -> Held<(Desired, Vec<Diagnostic>)> {
         let local = Places::local(&self.this);
-        let (mut wanted, mut complaints) =
-            wanted(self.places.as_ref().unwrap_or(&local), items.flat_map(|item| &item.instances));
+        let mut gate = self.limit.gate(view, &self.owner);
+        let admitted = items.flat_map(|item| &item.instances).filter(|listed| gate.admits(listed));
+        let (mut wanted, mut complaints) = wanted(self.places.as_ref().unwrap_or(&local), admitted);
+        complaints.append(&mut gate.diagnostics);
+
         task_ends::leave_out_ended(view, &mut wanted)?;
         if let Some(settings) = &set.cloud_map {
             cloud_map::add_nodes(view, (settings, services), &mut wanted.nodes, &mut complaints)?;

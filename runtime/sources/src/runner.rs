@@ -5,11 +5,12 @@
 
 use crate::follow::{Progress, SetWriter};
 use crate::place::ThisNode;
+use crate::tokens::TokenLimit;
 use catalog::View;
 use model::{Owner, Tenant};
 use rutter_core::{
     BoxFuture, CatalogAccess, Diagnostic, Earlier, Job, JobStatus, Prober, Published, Publisher,
-    RunsOn, Set, Source, Trial, publishing,
+    RunsOn, Set, Source, SystemIdentity, Trial, publishing,
 };
 use std::future::pending;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -34,6 +35,7 @@ pub struct Runner {
     publisher: Publisher,
     published: watch::Receiver<Published>,
     progress: watch::Sender<Progress>,
+    limit: TokenLimit,
 }
 
 /// A configured source.
@@ -62,7 +64,21 @@ impl Runner {
         let (publisher, published) = publishing();
         let (progress, _) = watch::channel(Progress::default());
 
-        Runner { access, prober, this, owner, publisher, published, progress }
+        Runner {
+            access,
+            prober,
+            this,
+            owner,
+            publisher,
+            published,
+            progress,
+            limit: TokenLimit::default(),
+        }
+    }
+
+    /// The same source, limited to the services that its token may write.
+    pub fn limited_by(self, limit: TokenLimit) -> Runner {
+        Runner { limit, ..self }
     }
 
     /// What the source has published.
@@ -132,6 +148,7 @@ impl Runner {
             self.published.clone(),
             self.progress.clone(),
         )
+        .limited_by(self.limit.clone())
     }
 
     /// Waits until the catalog has the instances of the source, as far as they can be known.
@@ -141,7 +158,7 @@ impl Runner {
         mut progress: watch::Receiver<Progress>,
         mut runs_on: watch::Receiver<RunsOn>,
     ) {
-        let is_elsewhere = |on: &RunsOn| matches!(on, RunsOn::Other(_));
+        let is_elsewhere = |on: &RunsOn| matches!(on, RunsOn::Other(_) | RunsOn::Barred(_));
         let read_elsewhere = async {
             if runs_on.wait_for(is_elsewhere).await.is_err() {
                 return pending().await;
@@ -195,6 +212,10 @@ impl Job for SourceJob {
                 _ => Trial::Failed,
             }
         })
+    }
+
+    fn identify(&self) -> BoxFuture<'_, SystemIdentity> {
+        (self.open)().identify()
     }
 
     fn status(&self) -> JobStatus {

@@ -5,7 +5,7 @@ use crate::first_reads::first_reads;
 use crate::follow::Progress;
 use crate::place::ThisNode;
 use crate::runner::Runner;
-use crate::tokens::TOKEN;
+use crate::tokens::{TOKEN, TokenLimit};
 use catalog::{Holdings, Interest, Token, View};
 use model::{NodeName, Owner, Tenant};
 use rutter_core::{
@@ -136,6 +136,7 @@ impl Running {
             return followed;
         };
 
+        let runner = runner.limited_by(TokenLimit::of(&settings));
         let stale_after = factory.stale_after.map(|key| settings.duration(&key));
         let tools = Tools { name, ..self.tools.clone() };
         let application = Application {
@@ -234,10 +235,11 @@ impl Followed {
             (self.published.borrow().clone(), self.progress.borrow().clone());
         let set = published.set.as_deref();
         let wrong = set.map(Set::complaints).unwrap_or_default();
+        let obstacle = self.runs_on.borrow().obstacle().cloned();
         let failure = published.failure_or_delay();
         let faults: BTreeSet<_> =
             set.into_iter().flat_map(Set::items).flat_map(|item| &item.faults).collect();
-        let complaints = failure.iter().chain(&wrong).chain(&progress.complaints);
+        let complaints = obstacle.iter().chain(&failure).chain(&wrong).chain(&progress.complaints);
         let owned = view.owned(Tenant::DEFAULT, &self.owner);
         Some(SourceReport {
             kind: configured.factory.kind,
@@ -245,10 +247,10 @@ impl Followed {
             owner: self.owner.to_string(),
             runs_on: match &*self.runs_on.borrow() {
                 RunsOn::Other(node) => Some(node.to_string()),
-                RunsOn::Undecided | RunsOn::ThisNode => None,
+                RunsOn::Undecided | RunsOn::ThisNode | RunsOn::Barred(_) => None,
             },
             age: published.read_at.map(|at| at.elapsed()),
-            is_failing: published.failure.is_some(),
+            is_failing: published.failure.is_some() || obstacle.is_some(),
             is_stale: published.is_overdue(published.read_at),
             parts: published.parts(),
             faults: faults.into_iter().cloned().collect(),

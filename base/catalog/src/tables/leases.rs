@@ -38,9 +38,16 @@ pub struct Tenure {
     pub last_success: Option<Timestamp>,
     /// How long the source may stay unread before its instances are critical; 0 means for ever.
     pub stale_after: Nanos,
+    /// A hash of the identity of the system that the holder reads or writes, if it is known. The owner's rows are from there.
+    pub system: Option<u64>,
 }
 
 impl Lease {
+    /// The system to which the lease belongs: see [`Tenure::system`].
+    pub fn system(&self) -> Option<u64> {
+        self.tenure.as_ref()?.system
+    }
+
     /// Whether no node works under this lease, according to the catalog.
     pub fn is_vacant(&self) -> bool {
         self.holder.is_none() || self.tenure.as_ref().is_some_and(|tenure| tenure.is_vacant)

@@ -17,9 +17,9 @@ fn entry(kind: &str, commands: Vec<Command>) -> Entry {
     Entry { owner: Owner::source(kind, "main"), ..Entry::new(Timestamp(1_000), commands) }
 }
 
-fn take_lease() -> Command {
+fn take_lease(system: Option<u64>) -> Command {
     let last_success = Some(Timestamp(900));
-    let tenure = Tenure { is_vacant: true, last_success, stale_after: Nanos::seconds(60) };
+    let tenure = Tenure { is_vacant: true, last_success, stale_after: Nanos::seconds(60), system };
 
     Command::TakeLease(TakeLease {
         holder: Some("n1".into()),
@@ -52,7 +52,8 @@ fn put_task(id: &str) -> Command {
 #[test]
 fn entries_and_snapshots_keep_their_bytes() {
     let mut view = View::default();
-    let of_mesos = vec![take_lease(), Command::EnsureNode("n1".into()), put_task("mesos:web.1")];
+    let of_mesos =
+        vec![take_lease(None), Command::EnsureNode("n1".into()), put_task("mesos:web.1")];
     let of_marathon = vec![
         put_app("/web"),
         put_app("/gone"),
@@ -74,6 +75,17 @@ fn entries_and_snapshots_keep_their_bytes() {
     check_bytes(FORMAT, "snapshot.bin", &bytes);
     assert_eq!(&load(&bytes).expect("read"), view.state());
     assert!(NEW_TABLES.into_iter().all(|number| !table(&bytes, number).is_empty()));
+}
+
+#[test]
+fn a_lease_keeps_the_identity_of_its_system() {
+    let entry = entry("kubernetes", vec![take_lease(Some(7))]);
+    let bytes = encode_entry(&entry);
+    check_bytes(FORMAT, "entry-with-system.bin", &bytes);
+    assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry));
+
+    let view = apply(&View::default(), [(Index(1), entry)]).view;
+    assert_eq!(&load(&save(&view)).expect("read"), view.state());
 }
 
 #[test]

@@ -29,6 +29,8 @@ pub type Port = (String, &'static str, u16);
 pub struct Export {
     /// Its name in the catalog.
     pub service: Folded,
+    /// False for a service that is exported only because the block names it.
+    pub has_instances: bool,
     /// The number of its first port, if that is set.
     pub port: Option<u16>,
     /// The name of its first port, if the instances name their default one.
@@ -128,7 +130,11 @@ fn export(
                 .as_ref()
                 .is_none_or(|filter| filter.matches(view, *it, rules.datacenter))
     });
-    let mut export = Export { service: key.service.clone(), ..Export::default() };
+    let mut export = Export {
+        service: key.service.clone(),
+        has_instances: !offers.is_empty(),
+        ..Export::default()
+    };
     let mut wrong = Vec::new();
     for offer in offers.iter().filter(|_| config.kind != Type::ExternalName) {
         wrong.extend(export.add(view, *offer, config.kind).err().map(|why| (offer.instance, why)));

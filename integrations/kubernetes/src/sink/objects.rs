@@ -1,9 +1,10 @@
 //! Makes the Service and the slices of an export, from those that exist: pure.
 
 use super::exports::{Endpoint, Export, Group};
+use super::ownership::Marks;
 use super::settings::Type;
 use super::slices::distribute;
-use crate::{ANNOTATIONS, Readiness, SINK_LABEL};
+use crate::{ANNOTATIONS, Readiness};
 use k8s_openapi::api::core::v1::{Service, ServicePort};
 use k8s_openapi::api::discovery::v1::{
     self as discovery, EndpointConditions, EndpointPort, EndpointSlice,
@@ -19,49 +20,48 @@ pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 /// The first port of a Service that has never had an instance.
 const USUAL_PORT: u16 = 80;
 
+/// The label of a slice with the program that writes it, and our value for it.
+pub const MANAGER_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
+pub const MANAGER: &str = "rutter";
+
+/// The annotation with the ports that the sink has chosen, such as `http:80/TCP`. It lets any writer revert an edit.
+const PORTS: &str = "rutter/ports";
+
 /// What all objects of a sink have.
 pub struct Pattern {
-    /// The labels by which it recognizes them.
-    pub marks: BTreeMap<String, String>,
+    pub marks: Marks,
     pub kind: Type,
     /// The domain of our DNS.
     pub domain: String,
 }
 
+/// What must become of the slices of a Service.
+pub struct SlicePlan {
+    /// New ones have no name.
+    pub desired: Vec<EndpointSlice>,
+    pub unneeded: Vec<EndpointSlice>,
+}
+
 impl Pattern {
-    /// The pattern of the sink with this name, in this datacenter.
-    pub fn new(sink: &str, datacenter: &str, kind: Type, domain: String) -> Pattern {
-        let marks = [(SINK_LABEL, sink), ("rutter/datacenter", datacenter)];
-        Pattern {
-            marks: marks.map(|(key, value)| (key.to_owned(), label_value(value))).into(),
-            kind,
-            domain,
-        }
-    }
-
-    /// Whether the sink may change an object.
-    pub fn owns(&self, object: &impl ResourceExt) -> bool {
-        self.marks.iter().all(|(key, value)| object.labels().get(key) == Some(value))
-    }
-
-    /// Whether a Service has the configured type. That cannot be changed in place.
-    pub fn has_type(&self, service: &Service) -> bool {
-        let spec = service.spec.clone().unwrap_or_default();
-        match self.kind {
-            Type::ExternalName => spec.external_name.is_some(),
-            kind => {
-                spec.external_name.is_none()
-                    && (spec.cluster_ip.as_deref() == Some("None")) == (kind == Type::Headless)
-            }
+    /// Whether a Service can get the configured type in place. A cluster IP, or `None` for it, cannot be changed.
+    pub fn can_convert(&self, service: &Service) -> bool {
+        match service.spec.as_ref().and_then(|spec| spec.cluster_ip.as_deref()) {
+            None | Some("") => true,
+            Some("None") => self.kind == Type::Headless,
+            Some(_) => self.kind == Type::ClusterIp,
         }
     }
 
     /// The Service of an export. What others have added to the existing one stays.
-    pub fn service(&self, name: &str, export: &Export, existing: Option<&Service>) -> Service {
-        let mut service = existing.cloned().unwrap_or_default();
+    pub fn service(&self, name: &str, export: &Export, existing: Option<Service>) -> Service {
+        let mut service = existing.unwrap_or_default();
         service.metadata.name = Some(name.to_owned());
-        service.labels_mut().extend(self.marks.clone());
+        self.marks.put_on(&mut service);
         service.annotations_mut().insert(format!("{ANNOTATIONS}service-sync"), "false".to_owned());
+
+        let ports = ports(export, &written_ports(&service), self.kind);
+        service.annotations_mut().insert(PORTS.to_owned(), record_of(&ports));
+
         let spec = service.spec.get_or_insert_default();
         spec.selector = None;
         if self.kind == Type::ExternalName {
@@ -69,29 +69,35 @@ impl Pattern {
             spec.external_name = Some(format!("{}.service.{}", export.service, self.domain));
             return service;
         }
+
+        // The API server itself drops the fields that only a NodePort or a LoadBalancer has.
+        spec.type_ = Some("ClusterIP".to_owned());
+        spec.external_name = None;
         spec.ip_family_policy.get_or_insert_with(|| "PreferDualStack".to_owned());
         if self.kind == Type::Headless {
             spec.cluster_ip = Some("None".to_owned());
         }
-        spec.ports = Some(ports(export, spec.ports.as_deref().unwrap_or_default(), self.kind))
-            .filter(|it| !it.is_empty());
+        spec.ports = Some(ports).filter(|ports| !ports.is_empty());
+
         service
     }
 
-    /// The slices of an export, and those of the existing ones that it does not need. New ones have no name.
+    /// The slices of an export, and those of the existing ones that it does not need.
     pub fn slices(
         &self,
         service: &Service,
         export: &Export,
         mut existing: Vec<EndpointSlice>,
-    ) -> [Vec<EndpointSlice>; 2] {
+    ) -> SlicePlan {
         let first = service
             .spec
             .iter()
             .flat_map(|it| it.ports.iter().flatten())
             .next()
             .and_then(|it| it.name.as_deref());
-        let (mut wanted, mut unneeded) = (Vec::new(), Vec::new());
+        let mut desired = Vec::new();
+        let mut unneeded = Vec::new();
+
         for (group, endpoints) in &export.endpoints {
             let empty = self.empty_slice(service, group, first.unwrap_or_default());
             let is_alike = |it: &mut EndpointSlice| {
@@ -103,17 +109,19 @@ impl Pattern {
                 it.endpoints.iter().filter_map(|it| it.addresses.first()?.parse().ok()).collect()
             };
             let distributed = distribute(endpoints, &Vec::from_iter(alike.iter().map(addresses)));
-            for (addresses, mut slice) in
-                distributed.into_iter().zip(alike.into_iter().chain(std::iter::repeat(empty)))
+            for (addresses, mut slice) in distributed
+                .into_iter()
+                .zip(alike.into_iter().chain(std::iter::repeat(empty.clone())))
             {
                 slice.endpoints =
                     addresses.iter().map(|it| endpoint(*it, &endpoints[it])).collect();
+                slice.labels_mut().extend(empty.labels().clone());
                 slice.metadata.owner_references = service.owner_ref(&()).map(|it| vec![it]);
-                if addresses.is_empty() { unneeded.push(slice) } else { wanted.push(slice) }
+                if addresses.is_empty() { unneeded.push(slice) } else { desired.push(slice) }
             }
         }
         unneeded.extend(existing);
-        [wanted, unneeded]
+        SlicePlan { desired, unneeded }
     }
 
     /// `first` is the name of the Service's first port.
@@ -133,27 +141,42 @@ impl Pattern {
             ..EndpointSlice::default()
         };
         slice.metadata.generate_name = Some(format!("{}-", service.name_any()));
-        let labels = [
-            (SERVICE_LABEL, service.name_any()),
-            ("endpointslice.kubernetes.io/managed-by", "rutter".to_owned()),
-        ];
+        let labels = [(SERVICE_LABEL, service.name_any()), (MANAGER_LABEL, MANAGER.to_owned())];
         slice.labels_mut().extend(
             labels
                 .map(|(key, value)| (key.to_owned(), value))
                 .into_iter()
-                .chain(self.marks.clone()),
+                .chain(self.marks.labels()),
         );
         slice
     }
 }
 
-/// A name as the value of a label, which has at most 63 characters and a letter or digit at each end.
-fn label_value(name: &str) -> String {
-    let is_end = |sign: char| sign.is_ascii_alphanumeric();
-    match name.len() <= 63 && name.starts_with(is_end) && name.ends_with(is_end) {
-        true => name.to_owned(),
-        false => format!("{:016x}", algorithms::hash::fnv1(name.as_bytes())),
-    }
+/// The ports of a Service as the sink wrote them last, with the fields that others may add.
+fn written_ports(service: &Service) -> Vec<ServicePort> {
+    let present = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
+
+    let parse = |entry: &str| {
+        let (name, rest) = entry.split_once(':')?;
+        let (number, protocol) = rest.split_once('/')?;
+        let same = present.iter().find(|port| port.name.as_deref() == Some(name));
+        Some(port(name, number.parse().ok()?, protocol, same))
+    };
+    let recorded =
+        service.annotations().get(PORTS).and_then(|list| list.split(',').map(parse).collect());
+
+    // Older versions kept no record.
+    recorded.unwrap_or_else(|| present.to_vec())
+}
+
+/// The value of the annotation [`PORTS`].
+fn record_of(ports: &[ServicePort]) -> String {
+    let entries = ports.iter().map(|port| {
+        let name = port.name.as_deref().unwrap_or_default();
+        format!("{name}:{}/{}", port.port, port.protocol.as_deref().unwrap_or("TCP"))
+    });
+
+    Vec::from_iter(entries).join(",")
 }
 
 /// The ports of a Service. Clients know their names and numbers, so those of existing ones stay while instances move.
@@ -207,6 +230,7 @@ fn port(name: &str, number: i32, protocol: &str, old: Option<&ServicePort>) -> S
         protocol: Some(protocol.to_owned()),
         // What the API server would set.
         target_port: Some(IntOrString::Int(number)),
+        node_port: None,
         ..old.cloned().unwrap_or_default()
     }
 }

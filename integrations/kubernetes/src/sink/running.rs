@@ -2,14 +2,15 @@
 
 use super::Neighbours;
 use super::exports::{Exports, Rules, Selection};
-use super::objects::Pattern;
 use super::settings::Config;
-use super::writer::{Progress, Writer};
+use super::writer::{Desired, Progress, Writer};
 use crate::connection::Connection;
 use catalog::{InstanceKey, View, Watch};
 use gocompat::settings::Settings;
 use model::{Owner, Tenant};
-use rutter_core::{Applied, BoxFuture, Diagnostic, Job, Page, Reader, RunsOn, Sink, SinkAccess};
+use rutter_core::{
+    Applied, BoxFuture, Diagnostic, Job, Page, Reader, RunsOn, Sink, SinkAccess, SystemIdentity,
+};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -22,13 +23,16 @@ const MAX_COMPLAINTS: usize = 100;
 
 struct Running {
     config: Arc<Config>,
-    datacenter: String,
     reader: Option<Arc<dyn Reader>>,
     surroundings: watch::Receiver<super::Surroundings>,
-    /// The sources that read the same cluster; `None` while their files must be read again.
-    skipped: Option<Vec<Owner>>,
+    /// The result of [`Running::configured_sources`]; `None` while their files must be read again.
+    configured: Option<Vec<Owner>>,
+    /// The identity of the Kubernetes cluster.
+    system: watch::Receiver<Option<SystemIdentity>>,
+    /// The sources whose instances the selection leaves out.
+    skipped: Vec<Owner>,
     selection: Selection,
-    wanted: watch::Sender<Option<Exports>>,
+    desired: watch::Sender<Option<Desired>>,
     progress: watch::Receiver<Progress>,
     /// The result of the last view, without what the selection adds.
     reported: Applied,
@@ -36,36 +40,43 @@ struct Running {
     writer: Arc<Writer>,
 }
 
-/// Makes the sink. With the lease it lists objects at once, and writes after the first view.
+/// Makes the sink. It writes once it has the lease and a complete view.
 pub fn open(name: &str, settings: &Settings, tools: &sinks::Tools) -> Box<dyn Sink> {
     let config = Arc::new(Config::read(settings).0);
     let surroundings = tools.shared.get::<Neighbours>().cloned().unwrap_or_default().0.subscribe();
     let datacenter = tools.datacenters.as_ref().map_or("", |it| it.own()).to_owned();
-    let pattern =
-        Pattern::new(name, &datacenter, config.kind, surroundings.borrow().domain.clone());
-    let runs_on = tools.runs_on.clone().unwrap_or_else(|| watch::channel(RunsOn::ThisNode).1);
-    let ((wanted, to_write), (written, progress)) =
-        (watch::channel(None), watch::channel(Progress::default()));
-    let writer =
-        Writer { config: Arc::clone(&config), pattern, wanted: to_write, progress: written };
-    Box::new(Running {
-        writer: Arc::new(writer),
-        reader: tools.datacenters.as_ref().map(|it| Arc::clone(&it.here().reader)),
-        config,
+    let domain = surroundings.borrow().domain.clone();
+
+    let desired = watch::Sender::default();
+    let writer = Writer {
+        config: Arc::clone(&config),
+        name: name.to_owned(),
         datacenter,
+        domain,
+        system: watch::Sender::default(),
+        desired: desired.subscribe(),
+        progress: watch::Sender::default(),
+    };
+
+    Box::new(Running {
+        config,
+        reader: tools.datacenters.as_ref().map(|it| Arc::clone(&it.here().reader)),
         surroundings,
-        skipped: None,
+        configured: None,
+        system: writer.system.subscribe(),
+        skipped: Vec::new(),
         selection: Selection::default(),
-        wanted,
-        progress,
+        desired,
+        progress: writer.progress.subscribe(),
         reported: Applied::default(),
-        runs_on,
+        runs_on: tools.runs_on.clone().unwrap_or_else(|| watch::channel(RunsOn::ThisNode).1),
+        writer: Arc::new(writer),
     })
 }
 
 impl Running {
     /// The sources with the sink's URL, and those that its block names. `None` if its own files cannot be read.
-    fn own_sources(&mut self) -> Option<Vec<Owner>> {
+    fn configured_sources(&mut self) -> Option<Vec<Owner>> {
         let url = |connection: &Connection| connection.config().ok().map(|it| it.cluster_url);
         let (own, surroundings) =
             (url(&self.config.connection)?, self.surroundings.borrow_and_update());
@@ -81,37 +92,77 @@ impl Running {
         )
     }
 
+    /// The sources that read the sink's own Kubernetes cluster, on any node. `None` while that is unknown.
+    fn own_sources(&mut self) -> Option<Vec<Owner>> {
+        let identity = self.system.borrow_and_update().clone()?;
+
+        if self.configured.is_none() {
+            self.configured = self.configured_sources();
+        }
+        let mut sources = self.configured.clone()?;
+
+        if let SystemIdentity::Known(system) = identity {
+            // The view that a sink is given has no leases if a token limits it.
+            let view = self.reader.as_ref()?.view();
+            let same =
+                view.leases(Tenant::DEFAULT).filter(|(_, lease)| lease.system() == Some(system));
+            sources.extend(same.map(|(owner, _)| owner.clone()));
+        }
+
+        Some(sources)
+    }
+
+    /// The exports of a view; `None` while something that they depend on is unknown.
+    fn select(&mut self, view: &View) -> Option<Desired> {
+        let skipped = self.own_sources()?;
+        let reader = self.reader.as_ref().filter(|reader| reader.is_complete())?;
+        let cluster = reader.log_position().cluster?;
+
+        if skipped != self.skipped {
+            self.skipped = skipped;
+            self.selection = Selection::default();
+        }
+
+        let rules = Rules {
+            config: &self.config,
+            datacenter: &self.writer.datacenter,
+            skipped: &self.skipped,
+        };
+        self.selection.update(view, &rules);
+
+        Some(Desired { exports: self.selection.exports.clone(), cluster })
+    }
+
     /// A node on standby has nothing to apply. The holder's progress reaches operators through the lease.
     fn outcome(runs_on: &RunsOn, progress: &Progress, wanted: &Exports) -> Applied {
         let is_standby = matches!(runs_on, RunsOn::Other(_));
         let is_written =
             !progress.has_failed && progress.tried.as_ref().is_some_and(|it| it.ptr_eq(wanted));
 
-        Applied { is_complete: is_standby || is_written, complaints: progress.complaints.clone() }
+        let complaints = runs_on.obstacle().into_iter().chain(&progress.complaints);
+        Applied { is_complete: is_standby || is_written, complaints: complaints.cloned().collect() }
     }
 }
 
 impl Sink for Running {
     fn watches(&self) -> Vec<Watch> {
-        [Watch::Services, Watch::Checks, Watch::Nodes].map(|watch| watch(Tenant::DEFAULT)).into()
+        [Watch::Services, Watch::Checks, Watch::Nodes, Watch::Leases]
+            .map(|watch| watch(Tenant::DEFAULT))
+            .into()
     }
 
     fn apply<'a>(&'a mut self, view: &'a Arc<View>) -> BoxFuture<'a, Applied> {
         Box::pin(async {
-            if self.skipped.is_none() {
-                (self.skipped, self.selection) = (self.own_sources(), Selection::default());
-            }
             let runs_on = self.runs_on.borrow_and_update().clone();
-            let is_complete = self.reader.as_ref().is_none_or(|it| it.is_complete());
-            if let Some(skipped) = self.skipped.as_deref().filter(|_| is_complete) {
-                self.selection.update(
-                    view,
-                    &Rules { config: &self.config, datacenter: &self.datacenter, skipped },
-                );
+
+            if let Some(desired) = self.select(view) {
                 let exports = &self.selection.exports;
-                self.wanted.send_if_modified(|old| {
-                    !old.replace(exports.clone()).is_some_and(|old| old.ptr_eq(exports))
-                });
+                let is_same =
+                    |old: &Desired| old.cluster == desired.cluster && old.exports.ptr_eq(exports);
+                if !self.desired.borrow().as_ref().is_some_and(is_same) {
+                    self.desired.send_replace(Some(desired));
+                }
+
                 let is_tried = |it: &Progress| {
                     it.has_failed || Running::outcome(&runs_on, it, exports).is_complete
                 };
@@ -133,7 +184,7 @@ impl Sink for Running {
 
     fn changed(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async {
-            let is_waiting = self.skipped.is_none() || self.wanted.borrow().is_none();
+            let is_waiting = self.configured.is_none() || self.desired.borrow().is_none();
             let runs_on = self.runs_on.borrow().clone();
             let differs = |it: &Progress| {
                 Running::outcome(&runs_on, it, &self.selection.exports) != self.reported
@@ -141,7 +192,8 @@ impl Sink for Running {
             tokio::select! {
                 true = async { self.progress.wait_for(differs).await.is_ok() } => {}
                 Ok(()) = self.runs_on.changed() => {}
-                Ok(()) = self.surroundings.changed() => self.skipped = None,
+                Ok(()) = self.surroundings.changed() => self.configured = None,
+                Ok(()) = self.system.changed() => {}
                 () = tokio::time::sleep(Duration::from_secs(1)), if is_waiting => {}
                 else => std::future::pending().await,
             }
@@ -168,6 +220,7 @@ impl SinkAccess for Access {
         let text = match &*self.0.borrow() {
             RunsOn::ThisNode => "this node writes\n".to_owned(),
             RunsOn::Other(node) => format!("{node} writes\n"),
+            RunsOn::Barred(why) => format!("{}: {}\n", why.cause, why.detail),
             RunsOn::Undecided => "no node writes yet\n".to_owned(),
         };
         Box::pin(std::future::ready((page == "writer").then_some(Ok(Page::Text(text)))))

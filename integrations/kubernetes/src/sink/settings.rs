@@ -5,6 +5,7 @@ use consul_api::HealthFilter;
 use gocompat::settings::{Key, Settings};
 use model::Folded;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 const NAMESPACE: Key = Key::text_or(
     "namespace",
@@ -18,11 +19,8 @@ const FILTER: Key = Key::text_or(
     "an expression that instances must match, with the fields of `/v1/health/service`",
     "",
 );
-const SKIP_SOURCES: Key = Key::texts_or(
-    "skip_sources",
-    "sources that read this cluster by another URL, or on other nodes only; their instances are left out",
-    &[],
-);
+const SKIP_SOURCES: Key =
+    Key::texts_or("skip_sources", "further sources whose instances are left out", &[]);
 const PREFIX: Key = Key::text_or("prefix", "the start of the names of the Services", "");
 const TYPE: Key = Key::text_or("type", "`ClusterIP`, `Headless` or `ExternalName`", "ClusterIP");
 const PORT: Key = Key::whole(
@@ -31,6 +29,18 @@ const PORT: Key = Key::whole(
     0,
     0,
     65_535,
+);
+const DELETE_AFTER: Key = Key::duration(
+    "delete_after",
+    "how long a Service keeps its cluster IP after its last instance has gone",
+    Duration::from_secs(86_400),
+    Duration::ZERO,
+    Duration::from_secs(365 * 86_400),
+);
+const ADOPT_CONSUL_K8S: Key = Key::truth(
+    "adopt_consul_k8s",
+    "whether Services that consul-k8s has written are taken over",
+    false,
 );
 
 /// The keys of the block.
@@ -49,6 +59,8 @@ pub const KEYS: &[Key] = &[
     PREFIX,
     TYPE,
     PORT,
+    DELETE_AFTER,
+    ADOPT_CONSUL_K8S,
     sinks::permissions::TOKEN,
 ];
 
@@ -71,6 +83,8 @@ pub struct Config {
     pub prefix: String,
     pub kind: Type,
     pub port: Option<u16>,
+    pub delete_after: Duration,
+    pub adopts_consul_k8s: bool,
 }
 
 impl Config {
@@ -109,8 +123,17 @@ impl Config {
             prefix,
             kind,
             port: settings.whole(&PORT).try_into().ok().filter(|it| *it > 0),
+            delete_after: settings.duration(&DELETE_AFTER),
+            adopts_consul_k8s: settings.truth(&ADOPT_CONSUL_K8S),
         };
         (config, wrong)
+    }
+
+    /// The service that the block would export under this name, if it had instances.
+    pub fn service_behind(&self, name: &str) -> Option<Folded> {
+        let service = Folded::new(name.strip_prefix(&self.prefix)?);
+
+        (self.services.is_empty() || self.services.contains(&service)).then_some(service)
     }
 }
 

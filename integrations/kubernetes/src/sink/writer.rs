@@ -1,37 +1,36 @@
 //! Makes a namespace match the exports. It follows the objects there too, and so reverts changes by others.
-//!
-//! It changes only objects with the sink's labels, and each write names the version or the uid that it has seen.
 
 use super::exports::Exports;
-use super::objects::{Pattern, SERVICE_LABEL};
+use super::namespace::{Namespace, Obstacle};
+use super::objects::{MANAGER_LABEL, Pattern};
+use super::ownership::Marks;
 use super::settings::Config;
 use crate::client::{Failure, within};
-use crate::watched::{Change, LIST_PERIOD, RETRY, Watched, version};
+use crate::watched::{LIST_PERIOD, RETRY};
 use algorithms::Backoff;
 use imbl::ordmap::DiffItem;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kube::api::{Api, DeleteParams, ListParams, PostParams, Preconditions, Resource, ResourceExt};
-use rutter_core::{BoxFuture, Diagnostic, Job, JobStatus, Trial};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use std::collections::{BTreeMap, BTreeSet};
+use kube::api::{Api, ListParams};
+use rutter_core::{BoxFuture, Diagnostic, Job, JobStatus, SystemIdentity, Trial};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-/// How long a write may take, with the webhooks that admit it.
-const WRITE_LIMIT: Duration = Duration::from_secs(15);
-
-/// After this time without the response to a request, another node may take over. It is shorter than [`WRITE_LIMIT`],
+/// After this time without the response to a request, another node may take over. It is shorter than the limit of a write,
 /// because a network that drops packets must not delay changes for that long.
 const SILENCE_LIMIT: Duration = Duration::from_secs(5);
 
-/// How often the objects of one Service are changed back without a pause, in case that something else keeps changing them.
-const MAX_REPAIRS: u32 = 10;
-const REPAIR_PERIOD: Duration = Duration::from_secs(10);
+/// What the namespace should have.
+#[derive(Clone)]
+pub struct Desired {
+    pub exports: Exports,
+    /// The rutter cluster whose catalog they are from. A client agent can move to another one.
+    pub cluster: u128,
+}
 
 /// What the writer has achieved.
 #[derive(Clone, Default)]
@@ -51,9 +50,14 @@ pub struct Progress {
 /// The writer of one sink.
 pub struct Writer {
     pub config: Arc<Config>,
-    pub pattern: Pattern,
+    pub name: String,
+    pub datacenter: String,
+    /// The domain of our DNS.
+    pub domain: String,
+    /// The Kubernetes cluster that the sink writes to; `None` until that has responded.
+    pub system: watch::Sender<Option<SystemIdentity>>,
     /// `None` until the catalog is complete.
-    pub wanted: watch::Receiver<Option<Exports>>,
+    pub desired: watch::Receiver<Option<Desired>>,
     pub progress: watch::Sender<Progress>,
 }
 
@@ -71,6 +75,18 @@ impl Job for Writer {
                 Ok(()) => Trial::Succeeded,
                 Err(_) => Trial::Failed,
             }
+        })
+    }
+
+    fn identify(&self) -> BoxFuture<'_, SystemIdentity> {
+        Box::pin(async {
+            let identity = self.config.connection.identify().await;
+
+            let has_responded = !matches!(identity, SystemIdentity::Unreachable(_));
+            if has_responded && self.system.borrow().as_ref() != Some(&identity) {
+                self.system.send_replace(Some(identity.clone()));
+            }
+            identity
         })
     }
 
@@ -138,287 +154,103 @@ impl Writer {
         });
     }
 
-    async fn follow(&self, retry: &mut Backoff) -> Result<Infallible, Failure> {
+    /// Lists the objects and keeps them matching. It returns without an error if the catalog is of another cluster now.
+    async fn follow(&self, retry: &mut Backoff) -> Result<(), Failure> {
+        let mut updates = self.desired.clone();
+        let mut desired = self.first_exports(&mut updates).await?;
+
         self.begin_request();
         let client = self.config.connection.client().await?;
-        let name = self.config.namespace.as_deref().unwrap_or(client.default_namespace());
-        let mut namespace = Namespace {
-            pattern: &self.pattern,
-            services: Known {
-                api: Api::namespaced(client.clone(), name),
-                all: BTreeMap::new(),
-                service_of: Service::name_any,
-            },
-            slices: Known {
-                api: Api::namespaced(client.clone(), name),
-                all: BTreeMap::new(),
-                service_of,
-            },
-            work: Work::default(),
-        };
-        let labels =
-            Vec::from_iter(self.pattern.marks.iter().map(|(key, value)| format!("{key}={value}")))
-                .join(",");
-        let (mut services, mut slices) =
-            (namespace.services.list(None).await?, namespace.slices.list(Some(&labels)).await?);
+        let marks = Marks::new(&self.name, &self.datacenter, desired.cluster);
+        let pattern = Pattern { marks, kind: self.config.kind, domain: self.domain.clone() };
+        let mut namespace = Namespace::new(&client, &self.config, pattern);
+
+        // The slices of Pods are never ours, and change all the time.
+        let not_of_pods = format!("{MANAGER_LABEL}!=endpointslice-controller.k8s.io");
+        let mut services = namespace.services.list(None).await?;
+        let mut slices = namespace.slices.list(Some(&not_of_pods)).await?;
+        self.note_response();
+
+        let existing = namespace.services.service_names().chain(namespace.slices.service_names());
+        let all = existing.chain(desired.exports.keys()).cloned().collect();
+        namespace.on_changes(all, &desired.exports);
+
+        loop {
+            let has_work = !namespace.schedule.due.is_empty();
+            if !has_work {
+                retry.reset();
+                namespace.schedule.rest();
+                self.progress.send_replace(progress(&namespace, &desired.exports));
+            }
+
+            // All news is taken in before the next write, so that it is based on the newest state.
+            tokio::select! {
+                biased;
+                change = services.next() => namespace.schedule.repair(namespace.services.on_change(change?)),
+                change = slices.next() => namespace.schedule.repair(namespace.slices.on_change(change?)),
+                Ok(()) = updates.changed() => {
+                    let newest = updates.borrow_and_update().clone();
+                    let Some(newest) = newest.filter(|newest| newest.cluster == desired.cluster) else { return Ok(()) };
+
+                    namespace.on_changes(changed_names(&desired.exports, &newest.exports), &newest.exports);
+                    desired = newest;
+                }
+                () = namespace.schedule.wake() => {}
+                () = std::future::ready(()), if has_work => {
+                    self.begin_request();
+                    namespace.write_next(&desired.exports).await?;
+                }
+            }
+        }
+    }
+
+    /// Waits for the exports. They depend on the Kubernetes cluster's identity, so an API server that is down is an error.
+    async fn first_exports(
+        &self,
+        updates: &mut watch::Receiver<Option<Desired>>,
+    ) -> Result<Desired, Failure> {
+        if updates.borrow().is_none() {
+            self.begin_request();
+            if let SystemIdentity::Unreachable(why) = self.identify().await {
+                return Err(Failure::new(why));
+            }
+            self.note_response();
+        }
+
+        let first = updates.wait_for(Option::is_some).await;
+        first
+            .ok()
+            .and_then(|desired| desired.clone())
+            .ok_or_else(|| Failure::new("the sink has ended"))
+    }
+
+    fn note_response(&self) {
         self.progress.send_modify(|progress| {
             progress.is_cut_off = false;
             progress.waits_since = None;
         });
-
-        let mut wanted = self.wanted.clone();
-        let mut exports = wanted
-            .wait_for(Option::is_some)
-            .await
-            .ok()
-            .and_then(|it| it.clone())
-            .ok_or_else(Failure::default)?;
-        let existing = namespace
-            .services
-            .all
-            .keys()
-            .chain(namespace.slices.all.keys())
-            .map(|(service, _)| service);
-        namespace.work.due.extend(existing.chain(exports.keys()).cloned());
-        loop {
-            let work = &mut namespace.work;
-            if work.due.is_empty() {
-                retry.reset();
-                self.progress.send_replace(work.progress(&exports));
-            }
-            tokio::select! {
-                biased;
-                change = services.next() => work.repair(namespace.services.take(change?)),
-                change = slices.next() => work.repair(namespace.slices.take(change?)),
-                Ok(()) = wanted.changed() => {
-                    let new = wanted.borrow_and_update().clone().unwrap_or_default();
-                    work.due.extend(exports.diff(&new).map(|it| match it {
-                        DiffItem::Add(name, _) | DiffItem::Update { new: (name, _), .. } | DiffItem::Remove(name, _) => name.clone(),
-                    }));
-                    exports = new;
-                }
-                () = sleep_until(work.retry_at.unwrap_or_else(Instant::now)), if work.retry_at.is_some() => work.retry(),
-                () = std::future::ready(()), if !work.due.is_empty() => {
-                    self.begin_request();
-                    namespace.write_next(&exports).await?;
-                }
-            }
-        }
     }
 }
 
-fn service_of(slice: &EndpointSlice) -> String {
-    slice.labels().get(SERVICE_LABEL).cloned().unwrap_or_default()
+fn changed_names(old: &Exports, new: &Exports) -> BTreeSet<String> {
+    let names = old.diff(new).map(|change| match change {
+        DiffItem::Add(name, _)
+        | DiffItem::Update { new: (name, _), .. }
+        | DiffItem::Remove(name, _) => name,
+    });
+
+    names.cloned().collect()
 }
 
-/// The names of the Services that may not match.
-#[derive(Default)]
-struct Work {
-    due: BTreeSet<String>,
-    /// The last that was written. The next follows it, so that each gets its turn.
-    last: String,
-    /// Those with a complaint, and whether they are tried again.
-    complaints: BTreeMap<String, (Diagnostic, bool)>,
-    later: BTreeSet<String>,
-    retry_at: Option<Instant>,
-    backoff: Backoff,
-    /// How often others have changed each since the time.
-    repairs: (BTreeMap<String, u32>, Option<Instant>),
-}
+/// The progress after each of these exports was tried.
+fn progress(namespace: &Namespace<'_>, exports: &Exports) -> Progress {
+    let obstacles = &namespace.obstacles;
 
-impl Work {
-    fn postpone(&mut self, name: String) {
-        self.later.insert(name);
-        self.retry_at.get_or_insert_with(|| Instant::now() + self.backoff.next_wait());
-    }
-
-    fn retry(&mut self) {
-        self.retry_at = None;
-        self.due.append(&mut self.later);
-    }
-
-    /// Takes the Services whose objects others have changed.
-    fn repair(&mut self, names: Vec<String>) {
-        if self.repairs.1.is_none_or(|since| since.elapsed() > REPAIR_PERIOD) {
-            self.repairs = (BTreeMap::new(), Some(Instant::now()));
-        }
-        for name in names {
-            let count = self.repairs.0.entry(name.clone()).or_default();
-            *count += 1;
-            if *count > MAX_REPAIRS {
-                self.postpone(name);
-            } else {
-                self.due.insert(name);
-            }
-        }
-    }
-
-    fn progress(&mut self, exports: &Exports) -> Progress {
-        if self.later.is_empty() {
-            self.backoff.reset();
-        }
-        Progress {
-            tried: Some(exports.clone()),
-            has_failed: self.complaints.values().any(|(_, is_repeated)| *is_repeated),
-            complaints: self.complaints.values().map(|(it, _)| it.clone()).collect(),
-            succeeded: Some(Instant::now()),
-            ..Progress::default()
-        }
-    }
-}
-
-/// The objects of a namespace.
-struct Namespace<'p> {
-    pattern: &'p Pattern,
-    services: Known<Service>,
-    slices: Known<EndpointSlice>,
-    work: Work,
-}
-
-impl Namespace<'_> {
-    /// Fails if the cause is not in this Service.
-    async fn write_next(&mut self, exports: &Exports) -> Result<(), Failure> {
-        let Work { due, last, .. } = &mut self.work;
-        let next = due
-            .range::<String, _>((std::ops::Bound::Excluded(&*last), std::ops::Bound::Unbounded))
-            .next()
-            .or(due.first());
-        let Some(name) = next.cloned() else { return Ok(()) };
-        due.remove(&name);
-        last.clone_from(&name);
-        let complaint =
-            |cause, why: &str| Diagnostic { cause, detail: format!("Service {name}: {why}") };
-        let complaint = match self.write(&name, exports).await {
-            Ok(true) => None,
-            Ok(false) => Some((
-                complaint("name is taken", "it lacks this sink's labels; delete it, or set prefix"),
-                false,
-            )),
-            Err(failure) if matches!(failure.status, None | Some(401 | 429)) => {
-                return Err(failure);
-            }
-            Err(failure) => {
-                self.work.postpone(name.clone());
-                Some((complaint("object is not written", &failure.text), true))
-            }
-        };
-        match complaint {
-            Some(complaint) => self.work.complaints.insert(name, complaint),
-            None => self.work.complaints.remove(&name),
-        };
-        Ok(())
-    }
-
-    /// Makes the objects with this name match. Returns false if the name is needed, and another's Service has it.
-    async fn write(&mut self, name: &str, exports: &Exports) -> Result<bool, Failure> {
-        let (pattern, mut existing) = (self.pattern, self.services.of(name).pop());
-        let is_foreign = existing.as_ref().is_some_and(|it| !pattern.owns(it));
-        let export = exports.get(name).filter(|_| !is_foreign);
-        if let Some(old) =
-            existing.take_if(|it| !is_foreign && (export.is_none() || !pattern.has_type(it)))
-        {
-            self.services.delete(&old).await?;
-        }
-        let mut unneeded = self.slices.of(name);
-        if let Some(export) = export {
-            let service =
-                self.services.put(pattern.service(name, export, existing.as_ref())).await?;
-            let wanted;
-            [wanted, unneeded] = pattern.slices(&service, export, unneeded);
-            for slice in wanted {
-                self.slices.put(slice).await?;
-            }
-        }
-        for slice in unneeded {
-            self.slices.delete(&slice).await?;
-        }
-        Ok(!is_foreign || !exports.contains_key(name))
-    }
-}
-
-/// The objects of one kind, from events and from the responses to writes.
-struct Known<K> {
-    api: Api<K>,
-    /// By the name of their Service, and their own.
-    all: BTreeMap<(String, String), K>,
-    service_of: fn(&K) -> String,
-}
-
-impl<K> Known<K>
-where
-    K: Resource<DynamicType = ()>
-        + Clone
-        + PartialEq
-        + Serialize
-        + DeserializeOwned
-        + std::fmt::Debug
-        + Send
-        + 'static,
-{
-    fn key(&self, object: &K) -> (String, String) {
-        ((self.service_of)(object), object.name_any())
-    }
-
-    fn of(&self, service: &str) -> Vec<K> {
-        let from = self.all.range((service.to_owned(), String::new())..);
-        from.take_while(|((of, _), _)| of == service).map(|(_, it)| it.clone()).collect()
-    }
-
-    async fn list(&mut self, labels: Option<&str>) -> Result<Watched<K>, Failure> {
-        Watched::list(self.api.clone(), labels, |it| drop(self.take(Change::Put(it)))).await
-    }
-
-    /// Returns the Services that it concerns; none for the event of an own write.
-    fn take(&mut self, change: Change<K>) -> Vec<String> {
-        let (Change::Put(object) | Change::Deleted(object)) = &change;
-        let (key, number) =
-            (self.key(object), |it: &K| version(it.meta().resource_version.as_ref()));
-        let known = self.all.get(&key);
-        if known.is_some_and(|it| number(it) >= number(object)) {
-            return Vec::new();
-        }
-        let mut concerned = vec![key.0.clone()];
-        match change {
-            Change::Put(mut object) => {
-                object.meta_mut().managed_fields = None;
-                // Its label may have named another Service.
-                if known.is_none() && object.meta().generation > Some(1) {
-                    concerned.extend(
-                        self.all
-                            .extract_if(.., |(_, name), _| *name == key.1)
-                            .map(|((of, _), _)| of),
-                    );
-                }
-                self.all.insert(key, object);
-            }
-            Change::Deleted(_) => drop(self.all.remove(&key)),
-        }
-        concerned
-    }
-
-    /// Creates or replaces an object, unless it is as it should be.
-    async fn put(&mut self, object: K) -> Result<K, Failure> {
-        if self.all.get(&self.key(&object)) == Some(&object) {
-            return Ok(object);
-        }
-        let how = PostParams { field_manager: Some("rutter".to_owned()), ..PostParams::default() };
-        let written = match object.uid() {
-            Some(_) => {
-                within(WRITE_LIMIT, self.api.replace(&object.name_any(), &how, &object)).await?
-            }
-            None => within(WRITE_LIMIT, self.api.create(&how, &object)).await?,
-        };
-        self.take(Change::Put(written.clone()));
-        Ok(written)
-    }
-
-    async fn delete(&mut self, object: &K) -> Result<(), Failure> {
-        let seen = Preconditions { uid: object.uid(), resource_version: object.resource_version() };
-        let how = DeleteParams::default().preconditions(seen);
-        match within(WRITE_LIMIT, self.api.delete(&object.name_any(), &how)).await {
-            Err(failure) if failure.status != Some(404) => return Err(failure),
-            _ => self.all.remove(&self.key(object)),
-        };
-        Ok(())
+    Progress {
+        tried: Some(exports.clone()),
+        has_failed: obstacles.values().any(Obstacle::delays_convergence),
+        complaints: obstacles.iter().map(|(name, obstacle)| obstacle.diagnostic(name)).collect(),
+        succeeded: Some(Instant::now()),
+        ..Progress::default()
     }
 }

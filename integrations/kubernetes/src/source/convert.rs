@@ -29,9 +29,7 @@ fn port(name: &Option<String>, number: i32, protocol: &Option<String>) -> Option
 }
 
 pub fn service(given: core::Service) -> Service {
-    let labels = given.labels();
-    let is_exported =
-        labels.contains_key(SINK_LABEL) || labels.get("consul").is_some_and(|it| it == "true");
+    let is_exported = given.labels().contains_key(SINK_LABEL) || crate::is_of_consul_k8s(&given);
     let annotations = given.annotations().iter();
     let annotations = annotations
         .filter_map(|(key, value)| Some((key.strip_prefix(ANNOTATIONS)?.into(), Text::new(value))));
@@ -97,6 +95,7 @@ fn endpoint(given: &discovery::Endpoint) -> Option<Endpoint> {
         uid: target.and_then(|it| it.uid.as_ref()).map_or(0, |uid| fnv1(uid.as_bytes()) as u32),
         node: text(&given.node_name),
         zone: text(&given.zone),
+        hostname: given.hostname.as_ref().map(|name| Box::new(Text::new(name))),
     })
 }
 

@@ -12,7 +12,7 @@ use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{Node, Service};
 use kube::Client;
 use kube::api::{Api, ListParams, Resource};
-use rutter_core::{BoxFuture, Diagnostic, Publisher, Source};
+use rutter_core::{BoxFuture, Diagnostic, Publisher, Source, SystemIdentity};
 use sources::deadline::Deadline;
 use std::collections::{BTreeMap, HashSet};
 use std::convert::Infallible;
@@ -34,6 +34,12 @@ pub struct Follower(pub Config);
 impl Source for Follower {
     fn run(self: Box<Self>, publisher: Publisher) -> BoxFuture<'static, ()> {
         Box::pin(follow(Arc::new(self.0), publisher))
+    }
+
+    fn identify(&self) -> BoxFuture<'static, SystemIdentity> {
+        let connection = self.0.connection.clone();
+
+        Box::pin(async move { connection.identify().await })
     }
 }
 

@@ -91,7 +91,20 @@ pub fn convert(input: &Input<'_>, config: &Config) -> Converted {
         }
         None => Some(ServiceName::new(format!("{}{}", config.prefix, key.name))),
     };
-    let Some(name) = name.filter(|_| annotations.is_synced) else { return converted };
+    let Some(name) = name else { return converted };
+    if !annotations.is_synced {
+        return converted;
+    }
+
+    let has_own_namespace = converted.is_derived && config.adds_namespace;
+    if !has_own_namespace && !config.allows_name(&key.namespace, name.as_str()) {
+        let why = format!(
+            "service_names does not give the name {name} to its namespace, so it is left out"
+        );
+        converted.item.complaints.push(complaint("name is not allowed", &why));
+        return converted;
+    }
+
     let model = model(input, config, &annotations, name);
     let mut maker = Maker {
         input,
@@ -151,10 +164,32 @@ fn model(
 
 impl<'i> Maker<'i> {
     fn add_hosts(&mut self, hosts: &[Text]) {
+        let health = self.health_behind_hosts();
+
         for host in hosts.iter().filter(|it| !it.is_empty()).collect::<BTreeSet<_>>() {
             let mut instance = self.instance(host, host.clone());
             self.set_ports(&mut instance, &self.input.service.ports);
-            self.instances.push(listed(instance, None));
+            self.instances.push(listed(instance, health.clone()));
+        }
+    }
+
+    /// The check of an address that leads to all Pods. kube-proxy rejects connections to it while none of them is ready.
+    fn health_behind_hosts(&self) -> Option<(Status, &'static str)> {
+        let leads_to_pods = match self.input.service.kind {
+            Kind::LoadBalancer(_) => true,
+            Kind::ExternalName(_) => false,
+            // Without a selector there are no slices, and `externalIPs` may name machines outside of the cluster.
+            Kind::ClusterIp | Kind::NodePort => !self.input.slices.is_empty(),
+        };
+        if !leads_to_pods {
+            return None;
+        }
+
+        let mut endpoints = self.input.slices.iter().flat_map(|slice| &slice.endpoints);
+        if endpoints.any(|endpoint| endpoint.readiness == Readiness::Ready) {
+            Some((Status::Passing, "ready"))
+        } else {
+            Some((Status::Critical, "no Pod of the Service is ready"))
         }
     }
 
@@ -301,6 +336,12 @@ fn describe(instance: &mut Instance, endpoint: &Endpoint, addresses: &[IpAddr]) 
         .filter(|(_, it)| !it.is_empty());
     let meta = instance.meta.iter().flatten().chain(facts);
     instance.meta = Some(meta.map(|(key, value)| (key.clone(), value.clone())).collect());
+
+    // As a tag, the host name gives the Pod a name in DNS, such as `db-0.db-shop.service.consul`.
+    if let Some(hostname) = endpoint.hostname.as_deref() {
+        instance.tags = instance.tags.iter().chain([hostname]).cloned().collect();
+    }
+
     if !endpoint.zone.is_empty() {
         instance.locality = Some(Box::new(Locality {
             availability_zone: endpoint.zone.clone(),

@@ -74,6 +74,8 @@ pub struct Endpoint {
     pub uid: u32,
     pub node: Text,
     pub zone: Text,
+    /// The name that a StatefulSet gives its Pod in DNS. It is boxed, because few endpoints have one.
+    pub hostname: Option<Box<Text>>,
 }
 
 /// The addresses of a Node.

@@ -3,7 +3,7 @@
 use crate::connection::{self, Connection};
 use gocompat::settings::{Key, Settings};
 use model::{NodeName, Text};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const NAMESPACES: Key = Key::texts_or(
@@ -35,6 +35,10 @@ const NODE_PORT_ADDRESS: Key = Key::text_or(
 );
 const PREFIX: Key = Key::text_or("prefix", "the start of the names of services", "");
 const ADD_NAMESPACE: Key = Key::truth("add_namespace", "whether they end with `-NAMESPACE`", true);
+const SERVICE_NAMES: Key = Key::texts_by_name(
+    "service_names",
+    "for each namespace, or `*` for all, the names that its Services may take; `*` at the end of a name matches any rest",
+);
 const TAG: Key = Key::text_or("tag", "the tag of all instances; empty for none", "k8s");
 const NODE: Key = Key::text_or("node", "the node of all instances", "k8s-sync");
 const INTERVAL: Key = Key::duration(
@@ -69,11 +73,13 @@ pub const KEYS: &[Key] = &[
     NODE_PORT_ADDRESS,
     PREFIX,
     ADD_NAMESPACE,
+    SERVICE_NAMES,
     TAG,
     NODE,
     INTERVAL,
     STALE_AFTER,
     sources::tokens::TOKEN,
+    sources::tokens::ENFORCE_PERMISSIONS,
 ];
 
 /// The most named namespaces. Each has three connections.
@@ -110,6 +116,8 @@ pub struct Config {
     pub node_address: NodeAddress,
     pub prefix: String,
     pub adds_namespace: bool,
+    /// The patterns of the names that each namespace may use. Without any, all names are allowed.
+    service_names: BTreeMap<String, Vec<String>>,
     pub tag: Text,
     pub node: NodeName,
     pub interval: Duration,
@@ -143,6 +151,7 @@ impl Config {
             node_address,
             prefix: settings.text(&PREFIX).to_owned(),
             adds_namespace: settings.truth(&ADD_NAMESPACE),
+            service_names: service_names(settings, &mut wrong),
             tag: settings.text(&TAG).into(),
             node: settings.text(&NODE).trim().into(),
             interval: settings.duration(&INTERVAL),
@@ -157,6 +166,21 @@ impl Config {
         (config, wrong)
     }
 
+    /// Whether the Services of a namespace may take this name in the catalog.
+    pub fn allows_name(&self, namespace: &str, name: &str) -> bool {
+        if self.service_names.is_empty() {
+            return true;
+        }
+
+        let name = name.to_lowercase();
+        let lists = [namespace, "*"].into_iter().filter_map(|key| self.service_names.get(key));
+
+        lists.flatten().any(|pattern| match pattern.strip_suffix('*') {
+            Some(start) => name.starts_with(start),
+            None => name == *pattern,
+        })
+    }
+
     /// The part that has a namespace.
     pub fn part_of(&self, namespace: &Text) -> Part {
         match self.parts.contains(&Part::AllNamespaces) {
@@ -164,6 +188,27 @@ impl Config {
             false => Part::Namespace(namespace.clone()),
         }
     }
+}
+
+fn service_names(settings: &Settings, wrong: &mut Vec<String>) -> BTreeMap<String, Vec<String>> {
+    let mut by_namespace = settings.texts_by_name(&SERVICE_NAMES).clone();
+
+    for (namespace, patterns) in &mut by_namespace {
+        if namespace != "*" && !crate::is_label(namespace) {
+            wrong.push(format!("service_names: {namespace:?} is neither a namespace nor \"*\""));
+        }
+
+        for pattern in patterns {
+            if pattern.strip_suffix('*').unwrap_or(pattern).contains('*') {
+                wrong.push(format!("service_names: {pattern:?} may have `*` only at its end"));
+            }
+
+            // DNS ignores case, so `Vault` would join `vault`.
+            *pattern = pattern.to_lowercase();
+        }
+    }
+
+    by_namespace
 }
 
 fn parts(settings: &Settings, wrong: &mut Vec<String>) -> BTreeSet<Part> {

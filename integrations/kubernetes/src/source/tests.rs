@@ -50,6 +50,7 @@ fn slice(version: u64, pods: &[(&str, &str, Readiness)]) -> Slice {
         uid: 1,
         node: "n1".into(),
         zone: "a".into(),
+        hostname: None,
     };
     let ports = ports(&[("admin", 9090), ("http", 8080)]);
     Slice {
@@ -153,7 +154,8 @@ fn the_type_of_a_service_decides_where_its_instances_are() {
     let of = |kind| Service { kind, ..service(&[]) };
     let balancer =
         || of(Kind::LoadBalancer(vec!["lb.example".into(), "1.1.1.1".into(), "1.1.1.1".into()]));
-    let at_balancer = ["web-shop 1.1.1.1 1.1.1.1:80 -", "web-shop lb.example lb.example:80 -"];
+    let at_balancer =
+        ["web-shop 1.1.1.1 1.1.1.1:80 passing", "web-shop lb.example lb.example:80 passing"];
     check("", balancer(), vec![one_pod()], &at_balancer);
     check(
         "load_balancer_endpoints = true",
@@ -165,7 +167,7 @@ fn the_type_of_a_service_decides_where_its_instances_are() {
         "",
         Service { external_ips: vec!["2.2.2.2".into()], ..balancer() },
         vec![],
-        &["web-shop 2.2.2.2 2.2.2.2:80 -"],
+        &["web-shop 2.2.2.2 2.2.2.2:80 critical"],
     );
     let alias = || Kind::ExternalName("db.example".into());
     check("", of(alias()), vec![], &[]);
@@ -294,6 +296,8 @@ fn a_wrong_block_is_refused_with_its_key() {
         ("url = \"https://api\" context = \"a\"", "cannot be combined"),
         ("url = \"https://api\" cert_file = \"a\"", "require each other"),
         ("token_file = \"a\"", "token_file requires url"),
+        ("service_names { Shop = [\"a\"] }", "neither a namespace"),
+        ("service_names { shop = [\"*a\"] }", "only at its end"),
         ("node = \" \"", "node must"),
         ("node_port_address = \"any\"", "node_port_address must"),
         ("stale_after = \"5s\"", "twice the interval"),
@@ -301,6 +305,49 @@ fn a_wrong_block_is_refused_with_its_key() {
         let wrong = read(block).1;
         assert!(wrong.len() == 1 && wrong[0].contains(expected), "{block}: {wrong:?}");
     }
+}
+
+#[test]
+fn an_address_in_front_of_pods_is_healthy_only_while_one_of_them_is_ready() {
+    let balancer = Service { kind: Kind::LoadBalancer(vec!["1.1.1.1".into()]), ..service(&[]) };
+    let external = Service { external_ips: vec!["1.1.1.1".into()], ..service(&[]) };
+    check("", external.clone(), vec![], &["web-shop 1.1.1.1 1.1.1.1:80 -"]);
+
+    for service in [balancer, external] {
+        for (readiness, status) in
+            [(Ready, "passing"), (Draining, "critical"), (NotReady, "critical")]
+        {
+            let pods = slice(1, &[("a", "10.0.0.1", NotReady), ("b", "10.0.0.2", readiness)]);
+            check(
+                "",
+                service.clone(),
+                vec![pods],
+                &[&format!("web-shop 1.1.1.1 1.1.1.1:80 {status}")],
+            );
+        }
+    }
+}
+
+#[test]
+fn a_namespace_may_take_only_the_names_that_it_is_given() {
+    const BLOCK: &str =
+        r#"service_names = { shop = ["cart", "Shop-*"], bank = ["vault"], "*" = ["echo"] }"#;
+    let named = |name| service(&[("service-name", name)]);
+
+    for name in ["cart", "CART", "shop-api", "echo"] {
+        check(BLOCK, named(name), vec![one_pod()], &[&format!("{name} a 10.0.0.1:8080 passing")]);
+    }
+    for name in ["vault", "carts", "web-bank"] {
+        check(BLOCK, named(name), vec![one_pod()], &["name is not allowed"]);
+    }
+
+    check(BLOCK, service(&[]), vec![one_pod()], &["web-shop a 10.0.0.1:8080 passing"]);
+    check(
+        &format!("{BLOCK} add_namespace = false"),
+        service(&[]),
+        vec![one_pod()],
+        &["name is not allowed"],
+    );
 }
 
 proptest! {

@@ -188,6 +188,7 @@ impl rutter_core::Reader for Reader {
         let index = self.view().index().0;
         let voters = self.0.link.contact.borrow().servers.iter().filter(|one| one.has_vote).count();
         LogPosition {
+            cluster: *self.0.cluster.borrow(),
             last_index: index,
             commit_index: index,
             applied_index: index,

@@ -5,21 +5,24 @@
 //! | no lease | takes it; the leader at once, any other node after [`LEADER_FIRST`] |
 //! | a vacant lease, or one with this node's name | takes it |
 //! | the lease of another node | is on standby, and tries the job out while the leader says that the holder fails |
+//! | a lease for another system than this node reaches | reports that, and leaves the lease alone |
 //! | the lease of an older version, which sends no renewals | is on standby until gossip says that the holder has failed |
 //!
 //! If two nodes take the same lease, the catalog gives it to one of them. A single server takes leases too: they show
 //! after a restart which sources it ran, so that it withdraws those that are no longer configured.
 
 use super::holder::{End, Grant, Holder};
-use super::{Leases, PERIOD, is_alive};
+use super::{Leases, PERIOD, is_alive, system};
 use crate::protocol::leases::{Operation, Standby};
 use algorithms::Backoff;
 use catalog::{Interest, Lease, TakeLease, Tenure, View, Watch};
 use model::{Nanos, NodeName, Tenant, Timestamp};
-use rutter_core::{Application, Consistency, RunsOn, Trial, WriteError};
+use rutter_core::{
+    Application, Consistency, Diagnostic, RunsOn, SystemIdentity, Trial, WriteError,
+};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
@@ -28,6 +31,9 @@ const LEADER_FIRST: Duration = Duration::from_secs(5);
 
 /// How long an orderly stop waits until the lease is written as vacant and another node has taken it.
 const RESIGNATION_LIMIT: Duration = Duration::from_secs(1);
+
+/// How long a node waits at its start to learn which system its job reaches.
+const IDENTIFICATION_WAIT: Duration = Duration::from_secs(2);
 
 /// The longest trial.
 const TRIAL_LIMIT: Duration = Duration::from_secs(90);
@@ -50,6 +56,10 @@ pub(super) struct Candidate {
     abstention: Backoff,
     /// The earliest time of the next trial.
     next_trial: Instant,
+    /// The system that the job reaches from this node; `None` until the first request has ended.
+    reached: watch::Sender<Option<SystemIdentity>>,
+    /// Why the servers refused the last attempt to take the lease.
+    denial: Option<Diagnostic>,
 }
 
 impl Candidate {
@@ -63,6 +73,8 @@ impl Candidate {
             holder: None,
             abstention: ABSTENTION,
             next_trial: now,
+            reached: watch::Sender::default(),
+            denial: None,
         }
     }
 
@@ -78,8 +90,12 @@ impl Candidate {
             }
         };
 
+        let job = Arc::clone(&self.application.job);
+        let reached = self.reached.clone();
+
         tokio::select! {
             _ = resignation => {}
+            () = system::follow(&*job, &reached) => {}
             () = self.compete() => {}
             () = hold_registry => {}
         }
@@ -89,13 +105,23 @@ impl Candidate {
     }
 
     async fn compete(&mut self) {
+        // A lease that is taken without the identity must be taken again with it, which restarts the job.
+        let mut reached = self.reached.subscribe();
+        let _ = timeout(IDENTIFICATION_WAIT, reached.wait_for(Option::is_some)).await;
+
         loop {
             let grant = self.acquire().await;
             info!(lease = %self.application.owner, "lease taken");
 
+            let named = self.named_system();
+            let is_other_system = |now: &Option<SystemIdentity>| matches!(now, Some(SystemIdentity::Known(system)) if Some(*system) != named);
+
             self.publish(RunsOn::ThisNode);
             let holder = self.holder.insert(Holder::start(grant, &self.application.job));
-            let end = holder.renew(&self.leases, &self.application).await;
+            let end = tokio::select! {
+                end = holder.renew(&self.leases, &self.application) => end,
+                _ = reached.wait_for(is_other_system), if grant.has_tenure => End::SystemChanged,
+            };
             holder.stop().await;
             self.publish(RunsOn::Undecided);
 
@@ -104,6 +130,9 @@ impl Candidate {
                 End::Lapsed => warn!(lease = %owner, "lease cannot be renewed, its job is stopped"),
                 End::Lost => warn!(lease = %owner, "lease lost, its job is stopped"),
                 End::CanBeRenewed => debug!(lease = %owner, "lease is taken again, with renewals"),
+                End::SystemChanged => {
+                    info!(lease = %owner, "lease is taken again, for the system that its job reaches")
+                }
                 End::Relieved(successor) => self.pass_on(successor).await,
             }
             self.holder = None;
@@ -131,7 +160,16 @@ impl Candidate {
             let may_take = other.is_none() && self.may_take(&view, lease.as_ref());
             drop(view);
 
-            self.publish(other.clone().map_or(RunsOn::Undecided, RunsOn::Other));
+            if let Some(obstacle) = lease.as_ref().and_then(|lease| self.obstacle(lease)) {
+                self.publish(RunsOn::Barred(obstacle));
+                sleep(PERIOD).await;
+                continue;
+            }
+
+            self.publish(match &other {
+                Some(node) => RunsOn::Other(node.clone()),
+                None => self.denial.clone().map_or(RunsOn::Undecided, RunsOn::Barred),
+            });
             if may_take && let Some(grant) = self.take(lease.as_ref()).await {
                 return grant;
             }
@@ -143,6 +181,18 @@ impl Candidate {
                 () = sleep(PERIOD), if !is_renewed => {}
             }
         }
+    }
+
+    fn obstacle(&self, lease: &Lease) -> Option<Diagnostic> {
+        system::obstacle(lease, &self.leases.node, self.reached.borrow().as_ref())
+    }
+
+    /// The system that the lease names now. A lease whose block was removed belongs to none.
+    fn named_system(&self) -> Option<u64> {
+        let view = self.leases.reader.view();
+        let lease = view.lease(Tenant::DEFAULT, &self.application.owner)?;
+
+        lease.holder.as_ref().and(lease.system())
     }
 
     /// The holder of a lease, if it is another node that may still work.
@@ -179,8 +229,11 @@ impl Candidate {
     }
 
     /// Takes the lease; returns `None` if another node was faster or the write failed.
-    async fn take(&self, lease: Option<&Lease>) -> Option<Grant> {
-        let Candidate { leases, application: Application { owner, .. }, .. } = self;
+    async fn take(&mut self, lease: Option<&Lease>) -> Option<Grant> {
+        self.denial = None;
+
+        let leases = &self.leases;
+        let owner = &self.application.owner;
         let sent = Instant::now();
 
         let keeps_format = self.has_older_data(lease);
@@ -189,7 +242,12 @@ impl Candidate {
         }
 
         let before = lease.and_then(|lease| lease.tenure.as_deref());
-        let tenure = tenure(&self.application, before.and_then(|tenure| tenure.last_success));
+        let system = match *self.reached.borrow() {
+            Some(SystemIdentity::Known(system)) => Some(system),
+            _ => self.named_system(),
+        };
+        let tenure =
+            tenure(&self.application, before.and_then(|tenure| tenure.last_success), system);
         let mut take = TakeLease {
             holder: Some(leases.node.clone()),
             expected: lease.map(|lease| lease.term),
@@ -209,6 +267,13 @@ impl Candidate {
             // Its `max_format` is from before leases.
             Err(WriteError::Unsupported(_)) if lease.is_none() && leases.is_alone() => {
                 return Some(Grant { term: None, has_tenure: false, sent });
+            }
+            Err(WriteError::Denied(why)) => {
+                let detail = format!(
+                    "{why}; the block's `token` needs service:write for all services, because this node would work for the whole cluster"
+                );
+                self.denial = Some(Diagnostic { cause: "lease is denied", detail });
+                return None;
             }
             Err(error) => {
                 warn!(lease = %owner, %error, "lease not taken");
@@ -294,7 +359,10 @@ impl Candidate {
             return false;
         };
 
-        let tenure = Tenure { is_vacant, ..tenure(&self.application, own.last_success) };
+        let tenure = Tenure {
+            is_vacant,
+            ..tenure(&self.application, own.last_success, self.named_system())
+        };
         let take =
             TakeLease { holder: Some(holder), expected: own.grant.term, tenure: Some(tenure) };
 
@@ -305,6 +373,10 @@ impl Candidate {
     fn publish(&self, now: RunsOn) {
         self.application.runs_on.send_if_modified(|before| {
             let is_new = *before != now;
+            if is_new && let Some(Diagnostic { cause, detail }) = now.obstacle() {
+                warn!(lease = %self.application.owner, cause, detail, "lease not taken");
+            }
+
             *before = now;
             is_new
         });
@@ -312,9 +384,13 @@ impl Candidate {
 }
 
 /// The tenure with which an application holds its lease.
-pub(super) fn tenure(application: &Application, last_success: Option<Timestamp>) -> Tenure {
+pub(super) fn tenure(
+    application: &Application,
+    last_success: Option<Timestamp>,
+    system: Option<u64>,
+) -> Tenure {
     let nanos = application.stale_after.unwrap_or_default().as_nanos();
     let stale_after = Nanos(nanos.try_into().unwrap_or(i64::MAX));
 
-    Tenure { is_vacant: false, last_success, stale_after }
+    Tenure { is_vacant: false, last_success, stale_after, system }
 }

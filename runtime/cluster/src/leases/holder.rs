@@ -43,6 +43,8 @@ pub(super) enum End {
     Relieved(NodeName),
     /// The lease can have a tenure now. The job starts again, because it may then write more kinds of rows.
     CanBeRenewed,
+    /// The job reaches a system that the lease does not name.
+    SystemChanged,
 }
 
 /// The running job, and until when it may run.
@@ -188,7 +190,7 @@ impl Holder {
 
             let holder = Some(leases.node.clone());
             let take =
-                TakeLease { holder, expected: term, tenure: Some(tenure(application, None)) };
+                TakeLease { holder, expected: term, tenure: Some(tenure(application, None, None)) };
             if leases.write(owner, take).await == Ok(true) {
                 return Err(End::CanBeRenewed);
             }

@@ -5,7 +5,9 @@ use super::*;
 use catalog::Lease;
 use doubles::FakeCatalog;
 use model::{Check, Index, Node, Timestamp};
+use rutter_core::SystemIdentity;
 use rutter_core::{Job, JobStatus, Leadership, Leases as _, RunsOn, Trial};
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 use tokio::sync::watch;
@@ -27,6 +29,8 @@ struct Shared {
     cut_off: Mutex<BTreeSet<&'static str>>,
     /// The nodes on which the job and its trials fail.
     failing: Mutex<BTreeSet<&'static str>>,
+    /// The system that each node reaches, where it has an identity.
+    systems: Mutex<BTreeMap<&'static str, SystemIdentity>>,
     /// Held by the job that works.
     turn: tokio::sync::Mutex<()>,
     /// The nodes that have started the job, in order.
@@ -78,6 +82,11 @@ impl Job for Member {
         Box::pin(async move { if self.is_failing() { Trial::Failed } else { Trial::Succeeded } })
     }
 
+    fn identify(&self) -> BoxFuture<'_, SystemIdentity> {
+        let reached = self.shared.systems.lock().unwrap().get(self.name).cloned();
+        Box::pin(std::future::ready(reached.unwrap_or(SystemIdentity::Anonymous)))
+    }
+
     fn status(&self) -> JobStatus {
         let is_failing = self.is_failing();
         let since_success = if is_failing { None } else { Some(Duration::ZERO) };
@@ -123,6 +132,10 @@ impl World {
     fn set_alone(&self, is_leader: bool) {
         let leader = Some(LEADER.to_owned());
         self.catalog.set_leadership(Leadership { leader, is_leader, ..Leadership::default() });
+    }
+
+    fn set_system(&self, node: &'static str, system: SystemIdentity) {
+        self.shared.systems.lock().unwrap().insert(node, system);
     }
 
     fn member(&self, name: &'static str) -> Arc<Member> {
@@ -338,4 +351,41 @@ async fn a_single_server_keeps_an_older_lease_in_its_format_until_the_job_succee
     world.shared.failing.lock().unwrap().clear();
     world.check_starts(&["n1", "n1"]).await;
     assert!(has_tenure());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lease_moves_only_to_a_node_that_is_known_to_reach_the_same_system() {
+    for reached in [SystemIdentity::Known(2), SystemIdentity::Unreachable("refused".to_owned())] {
+        let world = World::new();
+        world.set_system("n1", SystemIdentity::Known(1));
+        world.set_system("n2", reached);
+
+        let mut first = world.compete("n1");
+        wait(&mut first, RunsOn::ThisNode).await;
+        let second = world.compete("n2");
+
+        world.shared.failing.lock().unwrap().insert("n1");
+        world.check_starts(&["n1"]).await;
+
+        first.candidacy.resign().await;
+        world.check_starts(&["n1"]).await;
+        assert!(second.runs_on.borrow().obstacle().is_some());
+
+        world.set_system("n2", SystemIdentity::Known(1));
+        world.check_starts(&["n1", "n2"]).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lease_follows_its_holder_to_a_rebuilt_system() {
+    let world = World::new();
+    world.set_system("n1", SystemIdentity::Known(1));
+    let _pair = world.pair().await;
+
+    world.set_system("n1", SystemIdentity::Unreachable("refused".to_owned()));
+    world.check_starts(&["n1"]).await;
+
+    world.set_system("n1", SystemIdentity::Known(2));
+    world.check_starts(&["n1", "n1"]).await;
+    assert_eq!(world.lease().and_then(|lease| lease.system()), Some(2));
 }

@@ -33,6 +33,8 @@ pub(in crate::format) struct Tenure {
     pub last_success: Option<u64>,
     #[prost(int64, tag = "3")]
     pub stale_after_ns: i64,
+    #[prost(fixed64, optional, tag = "4")]
+    pub system: Option<u64>,
 }
 
 impl From<&leases::Lease> for Lease {
@@ -61,6 +63,7 @@ impl From<&leases::Tenure> for Tenure {
             is_vacant: tenure.is_vacant,
             last_success: tenure.last_success.map(|time| time.0),
             stale_after_ns: tenure.stale_after.0,
+            system: tenure.system,
         }
     }
 }
@@ -71,6 +74,7 @@ impl From<Tenure> for leases::Tenure {
             is_vacant: tenure.is_vacant,
             last_success: tenure.last_success.map(Timestamp),
             stale_after: Nanos(tenure.stale_after_ns),
+            system: tenure.system,
         }
     }
 }

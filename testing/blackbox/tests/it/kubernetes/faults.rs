@@ -131,3 +131,59 @@ fn a_kubeconfig_is_read_as_by_kubectl_and_its_secrets_are_never_shown() -> Resul
     ensure!(!server.process.output().contains("s3cret"), "{}", server.process.output());
     Ok(())
 }
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn unusual_kubeconfigs_work_or_get_their_cause() -> Result<()> {
+    let cluster = ControlPlane::start()?;
+    run_pods(&cluster, "web", &[1])?;
+    cluster.allow("reader", "default", &["list", "watch"])?;
+    cluster.account("reader")?;
+
+    let version_1 = "openssl req -new -key admin.key -subj /CN=old | openssl x509 -req -CA ca.crt -CAkey ca.key -out v1.crt";
+    ensure!(cluster.command("sh").args(["-c", version_1]).status()?.success());
+
+    let clean = std::fs::read_to_string(cluster.file("kubeconfig"))?;
+    let token = std::fs::read_to_string(cluster.file("reader"))?;
+    let with_user = |user: &str| {
+        clean.replace("{ client-certificate: admin.crt, client-key: admin.key }", user)
+    };
+    let working = [
+        clean.replace("https://", ""),
+        format!("current-context: other\n{clean}"),
+        format!("{clean}- name: unused\n  context: {{ user: admin }}\n"),
+        clean.replace(
+            "users:\n",
+            "users:\n- { name: unused, user: { auth-provider: { name: gcp, config: null } } }\n",
+        ),
+        clean.replace("client-key:", "token: '', client-certificate-data: '', client-key:"),
+        with_user(&format!("\n    token: |\n      {token}")),
+    ];
+    let failing = [
+        (with_user(r#"{ token: "s3cret\nmore" }"#), "not one line"),
+        (clean.replace("https://", "ftp://"), "must be like https"),
+        (clean.replace("admin.crt", "v1.crt"), "version 1"),
+        (clean.replace("ca.crt", "api.crt"), "cannot be that certificate itself"),
+    ];
+
+    let mut blocks = String::new();
+    for (number, content) in
+        working.iter().chain(failing.iter().map(|(content, _)| content)).enumerate()
+    {
+        let file = cluster.file(&format!("config-{number}"));
+        std::fs::write(&file, content)?;
+        blocks += &format!(
+            r#"source "kubernetes" "k{number}" {{ kubeconfig = {file:?} prefix = "k{number}-" namespaces = ["default"] }} "#
+        );
+    }
+    let server = launch(&blocks)?.start()?;
+
+    for number in 0..working.len() {
+        serves(&server, &format!("k{number}-web-default"), WEB)?;
+    }
+    reports(&server, "sources", &failing.map(|(_, cause)| cause))?;
+
+    let output = server.process.output();
+    ensure!(!output.contains("panicked") && !output.contains("s3cret"), "{output}");
+    Ok(())
+}

@@ -111,6 +111,18 @@ fn two_clusters_with_equal_names_change_only_their_own_rows_and_a_removed_block_
             Ok(())
         })?;
     }
+
+    // The name `east` belongs to the first cluster, so an agent that reaches the second one by it must not read.
+    let gossip = &server.client().get_json("/v1/agent/self")?["Member"];
+    let join = format!("-retry-join={}:{}", text(&gossip["Addr"]), gossip["Port"]);
+    let misnamed = west.replace(r#""west""#, r#""east""#);
+    let agent = Launch::client()
+        .args(&["-node=other", &join, "-hcl", &misnamed])
+        .env("NO_PROXY", "*")
+        .listen()?;
+    reports(&agent, "sources", &["name belongs to another cluster"])?;
+    agent.stop()?;
+
     configure(&launch, &west)?;
     Cli::of(server.http).output(&["reload"])?;
     serves(&server, "web-default", BOTH)?;

@@ -75,7 +75,7 @@ fn converge(server: &Server) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn services_follow_the_catalog_without_a_loop_and_foreign_objects_stay() -> Result<()> {
-    let (cluster, sink) = cluster_with("")?;
+    let (cluster, sink) = cluster_with(r#"delete_after = "0s""#)?;
     let foreign = cluster.post(&path_of("services", "out"), &service("taken"))?;
     run_pods(&cluster, "web", &[1])?;
     let launch = launch(&format!(
@@ -136,7 +136,9 @@ fn services_follow_the_catalog_without_a_loop_and_foreign_objects_stay() -> Resu
     );
 
     server.client().put_ok("/v1/catalog/deregister", r#"{"Node":"m1"}"#)?;
-    converge(&server)?;
+    reports(&server, "sinks", &["endpoints are held", "Service many"])?;
+    ensure!(versions(&cluster)? == after);
+    Cli::of(server.http).output(&["converge", "-timeout=2m"])?;
     ensure!(
         versions(&cluster)? == [format!("taken {}", text(&foreign["metadata"]["resourceVersion"]))],
         "{:?}",
@@ -201,4 +203,98 @@ fn one_server_writes_and_another_takes_over_when_its_block_is_removed() -> Resul
     Cli::of(writers[0].http).output(&["reload"])?;
     register(&servers[0], "web", "10.2.0.2", 80)?;
     has(&cluster, "web", "10.2.0.1:80 10.2.0.2:80")
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_service_keeps_its_address_and_port_over_edits_absence_and_a_new_cluster() -> Result<()> {
+    let (cluster, sink) = cluster_with("")?;
+    let web = path_of("services/web", "out");
+    let first = launch(&sink)?.start()?;
+    register(&first, "web", "10.2.0.1", 80)?;
+    has(&cluster, "web", "10.2.0.1:80")?;
+
+    let original = cluster.get(&web)?["spec"].take();
+    let is_original = || {
+        let spec = cluster.get(&web)?["spec"].take();
+        ensure!(spec == original, "{spec}");
+        Ok(())
+    };
+
+    for edit in [
+        json!({ "type": "LoadBalancer" }),
+        json!({ "ports": [{ "name": "other", "port": 99, "protocol": "UDP" }] }),
+        json!({ "selector": { "app": "other" } }),
+    ] {
+        cluster.patch(&web, &json!({ "spec": edit }))?;
+        eventually("the repair", is_original)?;
+    }
+
+    deregister(&first, "web-10.2.0.1")?;
+    has(&cluster, "web", "")?;
+    register(&first, "web", "10.2.0.2", 81)?;
+    has(&cluster, "web", "10.2.0.2:81")?;
+    is_original()?;
+
+    let rival = launch(&sink)?.start()?;
+    register(&rival, "web", "10.9.9.9", 1)?;
+    reports(&rival, "sinks", &["another rutter cluster writes it"])?;
+    rival.kill()?;
+    first.kill()?;
+
+    let successor = launch(&sink)?.start()?;
+    reports(&successor, "sinks", &["restore a backup"])?;
+    has(&cluster, "web", "10.2.0.2:81")?;
+    register(&successor, "web", "10.2.0.3", 82)?;
+    has(&cluster, "web", "10.2.0.3:82")?;
+    is_original()?;
+
+    deregister(&successor, "web-10.2.0.3")?;
+    has(&cluster, "web", "")?;
+    cluster.kubectl(
+        "annotate -n out --overwrite service web rutter/absent-since=2001-01-01T00:00:00Z",
+    )?;
+    eventually("the deletion", || {
+        ensure!(versions(&cluster)?.is_empty());
+        Ok(())
+    })
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn services_of_older_versions_and_of_consul_k8s_are_adopted_and_no_url_hides_a_loop() -> Result<()>
+{
+    let (cluster, sink) = cluster_with("adopt_consul_k8s = true")?;
+    cluster.allow("writer", "default", &["list"])?;
+    run_pods(&cluster, "db", &[1])?;
+
+    let mut older = service("web");
+    older["metadata"]["labels"] = json!({ "rutter/sink": "out", "rutter/datacenter": "dc1" });
+    let alias = json!({
+        "metadata": { "name": "db", "labels": { "consul": "true" } },
+        "spec": { "type": "ExternalName", "externalName": "db.service.consul" },
+    });
+    let services = path_of("services", "out");
+    let existing = [cluster.post(&services, &older)?, cluster.post(&services, &alias)?];
+
+    let source = format!(
+        r#"source "kubernetes" "in" {{ url = "http://{}" add_namespace = false }}"#,
+        cluster.proxy
+    );
+    let server = launch(&format!("{sink} {source}"))?.start()?;
+    serves(&server, "db", "10.1.0.1:8080")?;
+
+    for before in existing {
+        let name = text(&before["metadata"]["name"]);
+        register(&server, name, "10.2.0.1", 80)?;
+        has(&cluster, name, "10.2.0.1:80")?;
+
+        let after = cluster.get(&format!("{services}/{name}"))?;
+        ensure!(after["metadata"]["uid"] == before["metadata"]["uid"], "{after}");
+        ensure!(
+            after["spec"]["type"] == "ClusterIP" && after["metadata"]["labels"]["consul"].is_null(),
+            "{after}"
+        );
+    }
+    Ok(())
 }

@@ -103,3 +103,46 @@ fn follows_other_types(cluster: &ControlPlane, server: &Server, web: &str) -> Re
     serves(server, "shop", "")?;
     is_current(server)
 }
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_token_limits_a_source_on_a_server_and_removes_services_only_when_enforced() -> Result<()> {
+    const POD: &str = "10.1.0.1:8080";
+    const ACL: &str = r#"acl { enabled = true default_policy = "deny" tokens { initial_management = "root" default = "root" } }"#;
+    const SECRET: &str = "0b0c0d0e-0000-4000-8000-000000000002";
+
+    let cluster = ControlPlane::start()?;
+    let block = |keys: &str| {
+        format!(r#"{ACL} source "kubernetes" "k" {{ {} {keys} }}"#, as_admin(&cluster))
+    };
+    run_pods(&cluster, "old", &[1])?;
+    let launch = launch(&block(""))?;
+    let server = launch.start()?;
+    serves(&server, "old-default", POD)?;
+
+    let cli = Cli::of(server.http);
+    cli.output(&["acl", "token", "create", "-service-identity=shop-default", "-secret", SECRET])?;
+    configure(&launch, &block(&format!("token = {SECRET:?}")))?;
+    cli.output(&["reload"])?;
+
+    run_pods(&cluster, "vault", &[1])?;
+    run_pods(&cluster, "shop", &[1])?;
+    serves(&server, "shop-default", POD)?;
+    reports(&server, "sources", &["service old-default", "service vault-default"])?;
+    serves(&server, "vault-default", "")?;
+    serves(&server, "old-default", POD)?;
+
+    configure(&launch, &block(&format!("token = {SECRET:?} enforce_permissions = true")))?;
+    cli.output(&["reload"])?;
+    serves(&server, "old-default", "")?;
+
+    // The label of consul-k8s hides no ordinary Service, and a Pod with a host name has a name in DNS.
+    cluster.kubectl("label service shop consul=true")?;
+    let endpoints =
+        json!([{ "addresses": ["10.1.0.7"], "hostname": "shop-0" }, { "addresses": ["10.1.0.8"] }]);
+    cluster
+        .patch(&path_of("endpointslices/shop", "default"), &json!({ "endpoints": endpoints }))?;
+    serves(&server, "shop-default", "10.1.0.7:8080 10.1.0.8:8080")?;
+    ensure!(server.dig("shop-0.shop-default.service.consul A")?.data() == ["10.1.0.7"]);
+    Ok(())
+}

@@ -1,0 +1,226 @@
+//! Sends the requests of all sources and sinks that reach a cluster in the same way.
+//!
+//! They share the connections, the credentials of a plug-in, and the pauses that the API server asks for.
+
+use super::failure::{Failure, MAX_RETRY_AFTER};
+use super::plugin::{PluginRun, RUN_LIMIT};
+use crate::connection::Connection;
+use http::header::{AUTHORIZATION, RETRY_AFTER};
+use http::{HeaderValue, Request, Response, StatusCode};
+use kube::client::{Body, ClientBuilder};
+use kube::{Client, Config};
+use serde_json::json;
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, SystemTime};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep_until, timeout};
+use tower::BoxError;
+use tower::util::MapRequestLayer;
+use tracing::debug;
+
+/// How long it may take to open a connection.
+const CONNECT_LIMIT: Duration = Duration::from_secs(10);
+
+/// A new handle reuses a client up to this age. The readers of all namespaces fail together, and need only one new client.
+const FRESH: Duration = Duration::from_millis(400);
+
+/// Beyond this number of clusters, those without a handle are forgotten.
+const MAX_REMEMBERED: usize = 256;
+
+/// They outlive their handles, so that neither a retry nor a reload runs a plug-in again.
+static CLUSTERS: std::sync::Mutex<Vec<Arc<Cluster>>> = std::sync::Mutex::new(Vec::new());
+
+/// An API server, with the credentials for it.
+pub struct Cluster {
+    connection: Connection,
+    state: Arc<Mutex<State>>,
+}
+
+struct State {
+    client: Option<Client>,
+    connected: Instant,
+    plugin: Option<PluginRun>,
+    /// No request is sent before this time.
+    paused_until: Instant,
+}
+
+impl Cluster {
+    /// The cluster to which a connection leads.
+    pub fn behind(connection: &Connection) -> Arc<Cluster> {
+        let mut clusters = CLUSTERS.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = clusters.iter().find(|known| known.connection == *connection) {
+            return Arc::clone(known);
+        }
+
+        if clusters.len() >= MAX_REMEMBERED {
+            clusters.retain(|cluster| Arc::strong_count(cluster) > 1);
+        }
+
+        let now = Instant::now();
+        let state = State { client: None, connected: now, plugin: None, paused_until: now };
+        let cluster = Arc::new(Cluster {
+            connection: connection.clone(),
+            state: Arc::new(Mutex::new(state)),
+        });
+        clusters.push(Arc::clone(&cluster));
+
+        cluster
+    }
+
+    /// A client that passes its requests to the shared one. So it goes on working when the credentials are replaced.
+    pub async fn handle(self: Arc<Self>) -> Result<Client, Failure> {
+        let shared = self.shared_client(FRESH).await?;
+        let service = tower::service_fn(move |request| Arc::clone(&self).send(request));
+
+        Ok(Client::new(service, shared.default_namespace()))
+    }
+
+    async fn send(self: Arc<Self>, request: Request<Body>) -> Result<Response<Body>, BoxError> {
+        let paused_until = self.state.lock().await.paused_until;
+        if Instant::now() < paused_until {
+            sleep_until(paused_until).await;
+        }
+
+        let client = self.shared_client(Duration::MAX).await?;
+        let sent = Instant::now();
+        let response = client.send(request).await?;
+
+        if let Some(pause) = requested_pause(&response) {
+            debug!(status = %response.status(), ?pause, "API server asks for a pause");
+            let mut state = self.state.lock().await;
+            state.paused_until = state.paused_until.max(Instant::now() + pause);
+        }
+
+        if response.status() == StatusCode::UNAUTHORIZED
+            && let Some(plugin) = &mut self.state.lock().await.plugin
+        {
+            plugin.note_refusal(sent);
+        }
+
+        Ok(response)
+    }
+
+    /// The shared client. It is replaced first if it is older than `max_age`, or if its credentials have expired.
+    async fn shared_client(&self, max_age: Duration) -> Result<Client, Failure> {
+        let mut state = Arc::clone(&self.state).lock_owned().await;
+
+        let has_expired = state.plugin.as_ref().is_some_and(PluginRun::has_expired);
+        if let Some(client) = &state.client
+            && !has_expired
+            && state.connected.elapsed() <= max_age
+        {
+            return Ok(client.clone());
+        }
+
+        // In a task of its own, a slow plug-in reaches its end even if the request that needed it has timed out.
+        let connection = self.connection.clone();
+        let connecting = tokio::spawn(async move { state.connect(connection).await });
+        connecting.await.map_err(|error| Failure::of(&error))?
+    }
+}
+
+impl State {
+    async fn connect(&mut self, connection: Connection) -> Result<Client, Failure> {
+        let mut config = blocking(move || connection.config()).await?;
+
+        // As in kubectl, credentials in the file come before those of a plug-in.
+        let user = &mut config.auth_info;
+        let has_credentials =
+            user.token.is_some() || user.token_file.is_some() || user.password.is_some();
+        let last_run = self.plugin.take();
+        if let Some(plugin) = user.exec.take()
+            && !has_credentials
+        {
+            // If the plug-in fails, requests must report that instead of using the old credentials.
+            self.client = None;
+
+            let run = PluginRun::renew(last_run, &plugin).await;
+            self.plugin.insert(run).apply_to(user)?;
+        }
+
+        let client = blocking(move || build(config)).await?;
+        self.client = Some(client.clone());
+        self.connected = Instant::now();
+
+        Ok(client)
+    }
+}
+
+/// Runs a step that reads files, or runs the command of an `auth-provider`.
+async fn blocking<T: Send + 'static>(
+    step: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+) -> Result<T, Failure> {
+    match timeout(RUN_LIMIT, tokio::task::spawn_blocking(step)).await {
+        Ok(ended) => ended.map_err(|error| Failure::of(&error))?,
+        Err(_) => Err(Failure::new(format!("the credentials were not read within {RUN_LIMIT:?}"))),
+    }
+}
+
+/// The time that an overloaded server names in `Retry-After`, as seconds or as a date.
+fn requested_pause(response: &Response<Body>) -> Option<Duration> {
+    let status = response.status();
+    if status != StatusCode::TOO_MANY_REQUESTS && !status.is_server_error() {
+        return None;
+    }
+
+    let text = response.headers().get(RETRY_AFTER)?.to_str().ok()?;
+    let pause = match text.parse() {
+        Ok(seconds) => Duration::from_secs(seconds),
+        Err(_) => httpdate::parse_http_date(text).ok()?.duration_since(SystemTime::now()).ok()?,
+    };
+
+    Some(pause.min(MAX_RETRY_AFTER))
+}
+
+fn build(mut config: Config) -> Result<Client, Failure> {
+    config.connect_timeout = Some(CONNECT_LIMIT);
+    config.default_retry = false;
+
+    // The library would keep the token of a file for a minute, and panics at a token that is no valid header.
+    let user = json!(config.auth_info);
+    let provider = &user["auth-provider"]["config"];
+    let token = user["token"].as_str().or(provider["id-token"].as_str());
+    let file = config.auth_info.token_file.take();
+    let mut header = match (&file, token) {
+        (Some(path), _) => bearer_in_file(path)?,
+        (None, Some(token)) => {
+            bearer(token).map_err(|why| Failure::new(format!("the token: {why}")))?
+        }
+        (None, None) => return Ok(Client::try_from(config)?),
+    };
+    config.auth_info.token = None;
+
+    let authorize = move |mut request: Request<Body>| {
+        // While the file is being replaced, the last token is used.
+        if let Some(Ok(newest)) = file.as_deref().map(bearer_in_file) {
+            header = newest;
+        }
+
+        request.headers_mut().insert(AUTHORIZATION, header.clone());
+        request
+    };
+
+    Ok(ClientBuilder::try_from(config)?.with_layer(&MapRequestLayer::new(authorize)).build())
+}
+
+fn bearer_in_file(path: &str) -> Result<HeaderValue, Failure> {
+    let wrong = |why: &dyn std::fmt::Display| Failure::new(format!("the token in {path}: {why}"));
+
+    let bytes = std::fs::read(path).map_err(|error| wrong(&error))?;
+    let text = gocompat::text::decode(bytes).map_err(|error| wrong(&error))?;
+
+    bearer(&text).map_err(|why| wrong(&why))
+}
+
+fn bearer(token: &str) -> Result<HeaderValue, &'static str> {
+    let token = token.trim();
+    if token.is_empty() {
+        return Err("it is empty");
+    }
+
+    let mut header =
+        HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| "it is not one line")?;
+    header.set_sensitive(true);
+
+    Ok(header)
+}

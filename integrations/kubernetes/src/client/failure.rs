@@ -1,0 +1,112 @@
+//! Turns the errors of a client into text without secrets.
+
+use kube::client::RustlsTlsError;
+use std::error::Error;
+use std::time::Duration;
+
+/// The longest wait that the API server can request.
+pub const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
+
+/// The most characters of an error that are shown.
+const MAX_SHOWN: usize = 600;
+
+/// Why a call has failed.
+#[derive(Debug, Clone, Default)]
+pub struct Failure {
+    pub text: String,
+    /// The HTTP status, if the API server has responded.
+    pub status: Option<u16>,
+    /// How long it does not want to be called.
+    pub retry_after: Duration,
+}
+
+impl Failure {
+    /// A failure without a response.
+    pub fn new(text: impl Into<String>) -> Failure {
+        Failure { text: text.into().chars().take(MAX_SHOWN).collect(), ..Failure::default() }
+    }
+
+    /// A call that has taken longer than this.
+    pub fn late(limit: Duration) -> Failure {
+        Failure::new(format!("no response within {} s", limit.as_secs()))
+    }
+
+    /// The first line of an error and of each of its causes. Further lines may quote a file with secrets.
+    pub(super) fn of(error: &(dyn Error + 'static)) -> Failure {
+        let mut text = String::new();
+        let mut remedy = None;
+
+        for cause in std::iter::successors(Some(error), |error| cause_of(*error)) {
+            // The library wraps the errors of our own layer.
+            if let Some(own) = cause.downcast_ref::<Failure>() {
+                return own.clone();
+            }
+
+            let line = cause.to_string().lines().next().unwrap_or_default().to_owned();
+            if !text.contains(&line) {
+                text = if text.is_empty() { line } else { format!("{text}: {line}") };
+            }
+            remedy = remedy.or(remedy_for_certificate(cause));
+        }
+
+        match remedy {
+            Some(remedy) => Failure::new(format!("{remedy} ({text})")),
+            None => Failure::new(text),
+        }
+    }
+}
+
+/// Like `source`, which however skips the error that an I/O error wraps.
+fn cause_of<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e (dyn Error + 'static)> {
+    match error.downcast_ref::<std::io::Error>() {
+        Some(wrapper) => Some(wrapper.get_ref()?),
+        None => error.source(),
+    }
+}
+
+/// Explains the certificates that kubectl accepts and rustls does not.
+fn remedy_for_certificate(error: &(dyn Error + 'static)) -> Option<&'static str> {
+    use rustls::CertificateError::{Other, UnknownIssuer};
+    use rustls::Error::InvalidCertificate;
+
+    if let Some(RustlsTlsError::InvalidPrivateKey(InvalidCertificate(_))) = error.downcast_ref() {
+        return Some(
+            "the client certificate is damaged or of X.509 version 1; issue one of version 3, for example with the \
+             extension extendedKeyUsage=clientAuth",
+        );
+    }
+
+    if let Some(InvalidCertificate(UnknownIssuer | Other(_))) = error.downcast_ref() {
+        return Some(
+            "the certificate authority must be the one that has issued the API server's certificate, and cannot be that \
+             certificate itself",
+        );
+    }
+
+    None
+}
+
+impl std::fmt::Display for Failure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl Error for Failure {}
+
+impl From<kube::Error> for Failure {
+    fn from(error: kube::Error) -> Failure {
+        let kube::Error::Api(status) = error else { return Failure::of(&error) };
+        let advice = match status.code {
+            401 => "; the token or certificate is wrong or has expired",
+            410 => "; all objects are listed again",
+            _ => "",
+        };
+        let seconds = status.details.as_ref().map_or(0, |it| it.retry_after_seconds);
+        Failure {
+            status: Some(status.code),
+            retry_after: MAX_RETRY_AFTER.min(Duration::from_secs(seconds.into())),
+            ..Failure::new(format!("status {}: {}{advice}", status.code, status.message.trim()))
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Keeps a lease among the nodes that reach the same system (decision 0054).
+//!
+//! Two Kubernetes clusters may each run an agent with the same block. Without this rule, the second agent would take the
+//! lease while the first restarts, and replace the instances of the first cluster by its own.
+
+use catalog::Lease;
+use model::NodeName;
+use rutter_core::{Diagnostic, Job, SystemIdentity};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+/// How often a node checks whether its system was replaced.
+const CHECK_PERIOD: Duration = Duration::from_secs(30);
+
+/// How often it tries to reach a system that has never responded.
+const RETRY_PERIOD: Duration = Duration::from_secs(2);
+
+/// Publishes which system a job reaches, and never returns. The last known identity outlives an outage.
+pub(super) async fn follow(job: &dyn Job, latest: &watch::Sender<Option<SystemIdentity>>) {
+    let mut has_responded = false;
+
+    loop {
+        let identity = job.identify().await;
+        let responds = !matches!(identity, SystemIdentity::Unreachable(_));
+
+        if responds || !has_responded {
+            latest.send_replace(Some(identity));
+        }
+        has_responded |= responds;
+
+        sleep(if has_responded { CHECK_PERIOD } else { RETRY_PERIOD }).await;
+    }
+}
+
+/// Why a node that reaches this system must leave a lease alone.
+pub(super) fn obstacle(
+    lease: &Lease,
+    node: &NodeName,
+    reached: Option<&SystemIdentity>,
+) -> Option<Diagnostic> {
+    let expected = lease.system()?;
+    let holder = lease.holder.as_ref()?;
+
+    // If the holder itself reaches another system now, that system was rebuilt or the block was changed.
+    if lease.names(node) {
+        return None;
+    }
+
+    let unidentified = |why: &str| Diagnostic {
+        cause: "cluster cannot be identified",
+        detail: format!("this node cannot take over from {holder}: {why}"),
+    };
+
+    match reached {
+        Some(SystemIdentity::Anonymous) => None,
+        Some(SystemIdentity::Known(system)) if *system == expected => None,
+        Some(SystemIdentity::Known(_)) => Some(Diagnostic {
+            cause: "name belongs to another cluster",
+            detail: format!(
+                "{holder} has a block with this name for another cluster, so this block does nothing; rename it, or, if \
+                 that cluster is gone for good, free the name with `rutter sources remove` or `rutter sinks remove`"
+            ),
+        }),
+        Some(SystemIdentity::Unreachable(why)) => Some(unidentified(why)),
+        None => Some(unidentified("the first request has no response yet")),
+    }
+}

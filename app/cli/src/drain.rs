@@ -15,6 +15,9 @@ use tokio::time::Instant;
 /// How long one request waits for a change.
 const ROUND: Duration = Duration::from_secs(30);
 
+/// The pause after a check has failed, before it is run again.
+const RECHECK_PAUSE: Duration = Duration::from_secs(1);
+
 /// How long a person has to cancel the draining of the last instance. A question would block a script on a terminal.
 const GRACE: Duration = Duration::from_secs(10);
 
@@ -33,9 +36,9 @@ pub struct Drain {
     #[arg(value_name = "SERVICE@NODE")]
     name: String,
     /// Put the instances back into use
-    #[arg(long, conflicts_with_all = ["wait", "reason"])]
+    #[arg(long, conflicts_with = "reason")]
     undo: bool,
-    /// Wait until nothing uses the instances any more
+    /// Wait until nothing uses the instances any more; with -undo, until new results of their checks pass
     #[arg(long)]
     wait: bool,
     /// Do not warn or pause before the last instance of a service
@@ -56,6 +59,10 @@ impl Drain {
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
         let path = path("/v1/rutter/drain/", &self.name);
+        if self.undo && self.wait {
+            return self.undo_when_passing(&client, &path).await;
+        }
+
         if !self.undo && !self.force {
             warn_before_the_last(&client, &path).await;
         }
@@ -67,6 +74,33 @@ impl Drain {
             output::print(&state(instance));
         }
         if self.wait { self.wait(&client, &path).await } else { Ok(()) }
+    }
+
+    /// Has the agent run the checks of the instances until they pass. The agent then ends the draining.
+    async fn undo_when_passing(&self, client: &Client, path: &str) -> Outcome {
+        let ends = Instant::now() + self.timeout;
+
+        loop {
+            let left = ends.saturating_duration_since(Instant::now());
+            let query = Query::new().blocking("passing", true, left.max(RECHECK_PAUSE));
+            let response = client.request(Method::DELETE, path, &query, "").await;
+            let found = response.and_then(|response| response.json()).map_err(status::reason)?;
+
+            let instances = items(&found["Instances"]);
+            if instances.iter().all(|instance| instance["IsDraining"] == false) {
+                instances.iter().for_each(|instance| output::print(&state(instance)));
+                return Ok(());
+            }
+
+            if Instant::now() >= ends {
+                let Drain { name, timeout, .. } = self;
+                let text = format!(
+                    "The checks of {name} have not passed within {timeout:?}, so it is still draining"
+                );
+                return Err(Failure { text, code: status::HAS_COMPLAINTS });
+            }
+            tokio::time::sleep(RECHECK_PAUSE).await;
+        }
     }
 
     /// Prints what still uses the instances whenever that changes, until nothing does.

@@ -24,6 +24,11 @@ pub trait Names: Send + Sync {
         true
     }
 
+    /// Whether a response that lacks records has the TC bit, so that clients repeat their query over TCP.
+    fn marks_truncation(&self) -> bool {
+        false
+    }
+
     /// Whether DNS is on port 53, where programs use it as their name server, and refuses the names outside its zones.
     fn refuses_names_on_port_53(&self) -> bool {
         false

@@ -93,6 +93,14 @@ pub trait Registrar: Send + Sync {
         output: String,
     ) -> BoxFuture<'_, Result<(), RegisterError>>;
 
+    /// Waits for a result of a check that is newer than this call: its probe runs at once, or its next report counts. The
+    /// result is that of the probe itself, whatever the check's thresholds make of it.
+    ///
+    /// Returns `None` if the check has neither a probe nor a TTL. A report may never come, so callers need a timeout.
+    fn fresh_result(&self, _id: CheckId) -> BoxFuture<'_, Option<Status>> {
+        Box::pin(std::future::ready(None))
+    }
+
     /// The instances registered on this node, by ID.
     fn instances(&self) -> Vec<Instance>;
 

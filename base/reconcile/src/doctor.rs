@@ -4,8 +4,10 @@
 //! are in the HTTP API, which has both.
 
 mod merges;
+mod symptoms;
 
 pub use merges::{can_merge, merges};
+pub use symptoms::Symptom;
 
 use catalog::timeline::{Subject, Version};
 use catalog::{Authorizer, Held, Interest, Offer, View};
@@ -226,6 +228,9 @@ fn checks(view: &View, tenant: Tenant, rights: &Authorizer, now: Timestamp) -> H
                 check.status
             );
             Finding::new("check", text, "register it with the agent of its node")
+        } else if Symptom::of(check) == Some(Symptom::MalformedTarget) {
+            let text = format!("check {id:?} can never pass: {}", check.output);
+            Finding::new("check", text, Symptom::MalformedTarget.remedy())
         } else if is_critical && is_without_result(check) {
             let text =
                 format!("check {id:?} has had no result since it was registered, and is critical");

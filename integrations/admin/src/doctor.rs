@@ -165,9 +165,15 @@ fn size(names: &dyn Names, view: &View, name: &str) -> Option<Finding> {
         "the DNS response is too large: of {served} instances, SRV has {} over UDP and {by_tcp} over TCP ({reason})",
         by_udp.records
     );
-    let advice =
-        "clients that need all instances must use HTTP, or TCP with dns_config.enable_truncate";
-    (by_udp.records < by_tcp).then(|| Finding::new("answer-size", text, advice))
+
+    if !names.marks_truncation() {
+        let advice =
+            "set dns_config.enable_truncate, so that clients get the other instances over TCP";
+        return (by_udp.records < by_tcp).then(|| Finding::new("answer-size", text, advice));
+    }
+
+    let advice = "clients that need all instances must use HTTP";
+    (by_tcp < served).then(|| Finding::new("answer-size", text, advice).note_if(true))
 }
 
 /// A finding of the cluster's list, unless `doctor` has a more detailed one for the same fault.

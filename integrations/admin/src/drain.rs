@@ -3,6 +3,8 @@
 //! `PUT` writes the check that drains them (`catalog/drain`) and `DELETE` removes it. `GET` says what still uses them, and
 //! can wait for a change: connections of sinks, and DNS responses that clients may have kept.
 
+mod recheck;
+
 use super::leases;
 use super::response::seconds;
 use catalog::why::{Judge, Terms, nearest};
@@ -75,8 +77,23 @@ pub async fn begin(call: Call) -> Result<Answer, Problem> {
     .await
 }
 
-/// `DELETE`: puts the instances back into use.
+/// `DELETE`: puts the instances back into use. With `passing`, they go on draining unless new results of their checks pass.
 pub async fn end(call: Call) -> Result<Answer, Problem> {
+    let (_, wait) = params::index_and_wait(&call.query)?;
+    let limit = wait.unwrap_or(recheck::DEFAULT_LIMIT).min(call.context.settings.max_query_time);
+
+    let view = with_writable_subject(&call).await?;
+    let draining =
+        subject(&call, &view)?.into_iter().filter(|row| view.is_draining(Tenant::DEFAULT, row));
+    let draining: Vec<Instance> = draining.map(|row| row.claim.clone()).collect();
+    drop(view);
+
+    if !params::passing(&call.query)? {
+        recheck::run_probes(&call, &draining, limit).await;
+    } else if !recheck::all_pass(&call, &draining, limit).await? {
+        return state(&call).await;
+    }
+
     // An instance may be drained by the check of another row for the same task.
     let remove =
         |check: &Arc<Row<Check>>| Command::RemoveCheck(check.node.clone(), check.id.clone());
@@ -89,6 +106,11 @@ async fn change(
     commands: impl Fn(&View, &Instance) -> Vec<Command>,
 ) -> Result<Answer, Problem> {
     write_for_subject(call, commands).await?;
+    state(call).await
+}
+
+/// The response that says which of the instances are draining now.
+async fn state(call: &Call) -> Result<Answer, Problem> {
     let view = with_subject(call, call.here().reader.view()).await?;
     Ok(answer(&view, &subject(call, &view)?, Vec::new()))
 }
@@ -98,20 +120,28 @@ pub(super) async fn write_for_subject(
     call: &Call,
     mut commands: impl FnMut(&View, &Instance) -> Vec<Command>,
 ) -> Result<(), Problem> {
-    let access = call.here();
+    let view = with_writable_subject(call).await?;
+
+    let commands: Vec<Command> =
+        subject(call, &view)?.iter().flat_map(|row| commands(&view, row)).collect();
+    if !commands.is_empty() {
+        call.write(call.here(), &view.authorizer(&call.token), commands, "").await?;
+    }
+    Ok(())
+}
+
+/// The newest view, if the token may write all instances that the request means.
+async fn with_writable_subject(call: &Call) -> Result<View, Problem> {
     // The instance may just have been registered at another server.
-    let view = with_subject(call, access.reader.current(Consistency::Default).await?).await?;
+    let view = with_subject(call, call.here().reader.current(Consistency::Default).await?).await?;
+
     let authorizer = view.authorizer(&call.token);
-    let subject = subject(call, &view)?;
-    for row in &subject {
+    for row in subject(call, &view)? {
         let service = row.service.as_str();
         Problem::unless(authorizer.service_write(service), "service:write", service)?;
     }
-    let commands: Vec<Command> = subject.iter().flat_map(|row| commands(&view, row)).collect();
-    if !commands.is_empty() {
-        call.write(access, &authorizer, commands, "").await?;
-    }
-    Ok(())
+
+    Ok(view)
 }
 
 /// A view that holds the node of the request. On a client agent, DNS also knows its services then.

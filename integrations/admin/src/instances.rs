@@ -5,13 +5,12 @@
 
 use crate::response::{of_view, shortened};
 use crate::why::types::TraceShape;
-use catalog::why::{Cause, Causes, Judge, Terms};
+use catalog::why::{Cause, Judge, Terms};
 use catalog::{Health, Interest, NodeKey, Offer, ServiceKey};
 use consul_api::catalog::{datacenter, may_read};
 use consul_api::params;
 use consul_api::types::{BareCheck, NodeService, NodeShape};
-use model::{Check, Folded, InstanceId, NodeName, Row, ServiceName};
-use rutter_core::NameQuestion;
+use model::{Check, Folded, NodeName, Row, ServiceName};
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{ReadInput, ReadOutput};
 use serde::Serialize;
@@ -27,9 +26,6 @@ const MAX_CHECKS: usize = 200;
 
 /// The longest output of a check in a row.
 const MAX_OUTPUT: usize = 160;
-
-/// The record type that DNS is queried for.
-const SRV: u16 = 33;
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -56,7 +52,7 @@ struct RowShape<'v> {
     owner: &'v str,
     /// The numbers of passing, warning and critical checks, with those of the node.
     checks: [usize; 3],
-    /// The first cause for which DNS or HTTP withholds it.
+    /// The first cause for which all agents withhold it.
     #[serde(skip_serializing_if = "Option::is_none")]
     withheld: Option<Withheld>,
     #[serde(skip_serializing_if = "Value::is_null")]
@@ -78,11 +74,6 @@ impl Withheld {
             cause.check().map(|it| if it.output.is_empty() { &it.notes } else { &it.output });
         let output = output.map(|text| shortened(text, MAX_OUTPUT)).unwrap_or_default();
         Withheld { name: cause.name(), text: cause.to_string(), output }
-    }
-
-    /// For an instance of which DNS reports no cause.
-    fn not_in_dns() -> Withheld {
-        Withheld { name: "dns", text: "DNS does not return it".to_owned(), output: String::new() }
     }
 }
 
@@ -141,34 +132,19 @@ fn judged<'v>(
         None => view.service(key)?,
     };
     offers.retain(|offer| may_read(input, offer));
-    let dns = input.call.names().map(|names| {
-        let name = names.of_service(key.service.as_str(), tag);
-        let answer = name.and_then(|name| {
-            let (name, edns, client) = (name.as_str(), None, None);
-            let question = NameQuestion { name, qtype: SRV, edns, tcp: true, passing, on, client };
-            names.explain(view, &question)
-        });
-        let listed = answer.into_iter().flat_map(|answer| answer.instances);
-        let keyed =
-            |(node, id, causes): (NodeName, InstanceId, Causes)| ((node.fold(), id.fold()), causes);
-        listed.map(keyed).collect::<BTreeMap<_, _>>()
-    });
-    let judge = |terms| Judge::new(terms, view, key.tenant);
-    let http = judge(params::terms(passing, tag.into_iter().map(Folded::new).collect()));
-    // DNS keeps the causes of only its first withheld instances.
-    let [lenient, strict] = [false, true].map(|passing| judge(Terms::dns(passing)));
+
+    // This agent's DNS has no say: its token and its settings are its own, but health is the same everywhere.
+    let by_health = Judge::new(Terms::dns(passing), view, key.tenant);
+    let by_query = Judge::new(
+        params::terms(passing, tag.into_iter().map(Folded::new).collect()),
+        view,
+        key.tenant,
+    );
+
     let with_cause = |offer: Offer<'v>| {
-        let row = offer.instance;
-        let by = |judge: &Judge| judge.judge(row).err().map(|cause| Withheld::of(&cause));
-        let withheld = match dns.as_ref().map(|dns| dns.get(&(row.node.fold(), row.id.fold()))) {
-            None => by(&http),
-            Some(None) => by(&lenient).or_else(|| Some(Withheld::not_in_dns())),
-            Some(Some(causes)) if causes.is_empty() => by(&http),
-            Some(Some(causes)) => (causes.first.first().map(Withheld::of))
-                .or_else(|| [&lenient, &http, &strict].into_iter().find_map(by))
-                .or_else(|| Some(Withheld::not_in_dns())),
-        };
-        (offer, withheld)
+        let cause =
+            [&by_health, &by_query].into_iter().find_map(|judge| judge.judge(offer.instance).err());
+        (offer, cause.as_deref().map(Withheld::of))
     };
     Ok(offers.into_iter().map(with_cause).collect())
 }

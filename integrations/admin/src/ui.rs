@@ -8,6 +8,7 @@ use consul_api::error;
 use http::header::{self, HeaderValue};
 use http::request::Parts;
 use http::{Method, StatusCode};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rutter_http::answer::{Answer, Content};
 use rutter_http::problem::Problem;
 
@@ -67,7 +68,10 @@ pub fn file(page: &str, head: &Parts) -> Answer {
         _ => "text/javascript; charset=utf-8",
     };
     let bytes = match *name {
-        "index.html" => text.replace("{version}", env!("CARGO_PKG_VERSION")).into(),
+        "index.html" => {
+            let path = utf8_percent_encode(page, NON_ALPHANUMERIC).to_string();
+            text.replace("{version}", env!("CARGO_PKG_VERSION")).replace("{path}", &path).into()
+        }
         _ => Bytes::from_static(text.as_bytes()),
     };
     Answer::new(StatusCode::OK, Content::Typed(kind, bytes))

@@ -32,8 +32,11 @@ pub fn checks(call: &Call) -> Vec<Check> {
     for row in of_sources(call, &view) {
         all.extend(view.instance_checks(&node(call).instance(&row.id)).map(|it| it.claim.clone()));
     }
+    all.extend(super::maintenance::begun_elsewhere(call));
+
     if all.len() > registered {
         all.sort_by_cached_key(|it| it.id.fold());
+        all.dedup_by_key(|it| it.id.fold());
     }
     all
 }

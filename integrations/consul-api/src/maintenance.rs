@@ -6,7 +6,7 @@
 use super::{local_rows, permissions};
 use catalog::Command;
 use gocompat::{number, quote};
-use model::{Check, CheckDetails, CheckId, Status, Text};
+use model::{Check, CheckDetails, CheckId, Owner, Status, Text};
 use rutter_core::RegisterError;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
@@ -74,6 +74,11 @@ async fn set(call: &Call, enable: bool, check: Check) -> Result<Answer, Problem>
     if local_rows::of_source(call, &check.instance).is_some() {
         return set_in_catalog(call, enable, check).await;
     }
+
+    let is_in_catalog =
+        begun_elsewhere(call).iter().any(|other| other.id.fold() == check.id.fold());
+    let removal = Command::RemoveCheck(check.node.clone(), check.id.clone());
+
     let registrar = &call.context.registrar;
     match (enable, registrar.check(&check.id).is_some()) {
         (true, false) => {
@@ -86,7 +91,25 @@ async fn set(call: &Call, enable: bool, check: Check) -> Result<Answer, Problem>
         },
         _ => {}
     }
+
+    if !enable && is_in_catalog {
+        call.write(call.here(), &call.authorizer(), vec![removal], "").await?;
+    }
     Ok(Answer::empty())
+}
+
+/// The maintenance of this node and its instances that was begun in the catalog, for example on another node's web page.
+pub fn begun_elsewhere(call: &Call) -> Vec<Check> {
+    let view = call.here().reader.view();
+    let on_node =
+        view.checks_on(&local_rows::node(call)).map(|found| found.value).unwrap_or_default();
+
+    let is_maintenance = |id: &str| id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE);
+    let found = on_node
+        .into_iter()
+        .filter(|row| is_maintenance(row.id.as_str()) && row.owner == Owner::http());
+
+    found.map(|row| row.claim.clone()).collect()
 }
 
 /// The same for the instance of a source. The check is not the source's, so it stays until the instance is removed.

@@ -104,6 +104,8 @@ pub enum Input {
     },
     /// A check was removed.
     Forget(Folded),
+    /// A check's probe must run now. A run that has begun earlier does not count.
+    RunNow(Folded),
     /// A client reported on a TTL check.
     Reported {
         /// The check.
@@ -220,6 +222,7 @@ impl Checks {
                 self.forget(&id);
                 Vec::new()
             }
+            Input::RunNow(id) => self.run_now(id),
             Input::Reported { id, status, output } => self.reported(id, status, output, now),
             Input::Ran { id, run, status, output } => {
                 self.probe_ended(id, run, status, output, now)
@@ -266,6 +269,29 @@ impl Checks {
             run: None,
         };
         self.watched.insert(id, watched);
+    }
+
+    /// Whether the result of this run of a probe counts.
+    pub fn is_current_run(&self, id: &Folded, run: u64) -> bool {
+        self.watched.get(id).is_some_and(|watched| watched.run == Some(run))
+    }
+
+    fn run_now(&mut self, id: Folded) -> Vec<Output> {
+        let probe =
+            self.watched.get_mut(&id).filter(|watched| matches!(watched.spec.kind, Kind::Probe(_)));
+        let Some(watched) = probe else { return Vec::new() };
+
+        watched.run = None;
+        if let Some(due) = watched.due.take() {
+            self.timers.remove(&(due, id.clone()));
+        }
+        if !self.waiting.contains(&id) {
+            self.waiting.push_back(id);
+        }
+
+        let mut outputs = Vec::new();
+        self.start_waiting(&mut outputs);
+        outputs
     }
 
     fn forget(&mut self, id: &Folded) -> Option<Watched> {

@@ -74,6 +74,13 @@ pub enum Request {
         /// Receives the result.
         reply: Reply,
     },
+    /// Wait for a new result of a check.
+    FreshResult {
+        /// The check.
+        id: CheckId,
+        /// Receives the result.
+        reply: oneshot::Sender<Status>,
+    },
     /// Apply the definitions in the agent's files, which must be complete.
     ApplyFiles {
         /// The definitions.
@@ -128,6 +135,8 @@ pub struct EventLoop {
     compaction: Compaction,
     /// Callers that wait until their change is visible in the catalog, oldest first.
     waiting: VecDeque<Waiting>,
+    /// Callers that wait for a new result of a check.
+    result_waiters: Vec<observations::ResultWaiter>,
     /// Checks with a report that is not stored yet.
     reported: BTreeSet<Folded>,
     report_due: Option<Moment>,
@@ -201,6 +210,7 @@ impl EventLoop {
             storing: VecDeque::new(),
             compaction: Compaction::No,
             waiting: VecDeque::new(),
+            result_waiters: Vec::new(),
             reported: BTreeSet::new(),
             report_due: None,
             tasks: JoinSet::new(),
@@ -317,6 +327,7 @@ impl EventLoop {
             Request::Observe { id, status, output, reply } => {
                 self.observe(id, status, output, reply);
             }
+            Request::FreshResult { id, reply } => self.request_result(id.fold(), reply),
             // Only if the process is shutting down, the receiver is gone.
             Request::ApplyFiles { files, reply } => drop(reply.send(self.apply_files(&files))),
         }

@@ -343,6 +343,14 @@ impl Registrar for Handle {
         })
     }
 
+    fn fresh_result(&self, id: CheckId) -> BoxFuture<'_, Option<Status>> {
+        Box::pin(async move {
+            let (reply, result) = oneshot::channel();
+            self.reports.send(Request::FreshResult { id, reply }).await.ok()?;
+            result.await.ok()
+        })
+    }
+
     fn instances(&self) -> Vec<Instance> {
         self.published.borrow().instances().map(|(_, held)| Instance::clone(held)).collect()
     }

@@ -44,6 +44,10 @@ impl Names for Live {
         !is_foreign || self.settings.load().routes.has_recursors_for(&name)
     }
 
+    fn marks_truncation(&self) -> bool {
+        self.settings.load().sets_tc
+    }
+
     fn refuses_names_on_port_53(&self) -> bool {
         let is_on_port_53 = self.own.iter().any(|address| address.port() == 53);
         is_on_port_53 && !self.settings.load().routes.has_recursors_for_all()

@@ -99,13 +99,28 @@ enum AnyLock<'c> {
     Semaphore(Semaphore<'c>),
 }
 
+/// What has become of the program.
+enum ProgramEnd {
+    Succeeded,
+    Failed,
+    NotStarted,
+    /// It was ended because the lock was lost, or at a signal.
+    Stopped,
+}
+
 impl Lock {
     /// Acquires the lock, runs the program and releases the lock.
     pub async fn run(self) -> Outcome {
         if self.limit <= 0 {
             return Err("Lock holder limit must be positive".into());
         }
-        let Some((prefix, program @ [_, ..])) = self.arguments.split_first() else {
+
+        // The prefix has ended the flags, so a `--` after it would be taken for the program.
+        let mut arguments = self.arguments.clone();
+        if arguments.get(1).is_some_and(|argument| argument == "--") {
+            arguments.remove(1);
+        }
+        let Some((prefix, program @ [_, ..])) = arguments.split_first() else {
             return Err("Key prefix and child command must be specified".into());
         };
         if self.timeout < 0 {
@@ -188,33 +203,37 @@ impl Lock {
             }
             Ok(true) => {}
         }
-        let failed = self.run_child(session, &lock, program, shutdown).await;
+        let end = self.run_child(session, &lock, program, shutdown).await;
         if session.lease.is_over() {
             let silent = "Lock release failed: the agent does not respond";
             timeout(RELEASE_TIMEOUT, self.release(&lock)).await.map_err(|_| silent)??;
         } else {
             self.release(&lock).await?;
         }
-        match failed && self.child_exit_code {
-            true => Err(Failure::silent(2)),
-            false => Ok(()),
+
+        match end {
+            ProgramEnd::Failed | ProgramEnd::NotStarted if self.child_exit_code => {
+                Err(Failure::silent(2))
+            }
+            ProgramEnd::NotStarted => Err(Failure::silent(1)),
+            ProgramEnd::Succeeded | ProgramEnd::Failed | ProgramEnd::Stopped => Ok(()),
         }
     }
 
-    /// Runs the program, and ends it if the lock is lost. Returns whether the program failed.
+    /// Runs the program, and ends it if the lock is lost.
     async fn run_child(
         &self,
         session: &Session<'_>,
         lock: &AnyLock<'_>,
         program: &[String],
         shutdown: &mut Stop,
-    ) -> bool {
+    ) -> ProgramEnd {
         self.verbose("Starting handler");
         let mut forwarded = match Forwarded::listen() {
             Ok(forwarded) => forwarded,
             Err(error) => {
                 output::eprint(&error.text);
-                return true;
+                return ProgramEnd::NotStarted;
             }
         };
         let mut guard = start_guard();
@@ -222,7 +241,7 @@ impl Lock {
             Ok(child) => child,
             Err(error) => {
                 output::eprint(&format!("Error starting handler: {error}"));
-                return true;
+                return ProgramEnd::NotStarted;
             }
         };
         if let (Some(guard), Some(id)) = (&mut guard, child.id()) {
@@ -241,7 +260,12 @@ impl Lock {
                     output::eprint(&format!("Error running handler: {error}"));
                 }
                 self.verbose("Child terminated, releasing lock");
-                return ended.is_err();
+                return match child.try_wait().ok().flatten().and_then(|status| status.code()) {
+                    Some(0) => ProgramEnd::Succeeded,
+                    // This is how a shell says that it cannot execute or find the program.
+                    Some(126 | 127) if self.shell => ProgramEnd::NotStarted,
+                    _ => ProgramEnd::Failed,
+                };
             }
             () = lock.lost(retries) => self.verbose("Lock lost, killing child"),
             () = session.lease.over() => self.verbose("Lock lost, killing child"),
@@ -252,7 +276,7 @@ impl Lock {
             guard.report_ending().await;
         }
         self.kill(&mut child, session.lease.grace()).await;
-        false
+        ProgramEnd::Stopped
     }
 
     fn start(&self, program: &[String]) -> Result<Child, String> {

@@ -85,6 +85,16 @@ export function remember(settings) {
   history.replaceState(null, "", `${path || "#/"}${parameters.size ? "?" : ""}${parameters}`);
 }
 
+/** The URL of the agent as the browser sees it. A proxy may have put a prefix before the path at which the agent has the page. */
+function rootOfAgent() {
+  const atAgent = decodeURIComponent(document.documentElement.dataset.path ?? "");
+  const inBrowser = new URL(".", location.href).pathname;
+
+  return location.origin + (inBrowser.endsWith(atAgent) ? inBrowser.slice(0, -atAgent.length) : "");
+}
+
+export const ROOT = rootOfAgent();
+
 /** Makes the page read its view anew. */
 export const changed = () => void dispatchEvent(new Event("rutter:changed"));
 
@@ -108,7 +118,7 @@ export async function* lines(target, signal) {
   const silence = new AbortController();
   let timer = setTimeout(() => silence.abort(), TIME_LIMIT_MS);
   try {
-    const response = await fetch(target, { ...withToken(), signal: AbortSignal.any([signal, silence.signal]) });
+    const response = await fetch(ROOT + target, { ...withToken(), signal: AbortSignal.any([signal, silence.signal]) });
     const reader = response.ok && response.body?.pipeThrough(new TextDecoderStream()).getReader();
     let rest = "";
     for (let piece; reader && !(piece = await reader.read()).done;) {
@@ -134,7 +144,7 @@ export async function send(method, target, body, signal) {
   const limit = AbortSignal.timeout(TIME_LIMIT_MS);
   let response, text;
   try {
-    response = await fetch(target, { ...withToken(), method, body, signal: signal ? AbortSignal.any([signal, limit]) : limit });
+    response = await fetch(ROOT + target, { ...withToken(), method, body, signal: signal ? AbortSignal.any([signal, limit]) : limit });
     text = await response.text();
   } catch {
     throw new Failure(0, "The agent does not respond");

@@ -13,6 +13,9 @@ const [MOST_LABELS, LONGEST_TEXT] = [200, 4096];
 /** The causes that are a failing check. */
 const FAILING = /^(node_)?check(_warning)?$/;
 
+/** Whether a remedy leaves it to the check to find that the instance works again. */
+const isRepair = (/** @type {string} */ remedy) => /^wait|; then wait|^register the check again/.test(remedy);
+
 const cut = (/** @type {string} */ text) => (text.length > LONGEST_TEXT ? `${text.slice(0, LONGEST_TEXT)}…` : text);
 
 /** @type {(it: { Address: string, Port: number }) => string} */
@@ -56,7 +59,7 @@ export function causes(explained) {
   }
   // To set the status of a failing check would hide the failure, and send clients to the instance.
   const repair = { Remedy: "repair what the check reports; it is served again after the check's next success", Requests: null };
-  return [...all.values()].map((cause) => (FAILING.test(cause.Name) && !cause.Remedy.startsWith("wait") ? { ...cause, ...repair } : cause));
+  return [...all.values()].map((cause) => (FAILING.test(cause.Name) && !isRepair(cause.Remedy) ? { ...cause, ...repair } : cause));
 }
 
 /**

@@ -57,7 +57,10 @@ function causeOf(row, isOnNode) {
   if (isOfNode(row, isOnNode)) return "its node, see above";
   // The output of a node's check would be repeated for each of its instances.
   if (Withheld.Name.startsWith("node_check")) return short(Withheld.Text);
-  return short([Withheld.Text, Withheld.Output?.trim().split("\n")[0]].filter(Boolean).join(": "));
+
+  // Nomad's ids of checks are so long that they would push the output out of the cell.
+  const cause = Withheld.Text.replace(/"([^"]{20})[^"]{12,}"/, '"$1…"');
+  return short([cause, Withheld.Output?.trim().split("\n")[0]].filter(Boolean).join(": "));
 }
 
 export class InstanceTable {

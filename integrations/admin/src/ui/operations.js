@@ -34,9 +34,9 @@ function remaining(why, instances) {
   const names = served.slice(0, MOST_NAMED).map((it) => short(it.ID)).join(", ") + (served.length > MOST_NAMED ? ` and ${served.length - MOST_NAMED} more` : "");
   const out = `${names} will no longer be returned by DNS, by health queries with ?passing, or to proxies.`;
   if (why.Kind !== "service") return [out];
-  /** @type {any[]} */
-  const protocols = why.Doors;
-  const left = Math.min(...protocols.filter((it) => it.Asked).map((it) => it.Served)) - served.length;
+
+  // Withheld instances are listed first, so those that the list omits are served.
+  const left = why.Rows.filter((/** @type {any} */ it) => !it.Withheld).length + why.More - served.length;
   return [out, left > 0 ? `${counted(left, "instance")} of ${short(why.Name)} will still be served.` : `No instance of ${short(why.Name)} will be served any more.`];
 }
 

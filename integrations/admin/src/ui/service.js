@@ -1,6 +1,6 @@
 // A service or a node: the answer of `why` above tabs for its instances, its time line and more.
 
-import { Failure, changed, following, place, read, remember } from "./api.js";
+import { Failure, ROOT, changed, following, place, read, remember } from "./api.js";
 import { causes, checkList, metadata, traced } from "./details.js";
 import { badge, capital, copier, copyable, digits, facts, h, muted, notice, short, update } from "./dom.js";
 import { InstanceTable } from "./instances.js";
@@ -29,12 +29,20 @@ function notices(why) {
   ];
 }
 
-/** What a protocol returns. @type {(protocol: any) => HTMLElement} */
-function answer({ Door, Asked, Served, Instances, Reason }) {
-  const counts = Asked && badge(Served === 0 ? "critical" : Served < Instances ? "warning" : "passing", `serves ${digits(Served)} of ${digits(Instances)}`);
+/**
+ * What a protocol of this agent returns. The colour shows how many instances are `healthy`, because HTTP also returns
+ * unhealthy ones, and this agent's DNS may lack a token.
+ * @type {(protocol: any, healthy: number) => HTMLElement}
+ */
+function answer({ Door, Asked, Served, Instances, Reason }, healthy) {
+  const status = healthy === 0 ? "critical" : Math.min(healthy, Served) < Instances ? "warning" : "passing";
+  const counts = Asked && badge(status, `serves ${digits(Served)} of ${digits(Instances)}`);
+  const query = Asked && copier(Door === "dns" ? "DNS name" : "URL", Door === "dns" ? Asked.replace(/\.? \w+$/, "") : Asked.replace("GET ", ROOT));
+
   const all = Door === "http" && Asked && !Asked.includes("passing") && "with unhealthy ones";
-  const query = Asked && copier(Door === "dns" ? "DNS name" : "URL", Door === "dns" ? Asked.replace(/\.? \w+$/, "") : Asked.replace("GET ", location.origin));
-  return h("p", { key: Door }, h("b", { class: "protocol" }, Door.toUpperCase()), " ", counts, h("code", {}, short(Asked)), query, muted(Reason || all));
+  const note = [Door === "dns" && Served < healthy && "at this agent", Reason || all].filter(Boolean).join(": ");
+
+  return h("p", { key: Door }, h("b", { class: "protocol" }, Door.toUpperCase()), " ", counts, h("code", {}, short(Asked)), query, muted(note));
 }
 
 /** Panels of which one is shown. @type {(panels: Record<string, Child>, parameters: URLSearchParams, onchange: () => void) => { element: Child, shown: () => string, count: (counts: Record<string, number | undefined>) => void }} */
@@ -92,7 +100,8 @@ export function service(name, parameters) {
       const options = { at, tag: tag.value.trim() || null, passing: passing.checked };
       const [why] = await Promise.all([explain("service", name, options, signal), picture.next(isFirst, signal)]);
       update(problems, notices(why));
-      update(answers, why.Doors.map(answer));
+      const healthy = why.Rows.filter((/** @type {any} */ it) => !it.Withheld).length + why.More;
+      update(answers, why.Doors.map((/** @type {any} */ protocol) => answer(protocol, healthy)));
       panels.count({ instances: why.Rows.length + why.More });
       picture.show();
       await table.set(why, options, signal);

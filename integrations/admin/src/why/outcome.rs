@@ -144,9 +144,14 @@ impl DnsOutcomes {
                 let remedy = "register it under a name of at most 63 bytes without a dot";
                 CauseShape::plain("name", NOT_IN_DNS, remedy)
             }
-            Some(None) => {
-                let remedy = "give DNS the right to read its service and its node";
-                CauseShape::plain("unseen", "DNS has no right to read it", remedy)
+            // The instance is registered, so DNS can deny its service only because it may not read that.
+            Some(None | Some(Absence::NoSuchService)) => {
+                let remedy = "query an agent whose DNS token may read its service and its node, or set acl.tokens.dns here";
+                CauseShape::plain(
+                    "unseen",
+                    "this agent's DNS has no right to read it; other agents may serve it",
+                    remedy,
+                )
             }
             Some(Some(absence)) => {
                 let default_name = self.default_name.as_ref();

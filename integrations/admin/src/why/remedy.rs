@@ -6,6 +6,7 @@ use super::quoting::{path_segment, shell_word};
 use catalog::why::{Family, Remedy};
 use model::cloud_map::CHECK_KIND;
 use model::{Check, Owner, Row};
+use reconcile::doctor::Symptom;
 
 /// The description of a remedy.
 pub fn text(remedy: &Remedy) -> String {
@@ -36,7 +37,11 @@ pub fn text(remedy: &Remedy) -> String {
         Remedy::Follow { node, instance } => {
             format!("wait until the checks of instance {instance} on {node} pass")
         }
-        Remedy::Run(check) => run(check),
+        Remedy::Run(check) => match Symptom::of(check) {
+            Some(symptom @ Symptom::MalformedTarget) => symptom.remedy().to_owned(),
+            Some(symptom) => format!("{}; then {}", symptom.remedy(), run(check)),
+            None => run(check),
+        },
         Remedy::Source => "wait until its source reports it as running".to_owned(),
         Remedy::Tag { asked, meant: Some(meant) } => {
             format!("query the tag {meant:?}, or register it with the tag {asked:?}")

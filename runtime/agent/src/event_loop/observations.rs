@@ -9,12 +9,40 @@ use crate::probe::{self, Limits, Observation};
 use crate::time::WallTime;
 use model::{CheckId, Folded, Status};
 use std::time::Duration;
+use tokio::sync::oneshot;
 use tracing::{debug, info, warn};
 
 /// The delay until reports on TTL checks are stored, so that several are stored together.
 const REPORT_DELAY: Duration = Duration::from_millis(200);
 
+/// A caller that waits for a new result of a check.
+pub(super) struct ResultWaiter {
+    check: Folded,
+    reply: oneshot::Sender<Status>,
+}
+
 impl EventLoop {
+    /// Sends the next result of a check to `reply`, and runs its probe for that.
+    pub(super) fn request_result(&mut self, check: Folded, reply: oneshot::Sender<Status>) {
+        let kind = self.local.check(&check).map(|held| held.spec().kind);
+        if !matches!(kind, Some(Kind::Probe(_) | Kind::Ttl(_))) {
+            return;
+        }
+
+        self.result_waiters.retain(|waiter| !waiter.reply.is_closed());
+        self.result_waiters.push(ResultWaiter { check: check.clone(), reply });
+
+        let outputs = self.checks.step(Input::RunNow(check), self.now());
+        self.execute(outputs);
+    }
+
+    fn wake_result_waiters(&mut self, check: &Folded, status: &Status) {
+        for waiter in self.result_waiters.extract_if(.., |waiter| waiter.check == *check) {
+            // The caller may have given up.
+            let _ = waiter.reply.send(status.clone());
+        }
+    }
+
     /// Processes a report on a TTL check. It takes effect immediately and is stored later.
     pub(super) fn observe(&mut self, id: CheckId, status: Status, output: String, reply: Reply) {
         let folded = id.fold();
@@ -29,13 +57,14 @@ impl EventLoop {
         let output = cut_output(output, self.output_limit(&folded));
         let expires = WallTime::now() + ttl;
         let now = self.now();
-        let input = Input::Reported { id: folded.clone(), status, output };
+        let input = Input::Reported { id: folded.clone(), status: status.clone(), output };
         let mut change = None;
         for output in self.checks.step(input, now) {
             if let Output::Result { id, status, output } = output {
                 change = self.result(&id, status, output, Some(expires)).or(change);
             }
         }
+        self.wake_result_waiters(&folded, &status);
         self.reported.insert(folded);
         self.report_due.get_or_insert(now + REPORT_DELAY);
         match change {
@@ -48,8 +77,16 @@ impl EventLoop {
     pub(super) fn probe_ended(&mut self, id: Folded, run: u64, observation: Observation) {
         let now = self.now();
         let Observation { status, output } = observation;
-        let outputs = self.checks.step(Input::Ran { id, run, status, output }, now);
+        let is_current = self.checks.is_current_run(&id, run);
+
+        let outputs = self
+            .checks
+            .step(Input::Ran { id: id.clone(), run, status: status.clone(), output }, now);
         self.execute(outputs);
+
+        if is_current {
+            self.wake_result_waiters(&id, &status);
+        }
     }
 
     /// Executes the actions that the scheduler returned.

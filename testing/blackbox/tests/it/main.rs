@@ -102,6 +102,7 @@ mod release;
 mod resolver;
 mod route53;
 mod runbooks;
+mod served;
 mod servers;
 mod simulated_power_failure;
 mod sink_contract;

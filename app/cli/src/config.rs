@@ -25,7 +25,7 @@ enum Command {
     List(List),
     /// Print a config entry as JSON
     Read(Read),
-    /// Store a config entry from a file in HCL or JSON; it has no effect
+    /// Store a config entry from a file in HCL or JSON
     Write(Write),
 }
 
@@ -130,6 +130,9 @@ struct List {
     /// List only entries that match this expression; for service-defaults
     #[arg(long, value_name = "EXPRESSION")]
     filter: Option<String>,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
     #[command(flatten)]
     connection: ConnectionFlags,
 }
@@ -142,6 +145,10 @@ impl List {
             client.get_json(&path("/v1/config/", kind), &query).await.map_err(|error| {
                 format!("Error listing config entries for kind {}: {error}", gocompat::quote(kind))
             })?;
+        if self.format == output::Format::Json {
+            return output::print_json(&entries, "    ");
+        }
+
         for entry in items(&entries) {
             // The entry of the kind `mesh` has no field for its name.
             output::print(&output::cell(entry.get("Name").unwrap_or(&entry["Kind"])));

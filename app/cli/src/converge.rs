@@ -24,6 +24,9 @@ pub struct Converge {
     /// Time limit
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = status::duration)]
     timeout: Duration,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
     #[command(flatten)]
     client: ClientFlags,
 }
@@ -38,8 +41,11 @@ impl Converge {
         let found = client.get_json("/v1/rutter/converge", &query).await.map_err(status::reason)?;
         let text = describe(&found);
         if items(&found["Missing"]).is_empty() {
-            output::print(&text);
-            return Ok(());
+            return self.format.print(&found, || text);
+        }
+
+        if self.format == output::Format::Json {
+            output::print_json(&found, "    ")?;
         }
         Err(Failure { text, code: status::HAS_COMPLAINTS })
     }

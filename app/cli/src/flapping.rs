@@ -23,6 +23,9 @@ pub struct Flapping {
     /// Serve these instances again
     #[arg(long, value_name = "SERVICE@NODE")]
     release: Option<String>,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
     #[command(flatten)]
     client: ClientFlags,
 }
@@ -32,17 +35,21 @@ impl Flapping {
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
         match &self.release {
-            Some(name) => release(&client, name).await,
-            None => list(&client).await,
+            Some(name) => release(&client, name, self.format).await,
+            None => list(&client, self.format).await,
         }
     }
 }
 
-async fn list(client: &Client) -> Outcome {
+async fn list(client: &Client, format: output::Format) -> Outcome {
     let filter = format!("Name == {CHECK_NAME:?}");
     let query = Query::new().with_some("filter", Some(filter.as_str()));
     let found =
         client.get_json("/v1/health/state/critical", &query).await.map_err(status::reason)?;
+    if format == output::Format::Json {
+        return output::print_json(&found, "    ");
+    }
+
     let checks = items(&found);
     if checks.is_empty() {
         output::print("No instance is withheld because it flaps");
@@ -59,10 +66,14 @@ async fn list(client: &Client) -> Outcome {
     Ok(())
 }
 
-async fn release(client: &Client, name: &str) -> Outcome {
+async fn release(client: &Client, name: &str, format: output::Format) -> Outcome {
     let path = path("/v1/rutter/flapping/", name);
     let changed = client.request(Method::DELETE, &path, &Query::new(), "").await;
     let changed = changed.and_then(|response| response.json()).map_err(status::reason)?;
+    if format == output::Format::Json {
+        return output::print_json(&changed, "    ");
+    }
+
     for instance in items(&changed["Instances"]) {
         let state = match instance["WasWithheld"] == true {
             true => "is released",

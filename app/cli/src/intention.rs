@@ -39,15 +39,25 @@ enum Command {
     #[command(
         after_help = "Examples:\n  $ rutter intention create -replace web db\n  $ rutter intention get web db"
     )]
-    Get(Names),
+    Get(Formatted<Names>),
     /// List all intentions; the exit status is 2 if there is none
     #[command(
         after_help = "Examples:\n  $ rutter intention create -replace web db\n  $ rutter intention list"
     )]
-    List(ConnectionFlags),
+    List(Formatted<ConnectionFlags>),
     /// List the intentions that apply to a service, in the order of their precedence
     #[command(after_help = "Examples:\n  $ rutter intention match db")]
     Match(Match),
+}
+
+/// The flags of a subcommand that prints intentions.
+#[derive(Args)]
+struct Formatted<Flags: Args> {
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
+    #[command(flatten)]
+    flags: Flags,
 }
 
 #[derive(Args)]
@@ -88,6 +98,9 @@ struct Match {
     /// The service is the destination, which is the default
     #[arg(long)]
     destination: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
     #[command(flatten)]
     connection: ConnectionFlags,
     /// The name of the service
@@ -106,8 +119,8 @@ impl Intention {
             }
             Command::Create(command) => command.run().await,
             Command::Delete(names) => names.delete().await,
-            Command::Get(names) => names.get().await,
-            Command::List(connection) => list(&connection).await,
+            Command::Get(command) => command.flags.get(command.format).await,
+            Command::List(command) => list(&command.flags, command.format).await,
             Command::Match(command) => command.run().await,
         }
     }
@@ -163,7 +176,7 @@ impl Names {
         Ok(())
     }
 
-    async fn get(&self) -> Outcome {
+    async fn get(&self, format: output::Format) -> Outcome {
         let (path, query) = self.target(self.connection.query())?;
         let found = self
             .connection
@@ -179,6 +192,10 @@ impl Names {
             };
             format!("Error: Intention with {named} not found.")
         })?;
+        if format == output::Format::Json {
+            return output::print_json(&found, "    ");
+        }
+
         let fields = ["SourceName", "DestinationName", "Action", "ID", "Description"]
             .into_iter()
             .filter(|key| !text(&found[key]).is_empty());
@@ -279,15 +296,23 @@ impl Match {
         let found =
             self.connection.client()?.get_json("/v1/connect/intentions/match", &query).await;
         let found = found.map_err(|error| format!("Error matching the connection: {error}"))?;
+        if self.format == output::Format::Json {
+            return output::print_json(&found[&self.service], "    ");
+        }
+
         items(&found[&self.service]).iter().for_each(|it| output::print(&summary(it)));
         Ok(())
     }
 }
 
-async fn list(connection: &ConnectionFlags) -> Outcome {
+async fn list(connection: &ConnectionFlags, format: output::Format) -> Outcome {
     const COLUMNS: [&str; 5] = ["ID", "SourceName", "Action", "DestinationName", "Precedence"];
     let all = connection.client()?.get_json(ALL, &connection.query()).await;
     let all = all.map_err(|error| format!("Failed to retrieve the intentions list: {error}"))?;
+    if format == output::Format::Json {
+        return output::print_json(&all, "    ");
+    }
+
     if items(&all).is_empty() {
         return Err(Failure { text: "There are no intentions.".to_owned(), code: 2 });
     }

@@ -46,6 +46,9 @@ pub struct Keyring {
     /// With -list: leave out the section of the servers, WAN
     #[arg(long)]
     local_only: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
     #[command(flatten)]
     client: ClientFlags,
 }
@@ -83,16 +86,25 @@ impl Keyring {
                 output::print(&format!("==> {announcement}..."));
                 change(&client, method, key, &query).await
             }
+            None if self.format == output::Format::Json => match self.pools(&client, query).await {
+                Ok(pools) => return output::print_json(&pools, "    "),
+                Err(error) => Err(error),
+            },
             None => self.print_keys(&client, query).await,
         };
         Ok(done.map_err(|error| format!("error: {error}"))?)
     }
 
+    async fn pools(&self, client: &Client, query: Query) -> Result<Value, ClientError> {
+        client
+            .get_json(PATH, &query.with_some("local-only", self.local_only.then_some("true")))
+            .await
+    }
+
     async fn print_keys(&self, client: &Client, query: Query) -> Result<(), ClientError> {
         let (which, field) = if self.list { ("", "Keys") } else { ("primary ", "PrimaryKeys") };
         output::print(&format!("==> Gathering installed {which}encryption keys..."));
-        let query = query.with_some("local-only", self.local_only.then_some("true"));
-        let pools = client.get_json(PATH, &query).await?;
+        let pools = self.pools(client, query).await?;
         items(&pools).iter().for_each(|pool| output::print(&section(pool, field)));
         Ok(())
     }

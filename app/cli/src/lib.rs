@@ -20,6 +20,7 @@ mod event;
 mod flapping;
 mod force_leave;
 mod go_flags;
+mod help;
 mod history;
 mod import;
 mod info;
@@ -50,6 +51,7 @@ mod validate;
 mod version;
 mod watch;
 mod why;
+mod wrapper;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -88,7 +90,7 @@ enum Command {
     Catalog(catalog::Catalog),
     /// Print a shell completion script
     Completion(completion::Completion),
-    /// Store, read and delete config entries, which have no effect
+    /// Store, read and delete config entries
     Config(config::Config),
     /// Inspect and change the certificate authority of the cluster
     Connect(connect::Connect),
@@ -149,7 +151,9 @@ enum Command {
     Reload(reload::Reload),
     /// Estimate the round-trip time between two nodes
     Rtt(rtt::Rtt),
-    /// List services, or register or deregister them with the local agent
+    /// Run a program, and keep it registered meanwhile
+    Run(Box<wrapper::Run>),
+    /// List or find services, or register or deregister them with the local agent
     Services(services::Services),
     /// List the sinks that update other programs from the catalog, with their errors
     Sinks(sinks::Sinks),
@@ -207,6 +211,7 @@ impl Command {
             Command::Operator(command) => client::run(command.run()),
             Command::Reload(command) => client::run(command.run()),
             Command::Rtt(command) => client::run(command.run()),
+            Command::Run(command) => client::run(command.run()),
             Command::Services(command) => client::run(command.run()),
             Command::Sinks(command) => client::run(command.run()),
             Command::Snapshot(command) => client::run(command.run()),
@@ -273,12 +278,13 @@ fn tree(invoked_as: &str) -> clap::Command {
     // With one order for all, the help lists them by name.
     let all = Arguments::command().subcommands(added).mut_subcommands(|it| it.display_order(0));
     let all = all.mut_subcommand("import", |it| it.subcommands(importers));
-    let tree = go_flags::with_go_rules(all, name).name(name).bin_name(name);
-    tree.subcommands(
-        integration::each(|it| it.programs)
-            .filter(|_| name == "rutter")
-            .map(|it| (it.definition)().name(it.command)),
-    )
+    let mut tree = go_flags::with_go_rules(all, name).name(name).bin_name(name);
+
+    if name == "rutter" {
+        let programs = integration::each(|it| it.programs);
+        tree = tree.subcommands(programs.map(|it| (it.definition)().name(it.command)));
+    }
+    help::grouped(tree)
 }
 
 /// Runs the command if it is that of an integration.

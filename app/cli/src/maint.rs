@@ -35,6 +35,9 @@ pub struct Maint {
     /// Id of the service instance; default: the whole node
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     service: String,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
     #[command(flatten)]
     client: ClientFlags,
 }
@@ -57,7 +60,7 @@ impl Maint {
             identity.map_err(|error| format!("Error querying Consul agent: {error}"))?;
         match self.enable || self.disable {
             true => self.change(&client).await,
-            false => list(&client, &node).await,
+            false => list(&client, &node, self.format).await,
         }
     }
 
@@ -81,9 +84,16 @@ impl Maint {
     }
 }
 
-async fn list(client: &Client, node: &str) -> Outcome {
+async fn list(client: &Client, node: &str, format: output::Format) -> Outcome {
     let checks = client.get_json("/v1/agent/checks", &Query::new()).await;
     let checks = checks.map_err(|error| format!("Error getting checks: {error}"))?;
+
+    if format == output::Format::Json {
+        let all = checks.as_object().into_iter().flatten();
+        let found = all.filter(|(id, _)| *id == NODE_CHECK || id.starts_with(SERVICE_CHECK_PREFIX));
+        return output::print_json(&found.map(|(_, check)| check.clone()).collect(), "    ");
+    }
+
     for block in blocks(&checks, node) {
         output::print(&block);
     }

@@ -15,6 +15,9 @@ pub struct Rtt {
     /// Use the coordinates of servers between datacenters; nodes are named NODE.DATACENTER
     #[arg(long)]
     wan: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
     #[command(flatten)]
     client: ClientFlags,
     /// One or two nodes; the second is the agent's by default
@@ -48,6 +51,12 @@ impl Rtt {
             format!("Could not find a coordinate for node {}", gocompat::quote(node))
         })?;
         let (ms, network) = (rtt.as_secs_f64() * 1000.0, if self.wan { "WAN" } else { "LAN" });
+        let estimate =
+            serde_json::json!({ "Nodes": [first, second], "Milliseconds": ms, "Network": network });
+        if self.format == output::Format::Json {
+            return output::print_json(&estimate, "    ");
+        }
+
         output::print(&format!(
             "Estimated {first} <-> {second} rtt: {ms:.3} ms (using {network} coordinates)"
         ));

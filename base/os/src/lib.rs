@@ -10,6 +10,7 @@ mod cpu;
 pub mod disk;
 pub mod files;
 mod memory;
+pub mod orphans;
 mod program_pages;
 pub mod users;
 

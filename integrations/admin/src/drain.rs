@@ -295,7 +295,7 @@ fn dns_use(
 }
 
 /// Finds `SERVICE@NODE`, or an instance by its id, among those that the token may read. Of two rows for the same task,
-/// only the served one is used.
+/// only the served one is used. With `by-id`, the name is never that of a service.
 fn subject<'v>(call: &Call, view: &'v View) -> Result<Subject<'v>, Problem> {
     let name = call.name();
     let lacks = |part| Problem::Bad(format!("{name:?} has no {part}; use SERVICE@NODE"));
@@ -319,7 +319,7 @@ fn subject<'v>(call: &Call, view: &'v View) -> Result<Subject<'v>, Problem> {
     let wanted = Folded::new(service);
     let of_service = on_node.iter().filter(|row| row.service.fold() == wanted);
     let mut rows: Vec<_> = of_service.filter(is_served).copied().collect();
-    if rows.is_empty() {
+    if rows.is_empty() || call.query.has("by-id") {
         rows = on_node.iter().filter(|row| row.id.fold() == wanted).copied().collect();
     }
     if rows.is_empty() {

@@ -17,7 +17,7 @@ use std::time::Duration;
 /// How long a client agent waits for rows that it does not hold.
 const FETCH_LIMIT: Duration = Duration::from_secs(10);
 
-/// Returns the rows of the interests, all at one index.
+/// Returns the rows of the interests, all at one index. With `identity` it returns only the headers, and needs no leader.
 pub async fn rows(call: Call) -> Result<Answer, Problem> {
     call.requested_datacenter()?;
     let rights = call.authorizer();
@@ -27,6 +27,10 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
         "service:read",
         "",
     )?;
+    if call.query.has("identity") {
+        return Ok(with_identity(&call, Answer::empty()));
+    }
+
     let wanted = wanted(&call)?;
     for one in &wanted {
         must_read(&call, &rights, one)?;
@@ -48,18 +52,26 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
     };
     let bytes = tokio::task::spawn_blocking(move || encode_changes(&changes())).await;
     let bytes = bytes.map_err(|_| Problem::Read(rutter_core::ReadError::Stopped))?;
-    let mut answer =
-        Answer::new(StatusCode::OK, Content::Typed("application/octet-stream", bytes.into()));
-    // Templates need both, and `agent/self` needs the right to read the agent's whole configuration.
+
+    let content = Content::Typed("application/octet-stream", bytes.into());
+    Ok(with_identity(&call, Answer::new(StatusCode::OK, content)))
+}
+
+/// Adds what templates and commands must know of the agent. `agent/self` needs the right to read its whole configuration.
+fn with_identity(call: &Call, mut answer: Answer) -> Answer {
     let own = &call.context.identity;
-    for (name, value) in
-        [("x-rutter-node", own.node_name.as_str()), ("x-rutter-datacenter", &own.datacenter)]
-    {
+    let address = own.address.to_string();
+
+    for (name, value) in [
+        ("x-rutter-node", own.node_name.as_str()),
+        ("x-rutter-datacenter", &own.datacenter),
+        ("x-rutter-address", &address),
+    ] {
         if let Ok(value) = HeaderValue::from_str(value) {
             answer = answer.with(HeaderName::from_static(name), value);
         }
     }
-    Ok(answer)
+    answer
 }
 
 /// Applies the guards of the rows' own endpoints.

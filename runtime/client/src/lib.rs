@@ -203,7 +203,10 @@ impl Client {
             Ok(agent) => Ok(["NodeName", "Datacenter"]
                 .map(|key| output::text(&agent["Config"][key]).to_owned())),
             Err(error) if error.lacks_agent_read() => {
-                let rows = self.get("/v1/rutter/rows", &Query::new()).await.ok();
+                let rows = self
+                    .get("/v1/rutter/rows", &Query::new().with_flag("identity", true))
+                    .await
+                    .ok();
                 let header = |name| Some(rows.as_ref()?.header(name)?.to_owned());
                 header("x-rutter-node")
                     .zip(header("x-rutter-datacenter"))

@@ -7,6 +7,7 @@ use crate::flags::ConnectionFlags;
 use crate::output::{self, items};
 use clap::Args;
 use client::{Client, ClientError, Query, Response, path};
+use serde_json::json;
 
 /// Prints the value of a key, or lists keys.
 #[derive(Args)]
@@ -30,6 +31,9 @@ pub struct Get {
     /// Separator at which -keys cuts names off
     #[arg(long, value_name = "TEXT", default_value = "/")]
     separator: String,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
     #[command(flatten)]
     connection: ConnectionFlags,
     /// The key, or with -recurse or -keys a prefix
@@ -48,6 +52,9 @@ impl Get {
         if self.keys {
             return self.print_names(&client, &key).await;
         }
+        if self.format == output::Format::Json {
+            return self.print_json(&client, &key).await;
+        }
         if self.recurse {
             return self.print_pairs(&client, &key).await;
         }
@@ -63,6 +70,19 @@ impl Get {
         Ok(())
     }
 
+    /// Prints the rows as the agent returns them, so with their values in Base64.
+    async fn print_json(&self, client: &Client, key: &str) -> Outcome {
+        let query = self.connection.query().with_flag("recurse", self.recurse);
+        let found = client.find(&path("/v1/kv/", key), &query).await;
+        let found = found.and_then(|response| response.map(|response| response.json()).transpose());
+
+        match found.map_err(|error| format!("Error querying Consul agent: {error}"))? {
+            Some(rows) => output::print_json(&rows, "    "),
+            None if self.recurse => output::print_json(&json!([]), "    "),
+            None => Err(format!("Error! No key exists at: {key}").into()),
+        }
+    }
+
     async fn read(&self, client: &Client, key: &str) -> Result<Vec<Pair>, ClientError> {
         let found: Option<Response> =
             client.find(&path("/v1/kv/", key), &self.connection.query()).await?;
@@ -75,6 +95,10 @@ impl Get {
         let found = client.find(&path("/v1/kv/", prefix), &query).await;
         let found = found.and_then(|response| response.map(|response| response.json()).transpose());
         let found = found.map_err(|error| format!("Error querying Consul agent: {error}"))?;
+        if self.format == output::Format::Json {
+            return output::print_json(&found.unwrap_or_else(|| json!([])), "    ");
+        }
+
         let names = found.unwrap_or_default();
         for name in items(&names) {
             output::print(&output::cell(name));

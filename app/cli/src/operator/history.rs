@@ -24,6 +24,9 @@ pub struct History {
     /// Longest time
     #[arg(long, value_name = "DURATION")]
     age: Option<String>,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
     #[command(flatten)]
     client: ClientFlags,
 }
@@ -40,6 +43,10 @@ impl History {
             .fold(Query::new(), |query, (name, it)| query.with_some(name, it.as_deref()));
         let limits = client.request(method, "/v1/rutter/history-limits", &query, "").await;
         let limits = limits.and_then(|response| response.json()).map_err(status::reason)?;
+        if self.format == output::Format::Json {
+            return output::print_json(&limits, "    ");
+        }
+
         for name in ["Entries", "Bytes", "Age"] {
             output::print(&format!("{name} = {}", output::cell(&limits[name])));
         }

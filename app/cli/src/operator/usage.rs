@@ -35,6 +35,9 @@ struct Instances {
     /// Count in all datacenters
     #[arg(long)]
     all_datacenters: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
     #[command(flatten)]
     connection: ConnectionFlags,
 }
@@ -50,6 +53,10 @@ impl Usage {
             .read(&flags.connection.client()?)
             .await
             .map_err(|error| format!("Error fetching usage information: {error}"))?;
+        if flags.format == output::Format::Json {
+            return output::print_json(&serde_json::json!(usage), "    ");
+        }
+
         if !flags.connect {
             let rows = Vec::from_iter(usage.iter().map(|(name, it)| {
                 [name.clone(), cell(&it["Services"]), cell(&it["BillableServiceInstances"])]

@@ -1,12 +1,15 @@
 //! `rutter services`: lists services, and registers and deregisters them with the local agent.
 
+pub mod check_flags;
 mod deregister;
 mod files;
+mod find;
 mod list;
-mod register;
+pub mod register;
 
 use super::failure::Outcome;
 use clap::{Args, Subcommand};
+use client::{Client, Query, status};
 
 /// Lists services, or registers or deregisters them with the local agent.
 #[derive(Args)]
@@ -19,6 +22,8 @@ pub struct Services {
 enum Command {
     /// Deregister services from the local agent
     Deregister(Box<deregister::Deregister>),
+    /// Print the addresses of the healthy instances of a service
+    Find(Box<find::Find>),
     /// List the services of the datacenter, with the health of their instances
     List(Box<list::List>),
     /// Register services with the local agent
@@ -30,8 +35,27 @@ impl Services {
     pub async fn run(self) -> Outcome {
         match self.command {
             Command::Deregister(command) => command.run().await,
+            Command::Find(command) => command.run().await,
             Command::List(command) => command.run().await,
             Command::Register(command) => command.run().await,
         }
+    }
+}
+
+/// `HOST:PORT`, with brackets around an IPv6 address.
+pub fn host_and_port(host: &str, port: impl std::fmt::Display) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+/// The address at which clients find the agent's instances that have none of their own.
+pub async fn node_address(client: &Client) -> Result<String, String> {
+    // Unlike `/v1/agent/self`, this needs only the permission for some service.
+    let response = client.get("/v1/rutter/rows", &Query::new().with_flag("identity", true)).await;
+    let response =
+        response.map_err(|error| format!("Error querying the agent: {}", status::reason(error)))?;
+
+    match response.header("x-rutter-address") {
+        Some(address) => Ok(address.to_owned()),
+        None => Err("The agent is too old to name its address; use -address".to_owned()),
     }
 }

@@ -1,11 +1,12 @@
 //! `rutter services register`.
 
-use super::files;
+use super::check_flags::CheckFlags;
+use super::{files, node_address};
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
 use crate::output;
 use clap::Args;
-use client::Query;
+use client::{Client, Query};
 use serde_json::{Map, Value, json};
 use std::path::PathBuf;
 
@@ -43,6 +44,8 @@ pub struct Register {
     #[arg(long, value_name = "KIND", default_value = "", hide_default_value = true)]
     kind: String,
     #[command(flatten)]
+    checks: CheckFlags,
+    #[command(flatten)]
     connection: ConnectionFlags,
     /// Files of service definitions, in HCL or JSON
     #[arg(value_name = "FILE")]
@@ -68,7 +71,11 @@ impl Register {
             }
         };
         let client = self.connection.client()?;
-        for service in services {
+        for mut service in services {
+            if !self.checks.is_empty() {
+                service = self.with_checks(&client, service).await?;
+            }
+
             let name = files::name(&service);
             let body = Value::Object(service).to_string();
             let done = client.put("/v1/agent/service/register", &Query::new(), body).await;
@@ -78,6 +85,22 @@ impl Register {
             output::print(&format!("Registered service: {name}"));
         }
         Ok(())
+    }
+
+    /// Adds the checks that the flags describe to a definition.
+    async fn with_checks(
+        &self,
+        client: &Client,
+        service: Map<String, Value>,
+    ) -> Result<Map<String, Value>, String> {
+        let host = match service.get("address").and_then(Value::as_str) {
+            None | Some("") => node_address(client).await?,
+            Some(address) => address.to_owned(),
+        };
+        let port = service.get("port").and_then(|port| port.as_u64()?.try_into().ok());
+
+        let checks = json!(self.checks.definitions(&host, port)?);
+        Ok(files::complete(service, &Map::from_iter([("checks".to_owned(), checks)])))
     }
 
     /// The service definition that the flags describe.
@@ -99,11 +122,7 @@ impl Register {
         if !self.tag.is_empty() {
             service.insert("tags".to_owned(), json!(self.tag));
         }
-        let mut meta = Map::new();
-        for pair in &self.meta {
-            let (key, value) = parse_pair(pair, "-meta")?;
-            meta.insert(key.to_owned(), json!(value));
-        }
+        let meta = parse_meta(&self.meta)?;
         if !meta.is_empty() {
             service.insert("meta".to_owned(), Value::Object(meta));
         }
@@ -117,6 +136,16 @@ impl Register {
         }
         Ok(service)
     }
+}
+
+/// Reads the values of the flag `-meta`.
+pub fn parse_meta(pairs: &[String]) -> Result<Map<String, Value>, String> {
+    let mut meta = Map::new();
+    for pair in pairs {
+        let (key, value) = parse_pair(pair, "-meta")?;
+        meta.insert(key.to_owned(), json!(value));
+    }
+    Ok(meta)
 }
 
 fn parse_pair<'p>(pair: &'p str, flag: &str) -> Result<(&'p str, &'p str), String> {

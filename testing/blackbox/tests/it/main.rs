@@ -122,5 +122,6 @@ mod vips;
 mod web_page;
 mod why;
 mod wildcard;
+mod wrapper;
 mod xds;
 mod zookeeper;

@@ -21,6 +21,10 @@ tests:
       - {series: 'rutter_disk_reserve_bytes{job="r",instance="a"}', values: 67108864x60}
       - {series: 'rutter_snapshot_scheduled_failures_total{job="r",instance="a"}', values: 2x60}
       - {series: 'rutter_snapshot_scheduled_last_success_timestamp_seconds{job="r",instance="a"}', values: 60x60}
+      - {series: 'rutter_service_instances{job="s",service="web",status="passing"}', values: 2x60}
+      - {series: 'rutter_service_instances{job="s",service="web",status="warning"}', values: 0x60}
+      - {series: 'rutter_service_instances{job="s",service="web",status="critical"}', values: 1x60}
+      - {series: 'rutter_services_omitted{job="s"}', values: 0x60}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 55m, exp_samples: []}
   - name: RutterServersGone, also if their targets vanish with them
@@ -154,4 +158,33 @@ tests:
     promql_expr_test:
       - expr: count(ALERTS{alertname="RutterCertificateNotRenewed",alertstate="firing"})
         eval_time: 5m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterServiceDown
+    interval: 1m
+    input_series:
+      - {series: 'rutter_services_omitted{job="s"}', values: 0x20}
+      - {series: 'rutter_service_instances{job="s",service="web",status="passing"}', values: 0x20}
+      - {series: 'rutter_service_instances{job="s",service="web",status="critical"}', values: 2x20}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterServiceDown",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterServiceDegraded
+    interval: 1m
+    input_series:
+      - {series: 'rutter_services_omitted{job="s"}', values: 0x20}
+      - {series: 'rutter_service_instances{job="s",service="web",status="passing"}', values: 1x20}
+      - {series: 'rutter_service_instances{job="s",service="web",status="critical"}', values: 2x20}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterServiceDegraded",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterServiceGone
+    interval: 1m
+    input_series:
+      - {series: 'rutter_services_omitted{job="s"}', values: 0x20}
+      - {series: 'rutter_service_instances{job="s",service="web",status="passing"}', values: 1x5 stale}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterServiceGone",alertstate="firing"})
+        eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]

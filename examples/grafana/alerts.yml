@@ -124,3 +124,31 @@ groups:
         annotations:
           summary: A node has not got its next certificate from the cluster's authority.
           description: The node's log has the cause.
+      # These three need a job that scrapes /v1/rutter/service-metrics.
+      - alert: RutterServiceDown
+        expr: >-
+          max by (job, service) (rutter_service_instances{status!="critical"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The service {{ $labels.service }} has no healthy instance.
+          description: "`rutter why` shows the cause."
+      - alert: RutterServiceDegraded
+        expr: >-
+          sum by (job, service) (rutter_service_instances{status="critical"})
+          / sum by (job, service) (rutter_service_instances) >= 0.5 < 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: At least half of the instances of {{ $labels.service }} are critical.
+          description: "`rutter why` shows the causes."
+      - alert: RutterServiceGone
+        expr: >-
+          (max by (job, service) (max_over_time(rutter_service_instances{status="passing"}[1h])) > 0
+          unless on (job, service) rutter_service_instances)
+          and on (job) rutter_services_omitted == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The last instance of {{ $labels.service }} was deregistered within the last hour.
+          description: "`rutter history` shows who did that."

@@ -27,5 +27,6 @@ integrations! {
     aws
     template
     vip
+    webhook
     xds
 }

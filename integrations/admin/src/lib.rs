@@ -25,6 +25,7 @@ mod reset_time;
 mod response;
 mod rows;
 mod secure;
+mod service_metrics;
 mod sinks;
 mod sources;
 mod stream;
@@ -93,6 +94,7 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/secure", Bulk, &[(Get, act!(secure::progress))]),
     Route::new("/v1/rutter/secure/files/", Write, &[(Post, act!(secure::files))]),
     Route::new("/v1/rutter/secure/step/", Write, &[(Put, act!(secure::take))]),
+    Route::new("/v1/rutter/service-metrics", Bulk, &[(Get, wait!(service_metrics::service_metrics))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/shut-out/", Write, &[(Put, act!(agents::shut_out)), (Delete, act!(agents::admit))]),
     Route::new("/v1/rutter/sinks", Read, &[(Get, act!(sinks::sinks))]),
     Route::new("/v1/rutter/sinks/", Read, &[(Get, SINK_PAGE), (Put, SINK_PAGE), (Post, SINK_PAGE), (Delete, act!(removal::sink))]),

@@ -209,16 +209,44 @@ fn changed(view: &View, request: &Request) -> Held<BTreeSet<Folded>> {
 
 /// `[folded name, passing, warning, critical]`, and the name as it is spelled if that differs.
 fn service(view: &View, rights: &Authorizer, name: &Folded) -> Held<Option<Value>> {
+    let counts = health_counts(view, rights, name)?;
+
+    Ok(counts.map(|counts| row(name, counts.by_health.map(Value::from), counts.name)))
+}
+
+/// The instances of a service.
+pub(crate) struct HealthCounts<'v> {
+    /// The service's name, as its first instance spells it.
+    pub name: &'v str,
+    /// The numbers of passing, warning and critical instances.
+    pub by_health: [u64; 3],
+}
+
+impl HealthCounts<'_> {
+    pub fn healthy(&self) -> u64 {
+        self.by_health[Health::Passing as usize] + self.by_health[Health::Warning as usize]
+    }
+}
+
+/// Counts the instances of a service that a token may read; `None` if there is none.
+pub(crate) fn health_counts<'v>(
+    view: &'v View,
+    rights: &Authorizer,
+    name: &Folded,
+) -> Held<Option<HealthCounts<'v>>> {
     let tenant = rights.tenant();
     let offers = view.service(&ServiceKey { tenant, service: name.clone() })?;
-    let (mut counts, mut spelled) = ([0_u64; 3], None);
+
+    let mut counts = [0; 3];
+    let mut spelled = None;
     for row in offers.iter().map(|offer| offer.instance) {
         if rights.instance_read(row) && view.served_instead(tenant, row).is_none() {
             counts[view.health(tenant, row) as usize] += 1;
             spelled.get_or_insert(row.service.as_str());
         }
     }
-    Ok(spelled.map(|spelled| row(name, counts.map(Value::from), spelled)))
+
+    Ok(spelled.map(|name| HealthCounts { name, by_health: counts }))
 }
 
 /// `[folded name, address, instances, health of its own checks from 0 to 2]`, and the name as for a service.

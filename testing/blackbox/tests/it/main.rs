@@ -104,6 +104,7 @@ mod route53;
 mod runbooks;
 mod served;
 mod servers;
+mod service_alerts;
 mod simulated_power_failure;
 mod sink_contract;
 mod snapshots_under_load;

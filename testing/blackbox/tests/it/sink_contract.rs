@@ -26,7 +26,9 @@ fn every_sink_is_under_the_contract() -> Result<()> {
     let known = output.lines().find_map(|line| line.split_once("there are ")).unwrap_or_default().1;
     let words = known.split(|letter: char| !letter.is_ascii_lowercase());
     let kinds = words.filter(|word| !["", "and"].contains(word));
-    ensure!(kinds.eq(["haproxy", "kubernetes", "template", "vip"]), "{output}");
+
+    // A webhook has no endpoints that could be compared. `service_alerts` interrupts it.
+    ensure!(kinds.eq(["haproxy", "kubernetes", "template", "vip", "webhook"]), "{output}");
     Ok(())
 }
 

@@ -1,0 +1,107 @@
+//! `GET /v1/rutter/service-metrics`: the instances of each service by status, in the text format of Prometheus.
+//!
+//! They are not among the agent's own metrics, because those are not filtered by what a token may read.
+
+use crate::overview::{HealthCounts, health_counts};
+use catalog::{Interest, View};
+use http::StatusCode;
+use rutter_core::Consistency;
+use rutter_http::answer::{Answer, Content};
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{Body, ReadOutput};
+use std::fmt::{self, Write};
+
+/// The most services in a response. Each has three series.
+const MAX_SERVICES: usize = 20_000;
+
+const STATUSES: [&str; 3] = ["passing", "warning", "critical"];
+
+/// Fails without a leader, so that old counts do not pass for current ones.
+pub async fn service_metrics(call: Call) -> Result<Answer, Problem> {
+    let view = call.access()?.reader.current(Consistency::Default).await?;
+    let permissions = call.authorizer();
+    call.must_be_known(&permissions)?;
+
+    let evaluate = |view: &View| -> Result<ReadOutput, Stop> {
+        view.require(Interest::Registry(permissions.tenant()))?;
+
+        let mut services = Vec::new();
+        for key in view.service_keys(permissions.tenant())? {
+            services.extend(health_counts(view, &permissions, &key.service)?);
+        }
+
+        let text = render(services, MAX_SERVICES).expect("a string takes any text");
+        Ok(ReadOutput {
+            body: Body::Raw(text.into()),
+            index: view.index(),
+            watches: Vec::new(),
+            filtered: false,
+        })
+    };
+
+    let Body::Raw(text) = call.search(view, || None, evaluate).await?.body else {
+        unreachable!("`evaluate` returns raw bytes")
+    };
+    Ok(Answer::new(
+        StatusCode::OK,
+        Content::Typed("text/plain; version=0.0.4; charset=utf-8", text),
+    ))
+}
+
+fn render(mut services: Vec<HealthCounts<'_>>, limit: usize) -> Result<String, fmt::Error> {
+    // Beyond the limit, the services with the fewest healthy instances are kept, because alerts are about those.
+    let omitted = services.len().saturating_sub(limit);
+    if omitted > 0 {
+        services.sort_unstable_by_key(|service| (service.healthy(), service.name));
+        services.truncate(limit);
+    }
+
+    let mut text = String::new();
+    writeln!(
+        text,
+        "# HELP rutter_service_instances Instances of a service by the worst status of their checks."
+    )?;
+    writeln!(text, "# TYPE rutter_service_instances gauge")?;
+    for service in services {
+        let name = service.name.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n");
+        for (status, count) in STATUSES.iter().zip(service.by_health) {
+            writeln!(
+                text,
+                r#"rutter_service_instances{{service="{name}",status="{status}"}} {count}"#
+            )?;
+        }
+    }
+
+    writeln!(
+        text,
+        "# HELP rutter_services_omitted Services that are left out because there are too many."
+    )?;
+    writeln!(text, "# TYPE rutter_services_omitted gauge")?;
+    writeln!(text, "rutter_services_omitted {omitted}")?;
+
+    Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_keeps_a_service_that_is_down_and_its_name_stays_text() {
+        let services = vec![
+            HealthCounts { name: "a", by_health: [1, 0, 0] },
+            HealthCounts { name: "b\"\n\\", by_health: [0, 0, 2] },
+        ];
+        let text = render(services, 1).unwrap();
+
+        let samples: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
+        assert_eq!(
+            samples[2..],
+            [
+                r#"rutter_service_instances{service="b\"\n\\",status="critical"} 2"#,
+                "rutter_services_omitted 1"
+            ]
+        );
+    }
+}

@@ -1,0 +1,114 @@
+//! The gauges of services, and the webhook.
+
+use anyhow::{Context, Result, ensure};
+use blackbox::cluster::{eventually, three_on_loopback_with};
+use blackbox::commands::Cli;
+use blackbox::expect::contains;
+use blackbox::server::{Launch, Server};
+use serde_json::{Value, json};
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+
+/// A request of the webhook that has no response yet.
+struct Delivery {
+    body: Value,
+    stream: TcpStream,
+}
+
+impl Delivery {
+    /// Waits for the next request. The trial of a node on standby is a connection without one.
+    fn receive(receiver: &TcpListener) -> Result<Delivery> {
+        eventually("a request", || {
+            let (stream, _) = receiver.accept()?;
+            let mut reader = BufReader::new(&stream);
+            (&mut reader)
+                .lines()
+                .map_while(Result::ok)
+                .find(String::is_empty)
+                .context("no request")?;
+
+            let body = serde_json::Deserializer::from_reader(reader)
+                .into_iter()
+                .next()
+                .context("no body")??;
+            Ok(Delivery { body, stream })
+        })
+    }
+
+    fn respond(mut self, status: u16) -> Result<Value> {
+        self.stream
+            .write_all(format!("HTTP/1.1 {status} -\r\nContent-Length: 0\r\n\r\n").as_bytes())?;
+        Ok(self.body)
+    }
+}
+
+fn set_status(server: &Server, service: &str, status: &str) -> Result<()> {
+    let check =
+        json!({ "Name": service, "ServiceID": service, "Status": status, "Output": "disk full" });
+    let row = json!({ "Node": "m1", "Address": "10.0.0.1", "Service": { "Service": service }, "Check": check });
+
+    eventually("a leader", || {
+        server.client().put_ok("/v1/catalog/register?token=root", row.to_string())
+    })
+    .map(drop)
+}
+
+#[test]
+#[ignore = "full tier: several servers"]
+fn an_outage_is_reported_once_over_a_failing_receiver_and_a_takeover() -> Result<()> {
+    let receiver = TcpListener::bind("127.0.0.1:0")?;
+    receiver.set_nonblocking(true)?;
+    let block = format!(
+        r#"sink "webhook" "ops" {{ url = "http://{}/s3cret" delay = "0s" }}"#,
+        receiver.local_addr()?
+    );
+    let mut servers = Vec::from(three_on_loopback_with(|launch| launch.args(&["-hcl", &block]))?);
+
+    set_status(&servers[0], "web", "critical")?;
+    let hanging = Delivery::receive(&receiver)?;
+    for server in &servers {
+        Cli::of(server.http).output(&["converge"])?;
+    }
+    hanging.respond(500)?;
+
+    let down = Delivery::receive(&receiver)?.respond(200)?;
+    ensure!(down["Service"] == "web" && down["Status"] == "down", "{down}");
+    ensure!(down["Cause"] == r#"web on m1: check "web" is critical: disk full"#, "{down}");
+    eventually("the record", || servers[0].client().get_json("/v1/kv/rutter/webhook/ops/web"))?;
+
+    let has_sent = |server: &Server| server.process.output().contains("alert delivered");
+    let holder = servers
+        .remove(eventually("the log", || servers.iter().position(has_sent).context("no sender"))?);
+    ensure!(!holder.process.output().contains("s3cret"));
+    holder.stop()?;
+
+    // Services are reported in the order of their names, so a repeated alert for `web` would come first.
+    set_status(&servers[0], "zoo", "critical")?;
+    ensure!(Delivery::receive(&receiver)?.respond(200)?["Service"] == "zoo");
+
+    set_status(&servers[0], "web", "passing")?;
+    let up = Delivery::receive(&receiver)?.respond(200)?;
+    ensure!(up["Service"] == "web" && up["Status"] == "up", "{up}");
+    Ok(())
+}
+
+#[test]
+fn gauges_count_the_instances_that_a_token_may_read() -> Result<()> {
+    let acl =
+        r#"acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
+    let server = Launch::dev().args(&["-hcl", acl]).listen()?;
+    set_status(&server, "web", "critical")?;
+
+    let all = server.client().get("/v1/rutter/service-metrics?token=root")?.text();
+    contains(
+        &all,
+        &[r#"{service="web",status="passing"} 0"#, r#"{service="web",status="critical"} 1"#],
+    )?;
+
+    let anonymous = server.client().get("/v1/rutter/service-metrics")?.text();
+    ensure!(
+        anonymous.contains("rutter_services_omitted 0") && !anonymous.contains("web"),
+        "{anonymous}"
+    );
+    Ok(())
+}

@@ -3,6 +3,9 @@
 //! A node with a name in use cannot join. But two may have joined at the same time, or on both sides of an interrupted
 //! network. Then each of both requests from all members which of them they know by that name. The one with fewer of them
 //! leaves (serf, `resolveNodeConflict`).
+//!
+//! The rival may also be the predecessor of this node, whose death the members have not noticed yet. So the request goes
+//! to the rival too, and a vote that is lost to a silent rival is repeated.
 
 use super::{Output, Peer, Protocol, Report, Time};
 use crate::wire::{Identity, Record};
@@ -12,10 +15,16 @@ use std::time::Duration;
 /// How long responses are awaited.
 const VOTE_TIME: Duration = Duration::from_secs(3);
 
+/// After this many votes a silent rival wins: the members would have declared it failed, so only its responses are lost.
+const MAX_ROUNDS: u32 = 20;
+
 /// A vote about the name of this node.
 #[derive(Debug)]
 pub(super) struct Vote {
     rival: Identity,
+    has_rival_responded: bool,
+    /// Counts the repetitions, from 1.
+    round: u32,
     ends: Time,
     /// Whom each member knows by the name.
     holders: BTreeMap<u128, u128>,
@@ -27,18 +36,20 @@ impl Protocol {
         match &self.vote {
             Some(vote) if vote.ends <= self.clock.now() => self.end_vote(),
             Some(_) => {}
-            None => self.begin_vote(),
+            None => self.begin_vote(1),
         }
     }
 
-    fn begin_vote(&mut self) {
+    fn begin_vote(&mut self, round: u32) {
         let rival = self.holder(&self.own.name);
         let Some(rival) = rival.filter(|_| !self.is_leaving) else { return };
         let ends = self.clock.now() + VOTE_TIME;
-        self.vote = Some(Vote { rival, ends, holders: BTreeMap::new() });
+        self.vote =
+            Some(Vote { rival, has_rival_responded: false, round, ends, holders: BTreeMap::new() });
+
         let query = Record::NameQuery { name: self.own.name.clone() }.encode();
         let voters = self.peers.iter().filter(|peer| peer.is_up()).filter_map(Peer::run);
-        for voter in voters.filter(|voter| voter.id != rival.id).collect::<Vec<_>>() {
+        for voter in voters.collect::<Vec<_>>() {
             self.send(voter, &[], vec![query.clone()]);
         }
     }
@@ -61,20 +72,32 @@ impl Protocol {
             && name == self.own.name
             && self.peers.get(sender.id).is_some()
         {
-            vote.holders.insert(sender.id, id);
+            if sender.id == vote.rival.id {
+                vote.has_rival_responded = true;
+            } else {
+                vote.holders.insert(sender.id, id);
+            }
         }
     }
 
     fn end_vote(&mut self) {
-        let Some(Vote { rival, holders, .. }) = self.vote.take() else { return };
+        let Some(Vote { rival, has_rival_responded, round, holders, .. }) = self.vote.take() else {
+            return;
+        };
         let own = self.identity();
         let votes = |id| holders.values().filter(|holder| **holder == id).count();
         // If the members do not decide it, the node that has started earlier keeps its name.
         let rank = |run: Identity| (votes(run.id), std::cmp::Reverse((run.generation, run.id)));
         let is_rival = self.living(rival.id).is_some();
-        if is_rival && rank(own) < rank(rival) {
+        if !is_rival || rank(own) >= rank(rival) {
+            return;
+        }
+
+        if has_rival_responded || round >= MAX_ROUNDS {
             self.outputs.push(Output::Report(Report::NameLost { address: rival.address }));
             self.leave();
+        } else {
+            self.begin_vote(round + 1);
         }
     }
 }

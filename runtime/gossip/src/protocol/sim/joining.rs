@@ -245,3 +245,26 @@ fn of_two_nodes_with_one_name_the_majority_keeps_its_own() {
         assert!(world.is_converged(), "{}", world.describe());
     }
 }
+
+#[test]
+fn a_node_does_not_lose_its_name_to_its_dead_predecessor() {
+    for seed in 0..20 {
+        let mut world = World::cluster(seed, 5);
+
+        // The successor joins through a node that is new too, and so cannot reject it.
+        world.start(options(5));
+        world.start(Options { name: "node-4".into(), ..options(6) });
+        world.join(6, 5);
+        world.run(SECOND);
+
+        // It learns of its predecessor from a member that calls it.
+        world.kill(4);
+        world.join(5, 0);
+        world.join(0, 6);
+        world.run(100 * SECOND);
+
+        let reports = &world.nodes[6].reports;
+        assert!(!reports.iter().any(|it| matches!(it, Report::NameLost { .. })), "seed {seed}");
+        assert!(world.is_converged(), "{}", world.describe());
+    }
+}

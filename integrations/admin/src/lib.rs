@@ -20,6 +20,7 @@ mod labels;
 mod leases;
 mod overview;
 mod overviews;
+mod ready;
 mod removal;
 mod reset_time;
 mod response;
@@ -89,6 +90,8 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/instances", Bulk, &[(Get, search(instances::instances))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/labels/", Bulk, &[(Get, search(labels::labels))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/overview/", Bulk, &[(Get, wait!(overview::overview))]).with_dc(),
+    Route::new("/v1/rutter/ready", Read, &[(Get, act!(ready::api))]),
+    Route::new("/v1/rutter/ready/dns", Read, &[(Get, wait!(ready::dns))]),
     Route::new("/v1/rutter/reset-time", Write, &[(Put, act!(reset_time::reset_time))]),
     Route::new("/v1/rutter/rows", Bulk, &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))]).with_dc(),
     Route::new("/v1/rutter/secure", Bulk, &[(Get, act!(secure::progress))]),

@@ -16,8 +16,14 @@ use tokio::time::Instant;
 const BURST: Duration = Duration::from_secs(10);
 
 /// What an operator needs during an overload, and what concerns only the agent.
-const EXEMPT: [&str; 5] =
-    ["/v1/agent/", "/v1/status/", "/v1/operator/", "/v1/rutter/health", "/metrics"];
+const EXEMPT: [&str; 6] = [
+    "/v1/agent/",
+    "/v1/status/",
+    "/v1/operator/",
+    "/v1/rutter/health",
+    "/v1/rutter/ready",
+    "/metrics",
+];
 
 /// What happens to a request above a limit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

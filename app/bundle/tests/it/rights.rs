@@ -53,7 +53,9 @@ fn deny_all() -> TestServer {
 }
 
 /// Endpoints without access control, because they return nothing that needs protection.
-const OPEN: [&str; 11] = [
+const OPEN: [&str; 13] = [
+    "/v1/rutter/ready",
+    "/v1/rutter/ready/dns",
     "/v1/status/leader",
     "/v1/status/peers",
     "/v1/catalog/datacenters",

@@ -102,7 +102,14 @@ pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (TlsConfig,
         allows: reader.truth("auto_encrypt.allow_tls").unwrap_or(false),
         ..AutoEncrypt::default()
     };
-    let auto = if auto.requests { with_names(auto, &mut reader) } else { auto };
+
+    // The names also count after `operator secure`. A node that requests no certificate starts despite errors in them.
+    let earlier_complaints = reader.complaints.len();
+    let auto = with_names(auto, &mut reader);
+    if !auto.requests {
+        reader.complaints.truncate(earlier_complaints);
+    }
+
     let dialects = reader.texts("tls.dialects");
     let mut known: Vec<_> = integration::all().iter().filter_map(|it| it.tls_name).collect();
     known.sort_unstable();

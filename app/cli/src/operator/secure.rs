@@ -59,6 +59,9 @@ pub struct Secure {
     /// With -prepare: the new node is a server
     #[arg(long, requires = "prepare")]
     server: bool,
+    /// With -prepare: do nothing if the directory is prepared already, so that this can run before every start
+    #[arg(long, requires = "prepare")]
+    if_new: bool,
     #[command(flatten)]
     client: ClientFlags,
 }
@@ -94,6 +97,15 @@ fn cause(error: ClientError) -> String {
 impl Secure {
     /// Takes the steps that are left.
     pub async fn run(self) -> Outcome {
+        // This must need no server: all of them may be starting at once.
+        if let Some(directory) = &self.prepare
+            && self.if_new
+            && directory.join(config::steps::FILE).exists()
+        {
+            output::print(&format!("{} is prepared already.", directory.display()));
+            return Ok(());
+        }
+
         let mut session = tokens::Session::begin(&self.client, &self.token_out).await?;
         if let Some(directory) = &self.prepare {
             return prepare(&session.client, directory, self.server).await;
@@ -154,7 +166,12 @@ async fn prepare(client: &Client, directory: &Path, is_server: bool) -> Outcome 
     let files =
         client.request(http::Method::POST, &path, &Query::new(), "").await.and_then(|it| it.json());
     let files = files.map_err(|error| format!("No file was written: {}", cause(error)))?;
-    for (name, text) in files.as_object().into_iter().flatten() {
+
+    // The file with the steps is written last, because `-if-new` concludes from it that the others exist.
+    let mut files = Vec::from_iter(files.as_object().into_iter().flatten());
+    files.sort_by_key(|(name, _)| *name == config::steps::FILE);
+
+    for (name, text) in files {
         let is_inside =
             Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
         let (true, Value::String(text)) = (is_inside, text) else {

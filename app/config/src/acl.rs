@@ -2,6 +2,7 @@
 //!
 //! Source: Consul, "ACL parameters" and "Audit logging".
 
+use super::initial_tokens::{self, InitialToken};
 use super::last_values::{Reader, duration, scalar, truth};
 use super::protection::Guard;
 use crate::Rotation;
@@ -45,6 +46,8 @@ pub struct AccessControl {
     pub keeps_tokens: bool,
     /// The secret of a management token that the leader creates.
     pub initial_management: Option<Secret>,
+    /// Further tokens that the servers create.
+    pub initial_tokens: Vec<InitialToken>,
     /// The agent's tokens, in the order of [`TokenUse::ALL`]; empty for those that are not set.
     pub tokens: [Secret; TokenUse::ALL.len()],
     /// The audit files.
@@ -78,6 +81,7 @@ pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (AccessCont
         token_ttl: token_ttl.unwrap_or(DEFAULT_TOKEN_TTL),
         keeps_tokens: reader.truth("acl.enable_token_persistence").unwrap_or(false),
         initial_management: secret(&mut reader, "initial_management"),
+        initial_tokens: initial_tokens::resolve(keys, &mut reader.complaints),
         tokens: TokenUse::ALL.map(|one| secret(&mut reader, one.names()[0]).unwrap_or_default()),
         audit: reader.find("audit").map(|block| audit(block, warnings)).unwrap_or_default(),
     };
@@ -140,6 +144,7 @@ impl AccessControl {
     /// The settings that need a restart, to find out whether they have changed.
     pub(super) fn fixed(&self) -> String {
         let AccessControl { acl, down_policy, token_ttl, keeps_tokens, audit, .. } = self;
-        format!("{acl:?} {down_policy:?} {token_ttl:?} {keeps_tokens} {audit:?}")
+        let initial = &self.initial_tokens;
+        format!("{acl:?} {down_policy:?} {token_ttl:?} {keeps_tokens} {audit:?} {initial:?}")
     }
 }

@@ -188,6 +188,7 @@ pub(super) const INNER: &[(&str, &[&str])] = &[
             "enable_token_persistence",
             "enable_token_replication",
             "enabled",
+            "initial_token",
             "msp_disable_bootstrap",
             "policy_ttl",
             "role_ttl",

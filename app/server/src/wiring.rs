@@ -7,6 +7,7 @@
 
 mod config_entries;
 mod datacenters;
+mod initial_tokens;
 mod protection;
 mod role;
 mod settings;
@@ -247,6 +248,7 @@ async fn start(
     cluster.report_on(&agent, process.tokens());
     let is_complete = cluster.wait_until_ready().await?;
     config_entries::start(config, cluster.access()).await;
+    initial_tokens::start(config, cluster.access());
     register_at_start(&agent, loaded, adoption).await?;
     let core = Core { cluster, agent, sources, checks, table, shares, http_limits, secrets };
     let mut http =

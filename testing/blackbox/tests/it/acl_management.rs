@@ -3,6 +3,7 @@
 mod clients;
 mod commands;
 mod endpoints;
+mod initial_tokens;
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;

@@ -34,6 +34,8 @@ pub struct Snapshot {
 enum Command {
     /// Verify a snapshot file and show what it contains
     Inspect(Inspect),
+    /// List the snapshot files in a directory
+    List(List),
     /// Replace the whole catalog by a snapshot file
     Restore(Restore),
     /// Save the whole catalog to a file
@@ -94,11 +96,20 @@ struct Inspect {
     format: Format,
 }
 
+/// Lists the snapshot files in a directory, for the container image, which has no `ls`.
+#[derive(Args)]
+#[command(after_help = "Examples:\n  $ rutter snapshot list /backups")]
+struct List {
+    /// Directory whose files end in .snap
+    directory: PathBuf,
+}
+
 impl Snapshot {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
         match self.command {
             Command::Inspect(command) => command.run(),
+            Command::List(command) => command.run(),
             Command::Restore(command) => command.run().await,
             Command::Save(command) => command.run().await,
         }
@@ -243,6 +254,28 @@ impl Inspect {
             Format::Json => return output::print_json(&report, "   "),
             Format::Pretty => output::print(&pretty(&report)),
         }
+        Ok(())
+    }
+}
+
+impl List {
+    fn run(self) -> Outcome {
+        let unreadable = |error: io::Error| {
+            format!("Error listing {}: {}", self.directory.display(), output::file_error(&error))
+        };
+
+        let mut files = Vec::new();
+        for entry in std::fs::read_dir(&self.directory).map_err(unreadable)? {
+            let path = entry.map_err(unreadable)?.path();
+            if path.extension().is_some_and(|extension| extension == "snap") {
+                files.push(path.display().to_string());
+            }
+        }
+
+        // The names of a node's scheduled snapshots sort by their time.
+        files.sort();
+        output::print(&files.join("\n"));
+
         Ok(())
     }
 }

@@ -6,6 +6,7 @@ spec:
   replicas: 3
   # No server is ready before a second one runs.
   podManagementPolicy: Parallel
+  # In this time a new server gets its vote, before a rollout stops the next one.
   minReadySeconds: 15
   selector:
     matchLabels: { app.kubernetes.io/component: server }
@@ -40,6 +41,10 @@ spec:
             - -advertise=$(POD_IP)
             - -retry-join=rutter-server.$(POD_NAMESPACE).svc
             - -retry-interval=2s
+            # After `operator secure`, the certificates are then valid for the Service.
+            - >-
+              -hcl=auto_encrypt { dns_san = ["rutter", "rutter.$(POD_NAMESPACE)",
+              "rutter.$(POD_NAMESPACE).svc", "rutter.$(POD_NAMESPACE).svc.cluster.local"] }
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
@@ -51,7 +56,7 @@ spec:
             - { name: http, containerPort: 8500 }
             - { name: dns, containerPort: 8600, protocol: UDP }
             - { name: dns-tcp, containerPort: 8600 }
-          # The first path responds also without a leader; the second does not.
+          # No probe needs a leader, because DNS must go on without one.
           startupProbe:
             httpGet: { path: /v1/status/leader, port: http }
             periodSeconds: 2
@@ -61,7 +66,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /v1/health/service/consul, port: http }
+            httpGet: { path: /v1/rutter/ready/dns, port: http }
             periodSeconds: 5
             timeoutSeconds: 4
           resources:

@@ -18,12 +18,10 @@ spec:
   ports:
     - { name: http, port: 8500 }
 ---
-# A server without a leader is not ready, but still answers with what it knew last.
 apiVersion: v1
 kind: Service
 metadata: { name: rutter-dns }
 spec:
-  publishNotReadyAddresses: true
   selector: { app.kubernetes.io/component: server }
   ports:
     - { name: dns, port: 53, targetPort: 8600, protocol: UDP }

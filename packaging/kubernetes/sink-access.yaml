@@ -3,8 +3,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: { name: rutter-sink }
 rules:
-  - { apiGroups: [""], resources: [services], verbs: [list, watch, create, update, delete] }
-  - { apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch, create, update, delete] }
+  - { apiGroups: [""], resources: [services], verbs: [list, watch, create, update, patch, delete] }
+  - { apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch, create, update, patch, delete] }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

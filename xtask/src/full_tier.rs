@@ -33,6 +33,7 @@ const SETS: &[Set] = &[
     Set { name: "browser", pins: &["package.json", "package-lock.json"], install: npm },
     Set { name: "stack", pins: &["packages.txt"], install: conda },
     Set { name: "kubernetes", pins: &["packages.txt"], install: conda },
+    Set { name: "helm", pins: &["packages.txt"], install: conda },
     Set { name: "java", pins: &["pom.xml"], install: maven },
     Set { name: "grpc-java", pins: &["pom.xml"], install: maven },
     Set { name: "docker", pins: &["packages.txt"], install: debian },

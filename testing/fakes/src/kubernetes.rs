@@ -146,7 +146,7 @@ impl ControlPlane {
         Ok(())
     }
 
-    /// Starts the controllers for EndpointSlices, StatefulSets and owners, and adds the Node `n1` in the zone `a`.
+    /// Starts the controllers for EndpointSlices, StatefulSets, Deployments and owners, and adds the Node `n1` in the zone `a`.
     pub fn start_controllers(&mut self) -> Result<()> {
         self.processes.push(self.step("controllers")?);
         let status = json!({ "addresses": [{ "type": "InternalIP", "address": "10.7.0.1" }] });

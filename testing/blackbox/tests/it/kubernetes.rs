@@ -1,7 +1,10 @@
 //! The source and the sink for Kubernetes, and rutter inside it, against the real API server.
 
+mod chart;
+mod container;
 mod faults;
 mod inside;
+mod node;
 mod reports;
 mod sink;
 mod source;

@@ -1,203 +1,170 @@
-//! The manifests of `packaging/kubernetes`. The API server and its controllers make the Pods, and the test does the work of
-//! a kubelet: it runs their command lines on hosts of its own, and requests their probes. CoreDNS is the real one.
+//! The manifests of `packaging/kubernetes` on a [`Node`], and the logins of Pods.
 
+use super::node::{Node, SERVERS, TOOLS, finish};
 use super::*;
 use anyhow::Context;
 use blackbox::binary::workspace;
-use blackbox::cluster::CLIENT;
 use blackbox::commands::Cli;
 use blackbox::http::Http;
-use blackbox::netns::{Host, Network};
 use blackbox::own_machine::on_own_machine;
-use blackbox::server::Process;
-use blackbox::tools::dig;
 use serde_json::json;
-use std::path::Path;
 
-const PODS: [&str; 3] = ["rutter-server-0", "rutter-server-1", "rutter-server-2"];
+const WEB: &str = "web-default.service.consul";
 
-fn address(host: usize) -> Ipv4Addr {
-    Ipv4Addr::new(10, 0, 77, host as u8 + 1)
-}
-
-struct Kubelet {
-    cluster: ControlPlane,
-    hosts: Vec<Host>,
-}
-
-impl Kubelet {
-    fn pod(&self, name: &str) -> Result<Value> {
-        self.cluster.get(&path_of(&format!("pods/{name}"), "rutter"))
-    }
-
-    /// Gives the Pods their Node, and writes the files of their account.
-    fn prepare(&self) -> Result<()> {
-        for name in PODS {
-            let binding = json!({ "metadata": { "name": name }, "target": { "name": "n1" } });
-            eventually(name, || {
-                self.cluster.post(&path_of(&format!("pods/{name}/binding"), "rutter"), &binding)
-            })?;
-        }
-        let account = Path::new("/run/secrets/kubernetes.io/serviceaccount");
-        std::fs::create_dir_all(account)?;
-        let name = text(&self.pod(PODS[0])?["spec"]["serviceAccountName"]).to_owned();
-        std::fs::write(
-            account.join("token"),
-            self.cluster.kubectl(&format!("create token -n rutter {name}"))?,
-        )?;
-        std::fs::write(account.join("namespace"), "rutter")?;
-        Ok(std::fs::copy(self.cluster.file("ca.crt"), account.join("ca.crt")).map(drop)?)
-    }
-
-    fn in_pod(&self, launch: Launch, host: usize) -> Launch {
-        let (api, launch) = (self.cluster.address, launch.under(&self.hosts[host].enter()));
-        let launch = launch
-            .env("KUBERNETES_SERVICE_HOST", api.ip().to_string())
-            .env("KUBERNETES_SERVICE_PORT", api.port().to_string());
-        launch.env("HOME", "/").env("NO_PROXY", "*")
-    }
-
-    /// Runs a Pod on a host. Its volumes are directories of the test.
-    fn run(&self, name: &str, host: usize) -> Result<Process> {
-        let (spec, ip) = (self.pod(name)?["spec"].take(), address(host).to_string());
-        let (container, root) = (&spec["containers"][0], self.cluster.file(name));
-        let expand = |given: &str| {
-            let mounts = items(&container["volumeMounts"]).map(|it| text(&it["mountPath"]));
-            let given = mounts.fold(given.to_owned(), |all, it| {
-                all.replace(it, &format!("{}{it}", root.display()))
-            });
-            items(&container["env"]).fold(given, |all, it| {
-                let value = match text(&it["valueFrom"]["fieldRef"]["fieldPath"]) {
-                    "metadata.name" => name,
-                    "metadata.namespace" => "rutter",
-                    "status.podIP" => &ip,
-                    other => panic!("the test does not know {other}"),
-                };
-                all.replace(&format!("$({})", text(&it["name"])), value)
-            })
-        };
-        let map = items(&spec["volumes"])
-            .find_map(|it| it["projected"]["sources"][0]["configMap"]["name"].as_str())
-            .context("no ConfigMap")?;
-        let config = root.join("etc/rutter");
-        std::fs::create_dir_all(config.join("..data"))?;
-        for (file, content) in
-            self.cluster.get(&path_of(&format!("configmaps/{map}"), "rutter"))?["data"]
-                .as_object()
-                .context("no data")?
-        {
-            std::fs::write(config.join("..data").join(file), expand(text(content)))?;
-            drop(std::os::unix::fs::symlink(format!("..data/{file}"), config.join(file)));
-        }
-        let launch = Launch::bare(&[])
-            .args(&Vec::from_iter(items(&container["args"]).map(|it| expand(text(it)))));
-        let process = self.in_pod(launch, host).spawn()?;
-        self.probe(name, host, "startupProbe", 200).with_context(|| process.output())?;
-        self.cluster.set_status("rutter", name, &[&ip], false).map(|()| process)
-    }
-
-    /// Waits until a probe gets this status.
-    fn probe(&self, name: &str, host: usize, probe: &str, status: u16) -> Result<()> {
-        let container = self.pod(name)?["spec"]["containers"][0].take();
-        let request = &container[probe]["httpGet"];
-        let port = items(&container["ports"])
-            .find(|it| it["name"] == request["port"])
-            .and_then(|it| it["containerPort"].as_u64());
-        let mut http = Http::new((address(host), port.context("no port")?.try_into()?).into());
-        eventually(probe, || http.get(text(&request["path"]))?.expect_status(status)).map(drop)
-    }
-
-    /// CoreDNS for the cluster's names, with our lines. No kube-proxy runs, so it forwards to a Pod.
-    fn start_dns(&self) -> Result<Process> {
-        let ours = std::fs::read_to_string(workspace().join("packaging/kubernetes/Corefile"))?;
-        let own = format!(
-            ".:53 {{\n kubernetes cluster.local {{\n kubeconfig {} test\n }}\n}}\n",
-            self.cluster.file("kubeconfig").display()
-        );
-        std::fs::write(
-            self.cluster.file("Corefile"),
-            own + &ours.replace("CLUSTER_IP", &format!("{}:8600", address(0))),
-        )?;
-        let search = format!(
-            "nameserver {CLIENT}\nsearch rutter.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n"
-        );
-        self.hosts.iter().try_for_each(|it| it.resolv_conf(&search))?;
-        Launch::bare(&["-conf"])
-            .args(&[self.cluster.file("Corefile")])
-            .program(&programs().join("coredns"))
-            .spawn()
-    }
-
-    fn resolves(&self, name: &str, expected: &str) -> Result<()> {
-        eventually(name, || {
-            let dug = dig((CLIENT, 53).into(), name)?;
-            ensure!(dug.data() == [expected], "{dug:?}");
-            Ok(())
-        })
-    }
-}
+/// A user's kustomization, with patches that spare the test the waits between two servers.
+const KUSTOMIZATION: &str = r#"
+resources: [manifests]
+patches:
+  - target: { kind: StatefulSet }
+    patch: |
+      - { op: remove, path: /spec/minReadySeconds }
+      - op: add
+        path: /spec/template/spec/containers/0/args/-
+        value: -hcl=autopilot { server_stabilization_time = "0s" }
+"#;
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn the_manifests_give_three_servers_that_return_at_exchanged_addresses() -> Result<()> {
+fn the_manifests_give_servers_that_return_and_can_be_secured() -> Result<()> {
     programs();
-    on_own_machine(&["dig", "nsenter"], || {
-        let network = Network::new()?;
-        network.connect_this_process(CLIENT)?;
-        let hosts =
-            (0..4).map(|it| network.host(&format!("h{it}"), address(it))).collect::<Result<_>>()?;
-        let mut own = Kubelet { cluster: ControlPlane::start_at(CLIENT.into())?, hosts };
-        own.cluster.start_controllers()?;
-        let manifests = workspace().join("packaging/kubernetes").display().to_string();
-        own.cluster.kubectl(&format!("apply --warnings-as-errors -k {manifests}"))?;
-        own.cluster.kubectl(&format!("apply -n default -f {manifests}/sink-access.yaml"))?;
-        let may = |what| {
-            own.cluster
-                .kubectl(&format!("auth can-i --as=system:serviceaccount:rutter:rutter {what}"))
-                .is_ok()
-        };
-        ensure!(
-            may("-n default delete services")
-                && !may("-n rutter delete services")
-                && !may("-n rutter get secrets")
-        );
-        let _dns = own.prepare().and_then(|()| own.start_dns())?;
-        run_pods(&own.cluster, "web", &[1])?;
-
-        for shift in [0, 1] {
-            let mut running = vec![own.run(PODS[0], shift)?];
-            own.probe(PODS[0], shift, "readinessProbe", 500)?;
-            own.probe(PODS[0], shift, "livenessProbe", 200)?;
-            for (at, pod) in PODS.iter().enumerate().skip(1) {
-                running.push(own.run(pod, (at + shift) % 3)?);
-            }
-            let is_ready = (0..3)
-                .try_for_each(|at| own.probe(PODS[at], (at + shift) % 3, "readinessProbe", 200));
-            is_ready.with_context(|| String::from_iter(running.iter().map(Process::output)))?;
-            own.resolves("web-default.service.consul", &format!("10.1.0.{}", shift + 1))?;
-            if shift == 1 {
-                return joins_by_pods(&own);
-            }
-            running.truncate(1);
-            own.probe(PODS[0], 0, "readinessProbe", 500)?;
-            own.resolves("web-default.service.consul", "10.1.0.1")?;
-            run_pods(&own.cluster, "web", &[2])?;
-        }
-        Ok(())
+    on_own_machine(TOOLS, || {
+        Node::with(|node| {
+            install(node)?;
+            dns_needs_only_one_living_server(node)?;
+            servers_return_at_exchanged_addresses(node)?;
+            an_agent_joins_by_pods(node)?;
+            a_secured_cluster_replaces_a_volume(node)
+        })
     })
 }
 
-/// The Pods are not ready, and the agent lacks the permission at first.
-fn joins_by_pods(own: &Kubelet) -> Result<()> {
+fn apply(cluster: &ControlPlane, more: &str) -> Result<()> {
+    std::fs::write(cluster.file("kustomization.yaml"), format!("{KUSTOMIZATION}{more}"))?;
+    cluster.kubectl("apply --warnings-as-errors -k .").map(drop)
+}
+
+fn install(node: &mut Node) -> Result<()> {
+    let cluster = &node.cluster;
+    std::os::unix::fs::symlink(
+        workspace().join("packaging/kubernetes"),
+        cluster.file("manifests"),
+    )?;
+    apply(cluster, "")?;
+    cluster.kubectl("apply -n default -f manifests/sink-access.yaml")?;
+    run_pods(cluster, "web", &[1])?;
+
+    let may = |what| {
+        cluster.kubectl(&format!("auth can-i --as=system:serviceaccount:rutter:rutter {what}"))
+    };
+    may("-n default patch services")?;
+    ensure!(may("-n rutter delete services").is_err());
+    ensure!(may("-n rutter get secrets").is_err());
+
+    // The first server has no catalog before the others start, and must get no queries.
+    node.start_dns()?;
+    node.halt(SERVERS[1])?;
+    node.halt(SERVERS[2])?;
+    node.until("a live server", |node| node.probe(SERVERS[0], "livenessProbe"))?;
+    ensure!(node.probe(SERVERS[0], "readinessProbe").is_err());
+
+    node.resume(SERVERS[1]);
+    node.resume(SERVERS[2]);
+    node.roll_out()?;
+    node.every_query_resolves(WEB, "10.1.0.1")
+}
+
+fn dns_needs_only_one_living_server(node: &mut Node) -> Result<()> {
+    node.halt(SERVERS[1])?;
+    node.halt(SERVERS[2])?;
+
+    let survivor = (node.address(SERVERS[0])?, 8500).into();
+    node.until("no leader", |_| Http::new(survivor).get("/v1/rutter/ready")?.expect_status(503))?;
+
+    node.probe(SERVERS[0], "livenessProbe")?;
+    node.probe(SERVERS[0], "readinessProbe")?;
+    node.every_query_resolves(WEB, "10.1.0.1")
+}
+
+fn servers_return_at_exchanged_addresses(node: &mut Node) -> Result<()> {
+    let former = node.address(SERVERS[0])?;
+    node.halt(SERVERS[0])?;
+    run_pods(&node.cluster, "web", &[2])?;
+
+    for name in [SERVERS[2], SERVERS[0], SERVERS[1]] {
+        node.resume(name);
+        node.until(name, |node| node.address(name))?;
+    }
+    ensure!(node.address(SERVERS[2])? == former);
+
+    node.roll_out()?;
+    node.resolves(WEB, "10.1.0.2")
+}
+
+/// The agent lacks the permission at first, and the API server lists no server as ready.
+fn an_agent_joins_by_pods(node: &mut Node) -> Result<()> {
+    let report_servers = |node: &Node, is_ready| {
+        SERVERS.iter().try_for_each(|name| {
+            node.cluster.set_status("rutter", name, &[&node.address(name)?.to_string()], is_ready)
+        })
+    };
+    report_servers(node, false)?;
+
     let entry = r#"-retry-join=provider=k8s namespace=rutter label_selector="app.kubernetes.io/component in (server)""#;
-    let launch =
-        Launch::bare(&["agent", "-node=outside", "-retry-interval=500ms", entry, "-data-dir"]);
-    let agent = own.in_pod(launch.args(&[own.cluster.file("outside")]), 3).spawn()?;
+    let container = json!({
+        "name": "agent",
+        "image": "rutter",
+        "command": ["/bin/rutter", "agent"],
+        "args": ["-node=joiner", "-data-dir=/data", "-retry-interval=500ms", entry],
+        "volumeMounts": [{ "name": "data", "mountPath": "/data" }],
+    });
+    let spec = json!({ "serviceAccountName": "rutter", "volumes": [{ "name": "data" }] });
+    let sandbox = node.new_sandbox(&json!({ "spec": spec }))?;
+    sandbox.mount(&node.cluster, &container)?;
+
+    let agent = sandbox.launch(&node.cluster, &container)?.spawn()?;
     agent.wait_for_output(&["pods is forbidden"])?;
-    own.cluster.kubectl("create role -n rutter join --verb=list --resource=pods")?;
-    own.cluster
+    node.cluster.kubectl("create role -n rutter join --verb=list --resource=pods")?;
+    node.cluster
         .kubectl("create rolebinding -n rutter join --role=join --serviceaccount=rutter:rutter")?;
-    own.resolves("outside.node.consul", &address(3).to_string())
+    eventually("the agent", || {
+        blackbox::expect::contains(&node.exec(SERVERS[0], "rutter catalog nodes")?, &["joiner"])
+    })?;
+
+    finish(&sandbox.exec(&node.cluster, &container, &["rutter", "leave"])?)?;
+    report_servers(node, true)
+}
+
+fn a_secured_cluster_replaces_a_volume(node: &mut Node) -> Result<()> {
+    let server = (node.address(SERVERS[0])?, 8500).into();
+    let token = node.cluster.file("management.token").display().to_string();
+    let roots = node.cluster.file("roots.pem").display().to_string();
+
+    // The command refuses to begin until gossip has settled after the restarts.
+    eventually("operator secure", || {
+        Cli::of(server).output(&["operator", "secure", "-token-out", &token])
+    })?;
+    std::fs::write(&roots, Http::new(server).get("/v1/connect/ca/roots?pem=true")?.text())?;
+
+    node.cluster.kubectl(
+        "create secret generic -n rutter rutter-prepare --from-file=management.token --from-file=roots.pem",
+    )?;
+    apply(&node.cluster, "components: [manifests/secured]")?;
+    node.roll_out()?;
+
+    node.lose_volume(SERVERS[1])?;
+    node.roll_out()?;
+    node.every_query_resolves(WEB, "10.1.0.2")?;
+
+    let client = node.host(Ipv4Addr::new(10, 0, 77, 60))?;
+    let replaced = format!("::{}:", node.address(SERVERS[1])?);
+    let url = "https://rutter.rutter.svc:8500/v1/rutter/ready";
+    node.until("a vote", |_| client.curl(&["--cacert", &roots, "--connect-to", &replaced, url]))?;
+    ensure!(client.curl(&["http://rutter.rutter.svc:8500/v1/status/leader"]).is_err());
+
+    // The init container must not need another server when its volume has data.
+    SERVERS.iter().try_for_each(|name| node.halt(name))?;
+    node.resume(SERVERS[0]);
+    node.until("a start alone", |node| node.address(SERVERS[0])).map(drop)
 }
 
 #[test]

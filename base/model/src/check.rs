@@ -222,4 +222,6 @@ pub struct CheckDefinition {
     pub failures_before_warning: i64,
     /// The number of consecutive failures before the check is critical.
     pub failures_before_critical: i64,
+    /// Session: the name of the sessions whose beginning and end set the status.
+    pub session_name: Text,
 }

@@ -150,6 +150,12 @@ fn definition(path: &FieldPath, json: &Json) -> Result<Option<Box<CheckDefinitio
     let inside = path.inside("Definition", "HealthCheckDefinition");
     let mut run = CheckDefinition::default();
     each_member(given, false, &mut |key, value| {
+        // An agent's checks do not have this member.
+        if key == "sessionname" {
+            inside.text("SessionName", value, &mut run.session_name)?;
+            return Ok(true);
+        }
+
         run_member(&mut run, key, value, DefinedIn::CheckRequest, &inside)
     })?;
     Ok((run != CheckDefinition::default()).then(|| Box::new(run)))

@@ -364,6 +364,7 @@ impl Serialize for Definition<'_> {
             ("GRPC", &is.grpc),
             ("AliasNode", &is.alias_node),
             ("AliasService", &is.alias_service),
+            ("SessionName", &is.session_name),
         ];
         for (name, text) in texts.into_iter().filter(|(_, text)| !text.is_empty()) {
             map.serialize_entry(name, text.as_str())?;

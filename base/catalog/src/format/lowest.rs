@@ -9,7 +9,7 @@ use crate::state::State;
 use crate::tables::Before;
 use crate::tables::history::PastRow;
 use crate::{AnyRow, Cause, Command, Entry, Outcome, Rejection, Reply, RestoredAuthority};
-use model::{Index, Instance, Mesos};
+use model::{Check, Index, Instance, Mesos};
 
 /// The format since which there are named ports.
 const PORTS: u32 = 2;
@@ -47,6 +47,9 @@ const TENURES: u32 = 16;
 /// The format since which a restore can keep the roots of the certificate authority.
 const KEPT_AUTHORITY: u32 = 16;
 
+/// The format since which sessions set the status of checks.
+const SESSION_CHECKS: u32 = 16;
+
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
     let header = if entry.first_tried.is_some() || entry.fence.is_some() { SERVERS } else { 1 };
@@ -56,6 +59,7 @@ pub(super) fn of_entry(entry: &Entry) -> u32 {
 fn of_command(command: &Command) -> u32 {
     match command {
         Command::PutInstance(instance) => of_instance(instance),
+        Command::PutCheck(check) => of_check(check),
         Command::HoldInstance(..) | Command::EndHolds(_) => HOLDS,
         Command::TakeLease(take) if take.tenure.is_some() => TENURES,
         Command::TakeLease(_) => SERVERS,
@@ -82,7 +86,6 @@ fn of_command(command: &Command) -> u32 {
         }
         Command::PutNode(_)
         | Command::EnsureNode(_)
-        | Command::PutCheck(_)
         | Command::RemoveNode(_)
         | Command::RemoveInstance(..)
         | Command::RemoveCheck(..)
@@ -94,6 +97,13 @@ fn of_command(command: &Command) -> u32 {
         | Command::ExpireSession(_)
         | Command::ReapTombstones(_)
         | Command::SetHistoryLimits(_) => 1,
+    }
+}
+
+fn of_check(check: &Check) -> u32 {
+    match &check.definition {
+        Some(definition) if !definition.session_name.is_empty() => SESSION_CHECKS,
+        _ => 1,
     }
 }
 
@@ -118,7 +128,8 @@ pub(super) fn of_outcome(outcome: &Outcome) -> u32 {
             Reply::Id(_) => CLOUD_MAP,
             Reply::Shown(shown) => highest(shown.iter().map(|shown| match &shown.row {
                 AnyRow::Instance(row) => of_instance(row),
-                AnyRow::Node(_) | AnyRow::Check(_) | AnyRow::Kv(..) => 1,
+                AnyRow::Check(row) => of_check(row),
+                AnyRow::Node(_) | AnyRow::Kv(..) => 1,
             })),
         })),
         Outcome::Refused(refusal) => of_refusal(refusal),
@@ -146,6 +157,9 @@ fn of_refusal(refusal: &Rejection) -> u32 {
 pub(super) fn of_state(state: &State) -> u32 {
     if has_tenures(state) {
         return TENURES;
+    }
+    if has_session_checks(state) {
+        return SESSION_CHECKS;
     }
 
     let mut past = state.history.entries.values().flat_map(|entry| &entry.rows);
@@ -215,6 +229,16 @@ fn has_tenures(state: &State) -> bool {
         || !state.task_ends.is_empty()
         || state.leases.values().any(|lease| lease.tenure.is_some())
         || past.any(is_new)
+}
+
+/// Whether a state, its history or a remembered outcome has a check that needs [`SESSION_CHECKS`].
+fn has_session_checks(state: &State) -> bool {
+    let is_new = |check: &Check| of_check(check) == SESSION_CHECKS;
+    let mut past = state.history.entries.values().flat_map(|entry| &entry.rows);
+
+    state.checks.iter().any(|(_, row)| is_new(row))
+        || past.any(|row| matches!(row, PastRow::Row(Before::Check(_, Some(row))) if is_new(row)))
+        || state.requests.iter().any(|(_, _, outcome)| of_outcome(outcome) == SESSION_CHECKS)
 }
 
 fn highest(formats: impl Iterator<Item = u32>) -> u32 {

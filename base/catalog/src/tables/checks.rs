@@ -6,7 +6,7 @@ use super::rows::{Name, Needed, Rows, Touch, Visible};
 use crate::keys::{CheckKey, NodeKey};
 use crate::state::{State, Tx};
 use crate::{Interest, Rejection, ServiceKey, Watch};
-use model::{Check, CheckId, NodeName, Row, Status, Tenant, empty_tags};
+use model::{Check, CheckId, NodeName, Row, Session, Status, Tenant, Text, empty_tags};
 use std::sync::Arc;
 
 /// Checks by node and id; maintains the index by instance, and the index of failing checks.
@@ -70,6 +70,15 @@ impl Rows for Checks {
     }
 }
 
+/// The name of the sessions that set the status of a check of the type `session`.
+///
+/// A check without that name follows no session. Older versions have stored such checks, and their logs must keep their
+/// meaning.
+pub(super) fn followed_session(check: &Check) -> Option<&Text> {
+    let name = &check.definition.as_ref()?.session_name;
+    (check.kind == "session" && !name.is_empty()).then_some(name)
+}
+
 impl Tx<'_> {
     /// Writes a check. Writing the same check again changes nothing.
     pub fn put_check(&mut self, mut check: Check) -> Result<(), Rejection> {
@@ -103,6 +112,34 @@ impl Tx<'_> {
             self.end_sessions_on(&key);
         }
         Ok(())
+    }
+
+    /// Sets the status of the checks that follow a session, and returns them. They keep their owner.
+    ///
+    /// Source: Consul, `updateSessionCheck` in `agent/consul/state/session.go`.
+    pub(super) fn set_checks_of_session(
+        &mut self,
+        session: &Session,
+        status: &Status,
+    ) -> Vec<CheckKey> {
+        let node = NodeKey::new(self.tenant, &session.node);
+        let on_node = self.state.checks_of(&node);
+        let following: Vec<_> =
+            on_node.filter(|row| followed_session(row) == Some(&session.name)).cloned().collect();
+        let verdict = if *status == Status::Passing { "in force" } else { "is invalid" };
+
+        let mut keys = Vec::new();
+        for old in following {
+            let mut row = Row { modified: self.index, ..Row::clone(&old) };
+            row.claim.status = status.clone();
+            row.claim.output = format!("Session '{}' {verdict}", session.id).into();
+
+            let key = node.check(&row.id);
+            self.check_changed(&key, &row);
+            self.write_check(&key, Some(row));
+            keys.push(key);
+        }
+        keys
     }
 
     /// Removes a check, if it exists.

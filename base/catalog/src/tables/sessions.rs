@@ -3,14 +3,16 @@
 //! A session ends when it is destroyed, when it expires (the leader has the timer and writes an entry),
 //! when its node is removed, and when one of its checks becomes critical or is removed. Its keys are
 //! then released or deleted, and cannot be acquired during the lock-delay, which is measured in log
-//! time. The prepared queries that are bound to it are removed.
+//! time. The prepared queries that are bound to it are removed, and the checks that follow it become critical.
 
+use super::checks::followed_session;
 use super::kv::LockDelays;
 use super::rows::{Name, Needed, Rows, Visible, replace, stored_in};
 use crate::keys::{CheckKey, KvRowKey, NodeKey};
 use crate::state::{State, Tx};
 use crate::{Interest, Rejection, Watch};
 use model::{Behavior, KvKey, Nanos, Row, Session, SessionId, Status, Tenant};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The maximum lock-delay; longer ones are stored, but have the same effect.
@@ -77,12 +79,17 @@ impl Tx<'_> {
                 .unwrap_or_default();
             match self.state.check(&key) {
                 None => return Err(Rejection::SessionWithoutCheck(spelled)),
+                // Such a check is critical until its session exists.
+                Some(check) if followed_session(check).is_some() => {}
                 Some(check) if check.status == Status::Critical => {
                     return Err(Rejection::SessionCheckCritical(spelled));
                 }
                 Some(_) => {}
             }
         }
+
+        self.set_checks_of_session(&session, &Status::Passing);
+
         let id = session.id;
         let row = self.row(session, None);
         self.write::<Sessions>(&(self.tenant, id), Some(Arc::new(row)));
@@ -92,7 +99,12 @@ impl Tx<'_> {
 
     /// Ends a session, if it exists.
     pub fn end_session(&mut self, id: SessionId) {
-        let Some(session) = self.state.sessions.get(&(self.tenant, id)).cloned() else { return };
+        self.end_all(vec![id]);
+    }
+
+    /// Removes a session with its locks and its queries.
+    fn remove_session(&mut self, session: &Session) {
+        let id = session.id;
         self.reap_lock_delays();
         let delay = session.lock_delay.min(MAX_LOCK_DELAY);
         let until = delay.positive().map(|_| self.time.after(delay));
@@ -125,20 +137,32 @@ impl Tx<'_> {
 
     /// Ends the sessions that depend on a check.
     pub(super) fn end_sessions_on(&mut self, check: &CheckKey) {
-        let first = (check.clone(), SessionId::nil());
-        let ended: Vec<SessionId> = self
-            .state
-            .check_sessions
-            .range(first..)
-            .take_while(|(key, _)| key == check)
-            .map(|(_, id)| *id)
-            .collect();
-        self.end_all(ended);
+        self.end_all(self.sessions_on(check));
     }
 
+    fn sessions_on(&self, check: &CheckKey) -> Vec<SessionId> {
+        let first = (check.clone(), SessionId::nil());
+        let following = self.state.check_sessions.range(first..);
+        following.take_while(|(key, _)| key == check).map(|(_, id)| *id).collect()
+    }
+
+    /// The end of a session can fail a check on which further sessions depend. Clients decide how long that chain is, so
+    /// this is a loop and not a recursion.
     fn end_all(&mut self, sessions: Vec<SessionId>) {
-        for id in sessions {
-            self.end_session(id);
+        let mut ending = BTreeSet::from_iter(sessions);
+        let mut failed_checks = BTreeSet::new();
+
+        while let Some(id) = ending.pop_first() {
+            let Some(session) = self.state.sessions.get(&(self.tenant, id)).cloned() else {
+                continue;
+            };
+            self.remove_session(&session);
+
+            for check in self.set_checks_of_session(&session, &Status::Critical) {
+                if failed_checks.insert(check.clone()) {
+                    ending.extend(self.sessions_on(&check));
+                }
+            }
         }
     }
 
@@ -162,8 +186,9 @@ impl Tx<'_> {
 mod tests {
     use crate::Rejection;
     use crate::entry::{Command, KvCondition};
+    use crate::format::format_of_view;
     use crate::tables::rig::{Rig, put_check, put_instance, put_kv, put_node, session_id};
-    use model::{Behavior, CheckId, ServiceCheck, Session, Text};
+    use model::{Behavior, Check, CheckDefinition, CheckId, ServiceCheck, Session, Status, Text};
 
     fn rig() -> Rig {
         let mut rig = Rig::new();
@@ -241,5 +266,75 @@ mod tests {
                 assert_eq!(held, expected, "{command:?}");
             }
         }
+    }
+
+    /// The critical check `leader`, which follows the sessions with this name.
+    fn put_session_check(name: &str) -> Command {
+        let definition =
+            CheckDefinition { session_name: name.into(), ..CheckDefinition::default() };
+        let mut check = Check {
+            node: "n1".into(),
+            id: "leader".into(),
+            status: Status::Critical,
+            definition: Some(Box::new(definition)),
+            ..Check::default()
+        };
+        check.kind = "session".into();
+
+        Command::PutCheck(Box::new(check))
+    }
+
+    /// A session that depends on the check `leader`.
+    fn named_session(number: u128, name: &str) -> Command {
+        Command::CreateSession(Box::new(Session {
+            id: session_id(number),
+            name: name.into(),
+            node: "n1".into(),
+            node_checks: ["leader".into()].into(),
+            ..Session::default()
+        }))
+    }
+
+    #[test]
+    fn a_check_of_the_type_session_passes_while_its_session_exists() {
+        let status = |rig: &Rig| rig.check("n1", "leader").unwrap().status.clone();
+        let mut rig = rig();
+        rig.does(put_session_check("db"));
+        assert_eq!(format_of_view(&rig.view), 16);
+
+        rig.does(named_session(1, "another"));
+        assert_eq!(status(&rig), Status::Critical);
+
+        let created = rig.does(named_session(2, "db"));
+        assert_eq!(status(&rig), Status::Passing);
+        assert_eq!(rig.view.tables().checks, created);
+
+        rig.does(Command::ExpireSession(session_id(2)));
+        assert_eq!(status(&rig), Status::Critical);
+        assert!(rig.session(1).is_none(), "it depends on the check");
+    }
+
+    #[test]
+    fn the_end_of_its_session_does_not_bring_back_a_removed_check() {
+        let mut rig = rig();
+        rig.does(put_session_check("db"));
+        rig.does(named_session(1, "db"));
+
+        rig.does(Command::RemoveNode("n1".into()));
+
+        assert!(rig.session(1).is_none());
+        assert!(rig.check("n1", "leader").is_none());
+    }
+
+    #[test]
+    fn a_check_without_the_name_of_a_session_keeps_its_earlier_meaning() {
+        let mut rig = rig();
+        rig.does(put_session_check(""));
+
+        assert_eq!(format_of_view(&rig.view), 1);
+        assert_eq!(
+            rig.refuses(named_session(1, "")),
+            Rejection::SessionCheckCritical("leader".into())
+        );
     }
 }

@@ -134,7 +134,7 @@ fn instance() -> impl Strategy<Value = Instance> {
 }
 
 fn definition() -> impl Strategy<Value = CheckDefinition> {
-    let texts = vec(text(), 13);
+    let texts = vec(text(), 14);
     let numbers = vec(any::<i64>(), 8);
     let flags = vec(any::<bool>(), 5);
     let header = btree_map(text(), vec(text(), 0..3), 0..3);
@@ -170,6 +170,7 @@ fn definition() -> impl Strategy<Value = CheckDefinition> {
                 success_before_passing: numbers[5],
                 failures_before_warning: numbers[6],
                 failures_before_critical: numbers[7],
+                session_name: text(),
             }
         },
     )

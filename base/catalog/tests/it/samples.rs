@@ -214,6 +214,7 @@ pub fn definition() -> CheckDefinition {
         success_before_passing: 1,
         failures_before_warning: 2,
         failures_before_critical: 3,
+        session_name: Text::EMPTY,
     }
 }
 

@@ -293,6 +293,8 @@ prop_compose! {
             success_before_passing: numbers[5],
             failures_before_warning: numbers[6],
             failures_before_critical: numbers[7],
+// Only checks of the catalog have one.
+session_name: Text::EMPTY,
         }
     }
 }

@@ -231,6 +231,8 @@ pub(in crate::format) struct CheckDefinition {
     pub failures_before_warning: i64,
     #[prost(sint64, tag = "28")]
     pub failures_before_critical: i64,
+    #[prost(string, tag = "29")]
+    pub session_name: String,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -12,6 +12,7 @@
 //! | `message` | the query and the response as they are passed on |
 //! | `cache` | responses, for their TTL |
 //! | `hosts` | the addresses of instances that are registered with a host name |
+//! | `srv` | the agent's own lookups of SRV records, over the same transport |
 //! | `metrics` | the metrics |
 //!
 //! NOERROR and NXDOMAIN are passed on; after any other response the next recursor is queried. Identical queries share
@@ -25,11 +26,13 @@ mod message;
 mod metrics;
 mod recursor;
 mod routes;
+mod srv;
 mod transport;
 
 pub(crate) use hosts::{HostRecord, Hosts, Resolution};
 pub(crate) use metrics::Metrics;
 pub(crate) use routes::{Route, Routes};
+pub use srv::SrvResolver;
 
 use crate::answer::{Channel, Reply};
 use crate::config::Limits;

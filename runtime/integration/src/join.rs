@@ -1,6 +1,6 @@
 //! Entries of `retry_join` that are no addresses: `provider=NAME KEY=VALUE …` and `exec=COMMAND`.
 //!
-//! No message contains a value other than the name of the provider or the program, because it may be a secret.
+//! No message contains a value other than the name of the provider, the program or a DNS record, because it may be a secret.
 //!
 //! Source: the documentation of go-discover and go-netaddrs.
 
@@ -28,6 +28,30 @@ pub struct Provider {
     pub find: fn(Arguments) -> Finding,
 }
 
+/// The targets of SRV records. It needs no cloud, so it belongs to no integration.
+static SRV: Provider = Provider {
+    name: "srv",
+    check: |arguments| srv_name(arguments).map(drop),
+    find: |arguments| Box::pin(find_by_srv(arguments)),
+};
+
+fn srv_name(arguments: &Arguments) -> Result<String, String> {
+    let service = arguments.get("service").ok_or("service is required")?;
+    let domain = arguments.get("domain").ok_or("domain is required")?;
+    let protocol = arguments.get("proto").map_or("tcp", String::as_str);
+
+    Ok(format!("_{service}._{protocol}.{domain}"))
+}
+
+async fn find_by_srv(arguments: Arguments) -> Result<Vec<String>, String> {
+    let name = srv_name(&arguments)?;
+
+    // It is read at each attempt, because DHCP may write it after the agent has started.
+    let resolv_conf = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
+
+    dns::SrvResolver::new(&resolv_conf).targets(&name).await
+}
+
 /// The lookup for an entry, or why it cannot be used; `None` for an address.
 pub fn lookup(entry: &str) -> Option<Result<Lookup, String>> {
     match entry.trim_start().strip_prefix("exec=") {
@@ -40,7 +64,8 @@ fn of_provider(entry: &str) -> Result<Lookup, String> {
     let arguments = pairs(entry).ok_or("an entry with provider= must consist of KEY=VALUE; put values with spaces in double quotes")?;
     let wanted = arguments.get("provider").map_or("", String::as_str);
     let name = format!("provider={wanted}");
-    let Some(provider) = crate::each(|it| it.join_providers).find(|it| it.name == wanted) else {
+    let mut providers = crate::each(|it| it.join_providers).chain([&SRV]);
+    let Some(provider) = providers.find(|it| it.name == wanted) else {
         return Err(format!(
             "{name} has no effect in this version; list addresses or DNS names, or use exec=COMMAND"
         ));

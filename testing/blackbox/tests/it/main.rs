@@ -78,6 +78,7 @@ mod haproxy;
 mod healing;
 mod history;
 mod import_consul;
+mod join_by_srv;
 mod kubernetes;
 mod kv_and_sessions;
 mod large_writes;

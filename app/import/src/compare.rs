@@ -3,9 +3,11 @@
 //! The lists of a part are compared first. They name the services and queries, whose responses are compared next.
 
 use super::answers::Judge;
-use super::dns::{self, Question, Resolvers};
+use super::dns::{self, Question, Records, Resolvers};
 use super::inventory::{Direction, Inventory};
-use super::read::{CHECKS, ENTRIES, NODES, QUERIES, SERVICES, keys_path};
+use super::kubernetes;
+use super::moved::{self, Machines};
+use super::read::{CHECKS, ENTRIES, NODES, QUERIES, SERVICES, fits_in_path, keys_path};
 use super::report::{Difference, Report, Topic};
 use super::round::Import;
 use super::row::{Id, Part, is_empty, text};
@@ -47,6 +49,8 @@ pub struct Comparison<'c> {
     pub resolvers: Option<&'c Resolvers>,
     /// The requests whose responses were the same. They are not repeated, so that a busy system can be found equal.
     pub passed: BTreeSet<String>,
+    /// Whether a switch follows, after which Consul's agents keep no row of rutter up to date.
+    pub is_for_switch: bool,
 }
 
 impl Comparison<'_> {
@@ -64,6 +68,10 @@ impl Comparison<'_> {
         let (from, to) = direction.names();
         report.note_incomplete(&source, from);
         report.note_incomplete(&target, to);
+        if part == Part::Catalog && direction == Direction::In {
+            report.add(self.losses(&source, &target).await);
+        }
+
         let mut judge = Judge::new(direction);
         let mut managed = judge.ignore_uncopied(&source, &target);
         // Queries return the instances of the catalog, so they are executed only if that is imported too.
@@ -93,9 +101,27 @@ impl Comparison<'_> {
             Part::Queries if executes => self.query_probes(&source, &managed),
             Part::Queries | Part::Keys | Part::Acl | Part::Config => Vec::new(),
         };
-        report.compared = Some(compared);
+        *report.compared.get_or_insert(0) += compared;
         report.add(self.probe_all(probes, &judge).await?);
         Ok(report)
+    }
+
+    /// The services that an agent or a source should have taken over. Their rows are not copied, so no request shows them.
+    async fn losses(&self, consul: &Inventory, rutter: &Inventory) -> Report {
+        let running = match self.is_for_switch {
+            true => moved::unreplaced_agents(consul, rutter),
+            false => self.import.running_agents(consul, rutter),
+        };
+
+        let store = self.import.store.lock().await;
+        let machines = Machines::new(consul, rutter);
+        let awaited =
+            machines.awaited(store.record.awaited(), store.record.marks(Part::Catalog), &running);
+
+        let mut report = Report::default();
+        report.add_losses(machines.losses(&awaited), moved::REMEDY);
+        report.add_losses(kubernetes::unserved(consul, rutter), kubernetes::REMEDY);
+        report
     }
 
     async fn probe_all(&mut self, probes: Vec<Probe>, judge: &Judge) -> Result<Report, Error> {
@@ -137,6 +163,11 @@ impl Comparison<'_> {
         }
         let mut probes = Vec::new();
         for (service, (name, tags)) in &services {
+            // The instances of such a service were compared as rows.
+            if !fits_in_path(name) {
+                continue;
+            }
+
             let tags = tags.iter().filter(|tag| !tag.is_empty()).take(MAX_TAGS);
             let health = path("/v1/health/service/", name);
             let tagged = tags.clone().map(|tag| format!("{health}?tag={}", query_escape(tag)));
@@ -182,13 +213,7 @@ impl Comparison<'_> {
             (Probe::Name(_), None) => return Ok(None),
             (Probe::Name(question), Some(resolvers)) => {
                 let (consul, rutter) = resolvers.resolve(question).await?;
-                let (source, target) = judge.direction.order(consul, rutter);
-                let records = source.symmetric_difference(&target);
-                return Ok(Some(
-                    records
-                        .map(|it| judge.one_sided(&request, it.clone(), source.contains(it)))
-                        .collect(),
-                ));
+                return Ok(Some(different_records(&request, &consul, &rutter)));
             }
         };
         let (source, target) = self.import.sides(judge.direction);
@@ -203,9 +228,33 @@ impl Comparison<'_> {
             None => (Value::Null, body),
         });
         let mut found = judge.values(&request, "the result", &one, &other);
-        found.extend(judge.rows(&request, &judge.rows_of(source), &judge.rows_of(target)));
+
+        let mut source = judge.rows_of(source);
+        self.import.unknown_fields.borrow().remove_from(&mut source);
+        found.extend(judge.rows(&request, &source, &judge.rows_of(target)));
         Ok(Some(found))
     }
+}
+
+/// The records that only one DNS server returns. A missing response is a difference too, so its query is repeated.
+fn different_records(request: &str, consul: &Records, rutter: &Records) -> Vec<Difference> {
+    if let (Ok(consul), Ok(rutter)) = (consul, rutter) {
+        let judge = Judge::new(Direction::In);
+        let records = consul.symmetric_difference(rutter);
+        return records
+            .map(|it| judge.one_sided(request, it.clone(), consul.contains(it)))
+            .collect();
+    }
+
+    let state =
+        |records: &Records| records.as_ref().err().map_or("present", String::as_str).to_owned();
+    vec![Difference {
+        request: request.to_owned(),
+        row: "the response".to_owned(),
+        field: String::new(),
+        consul: state(consul),
+        rutter: state(rutter),
+    }]
 }
 
 /// The lists of a part, each with a table and the beginning of the keys that it has.

@@ -1,8 +1,10 @@
 //! Resolves a name at both DNS servers. It uses TCP, because a response over UDP is a random sample.
 
 use super::system::Error;
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fmt;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -24,6 +26,12 @@ pub const OF_NODES: [Type; 2] = [A, AAAA];
 /// The timeout of a query.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A server that leaves this many queries in a row unanswered is down, and waiting for all others would take hours.
+const MAX_UNANSWERED: usize = 24;
+
+/// The records of a response as text without TTLs, or why there is no response.
+pub type Records = Result<BTreeSet<String>, String>;
+
 /// A query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Question {
@@ -41,6 +49,8 @@ impl fmt::Display for Question {
 struct Server {
     address: SocketAddr,
     idle: Mutex<Vec<TcpStream>>,
+    /// The number of queries that have failed since the last response.
+    unanswered: Cell<usize>,
 }
 
 /// The DNS servers of both systems.
@@ -53,8 +63,11 @@ pub struct Resolvers {
 impl Resolvers {
     /// Servers for the names below a domain.
     pub fn new(consul: SocketAddr, rutter: SocketAddr, domain: &str) -> Resolvers {
-        let [consul, rutter] =
-            [consul, rutter].map(|address| Server { address, idle: Mutex::default() });
+        let [consul, rutter] = [consul, rutter].map(|address| Server {
+            address,
+            idle: Mutex::default(),
+            unanswered: Cell::new(0),
+        });
         Resolvers { consul, rutter, domain: domain.trim_matches('.').to_owned() }
     }
 
@@ -68,24 +81,34 @@ impl Resolvers {
         (name.len() < 254 && name.split('.').all(is_label)).then_some(Question { name, kind })
     }
 
-    /// The answers of Consul and of rutter, as text without TTLs.
-    pub async fn resolve(
-        &self,
-        question: &Question,
-    ) -> Result<(BTreeSet<String>, BTreeSet<String>), Error> {
+    /// The answers of Consul and of rutter. It is an error only if a server is down.
+    pub async fn resolve(&self, question: &Question) -> Result<(Records, Records), Error> {
         tokio::try_join!(self.consul.resolve(question), self.rutter.resolve(question))
     }
 }
 
 impl Server {
-    async fn resolve(&self, question: &Question) -> Result<BTreeSet<String>, Error> {
-        let failed = |why: String| {
+    async fn resolve(&self, question: &Question) -> Result<Records, Error> {
+        let down = |why: &dyn fmt::Display| {
             Error::Unavailable(format!("DNS server {}, {question}: {why}", self.address))
         };
-        let response = tokio::time::timeout(TIMEOUT, self.exchange(&encode(question))).await;
-        let response = response.map_err(|_| failed("no response".to_owned()))?;
-        let response = response.map_err(|error| failed(error.to_string()))?;
-        dns::answer_lines(&response).ok_or_else(|| failed("the response is damaged".to_owned()))
+
+        let records = match tokio::time::timeout(TIMEOUT, self.exchange(&encode(question))).await {
+            Ok(Ok(response)) => dns::answer_lines(&response).ok_or_else(|| "damaged".to_owned()),
+            Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
+                return Err(down(&error));
+            }
+            Ok(Err(error)) => Err(format!("missing ({error})")),
+            Err(_) => Err("missing (timeout)".to_owned()),
+        };
+
+        self.unanswered.update(|count| if records.is_ok() { 0 } else { count + 1 });
+        match records {
+            Err(why) if self.unanswered.get() >= MAX_UNANSWERED => {
+                Err(down(&format!("the response is {why}")))
+            }
+            records => Ok(records),
+        }
     }
 
     async fn exchange(&self, query: &[u8]) -> std::io::Result<Vec<u8>> {

@@ -3,7 +3,7 @@
 //! Each part has its own loop, so that many keys do not delay a check. The blocking queries only wake the loop: a round
 //! reads everything itself, so a change cannot be missed. A round that fails changes nothing more, and is repeated.
 
-use super::inventory::Direction;
+use super::inventory::{Direction, LIVENESS};
 use super::read::{CHECKS, NODES, QUERIES, SERVICES, keys_path};
 use super::record::Phase;
 use super::report::Report;
@@ -41,6 +41,9 @@ const MAX_PAUSE: Duration = Duration::from_secs(5);
 /// How often all instances are read, and refused rows are sent, although nothing has changed.
 const FULL_PERIOD: Duration = Duration::from_secs(300);
 
+/// The time that a new agent gets to register its instances, before a round is started that withholds the others.
+const CLAIM_TIME: Duration = Duration::from_secs(3);
+
 /// Follows one part.
 pub struct Replicator<'f> {
     import: &'f Import,
@@ -74,8 +77,11 @@ impl Replicator<'_> {
             ],
             Part::Acl => super::acl::KINDS.map(|kind| (kind.list.into(), WAIT)).into(),
         };
+        let imports_catalog = self.part == Part::Catalog && self.import.direction == Direction::In;
+
         tokio::select! {
             () = self.rounds(progress) => {}
+            () = self.watch_new_agents(), if imports_catalog => {}
             _ = join_all(lists.iter().map(|(path, wait)| self.watch(path, *wait))) => {}
         }
     }
@@ -137,6 +143,29 @@ impl Replicator<'_> {
         };
         self.print(&format!("{text}; following ends"), json!({ "Event": "ended", "Reason": text }));
         Ok(true)
+    }
+
+    /// Wakes the loop after an agent has joined rutter, which changes nothing in Consul. Never returns.
+    async fn watch_new_agents(&self) {
+        let rutter = &self.import.rutter.system;
+        let filter = Query::new().with("filter", format!("CheckID == {LIVENESS}"));
+        let mut index = 0;
+        let mut known = None;
+
+        loop {
+            let query = filter.clone().blocking("index", index, WAIT);
+            let response = rutter.send(Method::GET, CHECKS, query, Vec::new()).await;
+            sleep(CLAIM_TIME).await;
+
+            // The rounds report a rutter that does not respond.
+            let Ok(response) = response else { continue };
+            index = response.index();
+
+            let digest = Digest::new().bytes(&response.body).finish();
+            if known.replace(digest).is_some_and(|before| before != digest) {
+                self.changed.notify_one();
+            }
+        }
     }
 
     /// Wakes the loop when a list changes or cannot be read. Never returns.

@@ -74,6 +74,10 @@ pub enum LeftOut {
     UnknownKind,
     /// It is a token with rules of its own.
     LegacyToken,
+    /// The catalog sync of consul-k8s has written it.
+    SyncedFromKubernetes,
+    /// The agent of rutter that has taken over its node does not have it.
+    Unclaimed,
 }
 
 impl LeftOut {
@@ -87,6 +91,12 @@ impl LeftOut {
                 "a token from before Consul 1.4; give it policies with `consul acl token update -upgrade-legacy`"
             }
             LeftOut::UnknownKind => "rutter does not have this kind of config entry",
+            LeftOut::SyncedFromKubernetes => {
+                "synced by consul-k8s, which would not update it in rutter"
+            }
+            LeftOut::Unclaimed => {
+                "withheld, because the new agent of its node has not registered it"
+            }
         }
     }
 }
@@ -110,6 +120,8 @@ pub struct Inventory {
     pub unknown_fields: BTreeMap<String, Vec<Id>>,
     /// Whether the objects of access control that all datacenters share were removed.
     pub lacks_global_objects: bool,
+    /// Rows of Consul that nobody would keep up to date in rutter. An earlier copy of such a row is removed.
+    pub excluded: BTreeMap<Id, LeftOut>,
 }
 
 impl Inventory {
@@ -184,6 +196,30 @@ impl Inventory {
         instances.map(|(id, row)| (id, row, row.text("Service").to_lowercase()))
     }
 
+    /// Whether the system has shown all its rows.
+    pub fn is_complete(&self) -> bool {
+        self.filtered.is_empty() && self.missing.is_empty()
+    }
+
+    /// The status of the agent on the node of a row; `None` if the node has no agent.
+    pub fn liveness(&self, id: &Id) -> Option<&str> {
+        self.rows.get(&id.liveness()?).map(|check| check.text("Status"))
+    }
+
+    /// Excludes nodes and instances from the copy, together with their checks.
+    pub fn exclude(&mut self, ids: &BTreeSet<Id>, why: LeftOut) {
+        if ids.is_empty() {
+            return;
+        }
+
+        for (id, row) in &self.rows {
+            let mut parents = [id.host(), row.checked_instance()].into_iter().flatten();
+            if ids.contains(id) || parents.any(|parent| ids.contains(&parent)) {
+                self.excluded.insert(id.clone(), why);
+            }
+        }
+    }
+
     /// Adds the rows of the catalog that Consul's leader maintains.
     pub fn add_managed_by_consul(&mut self) {
         let liveness = self.rows.iter().filter(|(id, _)| is_check(id, LIVENESS));
@@ -216,7 +252,10 @@ impl Inventory {
                 .any(is_of_server)
                 .then_some(LeftOut::Server),
         };
-        self.rows.iter().filter_map(|(id, row)| Some((id.clone(), reason(id, row)?))).collect()
+
+        let mut all = self.excluded.clone();
+        all.extend(self.rows.iter().filter_map(|(id, row)| Some((id.clone(), reason(id, row)?))));
+        all
     }
 
     /// Removes the time limit of critical checks. rutter's leader would apply it, which Consul's does not, and the next

@@ -9,6 +9,8 @@
 //! | `record`: what both had when they last agreed | `store`: keeps that in rutter |
 //! | `plan`: the changes | `write` makes them, `round` connects these, `follow` repeats rounds |
 //! | `answers`: differences of responses | `compare`, `dns`: the requests |
+//! | `moved`, `kubernetes`: instances that an agent or a source must take over | |
+//! | `unknown`: fields of a newer Consul | |
 //! | `report`: the output | `steps`: what each flag does |
 
 mod acl;
@@ -17,6 +19,8 @@ mod compare;
 mod dns;
 mod follow;
 mod inventory;
+mod kubernetes;
+mod moved;
 mod plan;
 mod protection;
 mod read;
@@ -29,6 +33,7 @@ mod source_flags;
 mod steps;
 mod store;
 mod system;
+mod unknown;
 mod write;
 
 use clap::Args;
@@ -129,6 +134,7 @@ impl Consul {
             consul: self.reader(url).map_err(unchanged)?,
             rutter: Reader::new(rutter, None),
             store: Default::default(),
+            unknown_fields: Default::default(),
             direction: if self.back { Direction::Back } else { Direction::In },
             prefixes: disjoint(&self.prefix),
             overwrite: self.overwrite,

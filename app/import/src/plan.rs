@@ -104,7 +104,12 @@ impl Planner<'_> {
             let Some(mark) = self.marks.get(&id.digest()) else { continue };
             let may_remove = mark.is_brought || self.rules.direction == Direction::Back;
             if may_remove && self.is_as_recorded(row, mark) && !self.target.managed.contains(id) {
-                missing.push((id, *mark));
+                // The source still has an excluded row, so this is no loss of data that could be held.
+                if self.source.excluded.contains_key(id) {
+                    plan.removals.insert(id.clone());
+                } else {
+                    missing.push((id, *mark));
+                }
             } else if self.is_complete() {
                 plan.marks.push((id.digest(), None));
             }
@@ -121,10 +126,14 @@ impl Planner<'_> {
     }
 
     fn is_complete(&self) -> bool {
-        self.source.filtered.is_empty() && self.source.missing.is_empty()
+        self.source.is_complete()
     }
 
     fn is_missing(&self, id: &Id) -> bool {
+        if self.source.excluded.contains_key(id) {
+            return true;
+        }
+
         !self.source.rows.contains_key(id)
             && self.left_out.get(id).is_none_or(|why| *why == LeftOut::Server)
     }

@@ -21,6 +21,8 @@ pub const NODES: &str = "/v1/catalog/nodes";
 pub const CHECKS: &str = "/v1/health/state/any";
 /// The names of services.
 pub const SERVICES: &str = "/v1/catalog/services";
+/// All nodes with their instances. Consul has it for its web page, and does not promise to keep it.
+const NODE_DUMP: &str = "/v1/internal/ui/nodes";
 /// The list of prepared queries.
 pub const QUERIES: &str = "/v1/query";
 /// The list of all config entries, which older versions of Consul do not have.
@@ -34,6 +36,13 @@ const FEW_SERVICES: usize = 32;
 /// The list of the keys with a prefix.
 pub fn keys_path(prefix: &str) -> String {
     format!("{}?recurse", path("/v1/kv/", prefix))
+}
+
+/// Whether every Consul can be asked for a service of this name. Consul refuses a path with an unprintable character,
+/// and older versions redirect a request for `/a/b` to the service `a/b`, however it is escaped.
+pub fn fits_in_path(name: &str) -> bool {
+    let mut segments = name.strip_suffix('/').unwrap_or(name).split('/');
+    segments.all(|it| !matches!(it, "" | "." | "..")) && name.chars().all(model::is_printable)
 }
 
 type Objects = BTreeMap<u64, Option<(Id, Row)>>;
@@ -102,6 +111,15 @@ impl Reader {
                 "{}: its rules do not allow all of it, or cannot be read; use a management token",
                 part.name()
             ));
+        }
+        Ok(found)
+    }
+
+    /// Reads only the checks of the catalog.
+    pub async fn checks(&self) -> Result<Inventory, Error> {
+        let mut found = Inventory::default();
+        for check in items(self.list(CHECKS, &mut found).await?) {
+            found.add(Row::check(check));
         }
         Ok(found)
     }
@@ -225,6 +243,12 @@ impl Reader {
         names: impl Iterator<Item = &String>,
         found: &mut Inventory,
     ) -> Result<Instances, Error> {
+        let (names, unusual): (Vec<_>, Vec<_>) =
+            names.partition(|name| self.system.name != "Consul" || fits_in_path(name));
+        if !unusual.is_empty() {
+            self.add_instances_without_path(found).await?;
+        }
+
         let mut lists = stream::iter(names).map(|name| self.service(name)).buffered(AT_ONCE);
         while let Some((path, list)) = lists.try_next().await? {
             let Some(list) = list else {
@@ -243,6 +267,25 @@ impl Reader {
             return Err(Error::Unavailable(format!("the index of {name} fell while it was read")));
         }
         Ok(found.instances().map(|(id, row, _)| (id.clone(), row.clone())).collect())
+    }
+
+    /// Adds the instances of the services whose names do not fit in a path.
+    async fn add_instances_without_path(&self, found: &mut Inventory) -> Result<(), Error> {
+        for mut node in items(self.list(NODE_DUMP, found).await?) {
+            let instances = items(node["Services"].take());
+            for instance in instances.filter(|it| !fits_in_path(text(&it["Service"]))) {
+                found.add(Row::instance(text(&node["Node"]), instance));
+            }
+
+            // An instance that is newer than the list of checks must not be served without its own.
+            let checks = items(node["Checks"].take());
+            for check in checks.filter(|it| !text(&it["ServiceID"]).is_empty()) {
+                if !fits_in_path(text(&check["ServiceName"])) {
+                    found.add(Row::check(check));
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn service(&self, name: &str) -> Result<(String, Option<Listing>), Error> {

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `keys-3f` | `NUMBER STATE CONSUL RUTTER PENDING`; numbers are hexadecimal; `RUTTER` is `=` if it equals `CONSUL` |
 
+use super::moved::Awaited;
 use super::row::Part;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
@@ -60,6 +61,9 @@ pub struct Head {
     pub phases: BTreeMap<Part, Phase>,
     /// The index that each list of a source has had.
     pub indexes: BTreeMap<String, u64>,
+    /// The services of machines on which Consul's agent has stopped, oldest first. `None` in an update keeps them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub awaited: Option<Vec<Awaited>>,
 }
 
 /// The record.
@@ -111,6 +115,11 @@ impl Record {
         &self.marks[part as usize]
     }
 
+    /// The services that new agents are expected to register.
+    pub fn awaited(&self) -> &[Awaited] {
+        self.head.awaited.as_deref().unwrap_or_default()
+    }
+
     /// The phase of a part; `None` if it was never imported.
     pub fn phase(&self, part: Part) -> Option<Phase> {
         self.head.phases.get(&part).copied()
@@ -136,6 +145,9 @@ impl Record {
         self.head.indexes.extend(update.head.indexes.clone());
         if !update.head.datacenter.is_empty() {
             self.head.datacenter.clone_from(&update.head.datacenter);
+        }
+        if update.head.awaited.is_some() {
+            self.head.awaited.clone_from(&update.head.awaited);
         }
         if self.head != old {
             // It is last, because a lower index must not be recorded before the rows that are held because of it.

@@ -152,6 +152,17 @@ impl Report {
         self.differences.extend(other.differences);
     }
 
+    /// Adds services that rutter lacks, if there are any, as one answer that is different.
+    pub fn add_losses(&mut self, losses: Vec<Difference>, remedy: &str) {
+        if losses.is_empty() {
+            return;
+        }
+
+        *self.compared.get_or_insert(0) += 1;
+        self.differences.extend(losses);
+        self.remark(Topic::Warning, remedy);
+    }
+
     /// Adds the changes of an earlier round of the same parts.
     pub fn continue_from(&mut self, earlier: &Report) {
         for (table, before) in &earlier.tables {

@@ -1,6 +1,7 @@
 //! One round for one part: read both systems, plan, record the intention, write, record the result.
 
 use super::inventory::{Direction, Inventory, LeftOut};
+use super::moved::{self, Machines};
 use super::plan::{Hold, Kept, Plan, Planner, Rules};
 use super::read::Reader;
 use super::record::{Head, Mark, Phase, Update};
@@ -8,8 +9,10 @@ use super::report::{Report, Topic};
 use super::row::{Id, Part};
 use super::store::Store;
 use super::system::Error;
+use super::unknown::UnknownFields;
 use super::write::{Failure, Failures, Writer};
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
@@ -27,6 +30,8 @@ pub struct Import {
     pub rutter: Reader,
     /// The record.
     pub store: Mutex<Store>,
+    /// The fields of Consul's rows that rutter has refused.
+    pub unknown_fields: RefCell<UnknownFields>,
     /// Which is the source.
     pub direction: Direction,
     /// The prefixes of the keys; the empty one for all.
@@ -92,10 +97,18 @@ impl Import {
     ) -> Result<(Inventory, Inventory), Error> {
         let mut consul = self.consul.read(part, &self.prefixes).await?;
         let mut rutter = self.rutter.read(part, &self.prefixes).await?;
+        self.unknown_fields.borrow().remove_from(&mut consul);
+
         if part == Part::Catalog {
             // This is last, so that an agent has the least time to take over a row before it is written.
             self.rutter.add_managed_by_rutter(&mut rutter).await?;
             consul.add_managed_by_consul();
+            super::kubernetes::exclude_synced(&mut consul);
+
+            if direction == Direction::In {
+                let running = self.running_agents(&consul, &rutter);
+                moved::exclude_unclaimed(&mut consul, &rutter, &running);
+            }
         }
         if part == Part::Acl {
             super::acl::drop_unknown_fields(&mut consul);
@@ -106,6 +119,52 @@ impl Import {
             }
         }
         Ok(direction.order(consul, rutter))
+    }
+
+    /// The nodes on which Consul's agent still runs its checks. A snapshot shows only those of the past.
+    pub fn running_agents(&self, consul: &Inventory, rutter: &Inventory) -> BTreeSet<Id> {
+        match self.consul.snapshot {
+            Some(_) => moved::unreplaced_agents(consul, rutter),
+            None => moved::live_agents(consul),
+        }
+    }
+
+    /// Records what the machines have served on which Consul's agent has stopped, before the round removes those rows.
+    async fn record_moves(
+        &self,
+        consul: &Inventory,
+        rutter: &Inventory,
+        report: &mut Report,
+    ) -> Result<(), Error> {
+        let mut running = self.running_agents(consul, rutter);
+
+        // Checks are read before instances. If an agent leaves in between, it seems to have deregistered its instances.
+        let has_vanished = |id: &Id| {
+            !consul.rows.contains_key(id)
+                && !rutter.managed.contains(id)
+                && id.host().is_some_and(|node| running.contains(&node))
+        };
+        if self.consul.snapshot.is_none() && rutter.instances().any(|(id, ..)| has_vanished(id)) {
+            running = &running & &moved::live_agents(&self.consul.checks().await?);
+        }
+
+        let mut store = self.store.lock().await;
+        store.load(&self.rutter.system).await?;
+
+        let machines = Machines::new(consul, rutter);
+        let awaited =
+            machines.awaited(store.record.awaited(), store.record.marks(Part::Catalog), &running);
+        for loss in machines.losses(&awaited) {
+            report.note(Topic::Warning, moved::REMEDY, &loss.row);
+        }
+
+        if self.is_dry_run || awaited == store.record.awaited() {
+            return Ok(());
+        }
+
+        let head = Head { awaited: Some(awaited), ..Head::default() };
+        let guard = Some((Part::Catalog, Phase::Importing));
+        store.save(&self.rutter.system, &Update { head, marks: Vec::new() }, guard).await
     }
 
     /// Does some work, and reports on standard error how far it is while it takes long.
@@ -143,7 +202,32 @@ impl Import {
 
     /// Makes the target follow the source once, and reports what was done.
     pub async fn round(&self, progress: &mut Progress) -> Result<Report, Error> {
-        self.with_progress(progress.part, "copying", self.copy(progress)).await
+        let mut earlier = Report::default();
+        loop {
+            let mut report =
+                self.with_progress(progress.part, "copying", self.copy(progress)).await?;
+            report.continue_from(&earlier);
+            if !self.learn_unknown_fields(progress) {
+                return Ok(report);
+            }
+
+            progress.refused.clear();
+            earlier = report;
+        }
+    }
+
+    /// Returns whether rutter has refused a row for a field that can be left out. The objects of access control have their
+    /// own list of fields.
+    fn learn_unknown_fields(&self, progress: &Progress) -> bool {
+        if self.direction == Direction::Back || progress.part == Part::Acl {
+            return false;
+        }
+
+        let mut has_learned = false;
+        for (id, (_, reason)) in &progress.refused {
+            has_learned |= self.unknown_fields.borrow_mut().learn(id, reason);
+        }
+        has_learned
     }
 
     async fn copy(&self, progress: &mut Progress) -> Result<Report, Error> {
@@ -159,6 +243,18 @@ impl Import {
                 "the token for {to} may not read all of {list}; use one that may"
             )));
         }
+
+        if progress.part == Part::Catalog {
+            match progress.phase {
+                Phase::Importing if source.is_complete() => {
+                    self.record_moves(&source, &target, &mut report).await?
+                }
+                // From now on, the results of Consul's agents no longer arrive.
+                Phase::Switched => moved::exclude_unclaimed(&mut source, &target, &BTreeSet::new()),
+                Phase::Importing | Phase::Returning => {}
+            }
+        }
+
         let left_out = source.left_out();
         note_gaps(&source, &left_out, from, &mut report);
         let newest = |side: &Inventory| side.indexes.values().max().copied();

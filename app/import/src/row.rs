@@ -3,6 +3,7 @@
 //! Versions of Consul differ in whether they return an empty field or omit it. So an empty field equals a missing one,
 //! except in maps whose keys users choose.
 
+use super::inventory::LIVENESS;
 use algorithms::hash::{FNV_START, fnv1a};
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
@@ -117,6 +118,16 @@ impl Id {
     pub fn host(&self) -> Option<Id> {
         match self {
             Id::Instance(node, _) | Id::Check(node, _) => Some(Id::Node(node.clone())),
+            _ => None,
+        }
+    }
+
+    /// The check that says whether an agent is alive on the node of this row.
+    pub fn liveness(&self) -> Option<Id> {
+        match self {
+            Id::Node(node) | Id::Instance(node, _) | Id::Check(node, _) => {
+                Some(Id::check(node, LIVENESS))
+            }
             _ => None,
         }
     }

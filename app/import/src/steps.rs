@@ -195,12 +195,17 @@ impl Steps {
             import: &self.import,
             resolvers: self.resolvers.as_ref(),
             passed: BTreeSet::new(),
+            is_for_switch: false,
         }
     }
 
     /// Copies and compares each part, and repeats that while it has differences that a round changes.
-    async fn copy_parts(&self, parts: &[Part], report: &mut Report) -> Result<(), Error> {
-        let mut comparison = self.comparison();
+    async fn copy_parts(
+        &self,
+        parts: &[Part],
+        mut comparison: Comparison<'_>,
+        report: &mut Report,
+    ) -> Result<(), Error> {
         for part in parts {
             let mut progress = Progress::new(*part, self.phase(), self.allow_removals);
             let mut copied = self.import.round(&mut progress).await?;
@@ -237,7 +242,7 @@ impl Steps {
         let datacenter = self.connect(&mut report).await.map_err(unchanged)?;
         let parts = self.begin(&datacenter, &mut report).await?;
         let failed = if self.import.is_dry_run { unchanged } else { interrupted };
-        self.copy_parts(&parts, &mut report).await.map_err(failed)?;
+        self.copy_parts(&parts, self.comparison(), &mut report).await.map_err(failed)?;
         let end =
             if self.import.is_dry_run { "This was a dry run: nothing was written" } else { "" };
         self.finish(&report, end, report.is_clean())
@@ -300,7 +305,8 @@ impl Steps {
         let open = self.parts_in(is_open).await;
         self.count_left_out(&mut report).await.map_err(unchanged)?;
         self.import.enter(&open, Phase::Importing, &datacenter).await.map_err(unchanged)?;
-        self.copy_parts(&open, &mut report).await.map_err(interrupted)?;
+        let comparison = Comparison { is_for_switch: true, ..self.comparison() };
+        self.copy_parts(&open, comparison, &mut report).await.map_err(interrupted)?;
         if !report.is_clean() && !self.force {
             return self.finish(
                 &report,

@@ -312,6 +312,13 @@ impl Writer<'_> {
                     &self.system.complaint(&response),
                 ));
             }
+            // Both systems refuse such a path without a word.
+            StatusCode::BAD_REQUEST if ids.iter().any(is_unprintable_key) => {
+                Failure::Refused(format!(
+                    "the key has an unprintable character; rename it, or set disable_http_unprintable_char_filter in {}",
+                    self.system.name
+                ))
+            }
             _ => Failure::Refused(self.system.complaint(&response)),
         };
         Ok(ids.into_iter().map(|id| (id, failure.clone())).collect())
@@ -331,6 +338,10 @@ fn for_older_consul(response: &Response, body: &[u8]) -> Option<Vec<u8>> {
 
 fn is_false(response: &Response) -> bool {
     response.body.trim_ascii() == b"false"
+}
+
+fn is_unprintable_key(id: &Id) -> bool {
+    !key_of(id).chars().all(model::is_printable)
 }
 
 fn key_of(id: &Id) -> &str {

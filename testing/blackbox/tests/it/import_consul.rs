@@ -4,6 +4,7 @@ mod agents;
 mod clients;
 mod copying;
 mod faults;
+mod losses;
 mod switching;
 
 use anyhow::{Result, ensure};

@@ -1,0 +1,102 @@
+//! Fields of a newer Consul for which rutter has refused a row. The row is then copied without them. Pure.
+//!
+//! They are learned from rutter's responses, so that the import needs no second copy of every schema.
+
+use super::inventory::Inventory;
+use super::row::{Id, is_user_map};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What precedes the name of such a field in an error. Consul's API has no other sign of it.
+const INTRODUCTIONS: [&str; 2] = ["unknown field \"", "invalid config key \""];
+
+/// The names of the refused fields, by row.
+#[derive(Default)]
+pub struct UnknownFields(BTreeMap<Id, BTreeSet<String>>);
+
+impl UnknownFields {
+    /// Learns from the reason for which a row was refused. Returns whether it names a further field.
+    pub fn learn(&mut self, id: &Id, reason: &str) -> bool {
+        // Without one of its fields, an intention might allow more.
+        if matches!(id, Id::Entry(kind, _) if kind == "service-intentions") {
+            return false;
+        }
+
+        let Some((_, rest)) = INTRODUCTIONS.iter().find_map(|text| reason.split_once(text)) else {
+            return false;
+        };
+        let Some((path, _)) = rest.split_once('"') else { return false };
+        let name = path.rsplit('.').next().unwrap_or(path);
+
+        self.0.entry(id.clone()).or_default().insert(name.to_owned())
+    }
+
+    /// Removes the fields from Consul's rows, and notes them in the inventory.
+    pub fn remove_from(&self, consul: &mut Inventory) {
+        for (id, row) in &mut consul.rows {
+            for name in self.0.get(id).into_iter().flatten() {
+                let holders = objects_with(name, &row.body, "");
+
+                // If different parts of the row have this name, one may be a field that rutter knows. The row stays refused.
+                let parts: BTreeSet<_> =
+                    holders.iter().map(|it| it.replace(char::is_numeric, "")).collect();
+                if parts.len() != 1 {
+                    continue;
+                }
+
+                for holder in holders {
+                    row.remove(&holder, name);
+                }
+                consul.unknown_fields.entry(name.clone()).or_default().push(id.clone());
+            }
+        }
+    }
+}
+
+/// The JSON pointers of the objects that have a field of this name.
+fn objects_with(name: &str, value: &Value, pointer: &str) -> Vec<String> {
+    let mut found = Vec::new();
+
+    for (index, item) in value.as_array().into_iter().flatten().enumerate() {
+        found.extend(objects_with(name, item, &format!("{pointer}/{index}")));
+    }
+    for (field, inner) in value.as_object().into_iter().flatten() {
+        if field == name {
+            found.push(pointer.to_owned());
+        } else if !is_user_map(field) {
+            found.extend(objects_with(name, inner, &format!("{pointer}/{field}")));
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::row::Row;
+    use serde_json::json;
+
+    fn without_new_field(entry: &Value) -> Value {
+        let (id, row) = Row::entry(entry.clone());
+        let mut consul = Inventory::default();
+        consul.add((id.clone(), row));
+
+        let mut unknown = UnknownFields::default();
+        unknown.learn(&id, "status 400 (invalid config key \"List[0].New\")");
+        unknown.remove_from(&mut consul);
+
+        consul.rows[&id].body.clone()
+    }
+
+    #[test]
+    fn a_refused_field_is_removed_only_where_that_is_safe() {
+        let entry = json!({ "List": [{ "New": 1 }, { "New": 2 }], "Meta": { "New": "a" } });
+        assert_eq!(without_new_field(&entry), json!({ "List": [{}, {}], "Meta": { "New": "a" } }));
+
+        let ambiguous = json!({ "List": [{ "New": 1 }], "New": 2 });
+        assert_eq!(without_new_field(&ambiguous), ambiguous);
+
+        let intention = json!({ "Kind": "service-intentions", "List": [{ "New": 1 }] });
+        assert_eq!(without_new_field(&intention), intention);
+    }
+}

@@ -48,7 +48,7 @@ impl Definition {
         let mut definition = Definition::default();
         let mut sets_tls = false;
         members(json, go_type_name(defined_in), true, &mut |key, value| {
-            sets_tls |= matches!(key, "h2pingusetls" | "h2ping_use_tls");
+            sets_tls |= matches!(key, "h2pingusetls" | "h2ping_use_tls") && *value != Json::Null;
             definition.member(key, value, defined_in, path)
         })?;
         // TLS is the default only for this kind of check.
@@ -355,6 +355,7 @@ mod tests {
     fn an_http2_ping_uses_tls_by_default() {
         for (body, tls) in [
             (r#"{"H2PING":"a:1"}"#, true),
+            (r#"{"H2PING":"a:1","H2PingUseTLS":null}"#, true),
             (r#"{"H2PingUseTLS":false,"H2PING":"a:1"}"#, false),
             (r#"{"h2ping":"a:1","h2ping_use_tls":false}"#, false),
             (r#"{"TCP":"a:1"}"#, false),

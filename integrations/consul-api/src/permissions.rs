@@ -14,12 +14,13 @@ pub fn must_write_agent(call: &Call) -> Result<(), Problem> {
     Problem::unless(call.authorizer().agent_write(node), "agent:write", node)
 }
 
-/// An instance of this agent, if the token may read it. For an unknown id, the right for a service of that name counts.
+/// An instance of this agent, if the token may read it. An unknown id needs no permission, as in Consul.
 pub fn instance_to_read(call: &Call, id: &str) -> Result<Option<Instance>, Problem> {
-    let instance = local_rows::instance(call, &id.into());
-    let name = instance.as_ref().map_or(id, |instance| instance.service.as_str());
+    let Some(instance) = local_rows::instance(call, &id.into()) else { return Ok(None) };
+
+    let name = instance.service.as_str();
     Problem::unless(call.authorizer().service_read(name), "service:read", name)?;
-    Ok(instance)
+    Ok(Some(instance))
 }
 
 /// An instance of this agent that must exist, if the token may write it.

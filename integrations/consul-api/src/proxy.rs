@@ -105,12 +105,15 @@ pub fn read_of_agent(path: &FieldPath, json: &Json) -> Result<Option<Opaque>, Pr
 
 fn block(path: &FieldPath, json: &Json) -> Result<Option<Block>, Problem> {
     let given = path.object("Proxy", json, "structs.ConnectProxyConfig")?.unwrap_or_default();
-    Ok((!given.is_empty()).then(|| Block(members(given, &PROXY))))
+    let members = members(given, &PROXY);
+
+    Ok((!members.is_empty()).then_some(Block(members)))
 }
 
-/// Renames members to Consul's spelling, including nested ones.
+/// Renames members to Consul's spelling, including nested ones. As in Go, a member that is `null` is not set.
 fn members(given: &[(String, Json)], names: &[Name]) -> Vec<(String, Json)> {
-    let renamed = given.iter().map(|(key, value)| {
+    let set = given.iter().filter(|(_, value)| *value != Json::Null);
+    let renamed = set.map(|(key, value)| {
         let plain = key.replace('_', "");
         match names.iter().find(|Name(name, _)| name.eq_ignore_ascii_case(&plain)) {
             Some(Name(name, below)) => ((*name).to_owned(), named(value, below)),
@@ -202,6 +205,7 @@ mod tests {
     fn members_are_stored_in_consuls_spelling() {
         check("null", None);
         check("{}", None);
+        check(r#"{"Mode":null,"Upstreams":null}"#, None);
         check(
             r#"{"destination_service_name":"web","config":{"a_b":1},"own_word":2}"#,
             Some(

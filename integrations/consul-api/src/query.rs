@@ -117,9 +117,9 @@ fn id(text: &str, prefix: &str) -> Result<QueryId, Problem> {
     })
 }
 
-/// Whether a query is listed for a token. Those without a name are only for tokens that may manage everything.
+/// Whether a query is listed for a token. As in Consul, `acl:write` shows all queries, also those without a name.
 pub fn may_read(auth: &Authorizer, query: &PreparedQuery) -> bool {
-    if query.is_named() { auth.query_read(&query.name) } else { auth.acl_write() }
+    auth.acl_write() || (query.is_named() && auth.query_read(&query.name))
 }
 
 /// `GET /v1/query`.

@@ -325,7 +325,9 @@ fn connect(path: &FieldPath, json: &Json) -> Result<Option<Opaque>, Problem> {
     };
     let shown: Vec<(String, Json)> = given
         .iter()
-        .filter(|(key, value)| !names_sidecar(key) && *value != Json::Bool(false))
+        .filter(|(key, value)| {
+            !names_sidecar(key) && !matches!(value, Json::Bool(false) | Json::Null)
+        })
         .map(|(key, value)| match key.eq_ignore_ascii_case("native") {
             true => ("Native".to_owned(), value.clone()),
             false => (key.clone(), value.clone()),

@@ -54,6 +54,11 @@ fn an_id_that_the_agent_does_not_have_is_not_found_with_any_token() -> Result<()
         other.refused(("PUT", &path("lost"), &Value::Null), 404, "Unknown")?;
         other.refused(("PUT", &path("known"), &Value::Null), 403, "Permission denied")?;
     }
+
+    for read in ["/v1/agent/service", "/v1/agent/health/service/id"] {
+        other.refused(("GET", &format!("{read}/lost"), &Value::Null), 404, "")?;
+        other.refused(("GET", &format!("{read}/known"), &Value::Null), 403, "Permission denied")?;
+    }
     Ok(())
 }
 

@@ -25,7 +25,7 @@ use crate::trio::Company;
 use crate::wait::{SOON, until};
 
 /// The longest time that a start may take: with a full log, on a busy machine.
-const START: Duration = Duration::from_secs(60);
+pub(crate) const START: Duration = Duration::from_secs(60);
 
 /// How to start a server.
 #[derive(Debug, Clone)]

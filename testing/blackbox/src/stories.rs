@@ -12,6 +12,7 @@ mod pending;
 mod placeholders;
 mod player;
 mod stubs;
+mod tokens;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -35,6 +36,8 @@ pub enum Role {
     Server,
     /// A client agent of another server.
     Client,
+    /// A server that denies by default. Each request has the narrowest token for it.
+    Protected,
 }
 
 /// The result of one story.
@@ -69,7 +72,7 @@ pub fn recorded() -> Result<Vec<String>> {
 }
 
 /// Replays one story with a new server. Only the steps listed in `pending.txt` may differ, and each of them must.
-/// On a client agent, those in `on-client.txt` may differ too.
+/// On a client agent, those in `on-client.txt` may differ too. With tokens, those in `with-tokens.txt` must.
 pub fn replay(story: &str, role: Role) -> Result<()> {
     let mut replay = replay_once(story, role, None)?;
     let listed = |file| Pending::of(story, &std::fs::read_to_string(fixtures().join(file))?);
@@ -77,6 +80,11 @@ pub fn replay(story: &str, role: Role) -> Result<()> {
     if role == Role::Client {
         pending.optional = listed("on-client.txt")?.steps;
         pending.steps.extend(&pending.optional);
+    }
+    if role == Role::Protected {
+        // A narrow token may hide the row by which a step differs.
+        pending.optional = pending.steps.clone();
+        pending.steps.extend(listed("with-tokens.txt")?.steps);
     }
     for again in 2..=REPLAYS {
         if !pending.was_too_late(story, &replay) {

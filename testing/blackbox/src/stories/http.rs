@@ -83,6 +83,22 @@ fn exchange(server: SocketAddr, request: &[u8]) -> Result<Value> {
     Ok(json!({ "status": response.status, "headers": headers, "body": body, "layout": layout }))
 }
 
+/// Gives the headers and the tag of members that describe access control the values that they have without it, as in the recordings.
+pub fn undo_signs_of_acls(response: &mut Value) {
+    for pointer in ["/body/Member/Tags/acls", "/body/0/Tags/acls"] {
+        if let Some(tag) = response.pointer_mut(pointer) {
+            *tag = "0".into();
+        }
+    }
+
+    let Some(headers) = response["headers"].as_object_mut() else { return };
+
+    headers.remove("x-consul-results-filtered-by-acls");
+    if let Some(policy) = headers.get_mut("x-consul-default-acl-policy") {
+        *policy = "allow".into();
+    }
+}
+
 /// Compares two responses.
 pub fn compare(comparison: &mut Comparison, recorded: &Value, received: &Value) {
     let status = |response: &Value| response["status"].as_u64().unwrap_or_default();

@@ -3,18 +3,21 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use testkit::reserve_port;
 
-use super::{Role, members};
-use crate::server::{Launch, Process, Server};
+use super::tokens::{self, MANAGEMENT, Tokens};
+use super::{Role, items, members};
+use crate::server::{Launch, Process, START, Server};
 use crate::wait::{SOON, let_pass, until};
 
 /// A running node.
 pub struct Node {
     pub server: Server,
+    /// The tokens for requests, if the node has ACLs.
+    pub tokens: Option<Tokens>,
     launch: Launch,
     /// The server `s0`, if the node is a client agent.
     _upstream: Option<Process>,
@@ -39,6 +42,7 @@ impl Node {
         };
         let (launch, _upstream) = match role {
             Role::Server => (with(json!({})), None),
+            Role::Protected => (with(tokens::settings()), None),
             Role::Client => {
                 let upstream = with(json!({
                     "node_name": "s0", "node_id": "", "node_meta": {}, "data_dir": directory.join("server"),
@@ -51,7 +55,10 @@ impl Node {
                 (client, Some(upstream.spawn()?))
             }
         };
-        Ok(Node { server: start(&launch)?, launch, _upstream })
+
+        let server = start(&launch)?;
+        let tokens = (role == Role::Protected).then(|| Tokens::new(server.client())).transpose()?;
+        Ok(Node { server, tokens, launch, _upstream })
     }
 
     /// Stops the node, and starts it with the same data.
@@ -65,14 +72,21 @@ impl Node {
 
 /// Waits until the server is healthy, and both it and the node have published their addresses.
 fn start(launch: &Launch) -> Result<Server> {
-    let server = launch.start()?;
-    until("the addresses of the nodes", SOON, || {
-        let servers = server.client().get_json("/v1/health/service/consul?passing")?;
-        for row in [&servers[0], &server.client().get_json("/v1/catalog/node/n1")?] {
+    let server = launch.listen()?;
+    until("the addresses of the nodes", START, || {
+        // A node without ACLs ignores the token.
+        let servers = server
+            .client()
+            .get_json(&format!("/v1/health/service/consul?passing&token={MANAGEMENT}"))?;
+        let node = server.client().get_json(&format!("/v1/catalog/node/n1?token={MANAGEMENT}"))?;
+        ensure!(!items(&servers[0]["Checks"]).is_empty(), "no living server: {servers}");
+
+        for row in [&servers[0], &node] {
             ensure!(members(&row["Node"]["TaggedAddresses"]).count() > 0, "{row}");
         }
         Ok(())
-    })?;
+    })
+    .with_context(|| server.process.output())?;
     // The recording began after the same pause, in which the leader completes the rows of the start.
     let_pass(Duration::from_millis(200));
     Ok(server)

@@ -79,7 +79,7 @@ impl<'s> Player<'s> {
             self.node.restart()?;
         } else if let Some(name) = step["background"].as_str() {
             let join = rest.iter().find(|later| later["join"] == name);
-            self.block(name, &step["request"], join.map_or("", |join| text(&join["returned"])))?;
+            self.block(name, &step["request"], join.unwrap_or(&Value::Null))?;
         } else if let Some(name) = step["join"].as_str() {
             return self.join(name, step);
         } else {
@@ -95,9 +95,8 @@ impl<'s> Player<'s> {
             let comparison = match step.get("request") {
                 Some(request) => {
                     let server = self.node.server.http;
-                    let response =
-                        http::send(server, &http::encode(server, request, &self.bindings)?);
-                    self.compare(step, request, &response)
+                    let response = http::send(server, &self.encode(request, &step["response"])?);
+                    self.compare(step, request, response)
                 }
                 None => dns::query_and_compare(self.node.server.dns, step, &self.bindings)?,
             };
@@ -109,10 +108,24 @@ impl<'s> Player<'s> {
         }
     }
 
-    fn compare(&mut self, step: &Value, request: &Value, response: &Value) -> Comparison {
+    /// The bytes of a request. With ACLs, it has a token that suffices for the recorded response.
+    fn encode(&mut self, request: &Value, response: &Value) -> Result<Vec<u8>> {
+        let mut request = request.clone();
+        if let Some(tokens) = &mut self.node.tokens {
+            tokens.add_to(&mut request, response, &self.bindings)?;
+        }
+
+        http::encode(self.node.server.http, &request, &self.bindings)
+    }
+
+    fn compare(&mut self, step: &Value, request: &Value, mut response: Value) -> Comparison {
+        if self.node.tokens.is_some() {
+            http::undo_signs_of_acls(&mut response);
+        }
+
         let mut comparison = Comparison::new(step, self.bindings.clone());
-        http::compare(&mut comparison, &step["response"], response);
-        http::bind(&mut comparison.bindings, step, response);
+        http::compare(&mut comparison, &step["response"], &response);
+        http::bind(&mut comparison.bindings, step, &response);
         if comparison.differences.is_empty() {
             let path = BLOCKING.replace_all(text(&request["path"]), "");
             let url = [text(&request["method"]), &path].concat();
@@ -123,10 +136,12 @@ impl<'s> Player<'s> {
         comparison
     }
 
-    fn block(&mut self, name: &'s str, request: &'s Value, expected: &'s str) -> Result<()> {
+    fn block(&mut self, name: &'s str, request: &'s Value, join: &'s Value) -> Result<()> {
+        let expected = text(&join["returned"]);
         let (server, current) = (self.node.server.http, self.current.clone());
         let current = move || *current.lock().expect("no query panics");
-        let (bytes, first) = (http::encode(server, request, &self.bindings)?, current());
+        let bytes = self.encode(request, &join["response"])?;
+        let first = current();
         let wait = wait_seconds(text(&request["path"])).unwrap_or(300.0);
         let thread = std::thread::spawn(move || {
             let (began, response) = (Instant::now(), http::send(server, &bytes));
@@ -157,7 +172,7 @@ impl<'s> Player<'s> {
         let Blocked { request, expected, thread } =
             self.blocked.remove(name).context("no such query")?;
         let (response, returned) = thread.join().expect("no query panics");
-        let Comparison { bindings, mut differences, .. } = self.compare(step, request, &response);
+        let Comparison { bindings, mut differences, .. } = self.compare(step, request, response);
         self.bindings = bindings;
         if returned != expected {
             differences.push(format!("returned {returned} instead of {expected}"));

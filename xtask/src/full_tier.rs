@@ -42,8 +42,11 @@ const SETS: &[Set] = &[
     Set { name: "resolved", pins: &["packages.txt"], install: debian },
 ];
 
-/// The sets that only benchmarks need.
+/// The sets that only benchmarks and `soak clients` need.
 const BENCH_SETS: &[Set] = &[Set { name: "prometheus", pins: &["packages.txt"], install: conda }];
+
+/// Only `soak clients` needs this set.
+const RABBITMQ: Set = Set { name: "rabbitmq", pins: &["packages.txt"], install: debian };
 
 /// Unpacks the Debian packages of `packages.txt`, whose installation would change the machine.
 fn debian(to: &Path) -> Command {
@@ -106,6 +109,12 @@ pub fn install() -> Result<()> {
         packages::install(set, Path::new(PINNED_IN), &root, shell::requires_what_is_fetched())?;
     }
     NEXTEST.install().map(drop)
+}
+
+/// Unpacks RabbitMQ, if it is missing.
+pub fn install_rabbitmq() -> Result<()> {
+    let root = shell::target_directory()?.join(CLIENTS);
+    packages::install(&RABBITMQ, Path::new(PINNED_IN), &root, true).map(drop)
 }
 
 /// Installs a set from conda-forge, if it is missing, and returns the directory of its programs.

@@ -73,6 +73,8 @@ enum Part {
     Partitions,
     /// Time an import of 120,000 rows from the real Consul; give it an optimised `--binary`
     Import,
+    /// Run RabbitMQ and Prometheus over HTTPS, weigh blocking queries, and compare 300 new policies with the real Consul
+    Clients,
 }
 
 impl Soak {
@@ -104,8 +106,20 @@ impl Soak {
             Part::Import => run(self
                 .black_box("stack::the_real_consul_is_copied")?
                 .env("RUTTER_SOAK_IMPORT", "1")),
+            Part::Clients => self.clients(),
             Part::Partitions => ["3", "5"].into_iter().try_for_each(|count| self.partition(count)),
         })
+    }
+
+    fn clients(&self) -> Result<()> {
+        crate::full_tier::install()?;
+        crate::full_tier::install_rabbitmq()?;
+        crate::full_tier::programs("prometheus")?;
+        run(&mut self.black_box("stack::soak::")?)?;
+
+        let seed = UNIX_EPOCH.elapsed()?.as_secs().to_string();
+        let mut differential = self.black_box("stack::generated_policies")?;
+        run(differential.env("RUTTER_SEED", seed).env("RUTTER_POLICIES", "300"))
     }
 
     fn partition(&self, servers: &str) -> Result<()> {

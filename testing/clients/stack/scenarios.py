@@ -5,6 +5,8 @@ import os
 import sys
 from pathlib import Path
 
+from applications import prometheus, rabbitmq
+from differential import compare_permissions
 from programs import (
     LOCAL,
     ROOT,
@@ -23,7 +25,9 @@ from programs import (
     start_job,
     until,
 )
+from registrations import move_registrations
 from size import measure
+from waiting import compare_memory
 
 OLD, NEW = "127.0.0.2", "127.0.0.3"
 IMPORT = (RUTTER, "import", "consul", f"-http-addr={NEW}:8500", f"-token={ROOT}")
@@ -212,6 +216,11 @@ SCENARIOS = {
     "snapshot": snapshot,
     "terraform": terraform,
     "traefik": traefik,
+    "registrations": move_registrations,
+    "differential": compare_permissions,
+    "waiting": compare_memory,
+    "prometheus": prometheus,
+    "rabbitmq": rabbitmq,
 }
 
 if __name__ == "__main__":

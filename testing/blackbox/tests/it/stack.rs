@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use blackbox::binary::{rutter, workspace};
-use blackbox::tools::{installed, printed, require, skip};
+use blackbox::tools::{clients, installed, printed, require, skip};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
@@ -34,9 +34,16 @@ fn run(scenario: &str) -> Result<()> {
         .env_clear()
         .env("HOME", directory.path())
         .env("RUTTER_BIN", rutter());
-    command.env("PATH", format!("{}/bin:/usr/sbin:/usr/bin:/sbin:/bin", programs.display()));
+    // Debian's Prometheus is built without the discovery for Consul.
+    let prometheus = clients("prometheus").join("programs");
+    let own = format!("{}/bin:{}/bin", programs.display(), prometheus.display());
+    command.env("PATH", format!("{own}:/usr/sbin:/usr/bin:/sbin:/bin"));
     command.env("PYTHONPATH", installed("aws"));
     command.env("CHECKPOINT_DISABLE", "1").env("AWS_EC2_METADATA_DISABLED", "true");
+    command.env("RABBITMQ_ROOT", clients("rabbitmq").join("root"));
+    for name in ["RUTTER_SEED", "RUTTER_POLICIES"] {
+        command.envs(std::env::var_os(name).map(|value| (name, value)));
+    }
     printed(command).map(|output| println!("{output}"))
 }
 
@@ -86,4 +93,42 @@ fn an_import_outlives_a_restart_of_consul_and_the_end_of_its_token() -> Result<(
 #[ignore = "full tier: other programs"]
 fn an_agent_joins_the_task_of_ecs_that_has_a_tag() -> Result<()> {
     run("tasks")
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn no_service_that_has_registered_over_http_is_lost_in_a_move() -> Result<()> {
+    run("registrations")
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn generated_policies_allow_the_same_as_in_the_real_consul() -> Result<()> {
+    run("differential")
+}
+
+/// `cargo xtask soak clients` runs these, and the full tier leaves them out.
+mod soak {
+    use super::*;
+
+    #[test]
+    #[ignore = "full tier: other programs"]
+    fn prometheus_watches_hundreds_of_services_over_https() -> Result<()> {
+        require(&["ss"]);
+        installed("prometheus");
+        run("prometheus")
+    }
+
+    #[test]
+    #[ignore = "full tier: other programs"]
+    fn rabbitmq_registers_again_at_an_agent_that_has_lost_its_disk() -> Result<()> {
+        installed("rabbitmq");
+        run("rabbitmq")
+    }
+
+    #[test]
+    #[ignore = "full tier: other programs"]
+    fn a_blocking_query_needs_no_more_memory_over_http_2() -> Result<()> {
+        run("waiting")
+    }
 }

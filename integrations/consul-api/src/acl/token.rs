@@ -46,6 +46,8 @@ pub(super) fn decode(json: &Json) -> Result<Given, Problem> {
             "description" => at.text("Description", value, &mut given.description)?,
             // Consul's own logins set it, and clients send it back. rutter's tokens have only a description.
             "name" => at.text("Name", value, &mut Text::default())?,
+            // The same holds for this field, which only a login by OIDC sets.
+            "idplogouturl" => at.text("IDPLogoutURL", value, &mut Text::default())?,
             "local" => at.boolean("Local", value, &mut given.is_local)?,
             "authmethod" => at.text("AuthMethod", value, &mut given.auth_method)?,
             "expirationttl" => body::duration(&at, "ExpirationTTL", value, &mut given.ttl)?,

@@ -45,10 +45,13 @@ fn is_key(key: &str, field: &str) -> bool {
 impl Mismatches {
     fn value(&mut self, json: &Json, of: Type, path: &str) -> Value {
         match (of, json) {
-            (Type::Pointer(_) | Type::List(_) | Type::Map(_) | Type::Any, Json::Null) => {
-                Value::Null
+            (
+                Type::Pointer(_) | Type::Newer(_) | Type::List(_) | Type::Map(_) | Type::Any,
+                Json::Null,
+            ) => Value::Null,
+            (Type::Always(of) | Type::Pointer(of) | Type::Newer(of), _) => {
+                self.value(json, *of, path)
             }
-            (Type::Always(of) | Type::Pointer(of), _) => self.value(json, *of, path),
             (Type::List(of), Json::Array(items)) => (items.iter().enumerate())
                 .map(|(at, item)| self.value(item, *of, &format!("{path}[{at}]")))
                 .collect(),
@@ -85,7 +88,7 @@ impl Mismatches {
             let value = self.value(given.map_or(&Json::Null, |(_, json)| json), *of, &inside(name));
             let is_kept = match of {
                 Type::Always(_) | Type::Struct(..) => true,
-                Type::Pointer(_) => !value.is_null(),
+                Type::Pointer(_) | Type::Newer(_) => !value.is_null(),
                 _ => is_set(&value),
             };
             if is_kept {

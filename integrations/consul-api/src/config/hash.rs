@@ -13,7 +13,7 @@ pub fn hash(value: &Value, of: Type) -> u64 {
     let text = value.as_str().unwrap_or_default();
     match (of, value) {
         (Type::Pointer(_) | Type::Any, Value::Null) => fnv1(&[0; 8]),
-        (Type::Pointer(of) | Type::Always(of), _) => hash(value, *of),
+        (Type::Pointer(of) | Type::Newer(of) | Type::Always(of), _) => hash(value, *of),
         (Type::Text, _) | (Type::Any, Value::String(_)) => fnv1(text.as_bytes()),
         (Type::Bool, _) | (Type::Any, Value::Bool(_)) => fnv1(&[u8::from(*value == true)]),
         (Type::Int | Type::Uint | Type::Nanos, _) => {
@@ -40,9 +40,11 @@ pub fn hash(value: &Value, of: Type) -> u64 {
 }
 
 fn structure(value: &Value, name: &str, fields: &[(&str, Type)]) -> u64 {
-    // Consul 1.21.0 does not have this field yet.
-    let counts = |field: &str| field != "MaxRequestHeadersKB" || value.get(field).is_some();
-    let fields = fields.iter().filter(|(field, _)| counts(field));
+    // Consul 1.21.0 does not have these fields yet.
+    let is_newer =
+        |field: &str, of: &Type| field == "MaxRequestHeadersKB" || matches!(of, Type::Newer(_));
+    let fields =
+        fields.iter().filter(|(field, of)| !is_newer(field, of) || value.get(field).is_some());
     let fields = fields.map(|(field, of)| member(field, hash(&value[field], *of)));
     // A field that Consul derives and does not return.
     let protocol =

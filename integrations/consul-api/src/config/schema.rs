@@ -3,11 +3,11 @@
 //! Clients decode responses into structures with these fields and compare them with what they wrote, so types and
 //! omissions are Consul's. The fields of Consul Enterprise that its community edition rejects are not here.
 //!
-//! Source: Consul 1.21, "Configuration entries" and its package `structs`.
+//! Source: Consul 1.21, "Configuration entries" and its package `structs`; for newer fields, its Go client 1.35.
 
 use Type::{
-    Always, Any, Bool, DurationText, Embedded, Int, List, Map, Nanos, Percent, Pointer, Text, Uint,
-    Uint32,
+    Always, Any, Bool, DurationText, Embedded, Int, List, Map, Nanos, Newer, Percent, Pointer,
+    Text, Uint, Uint32,
 };
 
 /// The type of a field. A field with the zero value of its type is omitted, unless it is a structure.
@@ -41,6 +41,8 @@ pub enum Type {
     Struct(&'static str, &'static [(&'static str, Type)]),
     /// A value that is omitted only if it was not given.
     Pointer(&'static Type),
+    /// The same for a field that Consul 1.21 lacks. Unless it is given, it does not change the hash either.
+    Newer(&'static Type),
     /// A value that is never omitted.
     Always(&'static Type),
 }
@@ -114,7 +116,8 @@ structures! {
     }
     TERMINATING_GATEWAY = TerminatingGatewayConfigEntry {
         Kind: Always(&Text), Name: Always(&Text), Services: Always(&List(&LINKED_SERVICE)),
-        Meta: Map(&Text), EnterpriseMeta: Embedded
+        Meta: Map(&Text), EnterpriseMeta: Embedded,
+        CredentialInjection: Newer(&CREDENTIAL_INJECTION)
     }
     SERVICE_INTENTIONS = ServiceIntentionsConfigEntry {
         Kind: Always(&Text), Name: Always(&Text), Sources: Always(&List(&SOURCE_INTENTION)),
@@ -135,7 +138,10 @@ structures! {
     }
     API_GATEWAY = APIGatewayConfigEntry {
         Kind: Always(&Text), Name: Always(&Text), Listeners: Always(&List(&API_GATEWAY_LISTENER)),
-        Status: STATUS, Meta: Map(&Text), EnterpriseMeta: Embedded
+        Status: STATUS, Meta: Map(&Text), EnterpriseMeta: Embedded,
+        TLS: Newer(&GATEWAY_TLS),
+        Defaults: Newer(&UPSTREAM_LIMITS),
+        ExtAuthz: Newer(&GATEWAY_EXT_AUTHZ)
     }
     BOUND_API_GATEWAY = BoundAPIGatewayConfigEntry {
         Kind: Always(&Text), Name: Always(&Text),
@@ -219,7 +225,8 @@ structures! {
     }
     LINKED_SERVICE = LinkedService {
         Name: Text, CAFile: Text, CertFile: Text, KeyFile: Text, SNI: Text,
-        DisableAutoHostRewrite: Bool, EnterpriseMeta: Embedded
+        DisableAutoHostRewrite: Bool, EnterpriseMeta: Embedded,
+        Credential: Newer(&CREDENTIAL)
     }
     SOURCE_INTENTION = SourceIntention {
         Name: Always(&Text), Action: Text, Permissions: List(&INTENTION_PERMISSION),
@@ -258,7 +265,11 @@ structures! {
         Filters: HTTP_FILTERS, ResponseFilters: HTTP_RESPONSE_FILTERS,
         Matches: Always(&List(&HTTP_MATCH)), Services: Always(&List(&HTTP_SERVICE))
     }
-    TCP_SERVICE = TCPService { Name: Always(&Text), EnterpriseMeta: Embedded }
+    TCP_SERVICE = TCPService {
+        Name: Always(&Text), EnterpriseMeta: Embedded,
+        TLS: Newer(&GATEWAY_SERVICE_TLS),
+        Limits: Newer(&UPSTREAM_LIMITS)
+    }
     KEY_SET = JSONWebKeySet { Local: Pointer(&LOCAL_JWKS), Remote: Pointer(&REMOTE_JWKS) }
     JWT_LOCATION = JWTLocation {
         Header: Pointer(&JWT_LOCATION_HEADER), QueryParam: Pointer(&JWT_LOCATION_QUERY_PARAM),
@@ -313,7 +324,10 @@ structures! {
     }
     PASSIVE_HEALTH_CHECK = PassiveHealthCheck {
         Interval: Nanos, MaxFailures: Uint32, EnforcingConsecutive5xx: Pointer(&Uint32),
-        MaxEjectionPercent: Pointer(&Uint32), BaseEjectionTime: Pointer(&Nanos)
+        MaxEjectionPercent: Pointer(&Uint32), BaseEjectionTime: Pointer(&Nanos),
+        EnforcingConsecutiveGatewayFailure: Newer(&Uint32),
+        Consecutive5xx: Newer(&Uint32),
+        ConsecutiveGatewayFailure: Newer(&Uint32)
     }
     INTENTION_PERMISSION = IntentionPermission {
         Action: Always(&Text), HTTP: Pointer(&INTENTION_HTTP_PERMISSION),
@@ -323,15 +337,32 @@ structures! {
         Name: Text, VerifyClaims: List(&INTENTION_JWT_CLAIM_VERIFICATION)
     }
     MESH_DIRECTIONAL_TLS = MeshDirectionalTLSConfig {
-        TLSMinVersion: Text, TLSMaxVersion: Text, CipherSuites: List(&Text)
+        TLSMinVersion: Text, TLSMaxVersion: Text, CipherSuites: List(&Text),
+        ECDHCurves: Newer(&List(&Text))
     }
     MESH_DIRECTIONAL_HTTP = MeshDirectionalHTTPConfig {
         RequestNormalization: Pointer(&REQUEST_NORMALIZATION_MESH)
     }
+    CREDENTIAL_INJECTION = GatewayCredentialInjection { UDSPath: Text, MessageTimeout: Text }
+    CREDENTIAL = GatewayServiceCredential { Mode: Text, BindingID: Text }
+    GATEWAY_EXT_AUTHZ = APIGatewayExtAuthz { Enabled: Always(&Bool) }
+    ROUTE_EXT_AUTHZ = HTTPRouteExtAuthzFilter { Enabled: Always(&Bool) }
+    EXT_PROC = ExtProcFilter { StatPrefix: Text, Mode: Text, Overrides: Pointer(&EXT_PROC_OVERRIDES) }
+    EXT_PROC_OVERRIDES = ExtProcOverrides {
+        Processing: Pointer(&EXT_PROC_PROCESSING), GRPCInitialMetadata: List(&EXT_PROC_METADATA)
+    }
+    EXT_PROC_METADATA = ExtProcMetadataKV { Key: Text, Value: Text }
+    EXT_PROC_PROCESSING = ExtProcProcessing {
+        Request: Pointer(&EXT_PROC_DIRECTION), Response: Pointer(&EXT_PROC_DIRECTION)
+    }
+    EXT_PROC_DIRECTION = ExtProcProcessingDirection {
+        HeadersMode: Text, BodyMode: Text, TrailersMode: Text, MaxBodyBytes: Int
+    }
     SERVICE_CONSUMER = ServiceConsumer { Partition: Text, Peer: Text, SamenessGroup: Text }
     LISTENER_TLS = APIGatewayTLSConfiguration {
         Certificates: Always(&List(&RESOURCE_REFERENCE)), MaxVersion: Always(&Text),
-        MinVersion: Always(&Text), CipherSuites: Always(&List(&Text))
+        MinVersion: Always(&Text), CipherSuites: Always(&List(&Text)),
+        SDS: Newer(&SDS)
     }
     API_GATEWAY_POLICY = APIGatewayPolicy { JWT: Pointer(&API_GATEWAY_JWT_REQUIREMENT) }
     CONDITION = Condition {
@@ -341,7 +372,9 @@ structures! {
     HTTP_FILTERS = HTTPFilters {
         Headers: Always(&List(&HTTP_HEADER_FILTER)), URLRewrite: Always(&Pointer(&URL_REWRITE)),
         RetryFilter: Always(&Pointer(&RETRY_FILTER)),
-        TimeoutFilter: Always(&Pointer(&TIMEOUT_FILTER)), JWT: Always(&Pointer(&JWT_FILTER))
+        TimeoutFilter: Always(&Pointer(&TIMEOUT_FILTER)), JWT: Always(&Pointer(&JWT_FILTER)),
+        ExtProc: Newer(&List(&EXT_PROC)),
+        ExtAuthz: Newer(&ROUTE_EXT_AUTHZ)
     }
     HTTP_RESPONSE_FILTERS = HTTPResponseFilters { Headers: Always(&List(&HTTP_HEADER_FILTER)) }
     HTTP_MATCH = HTTPMatch {
@@ -350,7 +383,9 @@ structures! {
     }
     HTTP_SERVICE = HTTPService {
         Name: Always(&Text), Weight: Always(&Int), Filters: HTTP_FILTERS,
-        ResponseFilters: HTTP_RESPONSE_FILTERS, EnterpriseMeta: Embedded
+        ResponseFilters: HTTP_RESPONSE_FILTERS, EnterpriseMeta: Embedded,
+        TLS: Newer(&GATEWAY_SERVICE_TLS),
+        Limits: Newer(&UPSTREAM_LIMITS)
     }
     LOCAL_JWKS = LocalJWKS { JWKS: Text, Filename: Text }
     REMOTE_JWKS = RemoteJWKS {
@@ -362,7 +397,8 @@ structures! {
     JWT_LOCATION_COOKIE = JWTLocationCookie { Name: Text }
     UPSTREAM_LIMITS = UpstreamLimits {
         MaxConnections: Pointer(&Int), MaxPendingRequests: Pointer(&Int),
-        MaxConcurrentRequests: Pointer(&Int)
+        MaxConcurrentRequests: Pointer(&Int),
+        PassiveHealthCheck: Newer(&PASSIVE_HEALTH_CHECK)
     }
     INSTANCE_LEVEL_ROUTE_RATE_LIMITS = InstanceLevelRouteRateLimits {
         PathExact: Always(&Text), PathPrefix: Always(&Text), PathRegex: Always(&Text),
@@ -398,7 +434,8 @@ structures! {
     TIMEOUT_FILTER = TimeoutFilter { RequestTimeout: Always(&Nanos), IdleTimeout: Always(&Nanos) }
     JWT_FILTER = JWTFilter {}
     HTTP_HEADER_MATCH = HTTPHeaderMatch {
-        Match: Always(&Text), Name: Always(&Text), Value: Always(&Text)
+        Match: Always(&Text), Name: Always(&Text), Value: Always(&Text),
+        Invert: Newer(&Bool)
     }
     HTTP_PATH_MATCH = HTTPPathMatch { Match: Always(&Text), Value: Always(&Text) }
     HTTP_QUERY_MATCH = HTTPQueryMatch {

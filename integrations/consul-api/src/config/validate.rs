@@ -337,8 +337,8 @@ fn api_gateway(fields: &Value) -> Checked {
         let port = listener["Port"].as_i64().unwrap_or_default();
         ensure!(seen.insert(name), "found multiple listeners with the name {}", quote(name));
         ensure!(
-            ["tcp", "http"].contains(&protocol),
-            "unsupported listener protocol {}, must be one of 'tcp', or 'http'",
+            PROTOCOLS.contains(&protocol),
+            "unsupported listener protocol {}, must be one of 'tcp', 'http', 'http2', or 'grpc'",
             quote(protocol)
         );
         ensure!((1..=65_535).contains(&port), "listener port {port} not in the range 1-65535");

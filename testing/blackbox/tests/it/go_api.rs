@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
+use blackbox::cluster::eventually;
 use blackbox::golang;
 use blackbox::server::Launch;
+use blackbox::stories::fixtures;
 use blackbox::tools::printed;
 use serde_json::json;
 
@@ -46,4 +48,29 @@ fn consuls_go_client_uses_a_durable_server() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn consuls_go_client_uses_each_client_agent() -> Result<()> {
     (1..3).try_for_each(|place| walk(Launch::in_trio(place)))
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn requests_and_responses_have_the_fields_of_consuls_go_client() -> Result<()> {
+    let mut compare = Command::new(golang::program("api")?);
+    let acl = json!({ "enabled": true, "tokens": { "initial_management": "root" } });
+    let server = Launch::dev().config(&json!({ "acl": acl })).start()?;
+    eventually("the token", || server.client().get_json("/v1/acl/token/self?token=root"))?;
+
+    compare.arg("fields").arg(server.http.to_string()).env("CONSUL_HTTP_TOKEN", "root");
+    let found = printed(compare)?;
+    let found: BTreeSet<&str> = found.lines().collect();
+
+    let listed = std::fs::read_to_string(fixtures().join("fields.txt"))?;
+    let listed: BTreeSet<&str> =
+        listed.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+
+    ensure!(
+        found == listed,
+        "not in fields.txt: {:#?}\nno longer different: {:#?}",
+        &found - &listed,
+        &listed - &found
+    );
+    Ok(())
 }

@@ -8,6 +8,7 @@
 // a lock as applications do, for tests of clusters. With `neighbours HOST:PORT HOST:PORT` it uses two agents of one cluster.
 // With `acl HOST:PORT` it bootstraps an agent that denies by default, manages its ACLs and logs in.
 // With `operate HOST:PORT OLD NEW` it replaces the gossip key of three servers.
+// With `fields HOST:PORT` it lists the fields in which the agent differs from the client's types.
 package main
 
 import (
@@ -134,6 +135,9 @@ func main() {
 		return
 	case "acl":
 		manageACLs(words[1])
+		return
+	case "fields":
+		compareFields(words[1])
 		return
 	case "operate":
 		operate(client(words[1]), words[2], words[3])

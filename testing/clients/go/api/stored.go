@@ -120,7 +120,7 @@ func configEntries(w *walker) {
 		&consul.ExportedServicesConfigEntry{Name: "default", Services: []consul.ExportedService{
 			{Name: "shop", Consumers: []consul.ServiceConsumer{{Peer: "east"}}}}},
 		&consul.APIGatewayConfigEntry{Kind: consul.APIGateway, Name: "gate",
-			Listeners: []consul.APIGatewayListener{{Name: "plain", Port: 80, Protocol: "http"}}},
+			Listeners: []consul.APIGatewayListener{{Name: "plain", Port: 80, Protocol: "http"}, {Name: "calls", Port: 81, Protocol: "grpc"}}},
 		&consul.HTTPRouteConfigEntry{Kind: consul.HTTPRoute, Name: "pages", Parents: parents,
 			Rules: []consul.HTTPRouteRule{{Services: []consul.HTTPService{{Name: "shop", Weight: 2}}}}},
 		&consul.TCPRouteConfigEntry{Kind: consul.TCPRoute, Name: "data", Parents: parents, Services: []consul.TCPService{{Name: "db"}}},

@@ -89,6 +89,8 @@ cluster_formation.consul.svc_addr = localhost
         os.environ["PATH"] = f"{here}:{erlang}/bin:{os.environ['PATH']}"
 
     os.environ.update(
+        # By default Erlang spins and yields while it waits, and then takes minutes to start on a busy machine.
+        ERL_FLAGS="+S 1 +sbwt none +sbwtdcpu none +sbwtdio none",
         LANG="C.UTF-8",
         LD_LIBRARY_PATH=":".join(map(str, libraries.glob("*-linux-*"))),
         RABBITMQ_NODENAME="rabbit@localhost",

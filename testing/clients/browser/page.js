@@ -46,6 +46,20 @@ const CHAPTERS = {
     for (const text of ["This is the state at index", "serves 0 of 1"]) await sees(page, text);
   },
 
+  // The browser plays a proxy that removes a prefix, and has nothing outside of it.
+  async prefix(page) {
+    const prefixed = `${origin}/tools/discovery/`;
+    await page.route("**", (/** @type {any} */ route) => {
+      const url = route.request().url();
+      return url.startsWith(prefixed) ? route.continue({ url: url.replace(prefixed, `${origin}/`) }) : route.abort();
+    });
+
+    await register("web", 1, "passing");
+    await page.goto(`${prefixed}ui/#/services/web`);
+    await act(page, await opened(page, "web-1"), "Drain…", "No instance of web will be served any more", "Drain");
+    assert.equal(await passing("web"), 0);
+  },
+
   async actions(page) {
     for (const node of [1, 2]) await register("web", node, "passing");
     await page.goto(`${origin}/ui/dc1/services/web/instances`);

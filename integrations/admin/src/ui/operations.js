@@ -69,7 +69,13 @@ function resume(why, node, check, instance) {
   const isElsewhere = isOfAgent(check) && !same(node, why.Agent);
   const others = (instance?.Details ?? why).Checks.filter((/** @type {any} */ it) => it !== check && it.Status === "critical");
   const path = instance ? "agent/service/maintenance/" : "agent/maintenance";
-  const request = isOfAgent(check) ? { method: "PUT", target: url(path, instance?.ID, { enable: "false" }) } : toCatalog("deregister", { Node: node, CheckID: check.CheckID });
+
+  let request = isOfAgent(check) ? { method: "PUT", target: url(path, instance?.ID, { enable: "false" }) } : toCatalog("deregister", { Node: node, CheckID: check.CheckID });
+  if (what === "draining" && !datacenter()) {
+    // This endpoint runs the probes first, so that the results of an earlier program do not count.
+    request = { method: "DELETE", target: url("rutter/drain/", `${instance.ID}@${node}`, { "by-id": true }) };
+  }
+
   const effect = others.length ? `It stays withheld: ${short(others[0].CheckID)} is critical too.` : `${instance ? "It is" : "Its healthy instances are"} served again at once.`;
   propose({
     title: `End the ${what} of ${short(instance?.ID ?? node)}`,

@@ -173,6 +173,12 @@ fn tokens_policies_and_roles_are_created_changed_and_deleted() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
+fn the_page_works_below_the_prefix_of_a_proxy() -> Result<()> {
+    browse("prefix", Launch::dev(), |_| Ok(()))
+}
+
+#[test]
 fn the_page_is_served_only_where_it_is_enabled() -> Result<()> {
     let off = Launch::durable().start()?;
     off.client().get("/ui/")?.expect_status(404)?;

@@ -3,7 +3,11 @@
 use crate::samples::{SESSION, sample};
 use crate::support::{Reply, TestServer, start_with};
 use catalog::{Acl, Command, KvCondition, KvWrite};
-use model::{Check, ConfigEntry, Instance, KvKey, PreparedQuery, Session, Status, empty_tags};
+use model::{
+    Author, Check, ConfigEntry, Instance, KvKey, PreparedQuery, Registration, Session, Status,
+    empty_tags,
+};
+use rutter_core::{ExistingChecks, Registrar};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -84,6 +88,11 @@ fn returns_nothing(reply: &Reply) -> bool {
         || reply.body == r#"{"Node":null,"Services":null}"#
         || reply.body == r#"{"a":[]}"#
         || reply.body == "Intention not found"
+        || reply
+            .body
+            .lines()
+            .filter(|line| !line.starts_with('#'))
+            .eq(["rutter_services_omitted 0"])
         || reply.body.trim_end().ends_with(r#""Rows":[]}"#)
         || reply.body.ends_with(r#""Findings":[]}"#)
         || reply.body.ends_with(r#""Coordinates":[]}]"#);
@@ -102,6 +111,21 @@ fn returns_nothing(reply: &Reply) -> bool {
 #[tokio::test]
 async fn without_rights_every_endpoint_rejects_or_returns_nothing() {
     let face = deny_all();
+
+    // The agent does not find an unknown id before it considers permissions, so it must have the samples.
+    for id in ["w1", "web"] {
+        let instance = Instance {
+            node: "n1".into(),
+            id: id.into(),
+            service: "web".into(),
+            ..Instance::default()
+        };
+        let check =
+            Check { node: "n1".into(), id: "c1".into(), instance: id.into(), ..Check::default() };
+        let registration = Registration { instance, checks: vec![check], token: None };
+        face.agent.register(registration, ExistingChecks::Keep, Author::default()).await.unwrap();
+    }
+
     for (pattern, method) in crate::support::endpoints() {
         // `OPTIONS` returns only the methods.
         if OPEN.contains(&pattern) || method == "OPTIONS" {

@@ -67,6 +67,7 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("traefik.md", ALL, By("traefik_routes_by_the_example")),
     ("upgrades.md", "# rutter operator allow-join", By("data_of_the_first_release_grows")),
     ("vault.md", ALL, By("a_job_and_a_vault_move")),
+    ("xds.md", "{\n  \"node", Never("it needs Envoy, which the tests do not install")),
     ("examples/cluster", ALL, By("k2_k8_k9_k10_k11_k12_the_tutorial")),
     ("examples/compose", ALL, By("k1_the_image_runs_as_printed")),
     ("examples/distributed_app", ALL, By("elements_under_uwsgi_register_themselves")),
@@ -78,7 +79,7 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
 ];
 
 /// Pages that have no example.
-const PROSE: &[&str] = &["comparison.md", "concepts.md"];
+const PROSE: &[&str] = &["coming-from-consul-k8s.md", "comparison.md", "concepts.md"];
 
 /// The sorted names in a directory of the workspace that `selects` accepts.
 fn names(directory: &str, selects: fn(&Path) -> bool) -> Result<Vec<String>> {

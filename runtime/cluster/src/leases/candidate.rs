@@ -161,7 +161,13 @@ impl Candidate {
             drop(view);
 
             if let Some(obstacle) = lease.as_ref().and_then(|lease| self.obstacle(lease)) {
-                self.publish(RunsOn::Barred(obstacle));
+                // A node that cannot reach the system for now is still the standby of a node that has the lease.
+                let is_rival = matches!(*self.reached.borrow(), Some(SystemIdentity::Known(_)));
+                self.publish(match other {
+                    Some(holder) if !is_rival => RunsOn::Other(holder),
+                    _ => RunsOn::Barred(obstacle),
+                });
+
                 sleep(PERIOD).await;
                 continue;
             }

@@ -61,8 +61,10 @@ fn t12_a_poll_of_5000_tasks_has_100_calls_and_writes_nothing_if_nothing_changed(
     let before = index()?;
     ensure!(!before.is_null());
 
-    // The second poll has begun without events. Those after the event need no descriptions.
-    wait("a second poll", || polls(&ecs, 50).pop().ok_or_else(|| anyhow::anyhow!("none")))?;
+    // The second poll has ended without events. Those after the event need no descriptions.
+    wait("a second poll", || {
+        polls(&ecs, 50).get(1).cloned().ok_or_else(|| anyhow::anyhow!("none"))
+    })?;
     let event = ecs.account().event(&format!("{:032x}", 0)).to_string();
     ensure!(post(&server, "prod", SECRET, &event)?.1 == 200);
     let polls = wait("a poll with events", || {

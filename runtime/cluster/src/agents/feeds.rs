@@ -229,7 +229,9 @@ impl Feeds {
 
     /// Waits until this server has what the agent has seen. Returns whether the leader has confirmed its view.
     async fn catch_up(&self, request: &Follow, from: Position) -> Result<bool, Failure> {
-        let (reader, limit) = (&*self.reader, CATCH_UP_LIMIT.max(self.log.heartbeat() * 3));
+        let reader = &*self.reader;
+        let limit = CATCH_UP_LIMIT.max(self.log.heartbeat() * 3);
+
         let seen = from.index.max(Index(request.at_least));
         let is_behind = || reader.view().index() < seen;
         if is_behind() {

@@ -40,7 +40,8 @@ enum Entry {
     Agent,
 }
 
-fn secret(number: u64) -> String {
+/// The secret of one of the tokens.
+pub fn secret(number: u64) -> String {
     format!("5ec2e700-0000-4000-8000-{:012}", number % TOKENS)
 }
 
@@ -63,7 +64,8 @@ pub fn instance(number: u64) -> String {
     )
 }
 
-fn protected(ports: &[String]) -> Result<Server> {
+/// Starts a server with all policies and tokens. Its management token is `root`.
+pub fn protected(ports: &[String]) -> Result<Server> {
     let tokens = format!(r#"initial_management = "root" dns = "{}""#, secret(0));
     let block =
         format!(r#"-hcl=acl {{ enabled = true default_policy = "deny" tokens {{ {tokens} }} }}"#);

@@ -8,9 +8,11 @@
 //!
 //! `RUTTER_FLEET` selects parts, separated by commas.
 
-mod bare;
 pub mod day;
+#[cfg(feature = "fleet")]
+mod in_process;
 mod real;
+#[cfg_attr(not(feature = "fleet"), expect(dead_code, reason = "`in_process` uses the rest"))]
 mod servers;
 
 use std::sync::Arc;
@@ -20,11 +22,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
-use crate::measure::{self, Spread};
-use crate::{http, load};
+use crate::measure::Spread;
 use servers::{Servers, System};
 
-const LARGE: u64 = 10_000;
 const SMALL: u64 = 200;
 
 /// Each agent holds this many services besides `web`, which all hold.
@@ -79,24 +79,18 @@ pub fn run() -> Result<()> {
         std::env::var("RUTTER_FLEET").unwrap_or_else(|_| "bare,real,consul,large".to_owned());
     for part in parts.split(',') {
         match part {
-            "bare" => small_and_bare()?,
+            #[cfg(feature = "fleet")]
+            "bare" => in_process::small()?,
             "real" => processes(System::Rutter)?,
             "consul" => processes(System::Consul)?,
-            "large" => large()?,
+            #[cfg(feature = "fleet")]
+            "large" => in_process::large()?,
             other => anyhow::bail!(
                 "RUTTER_FLEET has {other:?}; the parts are bare, real, consul and large"
             ),
         }
     }
     Ok(())
-}
-
-fn small_and_bare() -> Result<()> {
-    println!("  {SMALL} clients of the protocol");
-    let mut servers = Servers::start(System::Rutter, SMALL)?;
-    let (alone, agents) = (idle_seconds(&servers, 1)?, bare::Agents::start(&servers, SMALL)?);
-    agents.versions.until_all_have(servers.change()?)?;
-    costs(&mut servers, &agents.versions, alone.median).map(drop)
 }
 
 fn processes(system: System) -> Result<()> {
@@ -112,39 +106,6 @@ fn processes(system: System) -> Result<()> {
     // Longer than it takes to declare a member failed.
     sleep(Duration::from_secs(20));
     println!("    agents declared failed: {}", servers.failed_agents()?);
-    Ok(())
-}
-
-fn large() -> Result<()> {
-    println!("  {LARGE} clients of the protocol, {} instances", LARGE * servers::PER_NODE);
-    let mut servers = Servers::start(System::Rutter, LARGE)?;
-    let (without, alone) = (unheld_writes(&servers, 0, 0.0)?, idle_seconds(&servers, 1)?);
-    println!("    a server's memory without agents, MB: {}", servers.memory()?.show(0));
-    let (term, began) = (servers.term()?, Instant::now());
-    let agents = bare::Agents::start(&servers, LARGE)?;
-    agents.versions.until_all_have(servers.change()?)?;
-    let (seconds, elections) = (began.elapsed().as_secs_f64(), servers.term()? - term);
-    println!("    all start at once: current after {seconds:.1} s, with {elections} elections");
-    let idle = costs(&mut servers, &agents.versions, alone.median)?;
-    let with = unheld_writes(&servers, 1, idle)?;
-    let ratio = with.median / without.median;
-    println!(
-        "    CPU µs of a write that none holds: {}; without agents {}: × {ratio:.2}",
-        with.show(0),
-        without.show(0)
-    );
-    death(&mut servers, &agents.versions)?;
-    servers.start_again()?;
-    sleep(Duration::from_secs(50));
-    println!("    agents of each server 50 s after its return: {:?}", servers.agents()?);
-    servers.kill_all();
-    servers.start_again()?;
-    let (term, began) = (servers.term()?, Instant::now());
-    agents.versions.until_all_have(servers.change()?)?;
-    let (seconds, elections) = (began.elapsed().as_secs_f64(), servers.term()? - term);
-    println!(
-        "    all servers restart: current {seconds:.1} s after the first leader, with {elections} further elections"
-    );
     Ok(())
 }
 
@@ -183,24 +144,6 @@ fn costs(servers: &mut Servers, versions: &Versions, alone: f64) -> Result<f64> 
     println!("    from a write to the last agent, ms: {}", Spread::of(times).show(0));
     println!("    a server's memory without files, MB: {}", servers.memory()?.show(0));
     Ok(idle - alone)
-}
-
-/// The servers' CPU µs for a registration on nodes without an agent, besides the share of a core that `idle` agents take.
-fn unheld_writes(servers: &Servers, round: u64, idle: f64) -> Result<Spread> {
-    let turn = |turn: u64| {
-        let write = move |number: u64, out: &mut Vec<u8>| {
-            let (id, version) = (number % 1000, format!("{round}-{turn}-{number}"));
-            let body = format!(
-                r#"{{"Node":"other-{id}","Address":"10.200.0.1","Service":{{"Service":"other-{id}","Meta":{{"v":"{version}"}}}}}}"#
-            );
-            http::put(out, "/v1/catalog/register", body.as_bytes());
-        };
-        let clients = (0..64).map(|_| http::Pusher::new(write));
-        let load = || load::Pool::open(&servers.ports(), clients)?.push(Duration::from_secs(4));
-        let turn = measure::turn_of(&servers.pids(), load)?;
-        Ok(turn.cpu_us() - idle * 1e6 / turn.rate())
-    };
-    Ok(Spread::of((0..measure::ROUNDS as u64).map(turn).collect::<Result<Vec<_>>>()?))
 }
 
 /// Kills the leader, and prints when all agents have the next change.

@@ -10,10 +10,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use crate::contest::Contest;
+use crate::entrants::Entrant;
 use crate::http::{self, Connection};
 use crate::load::{self, Client, Pool};
 use crate::process::Server;
-use crate::{entrants, peers};
+use crate::{acl, entrants, peers};
 
 const CONNECTIONS: u64 = 32;
 
@@ -41,7 +42,39 @@ pub fn run() -> Result<()> {
 
         Contest::new(&operation).with_rutters(&rutters, side)?.with_peers(&nginx, side)?.run()?;
     }
-    Ok(())
+
+    drop(rutters);
+    as_real_clients_read(&nginx)
+}
+
+/// Real clients send a token and accept gzip. nginx still sends its plain file to a plain request.
+fn as_real_clients_read(nginx: &[Entrant<Server>]) -> Result<()> {
+    let size = SIZES[0];
+    let rutters = entrants::rutters(|| {
+        let server = acl::protected(&[])?;
+        let register = "/v1/catalog/register?token=root";
+        load::fill_at(server.http_port, register, size, |number| registration(size, number))?;
+
+        let shown = ask_once(&server, &format!("{}&token={}", path(size), acl::secret(0)))?;
+        ensure!(without_indexes(&shown)? == expected(size), "the token does not see all instances");
+        Ok(server)
+    })?;
+
+    let request_of = |client| {
+        let headers = format!("Accept-Encoding: gzip\r\nX-Consul-Token: {}", acl::secret(client));
+        format!("GET {} HTTP/1.1\r\nHost: bench\r\n{headers}\r\n\r\n", path(size)).into_bytes()
+    };
+    let our_side = |server: &Server| {
+        let body = Arc::from(Connection::open(server.http_port)?.send(&request_of(0))?);
+        let clients = (0..CONNECTIONS).map(request_of).map(|request| {
+            http::Pusher::new(move |_, out: &mut Vec<u8>| out.extend(&request)).expecting(&body)
+        });
+        Ok(Pool::open(&[server.http_port], clients)?.into_side(server.cpu_clock()?))
+    };
+    let their_side = |server: &Server| Ok(readers(server, size)?.into_side(server.cpu_clock()?));
+
+    let contest = Contest::new("read of 3 instances with gzip and a token");
+    contest.with_rutters(&rutters, our_side)?.with_peers(nginx, their_side)?.run()
 }
 
 /// Fills a server and reads from it, without a peer.

@@ -3,12 +3,13 @@
 //! Each Service has one slice. Its Pods have names and Nodes as long as in a real cluster, and are in three zones.
 
 use crate::http::Connection;
+use crate::lookup::Resolver;
 use crate::measure::{self, Spread, exact_seconds};
 use crate::process::Server;
 use anyhow::{Result, ensure};
 use fakes::kubernetes::{ControlPlane, path_of, service, slice};
 use serde_json::Value;
-use std::net::{Ipv4Addr, UdpSocket};
+use std::net::Ipv4Addr;
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
@@ -88,15 +89,13 @@ fn until_read(server: &Server) -> Result<()> {
 
 /// Makes one Pod after the other not ready. The API server sends the event while it responds to the write.
 fn changes(cluster: &ControlPlane, server: &Server) -> Result<()> {
-    let socket = UdpSocket::bind("127.0.0.1:0")?;
-    socket.connect(("127.0.0.1", server.dns_port))?;
-    socket.set_read_timeout(Some(LIMIT))?;
+    let resolver = Resolver::of(server)?;
     let (mut times, mut costs, first) = (Vec::new(), Vec::new(), exact_seconds(server.pid())?);
     for number in 0..CHANGES {
         let before = exact_seconds(server.pid())?;
         cluster.put(&path_of("endpointslices", "default"), &pods(number, false))?;
         let began = Instant::now();
-        while addresses(&socket, &format!("service-{number}-default"))? == PODS {
+        while resolver.addresses(&format!("service-{number}-default"))? == PODS {
             ensure!(began.elapsed() < LIMIT, "a change did not arrive");
             sleep(Duration::from_millis(1));
         }
@@ -116,14 +115,4 @@ fn changes(cluster: &ControlPlane, server: &Server) -> Result<()> {
         Spread::of(costs).show(2)
     );
     Ok(())
-}
-
-/// The number of a service's A records.
-fn addresses(socket: &UdpSocket, service: &str) -> Result<u32> {
-    const HEAD: &[u8] = b"\x12\x34\x01\0\0\x01\0\0\0\0\0\x01";
-    const END: &[u8] = b"\x07service\x06consul\0\0\x01\0\x01\0\0\x29\x04\xd0\0\0\0\0\0\0";
-    socket.send(&[HEAD, &[service.len().try_into()?], service.as_bytes(), END].concat())?;
-    let mut answer = [0; 1232];
-    socket.recv(&mut answer)?;
-    Ok(u16::from_be_bytes([answer[6], answer[7]]).into())
 }

@@ -140,6 +140,12 @@ impl<C: Client> Pool<C> {
         Ok(self)
     }
 
+    /// Closes all connections except the first.
+    pub fn with_one_connection(mut self) -> Self {
+        self.ends.truncate(1);
+        self
+    }
+
     /// Makes it the load of a side in a contest.
     pub fn into_side<'a>(mut self, clock: CpuClock) -> Side<'a>
     where

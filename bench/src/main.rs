@@ -18,8 +18,8 @@ mod dns_large;
 mod dns_load;
 mod ecs;
 mod entrants;
-#[cfg(feature = "fleet")]
 mod fleet;
+mod gauges;
 mod gossip;
 mod grpc;
 mod haproxy;
@@ -29,6 +29,7 @@ mod idle;
 mod kubernetes;
 mod kv;
 mod load;
+mod lookup;
 mod measure;
 mod memory;
 mod mesos;
@@ -52,6 +53,7 @@ mod turns;
 mod vip;
 mod waiters;
 mod watchers;
+mod wrapper;
 mod writes;
 mod xds;
 
@@ -83,8 +85,9 @@ const BENCHES: &[Bench] = &[
     Bench { name: "dns", run: dns::run, seconds: 130, needs: &[KNOT] },
     Bench { name: "dns-large", run: dns_large::run, seconds: 60, needs: &[] },
     Bench { name: "register", run: register::run, seconds: 85, needs: &[ETCD] },
+    Bench { name: "lone-write", run: register::alone, seconds: 90, needs: &[ETCD] },
     Bench { name: "kv", run: kv::run, seconds: 90, needs: &[ETCD] },
-    Bench { name: "health", run: health::run, seconds: 120, needs: &[NGINX] },
+    Bench { name: "health", run: health::run, seconds: 150, needs: &[NGINX] },
     Bench { name: "acl", run: acl::run, seconds: 190, needs: &[] },
     Bench { name: "tls", run: tls::run, seconds: 120, needs: &[NGINX] },
     Bench { name: "datacenters", run: datacenters::run, seconds: 60, needs: &[] },
@@ -95,6 +98,8 @@ const BENCHES: &[Bench] = &[
     Bench { name: "xds", run: xds::run, seconds: 90, needs: &[] },
     Bench { name: "pages", run: pages::run, seconds: 130, needs: &[] },
     Bench { name: "shared", run: shared::run, seconds: 60, needs: &[] },
+    Bench { name: "gauges", run: gauges::run, seconds: 20, needs: &[] },
+    Bench { name: "wrapper", run: wrapper::run, seconds: 30, needs: &[] },
     Bench { name: "checks", run: checks::run, seconds: 60, needs: &[] },
     Bench { name: "storm", run: storm::run, seconds: 60, needs: &[] },
     Bench { name: "sources", run: sources::run, seconds: 150, needs: &[] },
@@ -111,9 +116,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "failover", run: cluster::failover::run, seconds: 330, needs: &[] },
     Bench { name: "snapshots", run: cluster::snapshots::run, seconds: 150, needs: &[] },
     Bench { name: "agents", run: agents::run, seconds: 130, needs: &[] },
-    #[cfg(feature = "fleet")]
     Bench { name: "fleet", run: fleet::run, seconds: 720, needs: &[] },
-    #[cfg(feature = "fleet")]
     Bench { name: "day", run: fleet::day::run, seconds: 900, needs: &[] },
     Bench { name: "gossip", run: gossip::run, seconds: 300, needs: &[] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },

@@ -3,13 +3,13 @@
 //!
 //! There is no peer: the limits are the memory of a small machine and the acceptable time of a restart.
 
-use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use crate::http::Connection;
 use crate::load;
+use crate::lookup::Resolver;
 use crate::measure::{self, Spread};
 use crate::process::Server;
 
@@ -53,12 +53,19 @@ fn fill_and_restart(Size { count, limit_bytes, limit_seconds, starts }: Size) ->
     println!("  resident: {:.1} MB empty, {:.1} MB full", empty / 1e6, full / 1e6);
     println!("  {:.0} bytes an instance with its check", (full - empty) / count as f64);
     println!("  to the limit of {:.0} MB: × {:.2}", limit_bytes / 1e6, full / limit_bytes);
+
+    query_each_service(&server)?;
+    std::thread::sleep(SETTLE);
+    let queried = measure::resident_bytes(server.pid())?;
+    println!("  after DNS queries for all {SERVICES} services: {:.1} MB", queried / 1e6);
+
     let (mut ready, mut cpu, mut again) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..starts {
         let began = Instant::now();
         server = server.again(&[])?;
         server.wait(|server| {
-            Ok(is_served_by_http(server.http_port, count)? && is_served_by_dns(server)?)
+            Ok(is_served_by_http(server.http_port, count)?
+                && Resolver::of(server)?.addresses("svc-001")? > 0)
         })?;
         ready.push(began.elapsed().as_secs_f64());
         cpu.push(measure::cpu_seconds(server.pid())?);
@@ -93,17 +100,12 @@ fn is_served_by_http(port: u16, count: u64) -> Result<bool> {
     Ok(status == 200 && instances == count / SERVICES)
 }
 
-/// Whether DNS returns addresses for the same service.
-fn is_served_by_dns(server: &Server) -> Result<bool> {
-    const QUESTION: &[u8] =
-        b"\x12\x34\x01\0\0\x01\0\0\0\0\0\0\x07svc-001\x07service\x06consul\0\0\x01\0\x01";
-    let socket = UdpSocket::bind("127.0.0.1:0").context("bind")?;
-    socket.set_read_timeout(Some(Duration::from_millis(100)))?;
-    socket.send_to(QUESTION, ("127.0.0.1", server.dns_port)).context("send a query")?;
-    let mut answer = [0; 512];
-    // A missing response is no error: the server may not listen yet.
-    let Ok(length) = socket.recv(&mut answer) else { return Ok(false) };
-    ensure!(length >= 12, "a response of {length} bytes");
-    let (rcode, records) = (answer[3] & 15, u16::from_be_bytes([answer[6], answer[7]]));
-    Ok(rcode == 0 && records > 0)
+/// DNS keeps the rows of a service from its first query on, so they count only after this.
+fn query_each_service(server: &Server) -> Result<()> {
+    let resolver = Resolver::of(server)?;
+    for number in 0..SERVICES {
+        let service = format!("svc-{number:03}");
+        ensure!(resolver.addresses(&service)? > 0, "DNS has no address for {service}");
+    }
+    Ok(())
 }

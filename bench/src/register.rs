@@ -22,6 +22,14 @@ pub fn run() -> Result<()> {
     WRITE.compare(&rutters, &etcd)
 }
 
+/// The same for writes that arrive one at a time, and so share neither a sync nor a wake-up with others.
+pub fn alone() -> Result<()> {
+    let rutters = entrants::rutters(Server::rutter)?;
+    let etcd = entrants::peers("etcd", peers::ETCD, Server::etcd)?;
+
+    Write { name: "registration that arrives alone", ..WRITE }.compare_alone(&rutters, &etcd)
+}
+
 fn request(number: u64, out: &mut Vec<u8>) {
     http::put(out, "/v1/catalog/register", registration(number).as_bytes());
 }

@@ -3,6 +3,8 @@
 //! Each connection has one request outstanding, and etcd is called by its own gRPC. Each operation changes something, so
 //! that no server can skip it. Both sync their log on the same disk before they respond.
 
+use std::time::Duration;
+
 use anyhow::Result;
 
 use crate::contest::Contest;
@@ -11,6 +13,11 @@ use crate::load::{Client, Pool};
 use crate::measure::CpuClock;
 use crate::process::Server;
 use crate::{grpc, http};
+
+const ETCD_PUT: &str = "/etcdserverpb.KV/Put";
+
+/// A single write varies much more than the mean of a turn, so it needs more rounds.
+const LONE_ROUNDS: usize = 1_500;
 
 /// Appends the request with this number.
 pub type Request = fn(u64, &mut Vec<u8>);
@@ -70,10 +77,29 @@ impl Write {
             Ok(pool.into_side(store.clock()?))
         };
         let their_side = |store: &S| {
-            let pool = over_grpc(store, "/etcdserverpb.KV/Put", self.to_etcd)?;
+            let pool = over_grpc(store, ETCD_PUT, self.to_etcd)?;
             Ok(pool.warmed_by(self.rows)?.into_side(store.clock()?))
         };
 
         Contest::new(self.name).with_rutters(rutters, our_side)?.with_peers(etcd, their_side)?.run()
+    }
+
+    /// The same with a single write in each turn. A server is idle during the turns of the others.
+    pub fn compare_alone<S: Store>(
+        &self,
+        rutters: &[Entrant<S>],
+        etcd: &[Entrant<S>],
+    ) -> Result<()> {
+        let our_side = |store: &S| {
+            let pool = over_http(store, self.to_rutter)?.warmed_by(self.rows)?;
+            Ok(pool.with_one_connection().into_side(store.clock()?))
+        };
+        let their_side = |store: &S| {
+            let pool = over_grpc(store, ETCD_PUT, self.to_etcd)?.warmed_by(self.rows)?;
+            Ok(pool.with_one_connection().into_side(store.clock()?))
+        };
+
+        let contest = Contest::new(self.name).in_turns_of(Duration::ZERO).in_rounds(LONE_ROUNDS);
+        contest.with_rutters(rutters, our_side)?.with_peers(etcd, their_side)?.run()
     }
 }

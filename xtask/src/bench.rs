@@ -25,7 +25,7 @@ pub struct Bench {
     beside: Vec<PathBuf>,
 }
 
-/// Whether the load generator includes the benchmarks `fleet` and `day`, for which most of the product must be built.
+/// Whether the load generator can run agents in its own process, for which most of the product must be built.
 pub enum Fleet {
     With,
     Without,
@@ -45,13 +45,12 @@ impl Bench {
             }
         };
 
-        let has_fleet = self.includes("fleet") || self.includes("day");
-        let fleet = if has_fleet { Fleet::With } else { Fleet::Without };
+        let fleet = if self.includes("fleet") { Fleet::With } else { Fleet::Without };
         let mut generator = Command::new(build_generator(fleet)?);
         generator.args(&self.names).env("RUTTER_BIN", program);
         generator.env("RUTTER_BESIDE", std::env::join_paths(&self.beside)?);
 
-        if has_fleet {
+        if self.includes("fleet") || self.includes("day") {
             let programs = full_tier::programs("stack")?;
             generator.env("CONSUL_BIN", programs.join("consul"));
             generator.env("TRAEFIK_BIN", programs.join("traefik"));

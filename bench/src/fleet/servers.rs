@@ -1,7 +1,7 @@
 //! Three servers of rutter or of Consul, with a token for each agent and twenty instances for each.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
@@ -222,7 +222,8 @@ impl Servers {
     }
 
     /// The node ID and the address for agents of each.
-    pub fn addresses(&self) -> Result<Vec<(u128, SocketAddr)>> {
+    #[cfg(feature = "fleet")]
+    pub fn addresses(&self) -> Result<Vec<(u128, std::net::SocketAddr)>> {
         let one = |member: &Member| {
             let id: model::NodeId = node_id(u64::from(member.port) + 1_000_000).parse()?;
             Ok((id.as_u128(), ([127, 0, 0, 1], member.port).into()))

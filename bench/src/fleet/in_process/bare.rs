@@ -8,8 +8,8 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use rutter_core::{AgentTokens, TokenUse};
 use tokio::runtime::Runtime;
 
-use super::servers::{Servers, node_id, secret};
-use super::{Versions, held};
+use crate::fleet::servers::{Servers, node_id, secret};
+use crate::fleet::{Versions, held};
 
 /// They run until this is dropped.
 pub struct Agents {

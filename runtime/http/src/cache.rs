@@ -8,18 +8,21 @@
 //! |---|---|
 //! | `key` | what a response depends on, and which tokens share it |
 //! | `chunks` | the text of long lists, shared by content |
+//! | `rows` | the text of single rows |
 //! | `shared` | large responses that concurrent requests share although they cannot be cached |
 //! | `store` | the limit in bytes, and eviction |
 
 mod chunks;
 mod key;
 mod metrics;
+mod rows;
 mod shared;
 mod store;
 
 pub(crate) use chunks::{Chunk, Chunks, MAX_KEPT};
 pub use key::{Audience, ReadKey};
 pub use metrics::Metrics;
+pub use rows::AnyRow;
 pub use shared::WaiterGroup;
 
 use crate::answer::Encoding;
@@ -30,7 +33,8 @@ use catalog::Watch;
 use foldhash::quality::RandomState;
 use key::OwnedKey;
 use metrics::Kind;
-use model::{Check, Index, Instance, Node, Row};
+use model::Index;
+use rows::RowTexts;
 use rutter_core::KeyVersions;
 use shared::SharedResponses;
 use std::hash::{BuildHasher, Hasher};
@@ -90,20 +94,10 @@ impl ReadInfo {
     }
 }
 
-/// A row whose rendering can be cached.
-#[derive(Debug, Clone)]
-pub enum AnyRow {
-    /// A node.
-    Node(Arc<Row<Node>>),
-    /// An instance.
-    Instance(Arc<Row<Instance>>),
-    /// A check.
-    Check(Arc<Row<Check>>),
-}
-
 /// The cache.
 pub struct ResponseCache {
     store: Store<Cached>,
+    rows: RowTexts,
     /// The text of long lists.
     pub(crate) chunks: Chunks,
     in_flight: [Mutex<()>; IN_FLIGHT_LOCKS],
@@ -121,7 +115,6 @@ enum Cached {
         encoding: Encoding,
         encoded: Bytes,
     },
-    Row(AnyRow, Box<[u8]>),
 }
 
 struct StoredRead {
@@ -138,10 +131,11 @@ enum StoredBody {
 }
 
 impl ResponseCache {
-    /// Creates a cache of at most `budget` bytes, besides the chunks of long lists.
+    /// Creates a cache of at most `budget` bytes of responses and as many of rows, besides the chunks of long lists.
     pub fn new(budget: usize, metrics: Metrics) -> ResponseCache {
         ResponseCache {
             store: Store::new(budget),
+            rows: RowTexts::new(budget),
             chunks: Chunks::new(metrics.clone()),
             in_flight: [const { Mutex::new(()) }; IN_FLIGHT_LOCKS],
             shared: SharedResponses::default(),
@@ -268,26 +262,15 @@ impl ResponseCache {
 
     /// Appends a row from the cache, or calls `render` to append it and caches the result.
     pub fn append_row(&self, out: &mut Vec<u8>, row: &AnyRow, render: impl FnOnce(&mut Vec<u8>)) {
-        let hash = self.hasher.hash_one(row.address());
-        let found = self.store.find(hash, |value| match value {
-            Cached::Row(cached_row, bytes) if cached_row.address() == row.address() => {
-                out.extend_from_slice(bytes);
-                Some(())
-            }
-            _ => None,
-        });
-        self.metrics.count_lookup(Kind::Row, found.is_some());
-        if found.is_some() {
+        let is_cached = self.rows.append(out, row);
+        self.metrics.count_lookup(Kind::Row, is_cached);
+        if is_cached {
             return;
         }
+
         let from = out.len();
         render(out);
-        let bytes: Box<[u8]> = out[from..].into();
-        // The entry keeps the row in memory, which is about as large as its rendering.
-        let size = OVERHEAD + 2 * bytes.len();
-        if size <= self.store.budget() / 4 {
-            self.insert(hash, Cached::Row(row.clone(), bytes), size);
-        }
+        self.count_insertion(self.rows.offer(row, &out[from..]));
     }
 
     /// A hash of a body, by which a blocking query detects changes. It is computed for each waiting request,
@@ -303,26 +286,18 @@ impl ResponseCache {
 
     /// The size of the cache.
     pub fn bytes(&self) -> usize {
-        self.store.bytes()
+        self.store.bytes() + self.rows.bytes()
     }
 
     fn insert(&self, hash: u64, value: Cached, size: usize) {
-        let evicted = self.store.insert(hash, value, size);
+        self.count_insertion(self.store.insert(hash, value, size));
+    }
+
+    fn count_insertion(&self, evicted: u64) {
         if evicted > 0 {
             self.metrics.dropped.inc_by(evicted);
         }
         self.metrics.bytes.set(i64::try_from(self.bytes()).unwrap_or(i64::MAX));
-    }
-}
-
-impl AnyRow {
-    /// Identifies the row as long as it is in memory.
-    fn address(&self) -> (u8, usize) {
-        match self {
-            AnyRow::Node(row) => (0, Arc::as_ptr(row).addr()),
-            AnyRow::Instance(row) => (1, Arc::as_ptr(row).addr()),
-            AnyRow::Check(row) => (2, Arc::as_ptr(row).addr()),
-        }
     }
 }
 

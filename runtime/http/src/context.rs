@@ -169,7 +169,7 @@ pub struct Settings {
     pub max_query_time: Duration,
     /// The longest time to obtain data that this node does not have.
     pub hold_limit: Duration,
-    /// The size of the cache of rendered responses and rows, in bytes.
+    /// The size of the cache of rendered responses, and that of the cache of rows, in bytes.
     pub cache_bytes: usize,
     /// The size from which on a list is rendered in pieces while it is sent, in bytes.
     pub whole_bytes: usize,

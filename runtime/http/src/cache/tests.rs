@@ -5,6 +5,7 @@ use crate::target::Query;
 use catalog::{Acl, KvRowKey, Touched, View};
 use doubles::touched_by_put;
 use model::{Index, Owner, Tenant};
+use model::{Node, Row};
 
 fn audience(acl: Acl) -> Audience {
     Audience::of(&View::new(acl).authorizer(&catalog::Token::default()), false)

@@ -1,6 +1,6 @@
 //! Executes a prepared query in other datacenters, for DNS and HTTP alike.
 
-use crate::{Following, Reader, evaluate};
+use crate::{Following, Reader, evaluate_async};
 use catalog::query::Resolved;
 use catalog::{Held, View};
 use std::sync::Arc;
@@ -13,10 +13,10 @@ const LIMIT: Duration = Duration::from_secs(2);
 /// the query's own, the nearest first. Returns the result, and the names of those that were tried.
 ///
 /// A datacenter that does not respond is passed over: its last known instances are probably out of reach as well.
-pub async fn fail_over<T>(
+pub async fn fail_over<T, F: Future<Output = Held<Option<T>>>>(
     query: &Resolved<'_>,
     others: &[(&str, &Arc<dyn Reader>)],
-    execute: impl Fn(usize, &View) -> Held<Option<T>>,
+    execute: impl Fn(usize, Arc<View>) -> F,
 ) -> (Option<T>, Vec<String>) {
     let names: Vec<&str> = others.iter().map(|(name, _)| *name).collect();
     let mut tried = Vec::new();
@@ -26,7 +26,8 @@ pub async fn fail_over<T>(
         if reader.following() == Following::Lost {
             continue;
         }
-        let executed = evaluate(&**reader, reader.view(), LIMIT, |view| execute(other, view));
+        let executed =
+            evaluate_async(&**reader, reader.view(), (LIMIT, 0), |view| execute(other, view));
         if let Ok(Ok(Some(result))) = tokio::time::timeout(LIMIT, executed).await {
             return (Some(result), tried);
         }

@@ -117,7 +117,8 @@ pub async fn fail_over(
             )
         }))
     };
-    let (result, tried) = rutter_core::fail_over(&found, &others, execute).await;
+    let at_once = |nth, view: Arc<View>| std::future::ready(execute(nth, &view));
+    let (result, tried) = rutter_core::fail_over(&found, &others, at_once).await;
     result.or_else(|| Some(shown(&view, (tried.last()?, tried.len()), &found, &nothing)))
 }
 

@@ -23,7 +23,7 @@ pub(crate) struct EncodedView {
     /// The catalog view that the rows are from.
     pub view: Arc<View>,
     /// The permissions of DNS clients in that view.
-    pub(super) rights: Authorizer,
+    pub rights: Authorizer,
     /// The zones, with their naming schemes.
     pub zones: Arc<Zones>,
     /// The rows of each scheme, Consul's first.

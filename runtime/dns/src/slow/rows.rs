@@ -7,6 +7,7 @@ use super::Slow;
 use crate::encoded::{EncodedView, Part, QueryRequest};
 use crate::other::Other;
 use crate::table::Table;
+use catalog::query::Resolved;
 use catalog::{Held, View};
 use rutter_core::Reader;
 use std::sync::Arc;
@@ -50,12 +51,25 @@ enum Cost {
 
 impl Cost {
     fn of_part(table: &Table, view: &View, part: &Part) -> Cost {
-        if !table.load().has(part) && part.is_large(view) { Cost::Build } else { Cost::Small }
+        let encoded = table.load();
+
+        // For DNS, a node that it may not read does not exist, so all nodes are encoded.
+        let is_hidden =
+            matches!(part, Part::Node(node) if !encoded.rights.node_read(node.as_str()));
+        let is_large = is_hidden || part.is_large(view);
+
+        if is_large && !encoded.has(part) { Cost::Build } else { Cost::Small }
     }
 
     fn of_query(table: &Table, view: &View, request: &QueryRequest) -> Held<Cost> {
-        let Ok(query) = request.resolve(view)? else { return Ok(Cost::Small) };
-        if let Some(part) = table.encoder().query_part(&query)? {
+        match request.resolve(view)? {
+            Ok(query) => Cost::of_resolved(table, view, &query),
+            Err(_) => Ok(Cost::Small),
+        }
+    }
+
+    fn of_resolved(table: &Table, view: &View, query: &Resolved<'_>) -> Held<Cost> {
+        if let Some(part) = table.encoder().query_part(query)? {
             return Ok(Cost::of_part(table, view, &part));
         }
 
@@ -185,13 +199,24 @@ impl Slow {
 
         let home_view = home.reader.view();
         let query = request.resolve(&home_view).ok()?.ok()?;
-        let execute = |nth: usize, view: &View| {
-            let view = Arc::new(view.clone());
-            let result = others[nth].table.query_result(&view, &query.elsewhere(&view), request)?;
-            match result.rows.served() {
-                0 => Ok(None),
-                _ => request.answerable_from(base, &view, Ok(result)).map(Some),
-            }
+        let execute = |nth: usize, view: Arc<View>| {
+            let table = Arc::clone(&others[nth].table);
+            let cost = Cost::of_resolved(&table, &view, &query.elsewhere(&view));
+
+            // The work may run on another thread, so it borrows nothing and resolves the query again.
+            let home_view = Arc::clone(&home_view);
+            let request = request.clone();
+            let base = base.clone();
+            let work = move || {
+                let Ok(query) = request.resolve(&home_view)? else { return Ok(None) };
+                let result = table.query_result(&view, &query.elsewhere(&view), &request)?;
+                match result.rows.served() {
+                    0 => Ok(None),
+                    _ => request.answerable_from(&base, &view, Ok(result)).map(Some),
+                }
+            };
+
+            async move { self.lanes.run(cost?, work).await.unwrap_or(Ok(None)) }
         };
         rutter_core::fail_over(&query, &readers, execute).await.0
     }

@@ -28,6 +28,9 @@ pub use tokens::Token;
 /// The domain in which the site's DNS server knows the orchestrators.
 pub const DOMAIN: &str = "site.example";
 
+/// The file at which the agent of a worker also serves its API.
+pub const HTTP_SOCKET: &str = "http.sock";
+
 /// How long an operator keeps trying a command. It is longer than any mishap and an election after it.
 const PERSISTENCE: Duration = Duration::from_secs(60);
 

@@ -8,6 +8,7 @@ mod ecs;
 mod fleet;
 mod kubernetes;
 mod marathon;
+mod wrappers;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

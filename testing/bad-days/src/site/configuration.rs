@@ -3,7 +3,7 @@
 use anyhow::Result;
 use blackbox::cluster::CLIENT;
 
-use super::{DOMAIN, Site, Token};
+use super::{DOMAIN, HTTP_SOCKET, Site, Token};
 use crate::cast::{Node, Orchestrator, Protection, Service};
 use crate::observers::TEMPLATE;
 use crate::world::{ECS_REGISTRY, SINK_NAMESPACE};
@@ -19,7 +19,13 @@ impl Site {
     pub(super) fn write_configuration(&self, node: Node) -> Result<()> {
         let role = match node {
             Node::S1 | Node::S2 | Node::S3 => self.server_settings(),
-            Node::A1 | Node::A2 => "xds {}".to_owned(),
+            Node::A1 | Node::A2 => {
+                let socket = self.machine(node).file(HTTP_SOCKET);
+                format!(
+                    r#"xds {{}} addresses {{ http = "127.0.0.1 unix://{}" }}"#,
+                    socket.display()
+                )
+            }
             Node::Edge => self.edge_settings(),
         };
         let parts = [self.common_settings(node), role, self.protection_settings(node)];

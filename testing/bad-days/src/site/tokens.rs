@@ -23,13 +23,15 @@ pub enum Token {
     VirtualIps,
     /// The monitoring, which reads `operator health`.
     Monitor,
+    /// `rutter run`. Its heartbeats need the token, so no mishap deletes it.
+    Wrapper,
     Agent(Node),
     Service(Service),
 }
 
 impl Token {
     fn all() -> impl Iterator<Item = Token> {
-        let shared = [Token::Dns, Token::Reader, Token::VirtualIps, Token::Monitor];
+        let shared = [Token::Dns, Token::Reader, Token::VirtualIps, Token::Monitor, Token::Wrapper];
         let of_agents = Node::AGENTS.map(Token::Agent);
         let of_services = Service::OF_AGENTS.map(Token::Service);
 
@@ -58,6 +60,7 @@ impl Token {
             Token::Monitor => {
                 json!({ "Policies": [{ "Name": "find" }, { "Name": "watch-cluster" }] })
             }
+            Token::Wrapper => Token::Service(Service::Search).permissions(),
             Token::Agent(node) => {
                 json!({ "NodeIdentities": [{ "NodeName": node.name(), "Datacenter": "dc1" }] })
             }

@@ -1,4 +1,4 @@
-//! The two ways in through a client agent: definition files, and its API.
+//! Two ways in through a client agent: definition files, and its API.
 
 use std::collections::BTreeSet;
 
@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::fleet::{HEALTH_PATH, Member, Publish, Publisher};
 use super::labels;
+use super::wrappers::Wrappers;
 use crate::cast::{Node, Service};
 use crate::site::{Site, Token};
 
@@ -36,12 +37,17 @@ pub(super) fn definitions(site: &'static Site, service: Service) -> Publisher {
     Publisher { service, steps: Node::WORKERS.map(on_worker).into() }
 }
 
-/// Registers and deregisters instances at the agent of their machine, as Registrator would.
+/// Registers and deregisters instances at the agent of their machine, as Registrator would. Half of them do that
+/// themselves, under `rutter run`.
 pub(super) fn registrations(site: &'static Site, service: Service) -> Publisher {
     let on_worker = |worker: Node| -> Publish {
+        let mut wrappers = Wrappers::new(site, service, worker);
+
         Box::new(move |members| {
+            wrappers.follow(members)?;
+
             // The agent may be down, or refuse the request. The next round tries again.
-            let _ = reconcile(site, service, worker, members);
+            let _ = reconcile(site, service, worker, members, &wrappers);
             Ok(())
         })
     };
@@ -49,7 +55,13 @@ pub(super) fn registrations(site: &'static Site, service: Service) -> Publisher 
     Publisher { service, steps: Node::WORKERS.map(on_worker).into() }
 }
 
-fn reconcile(site: &Site, service: Service, worker: Node, members: &[Member]) -> Result<()> {
+fn reconcile(
+    site: &Site,
+    service: Service,
+    worker: Node,
+    members: &[Member],
+    wrappers: &Wrappers,
+) -> Result<()> {
     let token = site.secret(Token::Service(service));
     let call =
         |method, path: &str, body: &Value| site.machine(worker).call(method, path, &token, body);
@@ -57,13 +69,14 @@ fn reconcile(site: &Site, service: Service, worker: Node, members: &[Member]) ->
     let listed = call("GET", "/v1/agent/services", &Value::Null)?;
     let listed = listed.as_object().context("the agent's services are no object")?;
     let own = listed.iter().filter(|(_, instance)| instance["Service"] == service.name());
-    let mut surplus: BTreeSet<&String> = own.map(|(id, _)| id).collect();
+    let mut surplus: BTreeSet<&String> =
+        own.map(|(id, _)| id).filter(|id| !wrappers.is_running(id)).collect();
 
     // One request that is refused must not hold back the others.
     let mut outcome = Ok(Value::Null);
 
     for member in running_on(worker, members) {
-        if !surplus.remove(&id(service, member)) {
+        if !surplus.remove(&id(service, member)) && !wrappers.wraps(member) {
             outcome = call("PUT", "/v1/agent/service/register", &definition(service, member))
                 .and(outcome);
         }
@@ -80,7 +93,7 @@ fn running_on(worker: Node, members: &[Member]) -> impl Iterator<Item = &Member>
     members.iter().filter(move |member| member.host == Some(worker))
 }
 
-fn id(service: Service, member: &Member) -> String {
+pub(super) fn id(service: Service, member: &Member) -> String {
     format!("{service}-{}", member.number)
 }
 

@@ -67,6 +67,8 @@ fn go(words: &[&str], from: &Path) -> Command {
     let mut go = Command::new("go");
     go.args(words).current_dir(from).env("GOPATH", root()).env("GOCACHE", root().join("cache"));
     go.env("GOFLAGS", format!("-p=2 -modcacherw -buildvcs=false -mod=readonly {SHORT_BUILD}"));
+    // The compiler is a Go program too, and is faster if it collects garbage less often.
+    go.env("GOGC", "400");
     go.env("GOWORK", "off").env("CGO_ENABLED", "0").env_remove("GOBIN").env_remove("GOMODCACHE");
     go
 }

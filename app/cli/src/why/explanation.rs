@@ -105,7 +105,12 @@ fn is_served(instance: &Value) -> bool {
     list(instance, "Verdicts")
         .iter()
         .chain(list(instance, "Edges"))
-        .all(|verdict| verdict["Served"] == true)
+        .all(|verdict| verdict["Served"] == true || is_only_a_note(verdict))
+}
+
+/// Whether a verdict follows from this agent's token for DNS, and so says nothing about the instance.
+fn is_only_a_note(verdict: &Value) -> bool {
+    matches!(list(verdict, "Causes"), [cause] if cause["Name"] == "unseen")
 }
 
 impl Explanation<'_> {
@@ -268,7 +273,12 @@ impl Explanation<'_> {
             return writeln!(f, "  {label:<5} {}", self.colours.good("served"));
         };
         let cause = sentence(&text(first, "Text"));
-        writeln!(f, "  {label:<5} {}: {cause}", self.colours.bad("withheld"))?;
+        let kind = if is_only_a_note(verdict) {
+            self.colours.faint("note")
+        } else {
+            self.colours.bad("withheld")
+        };
+        writeln!(f, "  {label:<5} {kind}: {cause}")?;
         if let Some(output) = first["Output"].as_str() {
             let line = output.lines().next().unwrap_or_default();
             writeln!(f, "        output: {}", sentence(&escaped(line)))?;

@@ -21,6 +21,7 @@ integrations! {
     admin
     docker
     ecs
+    external_checks
     haproxy
     kubernetes
     mesos

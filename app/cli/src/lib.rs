@@ -50,6 +50,7 @@ mod tls;
 mod validate;
 mod version;
 mod watch;
+mod weight;
 mod why;
 mod wrapper;
 
@@ -169,6 +170,8 @@ enum Command {
     Version(version::Version),
     /// Watch for changes and run a program on each
     Watch(watch::Watch),
+    /// Set the share of the traffic that instances get
+    Weight(weight::Weight),
     /// Explain why the instances of a service are returned or withheld
     Why(why::Why),
 }
@@ -219,6 +222,7 @@ impl Command {
             Command::Tls(command) => command.run(),
             Command::Validate(flags) => flags.run(),
             Command::Version(command) => command.run(invoked_as, commit),
+            Command::Weight(command) => client::run(command.run()),
             Command::Watch(command) => client::run(command.run()),
             Command::Why(command) => client::run(command.run()),
         }

@@ -10,7 +10,7 @@ use crate::failure::{Failure, Outcome};
 use crate::flags::ClientFlags;
 use crate::services::check_flags::CheckFlags;
 use crate::services::register::parse_meta;
-use crate::services::{host_and_port, node_address};
+use crate::services::{host_and_port, node_address, port};
 use crate::{output, status};
 use clap::Args;
 use program::{Event, Program, Signals};
@@ -39,6 +39,9 @@ pub struct Run {
     /// Port on which the program listens; 0 picks a free one
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
+    /// Fixed port of the service at proxies; 0 lets the cluster assign one
+    #[arg(long, value_name = "PORT", requires = "port")]
+    service_port: Option<u16>,
     /// Address of the instance; default: that of the agent's node
     #[arg(long, value_name = "ADDRESS")]
     address: Option<String>,
@@ -83,21 +86,37 @@ impl Run {
             self.checks.check_tcp |= self.checks.is_empty() && !self.no_check;
         }
         let registration =
-            Registration::new(client, self.service()?, self.checks.definitions(&host, self.port)?);
+            Registration::new(&client, self.service()?, self.checks.definitions(&host, self.port)?);
+
+        let reservation = match self.service_port {
+            Some(number) => Some(port::reserve(&client, &self.name, number).await?),
+            None => None,
+        };
 
         // From here on, no signal ends this process before it has deregistered.
         let signals =
             Signals::listen().map_err(|error| format!("Cannot listen for signals: {error}"))?;
 
         // Registering comes first, so that a missing permission starts nothing.
-        let registered = registration.begin().await;
-        registered.map_err(|error| {
-            format!("Error registering {}: {error}; the program was not started", self.name)
-        })?;
+        if let Err(error) = registration.begin().await {
+            port::cancel(&client, &self.name, reservation).await;
+            return Err(format!(
+                "Error registering {}: {error}; the program was not started",
+                self.name
+            )
+            .into());
+        }
+
+        if let (Some(0), Some(reservation)) = (self.service_port, &reservation) {
+            warn(&format!("{} has the service port {}", self.name, reservation.port));
+        }
 
         let outcome = match Program::start(self.command(&host), signals) {
             Ok(program) => self.accompany(program, &registration).await,
-            Err(failure) => Err(failure),
+            Err(failure) => {
+                port::cancel(&client, &self.name, reservation).await;
+                Err(failure)
+            }
         };
 
         if let Err(error) = registration.end().await {
@@ -136,7 +155,7 @@ impl Run {
     }
 
     /// Keeps the program registered until it ends or must stop. Returns its exit status.
-    async fn accompany(&self, mut program: Program, registration: &Registration) -> Outcome {
+    async fn accompany(&self, mut program: Program, registration: &Registration<'_>) -> Outcome {
         let mut event = tokio::select! {
             event = program.next_event() => event,
             never = registration.keep_alive() => match never {},
@@ -160,7 +179,7 @@ impl Run {
         }
     }
 
-    async fn drain(&self, registration: &Registration) {
+    async fn drain(&self, registration: &Registration<'_>) {
         let (drained, ()) = tokio::join!(
             timeout(self.drain_timeout, registration.drain()),
             sleep(self.drain_delay)

@@ -369,7 +369,7 @@ fn serve(
         pool: cluster.gossip().map(cluster::pool),
         log: Some(process.log()),
         names: Some(Arc::new(dns.live())),
-        registrar: agent.registrar(),
+        registrar: cluster.registrar(&agent, &mut tasks),
         sources: Some(sources),
         sinks: Some(sinks),
         subscribers,

@@ -4,8 +4,11 @@
 //! withhold the instance like any other with a critical check, and the check is removed together with the instance. Its
 //! owner is the HTTP API, so no reconciler removes it. A proxy must not treat such an instance as gone: open
 //! connections remain, and only new ones go elsewhere.
+//!
+//! An operator's drain is also kept in `steering`, which writes the check again if the instance returns.
 
-use crate::View;
+use crate::steering::{Change, Steer};
+use crate::{Command, View};
 use model::{Check, CheckDetails, CheckId, Instance, InstanceId, Row, Status, Tenant, Text};
 use std::sync::Arc;
 
@@ -35,6 +38,12 @@ pub fn check(instance: &Instance, reason: &str, began: &str) -> Check {
         details: details.into(),
         ..Check::default()
     }
+}
+
+/// The command that makes the drain by this check outlive its instance.
+pub fn keep(instance: &Instance, check: Check) -> Command {
+    let change = Change::KeepDrain(Box::new(check));
+    Command::Steer(Box::new(Steer { service: instance.service.clone(), change }))
 }
 
 /// When the draining with this check began, as in [`check`]; `None` if a client wrote the check itself.

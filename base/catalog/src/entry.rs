@@ -112,6 +112,10 @@ pub enum Command {
     RemoveApp(Text),
     /// Remove an instance whose task has ended, and the row that another source has for the same task.
     EndTask(NodeName, InstanceId),
+    /// Change the weights, the kept drains or the service port of a service.
+    Steer(Box<crate::steering::Steer>),
+    /// Change the row of the guest with this host and id.
+    Guest(NodeName, InstanceId, crate::GuestChange),
     /// Change a resource of AWS Cloud Map.
     CloudMap(Box<cloud_map::Request>),
     /// Change a token, a policy or another object of access control.
@@ -166,6 +170,8 @@ impl Command {
             | Command::RemoveApp(_)
             | Command::TakeLease(_) => true,
             Command::Acl(change) => matches!(**change, crate::acl::Change::Remove(_)),
+            Command::Steer(steer) => matches!(steer.change, crate::steering::Change::KeepDrain(_)),
+            Command::Guest(_, _, change) => !matches!(change, crate::GuestChange::Host(_)),
             Command::CloudMap(request) => request.withdraws(),
             _ => false,
         }

@@ -39,6 +39,7 @@ mod same_task;
 mod service_names;
 pub mod silence;
 mod state;
+pub mod steering;
 mod tables;
 pub mod timeline;
 mod transaction;
@@ -61,6 +62,7 @@ pub use restore::{MAX_RESTORE_BYTES, Protection, Restore, RestoreStep, RestoredA
 pub use service_names::ServiceTags;
 pub use state::{ServiceMark, State, TableIndexes, Tombstone};
 pub use tables::autopilot::AUTOPILOT_CREATED;
+pub use tables::guests::{Guest, GuestChange, GuestReport, MAX_GUESTS};
 pub use tables::history::HistoryEntry;
 pub use tables::holds::{Hold, MAX_HOLD};
 pub use tables::leases::{Lease, Tenure};

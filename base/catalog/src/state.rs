@@ -55,6 +55,8 @@ pub struct State {
     pub(crate) leases: OrdMap<(Tenant, Owner), Lease>,
     pub(crate) apps: OrdMap<AppKey, Arc<Row<DefinedApp>>>,
     pub(crate) task_ends: OrdMap<InstanceKey, Owner>,
+    pub(crate) steering: OrdMap<ServiceKey, Arc<Row<crate::steering::Steering>>>,
+    pub(crate) guests: OrdMap<InstanceKey, Arc<crate::Guest>>,
     pub(crate) kv: OrdMap<KvRowKey, Arc<Row<KvEntry>>>,
     pub(crate) tombstones: OrdMap<KvRowKey, Tombstone>,
     pub(crate) folders: Folders,
@@ -185,6 +187,12 @@ impl State {
         let name = node.node.as_str();
         let rows = self.checks.from(node.tenant, SortKey([name, "", ""]));
         rows.take_while(move |row| Folded::same(row.node.as_str(), name))
+    }
+
+    /// Whether a check of a node or of one of its instances does not pass.
+    pub(crate) fn has_failing_check_on(&self, tenant: Tenant, node: &str) -> bool {
+        let first = self.failing_checks.from(tenant, SortKey([node, "", ""])).next();
+        first.is_some_and(|row| Folded::same(row.node.as_str(), node))
     }
 
     /// The checks of an instance, or with an empty id those of the node itself, by folded id.

@@ -391,6 +391,11 @@ impl View {
 
     /// The health of an instance: the worst of its node's checks and its own.
     pub fn health(&self, tenant: Tenant, instance: &Instance) -> Health {
+        // Nearly all checks pass, so this small index saves two searches in the large table.
+        if !self.state.has_failing_check_on(tenant, instance.node.as_str()) {
+            return Health::Passing;
+        }
+
         Health::worst(self.checks_for(tenant, instance))
     }
 
@@ -453,6 +458,12 @@ impl View {
         self.holds(|| Interest::Checks(tenant))?;
         let rows = self.state.checks.of(tenant).collect();
         Ok(at(rows, self.state.tables.checks))
+    }
+
+    /// The checks that do not pass.
+    pub fn failing_checks(&self, tenant: Tenant) -> Held<impl Iterator<Item = &Arc<Row<Check>>>> {
+        self.holds(|| Interest::Checks(tenant))?;
+        Ok(self.state.failing_checks.of(tenant))
     }
 
     /// The checks with a status, by node, then folded id.

@@ -37,6 +37,8 @@ pub enum Watch {
     Coordinates(Tenant),
     /// The leases of all sources and sinks.
     Leases(Tenant),
+    /// The guests of all servers. Only servers see their changes.
+    Guests(Tenant),
     /// The roots and the settings of the certificate authority.
     Authority,
     /// All objects of access control.

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const SLOTS: usize = 8192;
 
 /// Number of slots for whole tables. Every write marks some, so each table has its own, for all tenants together.
-const TABLES: usize = 14;
+const TABLES: usize = 15;
 
 /// The slot of all KV prefixes among those for tables.
 const PREFIXES: usize = 0;
@@ -102,6 +102,7 @@ impl KeyVersions {
             Watch::Namespaces(_) => 11,
             Watch::CloudMapServices(_) => 12,
             Watch::Leases(_) => 13,
+            Watch::Guests(_) => 14,
         };
         &self.tables[table]
     }
@@ -150,6 +151,7 @@ mod tests {
             Watch::ConfigEntries,
             Watch::Coordinates,
             Watch::Leases,
+            Watch::Guests,
             Watch::Namespaces,
             Watch::CloudMapServices,
         ];

@@ -79,7 +79,7 @@ pub use reader::{
     with_tokens,
 };
 pub use reconciler::{Reconciled, Reconciler};
-pub use registrar::{ExistingChecks, RegisterError, Registrar};
+pub use registrar::{ExistingChecks, GuestId, RegisterError, Registrar};
 pub use securing::{Progress, Securing};
 pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;

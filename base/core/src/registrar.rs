@@ -48,6 +48,18 @@ pub enum RegisterError {
     /// agent, which stops now, was restarted. Read before retrying.
     #[error("registration outcome unknown, the agent's store failed: {0}")]
     Unknown(String),
+    /// The instance is the guest of another server, and the change could not be passed on through the log.
+    #[error("the instance has registered at another server: {0}")]
+    Elsewhere(crate::WriteError),
+}
+
+/// How a request names a guest.
+#[derive(Debug, Clone, Copy)]
+pub enum GuestId<'i> {
+    /// By its own id.
+    Instance(&'i str),
+    /// By the id of one of its checks.
+    Check(&'i str),
 }
 
 /// Registers services and checks on this node, as the agent's HTTP API does.
@@ -98,6 +110,12 @@ pub trait Registrar: Send + Sync {
     ///
     /// Returns `None` if the check has neither a probe nor a TTL. A report may never come, so callers need a timeout.
     fn fresh_result(&self, _id: CheckId) -> BoxFuture<'_, Option<Status>> {
+        Box::pin(std::future::ready(None))
+    }
+
+    /// On a server: an instance without an agent that has registered at another server (decision 0057). The methods above
+    /// accept its ids too, so a caller needs it only to check permissions.
+    fn guest<'s>(&'s self, _id: GuestId<'s>) -> BoxFuture<'s, Option<Instance>> {
         Box::pin(std::future::ready(None))
     }
 

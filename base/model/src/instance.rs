@@ -6,6 +6,7 @@ use crate::{
     TextMap,
 };
 use std::collections::BTreeMap;
+use std::num::NonZeroU16;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
@@ -42,7 +43,7 @@ pub struct InstanceDetails {
     pub tagged_addresses: Option<BTreeMap<Text, ServiceAddress>>,
     /// A unix socket's path instead of a port.
     pub socket_path: Text,
-    /// Weights for SRV records.
+    /// The weights of its registration. Readers use [`Instance::served_weights`].
     pub weights: Weights,
     /// Whether other writers than the owner may change the tags in the catalog.
     pub enable_tag_override: bool,
@@ -60,6 +61,22 @@ pub struct InstanceDetails {
     pub ports: Vec<NamedPort>,
     /// What it is in a Mesos cluster, if it belongs to one.
     pub mesos: Option<Arc<Mesos>>,
+    /// What an operator has set for it. Only the catalog fills this in, whatever a registration says.
+    pub steered: Steered,
+}
+
+/// The settings of a service that apply to one of its instances (decision 0056).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Steered {
+    /// The weight that replaces the registered one.
+    pub weight: Option<NonZeroU16>,
+    /// The fixed port at which proxies offer its service.
+    pub service_port: Option<NonZeroU16>,
+}
+
+impl Steered {
+    /// Nothing is set.
+    pub const NONE: Steered = Steered { weight: None, service_port: None };
 }
 
 impl Fields for InstanceDetails {
@@ -76,6 +93,7 @@ impl Fields for InstanceDetails {
         cloud_map: None,
         ports: Vec::new(),
         mesos: None,
+        steered: Steered::NONE,
     };
 }
 
@@ -97,6 +115,37 @@ impl Instance {
             meta.share(known);
         }
         self.details.share(&sibling.details);
+    }
+
+    /// The weights that clients get. An operator's weight keeps the registered proportion between the two.
+    #[inline]
+    pub fn served_weights(&self) -> Weights {
+        let Some(weight) = self.steered.weight else { return self.weights };
+
+        let passing = i64::from(weight.get());
+        let scaled = passing.saturating_mul(self.weights.warning) / self.weights.passing.max(1);
+        let warning = if self.weights.warning > 0 { scaled.clamp(1, passing) } else { 0 };
+        Weights { passing, warning }
+    }
+
+    /// Sets what an operator has set, without copying details that stay the same.
+    pub fn steer(&mut self, steered: Steered) {
+        if self.steered != steered {
+            self.steered = steered;
+            self.details.shrink();
+        }
+    }
+
+    /// Whether both are the same apart from what an operator has set.
+    #[inline]
+    pub fn is_registered_as(&self, other: &Instance) -> bool {
+        if self.steered == other.steered {
+            return self == other;
+        }
+
+        let mut alike = other.clone();
+        alike.steer(self.steered);
+        *self == alike
     }
 
     /// What is known about the task of Mesos that this instance is.

@@ -37,6 +37,7 @@ mod session;
 mod shared_text;
 mod text;
 mod text_map;
+mod text_pool;
 mod time;
 pub mod vip;
 
@@ -49,7 +50,8 @@ pub use coordinate::{Coordinate, NodeCoordinate};
 pub use haproxy::{HAPROXY_PREFIX, is_haproxy_label, is_sink_label};
 pub use in_path::{MAX_IN_PATH, PathError, check_in_path};
 pub use instance::{
-    Instance, InstanceDetails, Locality, Opaque, Phase, ServiceAddress, Weights, empty_tags,
+    Instance, InstanceDetails, Locality, Opaque, Phase, ServiceAddress, Steered, Weights,
+    empty_tags,
 };
 pub use kv::{KvEntry, KvKey};
 pub use label::LabelRules;

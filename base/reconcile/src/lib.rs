@@ -211,7 +211,7 @@ impl<'v, 'w> Comparison<'v, 'w> {
             return self.conflict(Contested::Instance(node.instance(&wanted.id)), &row.owner);
         }
         let is_up_to_date =
-            existing.is_some_and(|row| row.claim == *wanted && row.owner == *self.owner);
+            existing.is_some_and(|row| row.is_registered_as(wanted) && row.owner == *self.owner);
         // Writing a held instance again ends the hold.
         let holds = self.view.state().holds();
         let is_held = !holds.is_empty() && holds.contains_key(&node.instance(&wanted.id));

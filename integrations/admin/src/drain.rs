@@ -3,6 +3,7 @@
 //! `PUT` writes the check that drains them (`catalog/drain`) and `DELETE` removes it. `GET` says what still uses them, and
 //! can wait for a change: connections of sinks, and DNS responses that clients may have kept.
 
+mod kept;
 mod recheck;
 
 use super::leases;
@@ -67,22 +68,32 @@ struct Use {
 type Subject<'v> = Vec<&'v Arc<Row<Instance>>>;
 
 /// `PUT`: begins to drain the instances. Those that drain already keep their reason.
+///
+/// The drain outlives a deregistration, unless the request says that the instances are `stopping` for good.
 pub async fn begin(call: Call) -> Result<Answer, Problem> {
     let reason = call.query.given("reason").unwrap_or("drained by an operator").to_owned();
     let began = call.now().to_string();
-    change(&call, |view, row| match view.is_draining(Tenant::DEFAULT, row) {
+    write_for_subject(&call, |view, row| match view.is_draining(Tenant::DEFAULT, row) {
         true => Vec::new(),
         false => vec![Command::PutCheck(Box::new(drain::check(row, &reason, &began)))],
     })
-    .await
+    .await?;
+
+    if !call.query.has("stopping") {
+        kept::keep(&call).await?;
+    }
+    state(&call).await
 }
 
 /// `DELETE`: puts the instances back into use. With `passing`, they go on draining unless new results of their checks pass.
-pub async fn end(call: Call) -> Result<Answer, Problem> {
+pub async fn end(mut call: Call) -> Result<Answer, Problem> {
     let (_, wait) = params::index_and_wait(&call.query)?;
     let limit = wait.unwrap_or(recheck::DEFAULT_LIMIT).min(call.context.settings.max_query_time);
 
-    let view = with_writable_subject(&call).await?;
+    let view = match with_writable_subject(&call).await {
+        Err(absent @ Problem::Absent(_)) => return kept::end(&mut call).await?.ok_or(absent),
+        result => result?,
+    };
     let draining =
         subject(&call, &view)?.into_iter().filter(|row| view.is_draining(Tenant::DEFAULT, row));
     let draining: Vec<Instance> = draining.map(|row| row.claim.clone()).collect();
@@ -97,16 +108,12 @@ pub async fn end(call: Call) -> Result<Answer, Problem> {
     // An instance may be drained by the check of another row for the same task.
     let remove =
         |check: &Arc<Row<Check>>| Command::RemoveCheck(check.node.clone(), check.id.clone());
-    change(&call, |view, row| view.draining(Tenant::DEFAULT, row).map(remove).into_iter().collect())
-        .await
-}
+    write_for_subject(&call, |view, row| {
+        Vec::from_iter(view.draining(Tenant::DEFAULT, row).map(remove))
+    })
+    .await?;
 
-async fn change(
-    call: &Call,
-    commands: impl Fn(&View, &Instance) -> Vec<Command>,
-) -> Result<Answer, Problem> {
-    write_for_subject(call, commands).await?;
-    state(call).await
+    state(&call).await
 }
 
 /// The response that says which of the instances are draining now.

@@ -27,18 +27,21 @@ mod response;
 mod rows;
 mod secure;
 mod service_metrics;
+mod service_ports;
+mod session_keys;
 mod sinks;
 mod sources;
 mod stream;
 mod subscribers;
 mod trend;
 mod ui;
+mod weights;
 mod why;
 
 use consul_api::blocking::ReadKind;
 use integration::Integration;
 use rutter_http::admission::Class::{Bulk, Read, Write};
-use rutter_http::blocked::Data::{Nodes, Services};
+use rutter_http::blocked::Data::{Keys, Nodes, Services};
 use rutter_http::dialect::WebPage;
 use rutter_http::problem::Stop;
 use rutter_http::read::{self, ReadInput, ReadOutput};
@@ -98,6 +101,8 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/secure/files/", Write, &[(Post, act!(secure::files))]),
     Route::new("/v1/rutter/secure/step/", Write, &[(Put, act!(secure::take))]),
     Route::new("/v1/rutter/service-metrics", Bulk, &[(Get, wait!(service_metrics::service_metrics))]).with_dc().showing(&[Services, Nodes]),
+    Route::new("/v1/rutter/service-ports/", Bulk, &[(Get, act!(service_ports::list)), (Put, wait!(service_ports::reserve)), (Delete, act!(service_ports::release))]).showing(&[Services]),
+    Route::new("/v1/rutter/session-keys/", Read, &[(Get, act!(session_keys::session_keys))]).showing(&[Keys]),
     Route::new("/v1/rutter/shut-out/", Write, &[(Put, act!(agents::shut_out)), (Delete, act!(agents::admit))]),
     Route::new("/v1/rutter/sinks", Read, &[(Get, act!(sinks::sinks))]),
     Route::new("/v1/rutter/sinks/", Read, &[(Get, SINK_PAGE), (Put, SINK_PAGE), (Post, SINK_PAGE), (Delete, act!(removal::sink))]),
@@ -105,5 +110,6 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/sources/", Bulk, &[(Delete, act!(removal::source))]),
     Route::new("/v1/rutter/stream/", Read, &[(Get, wait!(stream::stream))]).with_dc(),
     Route::new("/v1/rutter/trend", Bulk, &[(Get, search(trend::trend))]).with_dc().showing(&[Services, Nodes]),
+    Route::new("/v1/rutter/weights/", Bulk, &[(Get, act!(weights::list)), (Put, act!(weights::set)), (Delete, act!(weights::remove))]).showing(&[Services, Nodes]),
     Route::new("/v1/rutter/why/", Bulk, &[(Get, search(why::why))]).with_dc().showing(&[Services, Nodes]),
 ];

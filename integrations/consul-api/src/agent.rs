@@ -12,7 +12,7 @@ use super::sidecar;
 use super::types::{AgentService, CheckShape};
 use super::{local_rows, permissions};
 use model::{Check, CheckId, Instance, Status, Text};
-use rutter_core::{ExistingChecks, RegisterError};
+use rutter_core::{ExistingChecks, GuestId, RegisterError};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -55,7 +55,7 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
 
 /// `PUT service/deregister/:id`; also removes its sidecar.
 pub async fn deregister(call: Call) -> Result<Answer, Problem> {
-    let instance = permissions::instance_to_write(&call, &call.name())?;
+    let instance = permissions::instance_to_write(&call, &call.name()).await?;
     if let Some(row) = local_rows::of_source(&call, &instance.id) {
         let (id, owner) = (gocompat::quote(row.id.as_str()), &row.owner);
         return Err(Problem::Absent(format!(
@@ -85,7 +85,12 @@ pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
         id => {
             let absent =
                 || Problem::Absent(format!("ServiceID {} does not exist", gocompat::quote(id)));
-            Some(call.context.registrar.instance(&id.into()).ok_or_else(absent)?)
+            match call.context.registrar.instance(&id.into()) {
+                None => Some(
+                    call.context.registrar.guest(GuestId::Instance(id)).await.ok_or_else(absent)?,
+                ),
+                own => own,
+            }
         }
     };
     allow_check(&call, instance.as_ref().map(|is| is.service.as_str()))?;
@@ -110,18 +115,24 @@ fn allow_check(call: &Call, service: Option<&str>) -> Result<(), Problem> {
 /// The id of the check in the path, if it exists and the caller may write it.
 ///
 /// As in Consul, an unknown id is not found whatever the token allows. RabbitMQ registers again only after that response.
-fn known_check(call: &Call) -> Result<CheckId, Problem> {
-    let id = call.name();
-    let check = call.context.registrar.check(&CheckId::from(id.as_str()));
-    let check = check.ok_or(RegisterError::UnknownCheck(id))?;
+async fn known_check(call: &Call) -> Result<CheckId, Problem> {
+    let id = CheckId::new(call.name());
+    let registrar = &call.context.registrar;
 
-    allow_check(call, Some(check.service.as_str()))?;
-    Ok(check.id)
+    if let Some(check) = registrar.check(&id) {
+        allow_check(call, Some(check.service.as_str()))?;
+        return Ok(check.id);
+    }
+
+    let guest = registrar.guest(GuestId::Check(id.as_str())).await;
+    let guest = guest.ok_or_else(|| RegisterError::UnknownCheck(id.to_string()))?;
+    allow_check(call, Some(guest.service.as_str()))?;
+    Ok(id)
 }
 
 /// `PUT check/deregister/:id`.
 pub async fn deregister_check(call: Call) -> Result<Answer, Problem> {
-    let id = known_check(&call)?;
+    let id = known_check(&call).await?;
     call.context.registrar.deregister_check(id, call.author()).await?;
     Ok(Answer::empty())
 }
@@ -142,7 +153,7 @@ pub async fn fail(call: Call) -> Result<Answer, Problem> {
 }
 
 async fn observe(call: Call, status: Status) -> Result<Answer, Problem> {
-    let id = known_check(&call)?;
+    let id = known_check(&call).await?;
     let note = call.query.first("note").unwrap_or_default().to_owned();
     call.context.registrar.observe(id, status, note).await?;
     Ok(Answer::empty())
@@ -167,7 +178,7 @@ pub async fn update(mut call: Call) -> Result<Answer, Problem> {
         }
         status => status,
     };
-    let id = known_check(&call)?;
+    let id = known_check(&call).await?;
     call.context.registrar.observe(id, status, output.into()).await?;
     Ok(Answer::empty())
 }

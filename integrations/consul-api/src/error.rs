@@ -195,6 +195,7 @@ fn register_error(error: &RegisterError) -> (StatusCode, String) {
         RegisterError::UnsupportedCheck("OSService") => (FAILED, "not implemented".to_owned()),
         RegisterError::UnsupportedCheck(_)
         | RegisterError::Store(_)
+        | RegisterError::Elsewhere(_)
         | RegisterError::Unknown(_) => (FAILED, error.to_string()),
     }
 }

@@ -318,7 +318,7 @@ impl Fields for InstanceRow<'_> {
             "Port" => Value::Int(is.port),
             "Ports" => Value::List(&self.ports),
             "SocketPath" => is.socket_path.as_str().into(),
-            "Weights" => Value::Made(Box::new(WeightsRow(is.weights))),
+            "Weights" => Value::Made(Box::new(WeightsRow(is.served_weights()))),
             "EnableTagOverride" => Value::Bool(is.enable_tag_override),
             "Proxy" => parsed(&self.proxy, is.proxy.as_ref()),
             "Connect" => parsed(&self.connect, is.connect.as_ref()),

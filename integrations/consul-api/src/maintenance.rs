@@ -7,7 +7,7 @@ use super::{local_rows, permissions};
 use catalog::Command;
 use gocompat::{number, quote};
 use model::{Check, CheckDetails, CheckId, Owner, Status, Text};
-use rutter_core::RegisterError;
+use rutter_core::{GuestId, RegisterError};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -35,7 +35,7 @@ pub async fn of_node(call: Call) -> Result<Answer, Problem> {
 pub async fn of_instance(call: Call) -> Result<Answer, Problem> {
     let id = call.required_name("service ID")?;
     let enable = enable(&call)?;
-    let instance = permissions::instance_to_write(&call, &id)?;
+    let instance = permissions::instance_to_write(&call, &id).await?;
     let check = Check {
         id: CheckId::new(Text::from(format!("{SERVICE_MAINTENANCE}{}", instance.id))),
         name: Text::new("Service Maintenance Mode"),
@@ -80,7 +80,13 @@ async fn set(call: &Call, enable: bool, check: Check) -> Result<Answer, Problem>
     let removal = Command::RemoveCheck(check.node.clone(), check.id.clone());
 
     let registrar = &call.context.registrar;
-    match (enable, registrar.check(&check.id).is_some()) {
+    let is_elsewhere = !check.instance.is_empty() && registrar.instance(&check.instance).is_none();
+    let exists = match is_elsewhere {
+        true => registrar.guest(GuestId::Check(check.id.as_str())).await.is_some(),
+        false => registrar.check(&check.id).is_some(),
+    };
+
+    match (enable, exists) {
         (true, false) => {
             registrar.register_check(check, call.token_to_keep(), call.author()).await?;
         }

@@ -3,7 +3,7 @@
 use super::local_rows;
 use catalog::{Authorizer, NodeKey, View};
 use model::{Check, Instance, Registration};
-use rutter_core::RegisterError;
+use rutter_core::{GuestId, RegisterError};
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
 use std::sync::Arc;
@@ -23,11 +23,14 @@ pub fn instance_to_read(call: &Call, id: &str) -> Result<Option<Instance>, Probl
     Ok(Some(instance))
 }
 
-/// An instance of this agent that must exist, if the token may write it.
+/// An instance of this agent or the guest of another server, which must exist, if the token may write it.
 ///
 /// As in Consul, an unknown id is not found whatever the token allows. A client can then tell that it must register again.
-pub fn instance_to_write(call: &Call, id: &str) -> Result<Instance, Problem> {
-    let instance = local_rows::instance(call, &id.into());
+pub async fn instance_to_write(call: &Call, id: &str) -> Result<Instance, Problem> {
+    let instance = match local_rows::instance(call, &id.into()) {
+        None => call.context.registrar.guest(GuestId::Instance(id)).await,
+        own => own,
+    };
     let instance = instance.ok_or_else(|| RegisterError::UnknownInstance(id.to_owned()))?;
 
     must_write_service(&call.authorizer(), instance.service.as_str())?;

@@ -187,7 +187,7 @@ impl NodeService<'_> {
         if !row.socket_path.is_empty() {
             map.serialize_entry("SocketPath", row.socket_path.as_str())?;
         }
-        map.serialize_entry("Weights", &WeightsShape(row.weights))?;
+        map.serialize_entry("Weights", &WeightsShape(row.served_weights()))?;
         map.serialize_entry("EnableTagOverride", &row.enable_tag_override)?;
         if let Some(locality) = &row.locality {
             map.serialize_entry("Locality", &LocalityShape(locality))?;
@@ -225,7 +225,7 @@ impl Serialize for ServiceNode<'_> {
         if let Some(addresses) = &row.tagged_addresses {
             map.serialize_entry("ServiceTaggedAddresses", &Addresses(addresses))?;
         }
-        map.serialize_entry("ServiceWeights", &WeightsShape(row.weights))?;
+        map.serialize_entry("ServiceWeights", &WeightsShape(row.served_weights()))?;
         map.serialize_entry("ServiceMeta", &Pairs(row.meta.as_ref().unwrap_or(&none)))?;
         map.serialize_entry("ServicePort", &row.port)?;
         if !row.ports.is_empty() {

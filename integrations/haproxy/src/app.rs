@@ -64,6 +64,8 @@ pub struct Task {
     pub endpoints: Vec<Option<SocketAddr>>,
     /// Its condition.
     pub condition: Condition,
+    /// Its share of the requests; `None` unless an operator has set a weight for a task of its app.
+    pub weight: Option<u16>,
 }
 
 /// Whether a task gets new connections.

@@ -3,7 +3,7 @@
 //! | row | app |
 //! |---|---|
 //! | an app of Marathon, or one of its tasks | that app in its source |
-//! | any other instance with a label in its tags (`HAPROXY_GROUP=external`) or metadata | its service |
+//! | any other instance with a service port, or with a label in its tags (`HAPROXY_GROUP=external`) or metadata | its service |
 //! | a task of Mesos that Marathon lists too; a sidecar proxy, which inherits the tags of its service | none |
 //!
 //! The tasks of an app can have different definitions, for example during a deployment. The newest one with a task that
@@ -19,6 +19,7 @@ mod standing;
 use super::app::{App, Condition, Definition, Kind, Task};
 use super::labels;
 use super::settings::Options;
+use catalog::steering::MAX_WEIGHT;
 use catalog::{Held, NodeKey, View};
 use endpoints::Host;
 use model::{
@@ -71,7 +72,9 @@ pub fn apps(view: &View, options: &Options) -> Held<Apps> {
             }
             let host = host.name.clone();
             let condition = Condition::default();
-            let task = Task { instance: key, since: row.created, host, endpoints, condition };
+            let weight = row.served_weights().passing.clamp(1, MAX_WEIGHT.into()).try_into().ok();
+            let task =
+                Task { instance: key, since: row.created, host, endpoints, condition, weight };
             let source = marathon_app(row).map(|_| row.owner.clone());
             drafts
                 .entry(Key { id, source })
@@ -142,7 +145,7 @@ fn app_id(view: &View, row: &Instance, options: &Options) -> Option<Text> {
     {
         return (is_for_all(options) || is_labelled()).then(|| app.id.clone());
     }
-    let is_service = row.kind.is_empty() && is_labelled();
+    let is_service = row.kind.is_empty() && (row.steered.service_port.is_some() || is_labelled());
     (is_service && view.served_instead(Tenant::DEFAULT, row).is_none())
         .then(|| row.service.fold().text().clone())
 }
@@ -180,6 +183,14 @@ fn marathon_definition(app: &model::App, labels: TextMap) -> Definition {
     }
 }
 
+fn service_definition(row: &Instance, labels: TextMap) -> Definition {
+    // An instance has at least its default port, to which the service port leads.
+    let mut service_ports = vec![0; endpoints::ports(row).count()];
+    service_ports[0] = row.steered.service_port.map_or(0, u16::from);
+
+    Definition { kind: Kind::Service, labels, service_ports, ..Definition::default() }
+}
+
 /// An app while its tasks are collected.
 struct Draft<'v> {
     /// The row whose definition counts, and its rank.
@@ -188,6 +199,8 @@ struct Draft<'v> {
     tasks: Vec<Task>,
     /// The positions of the tasks that get traffic only if no other does.
     yielding: Vec<usize>,
+    /// Whether an operator has set a weight for one of the tasks. Registered weights alone have no effect here.
+    is_weighted: bool,
 }
 
 /// Whether the task gets traffic, the version of its app, and when the row changed.
@@ -203,7 +216,13 @@ fn marathon_app(row: &Instance) -> Option<&Arc<model::App>> {
 impl<'v> Draft<'v> {
     fn new(row: &'v Row<Instance>) -> Draft<'v> {
         let defining = ((false, "", Index(0)), row);
-        Draft { defining, since: row.created, tasks: Vec::new(), yielding: Vec::new() }
+        Draft {
+            defining,
+            since: row.created,
+            tasks: Vec::new(),
+            yielding: Vec::new(),
+            is_weighted: false,
+        }
     }
 
     fn add(&mut self, row: &'v Row<Instance>, standing: Standing, mut task: Task) {
@@ -214,6 +233,7 @@ impl<'v> Draft<'v> {
             self.defining = (rank, row);
         }
         self.since = self.since.min(row.created);
+        self.is_weighted |= row.steered.weight.is_some();
         task.condition = match standing {
             Standing::Out => return,
             Standing::In(condition) => condition,
@@ -239,17 +259,16 @@ impl<'v> Draft<'v> {
                 self.tasks[*at].condition = Condition::Draining;
             }
         }
+        if !self.is_weighted {
+            self.tasks.iter_mut().for_each(|task| task.weight = None);
+        }
+
         let (_, row) = self.defining;
         let labels = labels_of(&id, own_labels(row), complaints);
         let marathon = marathon_app(row);
         let definition = match marathon {
             Some(app) => marathon_definition(app, labels),
-            None => Definition {
-                kind: Kind::Service,
-                labels,
-                service_ports: vec![0; endpoints::ports(row).count()],
-                ..Definition::default()
-            },
+            None => service_definition(row, labels),
         };
         let Draft { since, tasks, .. } = self;
         let app =

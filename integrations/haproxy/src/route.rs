@@ -84,6 +84,8 @@ pub struct BackendServer {
     pub instance: InstanceKey,
     /// Its condition.
     pub condition: Condition,
+    /// See [`Task::weight`](crate::app::Task::weight).
+    pub weight: Option<u16>,
 }
 
 /// The text as a part of a name: other characters than letters, digits and `-` become `_`.

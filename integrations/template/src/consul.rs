@@ -30,7 +30,8 @@ static SERVICE: Shape = Shape::new(
         "Port",
         "Weights",
     ],
-);
+)
+.extended_by(&["OperatorWeight"]);
 static CHECK: Shape = Shape::new(
     "HealthCheck",
     &[
@@ -226,13 +227,19 @@ fn instance(view: &Arc<View>, offer: Offer<'_>) -> Value {
         "Checks" => Value::list(view.checks_for(TENANT, &row).cloned().map(check)),
         "Status" => status(&view, &row).into(),
         "Port" => row.port.into(),
+        "OperatorWeight" => operator_weight(&row),
         _ => {
-            let model::Weights { passing, warning } = row.weights;
+            let model::Weights { passing, warning } = row.served_weights();
             Value::record(&WEIGHTS, move |field| {
                 if field == "Passing" { passing } else { warning }.into()
             })
         }
     })
+}
+
+/// The weight that an operator has set for an instance, or 0.
+pub(crate) fn operator_weight(row: &Instance) -> Value {
+    row.steered.weight.map_or(0, u16::from).into()
 }
 
 fn check(row: Arc<Row<Check>>) -> Value {

@@ -44,7 +44,7 @@ pub enum Standing {
 pub struct Service {
     /// The endpoints of each virtual IP; none if no instance runs.
     pub vips: BTreeMap<Key, Vec<Endpoint>>,
-    /// The endpoints of each service port of Marathon's apps.
+    /// The endpoints of each service port: its own, and those of Marathon's apps.
     pub service_ports: BTreeMap<u16, Vec<Endpoint>>,
     /// What is wrong with its labels.
     pub findings: Vec<Finding>,
@@ -78,7 +78,8 @@ impl Service {
         for offer in offers {
             let declared = offer.instance.vips();
             let task = offer.instance.task().filter(|task| service_ports && task.app.is_some());
-            let has_nothing = declared.is_empty() && task.is_none();
+            let own_port = if service_ports { offer.instance.steered.service_port } else { None };
+            let has_nothing = declared.is_empty() && task.is_none() && own_port.is_none();
             if has_nothing || view.served_instead(tenant, offer.instance).is_some() {
                 continue;
             }
@@ -94,6 +95,11 @@ impl Service {
                 })
             };
             declared.into_iter().for_each(|one| service.declare(offer, one, endpoint));
+            if let (Some(port), Ok(number @ 1..)) = (own_port, u16::try_from(offer.instance.port)) {
+                let found = addresses(offer.node, offer.instance, Port::Number(number));
+                let endpoints = service.service_ports.entry(port.get()).or_default();
+                endpoints.extend(found.into_iter().filter_map(endpoint));
+            }
             for port in task.iter().flat_map(|task| &task.ports) {
                 if port.service_port > 0 && port.protocol.as_str() != "udp" {
                     let first = addresses(offer.node, offer.instance, Port::Announced(port))
@@ -161,7 +167,7 @@ fn judge(view: &View, tenant: Tenant, instance: &Instance) -> Option<(Standing, 
         _ if has(Phase::Draining) || has_lost_agent => Standing::Yielding,
         _ => Standing::Ready,
     };
-    let weights = instance.weights;
+    let weights = instance.served_weights();
     let weight = if health == Health::Warning { weights.warning } else { weights.passing };
     // A weight of 0 for warnings means that it gets no connections then.
     let standing = if weight <= 0 { standing.max(Standing::Unhealthy) } else { standing };

@@ -1,4 +1,4 @@
-//! Decides which app has each service port of Marathon. Pure.
+//! Decides which app of Marathon, or which service, has each service port. Pure.
 //!
 //! An app has its ports with or without tasks. Of several apps that want one port, the app that has it keeps it.
 //! Otherwise the app that the catalog has known for longest gets it, and a suspended app comes last.
@@ -18,6 +18,16 @@ const GROUP: &str = "HAPROXY_DEPLOYMENT_GROUP";
 pub struct AppName {
     source: Owner,
     id: Text,
+}
+
+impl AppName {
+    fn of(Endpoint { instance, .. }: &Endpoint) -> AppName {
+        match instance.app() {
+            Some(app) => AppName { source: instance.owner.clone(), id: app.id.clone() },
+            // The instances of a service belong together, although each agent owns its own.
+            None => AppName { source: Owner::http(), id: instance.service.fold().text().clone() },
+        }
+    }
 }
 
 /// A port with the app that has it.
@@ -98,7 +108,7 @@ fn claims<'v>(view: &'v View, table: &'v Table) -> BTreeMap<u16, Vec<Claim<'v>>>
     // The tasks of an earlier definition still use its ports.
     for (port, endpoints) in table.services().flat_map(|service| &service.service_ports) {
         claims.entry(*port).or_default().extend(endpoints.iter().map(|endpoint| Claim {
-            app: AppName { source: endpoint.instance.owner.clone(), id: endpoint.app().clone() },
+            app: AppName::of(endpoint),
             group: group(endpoint.instance.meta.as_ref(), endpoint.app()),
             is_suspended: false,
             since: endpoint.instance.created,

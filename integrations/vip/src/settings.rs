@@ -52,7 +52,7 @@ const AVAILABILITY_ZONE: Key =
     Key::text_or("availability_zone", "the zone of this node, if the catalog has none for it", "");
 const SERVICE_PORTS: Key = Key::truth(
     "service_ports",
-    "whether the TCP service ports of Marathon's apps are opened",
+    "whether the TCP service ports of services and of Marathon's apps are opened",
     false,
 );
 const SERVICE_PORT_ADDRESS: Key =

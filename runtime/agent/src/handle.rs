@@ -64,6 +64,8 @@ pub struct Config {
     pub open_files: Option<u64>,
     /// Whether HTTP checks pass with a status from 200 to 399 and fail with any other, as those of Route 53 do.
     pub passes_redirects: bool,
+    /// The only networks to which HTTP and TCP checks may connect; default `None`, which allows all.
+    pub allowed_networks: Option<Arc<[net::Network]>>,
     /// The agent's tokens.
     pub tokens: AgentTokens,
 }
@@ -107,6 +109,7 @@ impl Config {
             most_probes: MAX_PROBES,
             open_files: None,
             passes_redirects: false,
+            allowed_networks: None,
             tokens: AgentTokens::default(),
         }
     }
@@ -188,6 +191,11 @@ impl Agent {
     /// Registers services and checks on this node.
     pub fn registrar(&self) -> Arc<dyn Registrar> {
         Arc::clone(&self.registrar) as Arc<dyn Registrar>
+    }
+
+    /// The registrar for a server, which also acts for the instances that have registered at the other servers.
+    pub fn with_guests(&self, access: CatalogAccess) -> Arc<crate::Guests> {
+        Arc::new(crate::Guests::new(self.registrar(), self.registrar.published.clone(), access))
     }
 
     /// Updates the registrations from the agent's files.

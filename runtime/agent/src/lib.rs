@@ -8,8 +8,8 @@
 //! `alias` evaluates checks that depend on others; `sync` computes the changes to the catalog. All of these are pure.
 //! `event_loop` is the task that drives them, with `store` for the disk and `probe` for running checks.
 //!
-//! `prober` runs the checks of instances that are not registered with the agent, and `cloud_map` has the leader probe
-//! those of Cloud Map.
+//! `prober` runs the checks of instances that are not registered with the agent, and `guests` lets the servers share
+//! the instances that have no agent of their own.
 //!
 //! Decision 0000.
 
@@ -18,6 +18,7 @@ mod checks;
 mod counters;
 mod discoverable;
 mod event_loop;
+mod guests;
 mod handle;
 mod local;
 mod probe;
@@ -28,6 +29,7 @@ mod time;
 
 pub use checks::MAX_PROBES;
 pub use discoverable::{undiscoverable, undiscoverable_names};
+pub use guests::Guests;
 pub use handle::{Agent, Config, Definitions, Files, Scripts, start};
 pub use probe::tls::use_for_checks;
 pub use probe::{is_script, unsupported};

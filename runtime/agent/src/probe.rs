@@ -45,7 +45,7 @@ pub const PROBES: &[Probe] = &[
 ];
 
 /// Limits for a single run.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct Limits {
     /// The timeout.
     pub timeout: Duration,
@@ -55,6 +55,8 @@ pub struct Limits {
     pub open_files: Option<u64>,
     /// Whether HTTP statuses are judged as by Route 53: passing from 200 to 399, else critical.
     pub passes_redirects: bool,
+    /// The only networks to which HTTP and TCP checks may connect, also after a redirect.
+    pub allowed_networks: Option<Arc<[net::Network]>>,
 }
 
 impl Limits {
@@ -67,6 +69,7 @@ impl Limits {
             output: if given == 0 { output_max_size } else { given.min(output_max_size) },
             open_files: None,
             passes_redirects: false,
+            allowed_networks: None,
         }
     }
 }
@@ -112,9 +115,13 @@ pub fn prepare(
     if !may_run_scripts && is_script(&definition) {
         return Err(Observation::critical(SCRIPTS_OFF));
     }
-    let (open_files, passes_redirects) = (config.open_files, config.passes_redirects);
-    let limits =
-        Limits { open_files, passes_redirects, ..Limits::of(&definition, config.output_max_size) };
+
+    let limits = Limits {
+        open_files: config.open_files,
+        passes_redirects: config.passes_redirects,
+        allowed_networks: config.allowed_networks.clone(),
+        ..Limits::of(&definition, config.output_max_size)
+    };
     Ok(Run { kind: probe.name, result: (probe.run)(definition, limits) })
 }
 

@@ -225,6 +225,43 @@ impl Scratch {
         self.sum_near_first(service);
     }
 
+    /// Narrows a selection of addresses to one row if an operator has set weights, and returns whether it has left any out.
+    ///
+    /// An address has no field for a weight, and resolvers change the order of records. So only a single record can
+    /// steer a client.
+    #[inline]
+    pub fn obey_weights(&mut self, service: &ServiceRow) -> bool {
+        service.is_steered() && self.total > 1 && self.keep_one_by_weight(service)
+    }
+
+    #[cold]
+    fn keep_one_by_weight(&mut self, service: &ServiceRow) -> bool {
+        let has_near = self.untagged.is_none() && self.near > 0;
+        let candidates = if has_near { self.near } else { self.total };
+
+        // Each row replaces the chosen one with its share of the weights so far, which needs no list of the rows.
+        let mut chosen = None;
+        let mut sum = 0_u32;
+        for _ in 0..candidates {
+            let Some(position) = self.pick(service) else { break };
+            let weight = u32::from(position.find(service).1.weight);
+            sum = sum.saturating_add(weight);
+
+            // If all numbers are 0 (`keeping_order`), the first row stays.
+            if chosen.is_none() || weight > 0 && self.below(sum) >= sum - weight {
+                chosen = Some(position);
+            }
+        }
+        let Some(RowPosition { chunk, row }) = chosen else { return false };
+
+        self.clear_masks();
+        self.untagged = None;
+        self.masks.resize(service.chunks.len(), 0);
+        self.masks[chunk as usize] = 1 << row;
+        self.sum_near_first(service);
+        true
+    }
+
     /// Counts the rows in `masks`, which begin with the near ones of each chunk.
     fn sum_near_first(&mut self, service: &ServiceRow) {
         self.undo();

@@ -64,6 +64,10 @@ const CHAPTERS = {
     for (const node of [1, 2]) await register("web", node, "passing");
     await page.goto(`${origin}/ui/dc1/services/web/instances`);
     const [one, two] = ["web-1", "web-2"].map((id) => () => opened(page, id));
+    await (await one()).getByRole("button", { name: "Weight…" }).click();
+    await page.getByRole("dialog").getByRole("textbox").fill("7");
+    await page.keyboard.press("Enter");
+    await sees(await one(), "7 if passing");
     await act(page, await one(), "Drain…", "1 instance of web will still be served", "Drain");
     await sees(await one(), "it is draining");
     await act(page, await two(), "Maintenance…", "No instance of web will be served any more", "Begin maintenance");
@@ -84,8 +88,9 @@ const CHAPTERS = {
     await act(page, page, "End maintenance of the node…", "served again", "End maintenance");
     assert.equal(await passing("web"), 1);
     await page.getByRole("link", { name: "Sessions" }).click();
-    await api("PUT", "session/create", { Name: "election" });
-    await act(page, page, "Destroy…", "locks that it holds are released", "Destroy");
+    const session = JSON.parse(await api("PUT", "session/create", { Name: "election" }));
+    await api("PUT", `kv/leader?acquire=${session.ID}`);
+    await act(page, page, "Destroy…", "It has locked leader.", "Destroy");
     assert.equal(JSON.parse(await api("GET", "session/list")).length, 0);
   },
 

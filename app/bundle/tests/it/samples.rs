@@ -12,7 +12,7 @@ pub fn sample(pattern: &str) -> (String, &'static str) {
         "/v1/session/destroy/" | "/v1/session/renew/" | "/v1/session/info/" => {
             return (format!("{pattern}{SESSION}"), "");
         }
-        "/v1/query/" => return (format!("{pattern}{SESSION}"), ""),
+        "/v1/query/" | "/v1/rutter/session-keys/" => return (format!("{pattern}{SESSION}"), ""),
         "/v1/connect/intentions/" => return (format!("{pattern}{SESSION}"), "{}"),
         p if p.starts_with("/v1/connect/intentions") => {
             let body = r#"{"SourceName":"a","DestinationName":"web","Action":"deny"}"#;

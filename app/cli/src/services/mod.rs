@@ -5,6 +5,7 @@ mod deregister;
 mod files;
 mod find;
 mod list;
+pub mod port;
 pub mod register;
 
 use super::failure::Outcome;
@@ -26,6 +27,8 @@ enum Command {
     Find(Box<find::Find>),
     /// List the services of the datacenter, with the health of their instances
     List(Box<list::List>),
+    /// Print, reserve or release the fixed port of a service at proxies
+    Port(Box<port::Port>),
     /// Register services with the local agent
     Register(Box<register::Register>),
 }
@@ -37,6 +40,7 @@ impl Services {
             Command::Deregister(command) => command.run().await,
             Command::Find(command) => command.run().await,
             Command::List(command) => command.run().await,
+            Command::Port(command) => command.run().await,
             Command::Register(command) => command.run().await,
         }
     }

@@ -1,7 +1,7 @@
 //! `rutter services register`.
 
 use super::check_flags::CheckFlags;
-use super::{files, node_address};
+use super::{files, node_address, port};
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
 use crate::output;
@@ -28,6 +28,9 @@ pub struct Register {
     /// Port of the instance
     #[arg(long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
     port: i64,
+    /// Fixed port of the service at proxies; 0 lets the cluster assign one
+    #[arg(long, value_name = "PORT")]
+    service_port: Option<u16>,
     /// Path of the instance's Unix socket
     #[arg(long, value_name = "PATH", default_value = "", hide_default_value = true)]
     socket: String,
@@ -76,13 +79,29 @@ impl Register {
                 service = self.with_checks(&client, service).await?;
             }
 
-            let name = files::name(&service);
-            let body = Value::Object(service).to_string();
-            let done = client.put("/v1/agent/service/register", &Query::new(), body).await;
-            done.map_err(|error| {
-                format!("Error registering service {}: {error}", gocompat::quote(&name))
-            })?;
-            output::print(&format!("Registered service: {name}"));
+            self.register(&client, service).await?;
+        }
+        Ok(())
+    }
+
+    async fn register(&self, client: &Client, service: Map<String, Value>) -> Outcome {
+        let name = files::name(&service);
+        let reservation = match self.service_port {
+            Some(number) => Some(port::reserve(client, &name, number).await?),
+            None => None,
+        };
+
+        let body = Value::Object(service).to_string();
+        if let Err(error) = client.put("/v1/agent/service/register", &Query::new(), body).await {
+            port::cancel(client, &name, reservation).await;
+            return Err(
+                format!("Error registering service {}: {error}", gocompat::quote(&name)).into()
+            );
+        }
+
+        output::print(&format!("Registered service: {name}"));
+        if let Some(reservation) = reservation {
+            output::print(&format!("Service port: {}", reservation.port));
         }
         Ok(())
     }

@@ -26,16 +26,16 @@ const DRAIN_START_LIMIT: Duration = Duration::from_secs(2);
 /// How often the agent is asked whether a draining instance is still in use.
 const DRAIN_POLL: Duration = Duration::from_millis(200);
 
-pub struct Registration {
-    client: Client,
+pub struct Registration<'c> {
+    client: &'c Client,
     id: String,
     /// The id of the wrapper's check.
     heartbeat: String,
     definition: String,
 }
 
-impl Registration {
-    pub fn new(client: Client, mut service: Value, mut checks: Vec<Value>) -> Registration {
+impl<'c> Registration<'c> {
+    pub fn new(client: &'c Client, mut service: Value, mut checks: Vec<Value>) -> Self {
         let id = text(&service["ID"]).to_owned();
         let heartbeat = format!("run:{id}");
 
@@ -107,8 +107,10 @@ impl Registration {
         let [node, _] = self.client.identity().await?;
         let path = path("/v1/rutter/drain/", &format!("{}@{node}", self.id));
 
-        let query =
-            Query::new().with_flag("by-id", true).with("reason", "its program is being stopped");
+        let query = Query::new()
+            .with_flag("by-id", true)
+            .with_flag("stopping", true)
+            .with("reason", "its program is being stopped");
         self.client.put(&path, &query.with_timeout(DRAIN_START_LIMIT), "").await?;
 
         Ok(path)

@@ -25,6 +25,9 @@ const ENTRY_OVERHEAD: usize = 64 << 10;
 /// How long to wait for the server's own rows before serving clients without them.
 const READY_LIMIT: Duration = Duration::from_secs(5);
 
+/// How long a node that starts with stored rows waits for newer ones. It is well below the 5 s that resolvers wait.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(2);
+
 /// What this process is in its datacenter. Cloning shares it.
 #[derive(Clone)]
 pub enum Role {
@@ -229,6 +232,19 @@ impl Role {
         }
     }
 
+    /// The registrar behind the agent API. That of a server shares its guests, for which it starts a task.
+    pub fn registrar(
+        &self,
+        agent: &agent::Agent,
+        tasks: &mut tokio::task::JoinSet<()>,
+    ) -> Arc<dyn rutter_core::Registrar> {
+        let Role::Server(server) = self else { return agent.registrar() };
+
+        let guests = agent.with_guests(server.access().clone());
+        tasks.spawn(Arc::clone(&guests).run(server.membership()));
+        guests
+    }
+
     /// Applies the settings of a reload.
     pub fn reconfigure(&self, config: &Config, own: &Own) {
         either!(self, set_node_meta(config.node.meta.clone()));
@@ -320,19 +336,38 @@ impl Role {
     }
 
     /// Waits until the catalog is complete and has the server's own rows. If they cannot be written, as on a full disk or
-    /// without a majority of the servers, the server starts with the data that it has. Returns false at once for a client
+    /// without a majority of the servers, the server starts with the data that it has. Returns false for a client
     /// agent, and for a server that has yet to receive the catalog from a cluster.
     pub async fn wait_until_ready(&self) -> anyhow::Result<bool> {
-        if self.client().is_some() || !self.access().reader.is_complete() {
+        if self.client().is_some() {
+            self.catch_up().await;
             return Ok(false);
         }
+        if !self.access().reader.is_complete() {
+            return Ok(false);
+        }
+
         tokio::select! {
-            () = self.ready() => {}
+            _ = async { tokio::join!(self.ready(), self.catch_up()) } => {}
             message = self.fatal() => return Err(anyhow!("{message}")),
             () = tokio::time::sleep(READY_LIMIT) => {
                 warn!("this server's own rows could not be written yet; serving what is there");
             }
         }
         Ok(true)
+    }
+
+    /// Gives the leader a moment to update the rows from the disk. They can be older than what this node has served before,
+    /// after a crash or from the snapshot of a volume. Meanwhile, the first requests wait in the queues of the sockets.
+    async fn catch_up(&self) {
+        let reader = &self.access().reader;
+
+        if reader.view().index().0 > 0 {
+            let _ = tokio::time::timeout(
+                CATCH_UP_LIMIT,
+                reader.current(rutter_core::Consistency::Default),
+            )
+            .await;
+        }
     }
 }

@@ -163,6 +163,7 @@ impl Decision<'_> {
                 Ok(config_entries::write(rights, kind, name)?)
             }
             Command::PutApp(app) => self.write(Resource::Service, app.service.as_str()),
+            Command::Steer(steer) => self.write(Resource::Service, steer.service.as_str()),
             // The holder decides what becomes of all instances of the source. The other two commands remove rows whose
             // service they do not name.
             Command::TakeLease(_) | Command::RemoveApp(_) | Command::EndTask(..) => {
@@ -179,10 +180,11 @@ impl Decision<'_> {
                 }
                 _ => self.write(Resource::Acl, ""),
             },
-            // Only servers send the last three. Who may restore a backup can cause any state.
+            // Only servers send the last four. Who may restore a backup can cause any state.
             Command::Restore(_)
             | Command::ReapTombstones(_)
             | Command::EndHolds(_)
+            | Command::Guest(..)
             | Command::PutAuthority(..) => self.write(Resource::Acl, ""),
         }
     }

@@ -51,6 +51,8 @@ impl View {
         // No such reader uses these.
         (state.sessions, state.queries, state.config_entries, state.cloud_map) = Default::default();
         (state.acl, state.leases, state.task_ends) = Default::default();
+        state.steering.clear();
+        state.guests.clear();
         state.history = History { dropped: state.index, ..History::default() };
         self.replaced_by(state)
     }

@@ -139,6 +139,8 @@ impl From<&Instance> for wire::Instance {
             names: instance.cloud_map.as_deref().map(Into::into),
             ports: instance.ports.iter().map(Into::into).collect(),
             mesos: instance.mesos.as_deref().map(Into::into),
+            operator_weight: wire::steering::write_number(instance.steered.weight),
+            service_port: wire::steering::write_number(instance.steered.service_port),
         }
     }
 }
@@ -158,7 +160,7 @@ impl TryFrom<wire::Instance> for Instance {
             tags: shared_tags(instance.tags),
             address: instance.address.into(),
             port: instance.port,
-            meta: instance.meta.map(text_map),
+            meta: instance.meta.map(pooled_text_map),
             details: InstanceDetails {
                 kind: instance.kind.into(),
                 tagged_addresses: instance.tagged_addresses.map(|map| {
@@ -178,10 +180,19 @@ impl TryFrom<wire::Instance> for Instance {
                 cloud_map: instance.names.map(|names| Box::new(names.into())),
                 ports: instance.ports.into_iter().map(Into::into).collect(),
                 mesos: mesos.map(Arc::new),
+                steered: model::Steered {
+                    weight: wire::steering::read_number(instance.operator_weight)?,
+                    service_port: wire::steering::read_number(instance.service_port)?,
+                },
             }
             .into(),
         })
     }
+}
+
+/// The instances of different services often have the same metadata, for example the name of their machine.
+fn pooled_text_map(map: wire::Texts) -> model::TextMap {
+    map.entries.iter().map(|(key, value)| (Text::pooled(key), Text::pooled(value))).collect()
 }
 
 impl From<&ServiceAddress> for wire::ServiceAddress {

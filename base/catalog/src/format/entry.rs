@@ -203,6 +203,8 @@ impl From<&Command> for wire::Command {
             Command::PutApp(app) => CommandKind::PutApp(Box::new((&**app).into())),
             Command::RemoveApp(id) => CommandKind::RemoveApp(id.to_string()),
             Command::EndTask(node, id) => CommandKind::EndTask(on_node(node, id.as_str())),
+            Command::Steer(steer) => CommandKind::Steer(Box::new((&**steer).into())),
+            Command::Guest(host, id, change) => wire::guests::command(host, id, change),
             Command::CloudMap(request) => CommandKind::CloudMap(Box::new((&**request).into())),
             Command::Acl(change) => CommandKind::Acl(Box::new((&**change).into())),
             Command::CreateQuery(query) => CommandKind::CreateQuery(Box::new((&**query).into())),
@@ -302,6 +304,8 @@ impl TryFrom<wire::Command> for Command {
             CommandKind::EndTask(of) => {
                 Command::EndTask(NodeName::new(of.node), InstanceId::new(of.id))
             }
+            CommandKind::Steer(steer) => Command::Steer(Box::new((*steer).try_into()?)),
+            CommandKind::Guest(change) => change.into_command()?,
             CommandKind::CloudMap(request) => Command::CloudMap(Box::new((*request).try_into()?)),
             CommandKind::Acl(change) => Command::Acl(Box::new((*change).try_into()?)),
             CommandKind::CreateQuery(query) => Command::CreateQuery(Box::new((*query).try_into()?)),

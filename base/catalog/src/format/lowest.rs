@@ -50,6 +50,12 @@ const KEPT_AUTHORITY: u32 = 16;
 /// The format since which sessions set the status of checks.
 const SESSION_CHECKS: u32 = 16;
 
+/// The format since which operators set weights and service ports, and drains are kept.
+const STEERING: u32 = 16;
+
+/// The format since which servers share their guests.
+const GUESTS: u32 = 16;
+
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
     let header = if entry.first_tried.is_some() || entry.fence.is_some() { SERVERS } else { 1 };
@@ -64,6 +70,8 @@ fn of_command(command: &Command) -> u32 {
         Command::TakeLease(take) if take.tenure.is_some() => TENURES,
         Command::TakeLease(_) => SERVERS,
         Command::PutApp(_) | Command::RemoveApp(_) | Command::EndTask(..) => TENURES,
+        Command::Steer(_) => STEERING,
+        Command::Guest(..) => GUESTS,
         Command::CloudMap(_) => CLOUD_MAP,
         Command::Acl(change) if change.key().is_of_nodes() => NODE_ACCESS,
         Command::Acl(_) => ACL,
@@ -110,6 +118,7 @@ fn of_check(check: &Check) -> u32 {
 fn of_instance(instance: &Instance) -> u32 {
     let names = instance.cloud_map.as_deref();
     match instance.mesos.as_deref() {
+        _ if instance.steered != model::Steered::NONE => STEERING,
         _ if names.is_some_and(|of| !(of.instance.is_empty() && of.request.is_empty())) => {
             CLOUD_MAP
         }
@@ -160,6 +169,12 @@ pub(super) fn of_state(state: &State) -> u32 {
     }
     if has_session_checks(state) {
         return SESSION_CHECKS;
+    }
+    if has_steering(state) {
+        return STEERING;
+    }
+    if !state.guests.is_empty() {
+        return GUESTS;
     }
 
     let mut past = state.history.entries.values().flat_map(|entry| &entry.rows);
@@ -229,6 +244,13 @@ fn has_tenures(state: &State) -> bool {
         || !state.task_ends.is_empty()
         || state.leases.values().any(|lease| lease.tenure.is_some())
         || past.any(is_new)
+}
+
+/// Whether a state or its history has a row that needs [`STEERING`]. No instance is steered without such a row.
+fn has_steering(state: &State) -> bool {
+    let mut past = state.history.entries.values().flat_map(|entry| &entry.rows);
+
+    !state.steering.is_empty() || past.any(|row| matches!(row, PastRow::Row(Before::Steering(..))))
 }
 
 /// Whether a state, its history or a remembered outcome has a check that needs [`SESSION_CHECKS`].

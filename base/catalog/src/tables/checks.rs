@@ -145,10 +145,28 @@ impl Tx<'_> {
     /// Removes a check, if it exists.
     pub fn remove_check(&mut self, node: &NodeName, id: &CheckId) {
         let key = NodeKey::new(self.tenant, node).check(id);
-        let Some(row) = self.state.check(&key) else { return };
-        if self.may_remove(&row.owner) {
-            self.remove_check_at(&key);
+        let Some(row) = self.state.check(&key).cloned() else { return };
+        if !self.may_remove(&row.owner) {
+            return;
         }
+
+        self.remove_check_at(&key);
+        if crate::drain::is_drain(&row) {
+            self.forget_drain(&row);
+        }
+    }
+
+    /// Adds a check in the name of the HTTP API, so that the reconciler that has written this entry leaves it alone.
+    pub(super) fn add_check_for_operator(&mut self, mut check: Check) {
+        let node = NodeKey::new(self.tenant, &check.node);
+        let key = node.check(&check.id);
+        if self.state.check(&key).is_some() || self.fill_in_service(&node, &mut check).is_err() {
+            return;
+        }
+
+        let row = Row { owner: model::Owner::http(), ..self.row(check, None) };
+        self.check_changed(&key, &row);
+        self.write_check(&key, Some(row));
     }
 
     fn write_check(&mut self, key: &CheckKey, row: Option<Row<Check>>) {

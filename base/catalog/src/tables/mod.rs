@@ -37,6 +37,8 @@ macro_rules! each_table {
             29 Authority: crate::tables::authority::Table;
             30 App: crate::tables::apps::Apps;
             31 TaskEnd: crate::tables::task_ends::TaskEnds;
+            32 Steering: crate::tables::steering::Table;
+            33 Guest: crate::tables::guests::Guests;
         }
     };
 }
@@ -52,6 +54,7 @@ pub(crate) mod cloud_map;
 pub(crate) mod config_entries;
 pub(crate) mod coordinates;
 pub(crate) mod folders;
+pub(crate) mod guests;
 pub(crate) mod history;
 pub(crate) mod holds;
 pub(crate) mod kv;
@@ -67,6 +70,7 @@ pub(crate) mod services;
 pub(crate) mod sessions;
 mod sharing;
 pub(crate) mod sorted;
+pub(crate) mod steering;
 pub(crate) mod task_ends;
 mod time;
 pub(crate) mod variants;

@@ -105,7 +105,12 @@ impl Tx<'_> {
             return Ok(());
         }
 
+        if self.revives_guest(&key, &instance) {
+            return Ok(());
+        }
+
         let service = ServiceKey::new(self.tenant, &instance.service);
+        instance.steer(self.state.steered(&service, &instance));
         self.state.share_with_siblings(&service, &mut instance);
         let old = self.state.instance(&key).cloned();
         let mut count = 1;
@@ -129,6 +134,10 @@ impl Tx<'_> {
         self.replace_instance(&key, old, Some(row));
         self.service_changed(&service, true, count);
         self.instances_changed(&key);
+
+        if count > 0 {
+            self.resume_drain(&service, &key);
+        }
         Ok(())
     }
 
@@ -141,7 +150,7 @@ impl Tx<'_> {
         }
     }
 
-    fn write_instance(&mut self, key: &InstanceKey, row: Option<Row<Instance>>) {
+    pub(super) fn write_instance(&mut self, key: &InstanceKey, row: Option<Row<Instance>>) {
         self.replace_instance(key, Instances::get(self.state, key), row);
     }
 
@@ -212,7 +221,7 @@ impl Tx<'_> {
         self.touched.touch(Watch::Service(key.clone()));
     }
 
-    fn instances_changed(&mut self, key: &InstanceKey) {
+    pub(super) fn instances_changed(&mut self, key: &InstanceKey) {
         let node = key.node_key();
         self.state.tables.services = self.index;
         self.mark::<NodeMarks>(&node, Some(self.index));

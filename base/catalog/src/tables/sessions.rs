@@ -62,6 +62,16 @@ fn watched_checks(tenant: Tenant, session: &Session) -> Vec<CheckKey> {
     session.node_checks.iter().chain(of_services).map(|id| node.check(id)).collect()
 }
 
+impl State {
+    /// The keys that a session has locked, as far as this node holds them.
+    pub fn keys_locked_by(&self, tenant: Tenant, id: SessionId) -> impl Iterator<Item = &KvKey> {
+        self.session_keys
+            .range((tenant, id, KvKey::default())..)
+            .take_while(move |(of, session, _)| *of == tenant && *session == id)
+            .map(|(_, _, key)| key)
+    }
+}
+
 impl Tx<'_> {
     /// Creates a session. Its node and checks must exist, and none of the checks may be critical.
     pub fn create_session(&mut self, session: Session) -> Result<(), Rejection> {
@@ -169,10 +179,8 @@ impl Tx<'_> {
     fn keys_held(&self, id: SessionId) -> Vec<KvRowKey> {
         let tenant = self.tenant;
         self.state
-            .session_keys
-            .range((tenant, id, KvKey::default())..)
-            .take_while(|(of, session, _)| *of == tenant && *session == id)
-            .map(|(_, _, key)| KvRowKey { tenant, key: key.clone() })
+            .keys_locked_by(tenant, id)
+            .map(|key| KvRowKey { tenant, key: key.clone() })
             .collect()
     }
 

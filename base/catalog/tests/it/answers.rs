@@ -142,6 +142,7 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
         }
         Watch::Namespaces(_)
         | Watch::Queries(_)
+        | Watch::Guests(_)
         | Watch::ConfigEntries(_)
         | Watch::Everything
         | Watch::Authority

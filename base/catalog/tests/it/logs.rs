@@ -3,6 +3,7 @@
 
 mod operations;
 
+use catalog::steering::{Change, Selector, Steer, WeightRule};
 use catalog::{
     Applied, Claim, Command, Entry, HistoryLimits, KvCondition, KvRowKey, KvWrite, NodeKey,
     Operation, Outcome, REQUEST_WINDOW, Rejection, Reply, TakeLease, Tenure, View, apply,
@@ -183,6 +184,9 @@ impl Writer {
         if self.has_sources && self.dice.one_in(4) {
             return self.command_of_source();
         }
+        if self.has_sources && self.dice.one_in(10) {
+            return self.steering();
+        }
 
         match self.dice.below(42) {
             0..4 => Command::PutNode(self.node()),
@@ -229,6 +233,25 @@ impl Writer {
                 Command::TakeLease(TakeLease { tenure: Some(tenure), ..self.take_lease() })
             }
         }
+    }
+
+    fn steering(&mut self) -> Command {
+        let instance = self.instance();
+        let selector = match self.dice.below(3) {
+            0 => Selector::default(),
+            1 => Selector { id: instance.id.fold(), ..Selector::default() },
+            _ => Selector { node: instance.node.fold(), ..Selector::default() },
+        };
+        let number = std::num::NonZeroU16::new(self.dice.below(3) as u16);
+
+        let change = match (self.dice.below(4), number) {
+            (0, _) => Change::SetPort(number),
+            (1, None) => Change::ForgetDrains(selector),
+            (1, Some(_)) => Change::KeepDrain(Box::new(catalog::drain::check(&instance, "", ""))),
+            (_, None) => Change::RemoveWeight(selector),
+            (_, Some(weight)) => Change::SetWeight(WeightRule { selector, weight }),
+        };
+        Command::Steer(Box::new(Steer { service: instance.service, change }))
     }
 
     fn app(&mut self) -> DefinedApp {
@@ -522,6 +545,8 @@ fn command_name(command: &Command) -> &'static str {
         Command::TakeLease(_) => "TakeLease",
         Command::PutApp(_) | Command::RemoveApp(_) => "App",
         Command::EndTask(..) => "EndTask",
+        Command::Steer(_) => "Steer",
+        Command::Guest(..) => "Guest",
         Command::CloudMap(_) => "CloudMap",
         Command::CreateQuery(_) | Command::UpdateQuery(_) | Command::RemoveQuery(_) => "Query",
         Command::PutConfigEntry(..) | Command::RemoveConfigEntry { .. } => "ConfigEntry",
@@ -555,7 +580,7 @@ fn refusal_name(refusal: &Rejection) -> &'static str {
 }
 
 /// Everything that must occur in the logs of the property tests.
-const ALL: [&str; 47] = [
+const ALL: [&str; 49] = [
     "PutNode Done",
     "EnsureNode Done",
     "PutInstance Done",
@@ -583,6 +608,8 @@ const ALL: [&str; 47] = [
     "EndHolds Done",
     "App Done",
     "EndTask Done",
+    "Steer Done",
+    "Steer ConditionFailed",
     "TakeLease Done",
     "TakeLease ConditionFailed",
     "name reserved",

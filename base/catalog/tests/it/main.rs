@@ -25,6 +25,7 @@ mod restores;
 mod samples;
 mod shared_apps;
 mod sources;
+mod steering;
 mod tenures;
 mod time;
 mod topics;

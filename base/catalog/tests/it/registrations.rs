@@ -121,6 +121,7 @@ fn instance() -> impl Strategy<Value = Instance> {
             socket_path: place.3,
             weights: rest.0,
             enable_tag_override: rest.1,
+            steered: model::Steered::NONE,
             locality: rest.2,
             proxy: rest.3,
             connect: rest.4,

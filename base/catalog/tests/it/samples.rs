@@ -75,6 +75,7 @@ pub fn instance() -> Instance {
             socket_path: Text::new("/run/web.sock"),
             weights: Weights { passing: 10, warning: -1 },
             enable_tag_override: true,
+            steered: model::Steered::NONE,
             locality: locality(),
             proxy: Some(Opaque(r#"{"Mode":"direct"}"#.into())),
             connect: Some(Opaque("{}".into())),

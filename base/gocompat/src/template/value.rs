@@ -75,6 +75,8 @@ pub struct Shape {
     pub fields: &'static [&'static str],
     /// The fields that have another name in JSON; an empty name omits the field.
     pub renamed: &'static [(&'static str, &'static str)],
+    /// Fields that the imitated program lacks. A template can name them, but they are never listed or printed.
+    pub extensions: &'static [&'static str],
     /// The methods, whose first argument is the struct.
     pub methods: &'static [Function],
 }
@@ -90,14 +92,20 @@ pub struct Record {
 impl Shape {
     /// A type without methods.
     pub const fn new(name: &'static str, fields: &'static [&'static str]) -> Shape {
-        Shape { name, fields, renamed: &[], methods: &[] }
+        Shape { name, fields, renamed: &[], extensions: &[], methods: &[] }
+    }
+
+    /// The same type with [`Shape::extensions`].
+    pub const fn extended_by(self, extensions: &'static [&'static str]) -> Shape {
+        Shape { extensions, ..self }
     }
 }
 
 impl Record {
     /// The value of a field; `None` if the type has no such field.
     pub fn field(&self, name: &str) -> Option<Value> {
-        self.shape.fields.contains(&name).then(|| (self.read)(name))
+        let exists = self.shape.fields.contains(&name) || self.shape.extensions.contains(&name);
+        exists.then(|| (self.read)(name))
     }
 
     /// The fields with their values.

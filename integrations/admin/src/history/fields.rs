@@ -131,8 +131,11 @@ pub fn fields(version: &Version) -> Fields {
             let mut value = owned(json!(NodeService(row)), &row.owner);
             value["ID"].take();
             value["ServiceKind"] = value["Kind"].take();
-            if row.weights == model::Weights::ONE {
+            if row.served_weights() == model::Weights::ONE {
                 value["Weights"].take();
+            }
+            if let Some(port) = row.steered.service_port {
+                value["ServicePort"] = port.get().into();
             }
             if row.phase != Phase::Running {
                 value["Phase"] = format!("{:?}", row.phase).to_lowercase().into();

@@ -16,8 +16,8 @@ import { button, h, notice, short, update } from "./dom.js";
  * @property {string} title
  * @property {import("./dom.js").Children} effects
  * @property {string} verb The label of the button that sends it.
- * @property {(reason: string) => Request[]} requests None if this agent cannot make the change.
- * @property {boolean} [hasReason]
+ * @property {(value: string) => Request[]} requests None if this agent cannot make the change.
+ * @property {string} [field] The label of a text field, whose value `requests` gets.
  * @property {import("./dom.js").Child} [details]
  * @property {(response: string) => void} [done]
  */
@@ -65,14 +65,14 @@ function refusal({ status, message }) {
  */
 export function propose(plan) {
   const [requests, error] = [h("pre", { tabindex: 0 }), h("div", { role: "alert" })];
-  const show = () => update(requests, plan.requests(reason.value).map(written).join("\n"));
-  const reason = h("input", { oninput: show, autofocus: true });
+  const show = () => update(requests, plan.requests(input.value).map(written).join("\n"));
+  const input = h("input", { oninput: show, autofocus: true });
   const confirm = h("button", { class: "primary" }, plan.verb);
   const submit = async () => {
     confirm.disabled = true;
     try {
       let response = "";
-      for (const { method, target, json, bytes } of plan.requests(reason.value)) {
+      for (const { method, target, json, bytes } of plan.requests(input.value)) {
         response = (await send(method, target, json ? JSON.stringify(json) : bytes)).text;
       }
       dialog.close();
@@ -85,11 +85,11 @@ export function propose(plan) {
     }
   };
   const isPossible = plan.requests("").length > 0;
-  const cancel = h("button", { type: "button", autofocus: !plan.hasReason, onclick: () => dialog.close() }, isPossible ? "Cancel" : "Close");
+  const cancel = h("button", { type: "button", autofocus: !plan.field, onclick: () => dialog.close() }, isPossible ? "Cancel" : "Close");
   const dialog = open(plan.title, submit,
     h("ul", {}, plan.effects.filter(Boolean).map((effect) => h("li", {}, effect))),
     plan.details,
-    plan.hasReason && h("label", { class: "field" }, "Reason", reason),
+    plan.field && h("label", { class: "field" }, plan.field, input),
     isPossible && [h("p", { class: "muted" }, "This is sent:"), requests],
     error,
     h("div", { class: "row" }, isPossible && confirm, cancel));

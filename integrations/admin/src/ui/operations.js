@@ -52,7 +52,7 @@ function beginMaintenance(why, node, instance) {
   propose({
     title: `Put ${short(instance?.ID ?? node)} into maintenance`,
     effects: [...remaining(why, instance ? [instance] : why.Rows), "It stays registered, and returns when the maintenance is ended."],
-    hasReason: true,
+    field: "Reason",
     verb: "Begin maintenance",
     requests: (reason) => [isHere
       ? { method: "PUT", target: url(path, instance?.ID, { enable: "true", reason: reason || null }) }
@@ -93,9 +93,30 @@ function drain(why, instance) {
   propose({
     title: `Drain ${short(drained.map((/** @type {any} */ it) => it.ID).join(", "))}`,
     effects: [...remaining(why, drained), "Proxies finish their open connections, and open no new ones."],
-    hasReason: true,
+    field: "Reason",
     verb: "Drain",
     requests: (reason) => [{ method: "PUT", target: url("rutter/drain/", `${instance.ID}@${instance.Node}`, { reason: reason || null }) }],
+  });
+}
+
+/** @type {(instance: any) => void} */
+function setWeight({ ID, Node, Service }) {
+  /** @type {(weight: string) => Request} */
+  const request = (weight) => ({
+    method: weight ? "PUT" : "DELETE",
+    target: url("rutter/weights/", Service, { id: ID, node: Node, weight: weight || null }),
+  });
+
+  propose({
+    title: `Set the weight of ${short(ID)}`,
+    effects: [
+      `Each instance of ${short(Service)} gets a share of the traffic by its weight, from 1 to 256. The default is 1.`,
+      "DNS will return one address at a time, chosen by weight.",
+      "Leave the field empty to remove a weight that was set here.",
+    ],
+    field: "Weight",
+    verb: "Set weight",
+    requests: (weight) => [request(weight.trim())],
   });
 }
 
@@ -138,6 +159,7 @@ export function instanceButtons(why, instance) {
   return [
     maintenance ? button("End maintenance…", () => resume(why, Node, maintenance, instance)) : button("Maintenance…", () => beginMaintenance(why, Node, instance)),
     draining ? button("End draining…", () => resume(why, Node, draining, instance)) : !datacenter() && button("Drain…", () => drain(why, instance)),
+    !datacenter() && button("Weight…", () => setWeight(instance)),
     button("Deregister…", () => deregister(why, Node, instance), "danger"),
   ];
 }

@@ -42,6 +42,7 @@ fn member<'l>(
 fn task(task: &BalancedTask) -> Task {
     let (node, id) = (Folded::new(&task.host), Folded::new(&task.id));
     Task {
+        weight: None,
         instance: InstanceKey { tenant: Tenant::DEFAULT, node, id },
         since: Index(0),
         host: task.host.clone(),

@@ -71,7 +71,8 @@ pub fn backend(
         text.push_str(&lines);
         servers.lines()?
     };
-    if has_slots && !has("weight") && inherited.servers.is_empty() {
+    let is_weighted = route.servers.iter().any(|server| server.weight.is_some());
+    if has_slots && !is_weighted && !has("weight") && inherited.servers.is_empty() {
         for words in tasks.iter_mut().map(|it| &mut it.words).chain([&mut server_words]) {
             words.push_str(if words.is_empty() { "weight 100" } else { " weight 100" });
         }
@@ -110,6 +111,7 @@ impl Servers<'_> {
                     id: Folded::new(""),
                 },
                 condition: Condition::Ready,
+                weight: None,
             })
         };
         let Some(((one, lines), (other, other_lines))) = example(1)?.zip(example(2)?) else {
@@ -171,6 +173,9 @@ impl Servers<'_> {
         } else {
             line.words = (self.cookie(server) + &self.check(server)?).trim_start().to_owned();
         }
+        if let Some(weight) = server.weight {
+            line.words = format!("{} weight {weight}", line.words).trim_start().to_owned();
+        }
         if self.needs_ids {
             line.words = format!("id {}{}", server_id(&server.name), spaced(&line.words));
         }
@@ -198,11 +203,13 @@ impl Servers<'_> {
                 } else {
                     ""
                 };
-                out.extend(
-                    is_new.then(|| {
-                        format!("  {directive}{}{}{state}\n", spaced(&name), spaced(rest))
-                    }),
-                );
+                let weight = match task.weight {
+                    Some(weight) if directive == "server" => format!(" weight {weight}"),
+                    _ => String::new(),
+                };
+                out.extend(is_new.then(|| {
+                    format!("  {directive}{}{}{weight}{state}\n", spaced(&name), spaced(rest))
+                }));
                 servers.extend((directive == "server").then(|| ServerLine { name, ..bare(task) }));
             }
         }

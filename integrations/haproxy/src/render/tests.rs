@@ -31,6 +31,7 @@ fn options() -> Options {
 fn server(address: &str) -> BackendServer {
     let address: SocketAddr = address.parse().unwrap();
     BackendServer {
+        weight: None,
         name: cleaned(&address.to_string()),
         address,
         check_port: None,

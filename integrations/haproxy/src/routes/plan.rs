@@ -57,7 +57,11 @@ pub fn plan<'a>(
     for (index, service_port) in definition.service_ports.iter().enumerate() {
         let mut port = labels.ports.remove(&index).unwrap_or_default();
         let groups = port.groups.as_ref().unwrap_or(&labels.groups);
-        if !is_published(groups, options) {
+
+        // A service with a port of its own needs no label. With a group, it is limited to the routers of that group.
+        let has_own_port = definition.kind == Kind::Service && *service_port > 0;
+        let is_for_all = has_own_port && groups.is_empty();
+        if !is_for_all && !is_published(groups, options) {
             continue;
         }
         plan.ignored.extend(port.doubts.drain(..).map(Ignored::Doubtful));

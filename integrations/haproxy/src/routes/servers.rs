@@ -38,6 +38,7 @@ pub fn servers(app: &App, route: &Route, options: &Options) -> Vec<BackendServer
             host: task.host.clone(),
             instance: task.instance.clone(),
             condition: task.condition,
+            weight: task.weight,
         }
     };
     tasks.into_iter().map(server).collect()

@@ -26,6 +26,7 @@ fn options() -> Options {
 fn task(id: &str, host: &str, endpoints: &[&str]) -> Task {
     let endpoint = |text: &&str| text.parse::<SocketAddr>().ok();
     Task {
+        weight: None,
         instance: rows::key(host, id),
         since: Index(1),
         host: host.into(),

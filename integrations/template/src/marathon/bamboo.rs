@@ -36,7 +36,8 @@ static APP: Shape = Shape {
     )
 };
 static TASK: Shape =
-    Shape::new("Task", &["Id", "Host", "Port", "Ports", "Alive", "State", "Ready"]);
+    Shape::new("Task", &["Id", "Host", "Port", "Ports", "Alive", "State", "Ready"])
+        .extended_by(&["OperatorWeight"]);
 static CHECK: Shape = Shape::new("HealthCheck", &["Protocol", "Path", "PortIndex"]);
 static SERVICE: Shape = Shape::new("Service", &["Id", "Acl", "Config"]);
 static ADDRESS: Shape =
@@ -159,6 +160,7 @@ fn task(task: Task) -> Option<Value> {
         "Port" => port.into(),
         "Ports" => Value::list(task.ports()),
         "Alive" => task.is_alive.into(),
+        "OperatorWeight" => crate::consul::operator_weight(&task.row),
         "State" => task.state().into(),
         _ => is_ready.into(),
     }))

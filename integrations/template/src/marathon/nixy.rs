@@ -37,7 +37,8 @@ static TASK: Shape = Shape::new(
         "Version",
         "Labels",
     ],
-);
+)
+.extended_by(&["OperatorWeight"]);
 static DEFINITION: Shape = Shape::new("PortDefinition", &["Port", "Protocol", "Name", "Labels"]);
 static MAPPING: Shape =
     Shape::new("PortMapping", &["ContainerPort", "HostPort", "Labels", "Protocol", "ServicePort"]);
@@ -202,6 +203,7 @@ fn task(task: Task, of_app: Option<Task>) -> Value {
         "Ports" => Value::list(task.ports()),
         "ServicePorts" => Value::appended(task.definition.service_ports.iter().copied()),
         "SlaveID" => task.mesos().agent.as_str().into(),
+        "OperatorWeight" => crate::consul::operator_weight(&task.row),
         "State" => task.state().into(),
         "Version" => task.definition.version.as_str().into(),
         "Labels" => {

@@ -10,8 +10,27 @@ use tokio::time::{Instant, timeout_at};
 
 /// Connects to `host:port` before the deadline.
 pub async fn tcp(target: &str, deadline: Instant) -> Result<TcpStream, String> {
+    tcp_within(None, target, deadline).await
+}
+
+/// The same, but only to addresses in these networks. The resolved addresses count, so a host name cannot lead elsewhere.
+pub async fn tcp_within(
+    networks: Option<&[net::Network]>,
+    target: &str,
+    deadline: Instant,
+) -> Result<TcpStream, String> {
     let found = timeout_at(deadline, addresses("tcp", target)).await;
-    let found = found.map_err(|_| format!("dial tcp: lookup {target}: i/o timeout"))??;
+    let mut found = found.map_err(|_| format!("dial tcp: lookup {target}: i/o timeout"))??;
+
+    if let Some(networks) = networks {
+        found.retain(|address| {
+            networks.iter().any(|network| network.contains(address.ip().to_canonical()))
+        });
+        if found.is_empty() {
+            return Err(format!("dial tcp {target}: the address is not in allowed_networks"));
+        }
+    }
+
     dial::first_of(&found, Some(deadline)).await
 }
 

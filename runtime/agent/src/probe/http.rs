@@ -31,8 +31,8 @@ pub const PROBE: Probe = Probe { name: "http", matches: |check| !check.http.is_e
 fn run(definition: Arc<CheckDefinition>, limits: Limits) -> BoxFuture<'static, Observation> {
     Box::pin(async move {
         let deadline = Instant::now() + limits.timeout;
-        match timeout_at(deadline, follow(&definition, deadline)).await {
-            Ok(Ok(response)) => observe(&definition, response, limits, deadline).await,
+        match timeout_at(deadline, follow(&definition, &limits, deadline)).await {
+            Ok(Ok(response)) => observe(&definition, response, &limits, deadline).await,
             Ok(Err(why)) => Observation::critical(why),
             Err(_) => Observation::critical(format!(
                 "{} {}: context deadline exceeded (Client.Timeout exceeded while awaiting headers)",
@@ -48,14 +48,19 @@ fn method(definition: &CheckDefinition) -> &str {
 }
 
 /// Sends the request and follows redirects. The error is the output of the check.
-async fn follow(definition: &CheckDefinition, deadline: Instant) -> Result<Response, String> {
+async fn follow(
+    definition: &CheckDefinition,
+    limits: &Limits,
+    deadline: Instant,
+) -> Result<Response, String> {
     let operation = operation(method(definition));
     let mut request = Request::first(definition, method(definition))?;
     let mut requests = 0;
     loop {
-        let response = exchange::send(definition, &request, deadline).await.map_err(|why| {
-            format!("{operation} {}: {why}", gocompat::quote(&redacted(&request.url)))
-        })?;
+        let response =
+            exchange::send(definition, &request, limits, deadline).await.map_err(|why| {
+                format!("{operation} {}: {why}", gocompat::quote(&redacted(&request.url)))
+            })?;
         requests += 1;
         let Some(location) = request.redirect_location(&response.head, definition) else {
             return Ok(response);
@@ -75,7 +80,7 @@ async fn follow(definition: &CheckDefinition, deadline: Instant) -> Result<Respo
 async fn observe(
     definition: &CheckDefinition,
     mut response: Response,
-    limits: Limits,
+    limits: &Limits,
     deadline: Instant,
 ) -> Observation {
     let code = response.head.status;

@@ -16,7 +16,7 @@ fn run(definition: Arc<CheckDefinition>, limits: Limits) -> BoxFuture<'static, O
     Box::pin(async move {
         let deadline = Instant::now() + limits.timeout;
         let target = definition.tcp.as_str();
-        match connect(&definition, deadline).await {
+        match connect(&definition, &limits, deadline).await {
             Ok(what) => Observation {
                 status: Status::Passing,
                 output: format!("{what} connect {target}: Success"),
@@ -26,9 +26,13 @@ fn run(definition: Arc<CheckDefinition>, limits: Limits) -> BoxFuture<'static, O
     })
 }
 
-async fn connect(definition: &CheckDefinition, deadline: Instant) -> Result<&'static str, String> {
+async fn connect(
+    definition: &CheckDefinition,
+    limits: &Limits,
+    deadline: Instant,
+) -> Result<&'static str, String> {
     let target = definition.tcp.as_str();
-    let stream = dial::tcp(target, deadline).await?;
+    let stream = dial::tcp_within(limits.allowed_networks.as_deref(), target, deadline).await?;
     if !definition.tcp_use_tls {
         return Ok("TCP");
     }

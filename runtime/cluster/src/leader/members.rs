@@ -46,7 +46,7 @@ impl ServerRow {
             let node = view.node(&key)?.value.is_some_and(|row| row.claim == self.node);
             let instance = view.instance(&key.instance(&service.id))?;
             let alive = view.check(&key.check(&check.id))?;
-            let rows = instance.is_some_and(|row| row.claim == service)
+            let rows = instance.is_some_and(|row| row.is_registered_as(&service))
                 && alive.is_some_and(|row| row.claim == check);
             Ok::<bool, catalog::NotHeld>(node && rows)
         })();

@@ -227,6 +227,9 @@ impl<'a> Answer<'a, '_, '_> {
         }
 
         self.prefer_near(service, tag, want, selected.wanted);
+        if self.scratch.obey_weights(service) {
+            self.shorten_uncounted(Cut::Weights);
+        }
         while let Some(place) = self.scratch.pick(service) {
             let row = place.find(service).1;
             // The client follows an alias of Route 53 with a query of its own.

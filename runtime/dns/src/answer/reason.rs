@@ -51,6 +51,8 @@ pub enum Cut {
     Multivalue,
     /// One record, for a service with the routing policy WEIGHTED.
     Weighted,
+    /// One address, for a service whose weights an operator has set.
+    Weights,
     /// `udp_answer_limit`, for clients that accept at most 512 bytes.
     SmallAnswer,
     /// The largest response that the client accepts, or the largest DNS message.
@@ -74,6 +76,7 @@ impl Cut {
             Cut::Addresses => "a_record_limit",
             Cut::Multivalue => "multivalue_max",
             Cut::Weighted => "routing policy WEIGHTED",
+            Cut::Weights => "one address by weight",
             Cut::SmallAnswer => "udp_answer_limit",
             Cut::Size => "response size limit",
             Cut::OneAlias => "one CNAME per name",

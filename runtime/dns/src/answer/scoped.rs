@@ -146,6 +146,9 @@ impl<'a> Answer<'a, '_, '_> {
             }
             return Some(Link::Cname(chunk.host_name(row)?, ttl.alias));
         }
+        if self.scratch.obey_weights(rows) {
+            self.shorten(Cut::Weights);
+        }
         let mut written = 0;
         while let Some(place) = self.scratch.pick(rows) {
             let (chunk, row) = place.find(rows);

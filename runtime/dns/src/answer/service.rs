@@ -170,6 +170,9 @@ impl<'a> Answer<'a, '_, '_> {
         let (most, ttl) = (self.most_addresses(), service.ttl());
         let mut marks: [Option<Mark>; 8] = [None; 8];
         let mut written = 0;
+        if self.scratch.obey_weights(service) {
+            self.shorten(Cut::Weights);
+        }
         while let Some(place) = self.scratch.pick(service) {
             let row = place.find(service).1;
             let Some(ip) = row.address(want).filter(|ip| self.scratch.is_new(service, key(*ip)))

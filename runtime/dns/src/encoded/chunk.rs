@@ -6,9 +6,9 @@
 use super::NodeFacts;
 use super::encoder::TENANT;
 use crate::pick::Want;
-use catalog::InstanceKey;
 use catalog::why::Cause;
-use model::Folded;
+use catalog::{Health, InstanceKey};
+use model::{Folded, Instance};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -28,6 +28,10 @@ pub(crate) struct Row {
     pub kinds: RecordKinds,
     /// Whether it is in the preferred availability zone.
     pub is_near: bool,
+    /// Its share of the responses with an address, if an operator has set a weight in its service.
+    pub weight: u16,
+    /// Whether an operator has set that weight.
+    pub is_steered: bool,
     /// The same for instances with the same SRV record: same node, address and port.
     pub identity: u64,
     /// The instance's folded id, which orders the rows of a node.
@@ -153,12 +157,26 @@ impl Draft {
             target,
             kinds: RecordKinds::All,
             is_near: false,
+            weight: 1,
+            is_steered: false,
             identity: 0,
             id: Folded::default(),
             srv: (0, 0),
         };
         let (tags, ports) = (Vec::new(), BTreeMap::new());
         Draft { row, srv, tags, is_served: true, missing: None, ports }
+    }
+
+    /// Takes the weight of its instance. An operator's weight also replaces the one that the scheme gives SRV records.
+    pub fn weigh(&mut self, instance: &Instance, health: Health) {
+        let weights = instance.served_weights();
+        let weight = if health == Health::Warning { weights.warning } else { weights.passing };
+        self.row.weight = weight.clamp(0, u16::MAX.into()) as u16;
+        self.row.is_steered = instance.steered.weight.is_some();
+
+        if let (true, Some(field)) = (self.row.is_steered, self.srv.get_mut(2..4)) {
+            field.copy_from_slice(&self.row.weight.to_be_bytes());
+        }
     }
 
     /// Omits the target from the SRV data if it is the node, whose facts have these labels for all its rows.
@@ -201,6 +219,8 @@ pub(crate) struct Chunk {
     pub host: u64,
     /// Rows that make an SRV record.
     pub srv: u64,
+    /// Whether an operator has set the weight of one of its served rows.
+    pub is_steered: bool,
     /// Whether all host names in the rows are the same.
     has_one_host: bool,
     /// Withheld rows by the records that they would have; `None` if no row is withheld.
@@ -227,6 +247,7 @@ impl Chunk {
             ip: 0,
             host: 0,
             srv: 0,
+            is_steered: false,
             has_one_host: false,
             withheld: None,
             different: None,
@@ -289,6 +310,8 @@ impl Chunk {
             same
         });
         self.tags = tags.into();
+        self.is_steered =
+            self.rows.iter().zip(0..).any(|(row, at)| row.is_steered && self.served >> at & 1 == 1);
         // `hosts` would return only the first one otherwise.
         self.has_one_host = false;
         self.has_one_host = {

@@ -59,6 +59,7 @@ struct More {
     ports: Box<[(Folded, ServiceRow)]>,
     ttl: Ttl,
     selection: Selection,
+    is_steered: bool,
 }
 
 /// Number of rows with the wanted records, in the order of [`Want`]; for `Want::Nothing` that of all served
@@ -89,7 +90,9 @@ impl ServiceRow {
         let sums = sums.collect();
         let withheld = chunks.iter().map(|chunk| chunk.withheld(None).count_ones()).sum();
         let is_plain = ports.is_empty() && ttl == Ttl::from(ttl.v4) && selection == Selection::All;
-        let more = (!is_plain).then(|| Box::new(More { ports, ttl, selection }));
+        let is_steered = chunks.iter().any(|chunk| chunk.is_steered);
+        let more =
+            (is_steered || !is_plain).then(|| Box::new(More { ports, ttl, selection, is_steered }));
         ServiceRow { ttl: ttl.v4, withheld, chunks: chunks.into(), sums, more }
     }
 
@@ -101,6 +104,11 @@ impl ServiceRow {
     /// How many of its records a response has.
     pub fn selection(&self) -> Selection {
         self.more.as_ref().map_or(Selection::All, |more| more.selection)
+    }
+
+    /// Whether an operator has set the weight of one of its served rows.
+    pub fn is_steered(&self) -> bool {
+        self.more.as_ref().is_some_and(|more| more.is_steered)
     }
 
     /// The rows that answer a query: these, or the fallback. See [`Selection`].

@@ -144,7 +144,8 @@ fn of_address(row: &Row, port: Option<u16>) -> Endpoint {
         Target::Alias => Vec::new(),
         _ => [row.v4.map(IpAddr::V4), row.v6.map(IpAddr::V6)].into_iter().flatten().collect(),
     };
-    Endpoint::plain(addresses, port.unwrap_or(0))
+    let weight = if row.is_steered { row.weight } else { 1 };
+    Endpoint { weight, ..Endpoint::plain(addresses, port.unwrap_or(0)) }
 }
 
 fn of_srv(chunk: &Chunk, row: &Row) -> Endpoint {

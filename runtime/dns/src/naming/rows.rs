@@ -238,6 +238,7 @@ impl<'e> Entry<'e> {
         draft.tags = tag_hashes(input.hasher, self.tags, !self.ports.is_empty());
         let Some((instance, verdict)) = &input.judged else { return draft };
         draft.row.id = instance.id.fold();
+        draft.weigh(instance, input.health());
         draft.ports = port_drafts(self.ports, &draft, identity);
         let served = match verdict {
             // The other instance of the task is served, whatever its health.

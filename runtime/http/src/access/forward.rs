@@ -40,6 +40,10 @@ fn when(call: &Call) -> Option<When> {
         "/v1/rutter/agents" | "/v1/rutter/shut-out/" => When::Always,
         // An agent may not write in the name of another node's source.
         "/v1/rutter/sources/" => When::Always,
+        // An agent would have to hold all services or all keys for these.
+        "/v1/rutter/weights/" | "/v1/rutter/service-ports/" | "/v1/rutter/session-keys/" => {
+            When::Always
+        }
         "/v1/query/" if call.rest.ends_with(b"/execute") => When::Distant,
         "/v1/event/fire/" => When::Distant,
         "/v1/catalog/services" if call.query.has("filter") || call.query.has("node-meta") => {

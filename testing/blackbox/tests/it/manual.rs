@@ -28,6 +28,8 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("README.md", "cargo install", Never("it builds the whole program again")),
     ("README.md", "make dev", By("the_printed_commands_work_as_soon_as_they_are_printed")),
     ("README.md", "make test", Never("it runs this test")),
+    ("applications.md", "// Stock", By("the_programs_of_the_guide_in_go_and_spring")),
+    ("applications.md", "rutter run", By("the_programs_of_the_guide_in_go_and_spring")),
     ("cluster.md", "# rutter agent", By("k5_k6_only_the_first_server")),
     ("containers.md", "# docker run -d --name", By("k1_the_image_runs_as_printed")),
     ("containers.md", "# docker run -d -h", By("k2_k8_k9_k10_k11_k12_the_tutorial")),

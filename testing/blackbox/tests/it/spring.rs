@@ -38,6 +38,7 @@ fn sees_changes(launch: &Launch) -> Result<()> {
         .program(&find("java").context("it is present")?)
         .args(&[libraries.join("lib/*"), workspace().join("testing/clients/java/Settings.java")])
         .args(&["--spring.application.name=shore", "--spring.config.import=consul:"])
+        .args(&["--spring.main.web-application-type=none"])
         .args(&[format!("--spring.cloud.consul.host={}", server.http.ip())])
         .args(&[format!("--spring.cloud.consul.port={}", server.http.port())])
         .spawn()?;

@@ -246,3 +246,38 @@ fn three_instances_are_replaced_behind_haproxy_and_no_request_fails() -> Result<
         })
     })
 }
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn the_programs_of_the_guide_in_go_and_spring_are_found() -> Result<()> {
+    blackbox::tools::require(&["java", "javac"]);
+    let root = blackbox::binary::workspace();
+    let guide = std::fs::read_to_string(root.join("docs/manual/applications.md"))?;
+    contains(&guide, &[&std::fs::read_to_string(root.join("testing/clients/go/stock/main.go"))?])?;
+
+    let stock = blackbox::golang::program("stock")?;
+    let orders = format!(
+        "-XX:TieredStopAtLevel=1 -cp {} {}",
+        blackbox::tools::installed("java").join("lib/*").display(),
+        root.join("testing/clients/java/Orders.java").display()
+    );
+    let (server, cli) = dev_agent()?;
+
+    for name in ["stock", "orders"] {
+        let start = format!("    rutter run -name={name} ");
+        let line = guide.lines().find(|line| line.starts_with(&start)).unwrap_or_default();
+        let line =
+            line.replace("./stock", &stock.to_string_lossy()).replace("-jar orders.jar", &orders);
+        let words =
+            Vec::from_iter(line.split_whitespace().skip(1).map(|word| word.trim_matches('\'')));
+
+        let process =
+            Launch::bare(&words).env("CONSUL_HTTP_ADDR", server.http.to_string()).spawn()?;
+        let address = eventually(name, || cli.output(&["services", "find", name, "-wait=10s"]));
+        let address = address.map_err(|error| error.context(process.output()))?;
+
+        let page = blackbox::http::Http::new(address.trim().parse()?).get("/")?.text();
+        contains(&page, &[&format!("Hello from {name}")])?;
+    }
+    Ok(())
+}

@@ -44,7 +44,7 @@ pub(in crate::format) struct HistoryLimits {
 pub(in crate::format) struct Command {
     #[prost(
         oneof = "CommandKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 40"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 40"
     )]
     pub kind: Option<CommandKind>,
 }
@@ -129,6 +129,11 @@ pub(in crate::format) enum CommandKind {
     RemoveApp(String),
     #[prost(message, tag = "34")]
     EndTask(OnNode),
+    /// Since format 16, like the next one.
+    #[prost(message, tag = "35")]
+    Steer(Box<super::steering::Steer>),
+    #[prost(message, tag = "36")]
+    Guest(Box<super::guests::Change>),
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -131,6 +131,11 @@ pub(in crate::format) struct Instance {
     /// Since format 4.
     #[prost(message, optional, tag = "19")]
     pub mesos: Option<super::mesos::Mesos>,
+    /// Since format 16, like the next one.
+    #[prost(uint32, tag = "20")]
+    pub operator_weight: u32,
+    #[prost(uint32, tag = "21")]
+    pub service_port: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]

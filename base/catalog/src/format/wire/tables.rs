@@ -99,7 +99,7 @@ pub(in crate::format) struct Record {
     pub stamp: Option<Stamp>,
     #[prost(
         oneof = "Claim",
-        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 40"
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 40"
     )]
     pub claim: Option<Claim>,
 }
@@ -173,11 +173,15 @@ pub(in crate::format) enum Claim {
     Acl(Box<super::acl::Object>),
     #[prost(string, tag = "25")]
     Secret(String),
-    /// Since format 16, like the next one.
+    /// Since format 16, like the next three.
     #[prost(message, tag = "26")]
     App(Box<super::mesos::DefinedApp>),
     #[prost(string, tag = "27")]
     Owner(String),
+    #[prost(message, tag = "28")]
+    Steering(super::steering::Steering),
+    #[prost(message, tag = "29")]
+    Guest(Box<super::guests::Guest>),
 }
 
 /// A value that a record can contain.
@@ -227,6 +231,8 @@ claims! {
     Timestamp: Time(time) = time.0, Ok(Timestamp(time));
     tables::leases::Lease: Lease(lease) = lease.into(), Ok(lease.into());
     model::DefinedApp: App(app) = Box::new(app.into()), (*app).try_into();
+    crate::steering::Steering: Steering(row) = row.into(), row.try_into();
+    Arc<crate::Guest>: Guest(row) = Box::new((&**row).into()), (*row).try_into().map(Arc::new);
     model::Owner: Owner(owner) = owner.to_string(), Ok(model::Owner::new(&owner));
     state::Tombstone: Tombstone(stone) =
         Tombstone { index: stone.index.0, time: stone.time.0 },

@@ -44,6 +44,7 @@ fn app(id: usize, number: usize) -> App {
 fn task(number: u16, condition: Condition) -> Task {
     let endpoint = |port| Some(SocketAddr::from(([10, 0, 0, 1], port + number)));
     Task {
+        weight: None,
         instance: rows::key("n", &number.to_string()),
         since: Index(number.into()),
         host: "10.0.0.1".into(),

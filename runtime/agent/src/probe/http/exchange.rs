@@ -45,11 +45,14 @@ impl Response {
 pub async fn send(
     definition: &CheckDefinition,
     request: &Request,
+    limits: &crate::probe::Limits,
     deadline: Instant,
 ) -> Result<Response, String> {
     let host = request.url.host_str().unwrap_or_default();
     let port = request.url.port_or_known_default().unwrap_or_default();
-    let stream = dial::tcp(&format!("{host}:{port}"), deadline).await?;
+    let stream =
+        dial::tcp_within(limits.allowed_networks.as_deref(), &format!("{host}:{port}"), deadline)
+            .await?;
     if request.url.scheme() != "https" {
         return over_http1(stream, request).await;
     }

@@ -105,8 +105,8 @@ impl Consul {
         let addresses = if is_given { own } else { own.or(&input.node.addresses) };
         let target = target(input.node, &addresses, is_own);
         let weight = match input.health() {
-            Health::Passing => instance.weights.passing,
-            _ => instance.weights.warning,
+            Health::Passing => instance.served_weights().passing,
+            _ => instance.served_weights().warning,
         };
         // Consul accepts any port number and returns its low 16 bits.
         let srv = self.srv_data(input.node, target, &addresses, weight, instance.port as u16);

@@ -1,0 +1,92 @@
+//! `rutter weight`: lists, sets or removes the weights by which the instances of a service share its traffic.
+
+use super::failure::Outcome;
+use super::flags::ClientFlags;
+use super::output::{self, Format, cell, items};
+use super::status;
+use clap::Args;
+use client::{Query, path};
+use http::Method;
+use serde_json::Value;
+
+/// Lists, sets or removes weights.
+#[derive(Args)]
+#[command(
+    long_about = "Gives each selected instance of a service a weight, for example to send a canary a small share of the \
+                  traffic. Without -id, -node or -tag it selects all instances. The weight also applies to instances that \
+                  register later. Without WEIGHT, the command lists the weights that are set.",
+    after_help = "Examples:\n  $ rutter weight web 9\n  $ rutter weight web 1 -tag=canary\n  $ rutter weight web -reset"
+)]
+pub struct Weight {
+    /// Name of the service
+    service: Option<String>,
+    /// Weight of each selected instance, from 1 to 256
+    weight: Option<u32>,
+    /// Select the instances with this id
+    #[arg(long, value_name = "ID")]
+    id: Option<String>,
+    /// Select the instances on this node
+    #[arg(long, value_name = "NODE")]
+    node: Option<String>,
+    /// Select the instances with this tag
+    #[arg(long, value_name = "TAG")]
+    tag: Option<String>,
+    /// Remove the weight that was set with the same flags
+    #[arg(long, requires = "service", conflicts_with = "weight")]
+    reset: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+impl Weight {
+    /// Sends the request and prints its result.
+    pub async fn run(self) -> Outcome {
+        if self.reset {
+            let was_set = self.send(Method::DELETE).await?;
+            let text = if was_set == true {
+                "Removed the weight"
+            } else {
+                "No weight was set with these flags"
+            };
+            return self.format.print(&was_set, || text.to_owned());
+        }
+
+        let Some(weight) = self.weight else {
+            let rules = self.send(Method::GET).await?;
+            return self.format.print(&rules, || table(items(&rules)));
+        };
+
+        let response = self.send(Method::PUT).await?;
+        self.format.print(&response, || {
+            format!("Set the weight {weight}; instances selected now: {}", response["Instances"])
+        })
+    }
+
+    async fn send(&self, method: Method) -> Result<Value, super::failure::Failure> {
+        let path = path("/v1/rutter/weights/", self.service.as_deref().unwrap_or_default());
+        let query = Query::new()
+            .with_some("id", self.id.as_deref())
+            .with_some("node", self.node.as_deref())
+            .with_some("tag", self.tag.as_deref())
+            .with_some("weight", self.weight.map(|weight| weight.to_string()).as_deref());
+
+        let response = self.client.client()?.request(method, &path, &query, "").await;
+        Ok(response.and_then(|response| response.json()).map_err(status::reason)?)
+    }
+}
+
+fn table(rules: &[Value]) -> String {
+    const COLUMNS: [&str; 5] = ["Service", "ID", "Node", "Tag", "Weight"];
+    if rules.is_empty() {
+        return "No weight is set".to_owned();
+    }
+
+    let or_any = |value: &Value| if value == "" { "*".to_owned() } else { cell(value) };
+    let mut rows = vec![COLUMNS.map(str::to_owned).to_vec()];
+    rows.extend(rules.iter().map(|rule| COLUMNS.map(|column| or_any(&rule[column])).to_vec()));
+
+    output::columns(&rows)
+}

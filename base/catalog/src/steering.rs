@@ -1,0 +1,160 @@
+//! What an operator sets for a service apart from its registrations: weights, drains and its service port.
+//!
+//! These settings outlive every instance. The catalog copies their effect into each instance that is written
+//! (`tables/steering`), so readers need only the rows that they read anyway. Decision 0056.
+
+use crate::Command;
+use model::{Check, Folded, Instance, NodeName, ServiceName, Steered, Text};
+use std::num::NonZeroU16;
+
+/// The highest weight. HAProxy accepts no higher one.
+pub const MAX_WEIGHT: u16 = 256;
+
+/// The most weights of one service.
+pub const MAX_WEIGHTS: usize = 1_000;
+
+/// The most drains that are remembered for one service. A further one replaces the oldest.
+pub const MAX_DRAINS: usize = 1_000;
+
+/// The most services that have such settings.
+pub const MAX_SERVICES: usize = 50_000;
+
+/// The settings of one service.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Steering {
+    /// Its fixed port at proxies. No other service has it.
+    pub port: Option<NonZeroU16>,
+    /// Its weights, in the order in which they were set.
+    pub weights: Vec<WeightRule>,
+    /// The checks that drain its instances, which are written again when such an instance returns.
+    pub drains: Vec<Check>,
+}
+
+/// The weight of each instance that a selector matches.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WeightRule {
+    /// The instances.
+    pub selector: Selector,
+    /// The weight.
+    pub weight: NonZeroU16,
+}
+
+/// Selects instances of a service, without regard to case. An empty part matches every instance.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Selector {
+    /// The instance's id.
+    pub id: Folded,
+    /// Its node.
+    pub node: Folded,
+    /// One of its tags.
+    pub tag: Folded,
+}
+
+/// A change of the settings of a service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Steer {
+    /// The service.
+    pub service: ServiceName,
+    /// The change.
+    pub change: Change,
+}
+
+/// What changes. The condition of the command fails if the change would exceed a limit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Change {
+    /// Sets the weight for a selector.
+    SetWeight(WeightRule),
+    /// Removes the weight for exactly this selector.
+    RemoveWeight(Selector),
+    /// Sets or releases the service port. The condition fails if another service has it.
+    SetPort(Option<NonZeroU16>),
+    /// Remembers the check that drains an instance, until that check is removed on purpose.
+    KeepDrain(Box<Check>),
+    /// Forgets the drains of the selected instances.
+    ForgetDrains(Selector),
+}
+
+impl Selector {
+    /// Selects the instance of a check.
+    pub fn of_check(check: &Check) -> Selector {
+        Selector { id: check.instance.fold(), node: check.node.fold(), tag: Folded::default() }
+    }
+
+    /// Whether it selects an instance.
+    pub fn matches(&self, instance: &Instance) -> bool {
+        let is_the_tag = |tag: &Text| Folded::same(self.tag.as_str(), tag);
+
+        self.matches_place(instance.node.as_str(), instance.id.as_str())
+            && (self.tag.is_empty() || instance.tags.iter().any(is_the_tag))
+    }
+
+    /// Whether it selects the instance of a check.
+    pub fn matches_check(&self, check: &Check) -> bool {
+        self.matches_place(check.node.as_str(), check.instance.as_str())
+    }
+
+    fn matches_place(&self, node: &str, id: &str) -> bool {
+        let allows = |part: &Folded, name| part.is_empty() || Folded::same(part.as_str(), name);
+
+        allows(&self.node, node) && allows(&self.id, id)
+    }
+
+    /// An id counts more than a node, and a node more than a tag.
+    fn precision(&self) -> [bool; 3] {
+        [&self.id, &self.node, &self.tag].map(|part| !part.is_empty())
+    }
+}
+
+impl Steering {
+    /// The settings that apply to an instance. Of equally precise weights, the newest counts.
+    pub fn of(&self, instance: &Instance) -> Steered {
+        let matching = self.weights.iter().filter(|rule| rule.selector.matches(instance));
+        let rule = matching.max_by_key(|rule| rule.selector.precision());
+
+        Steered { weight: rule.map(|rule| rule.weight), service_port: self.port }
+    }
+
+    /// The commands by which the drain and the weight of one instance follow it to another node.
+    pub fn move_instance(&self, instance: &Instance, to: &NodeName) -> Vec<Command> {
+        let old =
+            Selector { id: instance.id.fold(), node: instance.node.fold(), ..Selector::default() };
+        let mut changes = Vec::new();
+
+        if let Some(check) = self.drains.iter().find(|check| old.matches_check(check)) {
+            changes.push(Change::ForgetDrains(old.clone()));
+            changes.push(Change::KeepDrain(Box::new(Check { node: to.clone(), ..check.clone() })));
+        }
+        if let Some(rule) = self.weights.iter().find(|rule| rule.selector == old) {
+            let selector = Selector { node: to.fold(), ..old.clone() };
+            changes.push(Change::RemoveWeight(old));
+            changes.push(Change::SetWeight(WeightRule { selector, weight: rule.weight }));
+        }
+
+        let command =
+            |change| Command::Steer(Box::new(Steer { service: instance.service.clone(), change }));
+        changes.into_iter().map(command).collect()
+    }
+
+    pub(crate) fn apply(&mut self, change: Change) {
+        match change {
+            Change::SetWeight(new) => {
+                self.weights.retain(|rule| rule.selector != new.selector);
+                self.weights.push(new);
+            }
+            Change::RemoveWeight(selector) => self.weights.retain(|rule| rule.selector != selector),
+            Change::SetPort(port) => self.port = port,
+            Change::KeepDrain(check) => {
+                self.apply(Change::ForgetDrains(Selector::of_check(&check)));
+
+                // Orchestrators never use an id again, so nobody ends the drains of their tasks.
+                if self.drains.len() >= MAX_DRAINS {
+                    self.drains.remove(0);
+                }
+                self.drains.push(*check);
+            }
+            Change::ForgetDrains(selector) => {
+                self.drains.retain(|check| !selector.matches_check(check))
+            }
+        }
+    }
+}

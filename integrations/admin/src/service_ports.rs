@@ -1,0 +1,176 @@
+//! `/v1/rutter/service-ports/SERVICE`: the fixed port at which proxies offer a service.
+//!
+//! The catalog ensures that no two services reserve one port. The ports of Marathon's apps and of labels are searched here,
+//! because that search is too long for the log's thread.
+
+use super::weights::{steer, writable_service};
+use catalog::steering::{Change, MAX_SERVICES};
+use catalog::{Authorizer, Held, ServiceKey, View};
+use http::StatusCode;
+use model::{Folded, Tenant, is_haproxy_label};
+use rutter_core::Consistency;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::num::NonZeroU16;
+use std::ops::RangeInclusive;
+
+/// The ports that the cluster assigns. Marathon's service ports and the ports of sidecars are below them by default, and the
+/// ports of Kubernetes' nodes and of Mesos' tasks are above them.
+const ASSIGNED: RangeInclusive<u16> = 22_000..=29_999;
+
+/// How often a request tries again after another server has given its port away.
+const ATTEMPTS: usize = 20;
+
+/// Lets one request at a time search the catalog.
+#[derive(Default)]
+struct SearchTurn(tokio::sync::Mutex<()>);
+
+/// The service that uses each port.
+type Users = BTreeMap<u16, Folded>;
+
+/// `GET`: the port of a service, or without a name those of all services.
+pub async fn list(call: Call) -> Result<Answer, Problem> {
+    let view = call.here().reader.current(Consistency::Default).await?;
+    let permissions = call.authorizer();
+    let only = Folded::new(&call.name());
+
+    let render = |view: &View| {
+        let mut rows = Vec::new();
+        for (service, steering) in view.all_steering(permissions.tenant())? {
+            let is_requested = only.is_empty() || *service == only;
+            if is_requested && permissions.service_read(service.as_str()) {
+                rows.extend(
+                    steering.port.map(|port| json!({ "Service": service.as_str(), "Port": port })),
+                );
+            }
+        }
+        Ok(Answer::json(&rows))
+    };
+    call.evaluate(view, render).await
+}
+
+/// `PUT`: reserves `port`, or a free port for 0. A service that has a port keeps it.
+pub async fn reserve(call: Call) -> Result<Answer, Problem> {
+    let service = writable_service(&call)?;
+    let given = call.query.first("port").unwrap_or("0");
+    let requested: u16 = given
+        .parse()
+        .map_err(|_| Problem::Bad(format!("the port {given:?} is not a number from 0 to 65535")))?;
+
+    let key = ServiceKey::new(Tenant::DEFAULT, &service.as_str().into());
+    let reserved = |port: NonZeroU16, is_new: bool| {
+        Answer::json(&json!({ "Service": service, "Port": port, "IsNew": is_new }))
+    };
+    let turn = call.state(SearchTurn::default);
+    let _turn = turn.0.lock().await;
+
+    for _ in 0..ATTEMPTS {
+        let view = call.here().reader.current(Consistency::Default).await?;
+        match call
+            .evaluate(view.clone(), |view| Ok(view.steering(&key)?.and_then(|it| it.port)))
+            .await?
+        {
+            Some(port) if requested == 0 || requested == port.get() => {
+                return Ok(reserved(port, false));
+            }
+            Some(port) => {
+                return Err(conflict(format!(
+                    "{service} has the service port {port} already; release that port first"
+                )));
+            }
+            None => {}
+        }
+
+        let except = key.service.clone();
+        let search = tokio::task::spawn_blocking(move || other_users(&view, &except));
+        let Ok(Ok(users)) = search.await else { continue };
+
+        let port = choose(requested, &users, &call.authorizer())?;
+        if steer(&call, &service, Change::SetPort(Some(port))).await? {
+            return Ok(reserved(port, true));
+        }
+    }
+
+    Err(conflict(format!(
+        "no port could be reserved; at most {MAX_SERVICES} services can have a port or weights"
+    )))
+}
+
+/// `DELETE`: releases the port.
+pub async fn release(call: Call) -> Result<Answer, Problem> {
+    let service = writable_service(&call)?;
+
+    Ok(Answer::json(&steer(&call, &service, Change::SetPort(None)).await?))
+}
+
+fn choose(requested: u16, users: &Users, permissions: &Authorizer) -> Result<NonZeroU16, Problem> {
+    let Some(port) = NonZeroU16::new(requested) else {
+        let free = ASSIGNED.into_iter().find(|port| !users.contains_key(port));
+        return free.and_then(NonZeroU16::new).ok_or_else(|| {
+            conflict(format!(
+                "all ports from {} to {} are in use; name a port",
+                ASSIGNED.start(),
+                ASSIGNED.end()
+            ))
+        });
+    };
+
+    let user = match users.get(&requested) {
+        None => return Ok(port),
+        Some(user) if permissions.service_read(user.as_str()) => format!("the service {user}"),
+        Some(_) => "a service that the token may not read".to_owned(),
+    };
+    Err(conflict(format!(
+        "the service port {port} belongs to {user}; with 0, the cluster assigns a free port"
+    )))
+}
+
+/// The ports of all services and apps except one.
+fn other_users(view: &View, except: &Folded) -> Held<Users> {
+    let mut users = Users::new();
+    let mut add = |port: u16, service: &str| {
+        if !Folded::same(service, except.as_str()) {
+            users.entry(port).or_insert_with(|| Folded::new(service));
+        }
+    };
+
+    for (service, steering) in view.all_steering(Tenant::DEFAULT)? {
+        if let Some(port) = steering.port {
+            add(port.get(), service.as_str());
+        }
+    }
+
+    for row in view.apps(Tenant::DEFAULT)? {
+        let labelled = row.labels.iter().filter_map(|(name, value)| port_of_label(name, value));
+        for port in row.app.service_ports.iter().copied().chain(labelled) {
+            add(port, row.service.as_str());
+        }
+    }
+
+    for row in view.services(Tenant::DEFAULT)?.value {
+        let meta = row.meta.iter().flatten().map(|(name, value)| (name.as_str(), value.as_str()));
+        let labels = meta.chain(row.tags.iter().filter_map(|tag| tag.split_once('=')));
+        for port in labels.filter_map(|(name, value)| port_of_label(name, value)) {
+            add(port, row.service.as_str());
+        }
+    }
+
+    Ok(users)
+}
+
+/// The port in a label such as `HAPROXY_0_PORT`.
+fn port_of_label(name: &str, value: &str) -> Option<u16> {
+    let (_, last_word) = name.trim().rsplit_once('_')?;
+    if !is_haproxy_label(name.trim()) || !last_word.eq_ignore_ascii_case("PORT") {
+        return None;
+    }
+
+    value.trim().parse().ok()
+}
+
+fn conflict(cause: String) -> Problem {
+    Problem::Own { status: StatusCode::CONFLICT, code: "PortConflict", text: cause }
+}

@@ -1,0 +1,110 @@
+//! Instances that have no agent of their own: guests of the servers, and external checks.
+
+use anyhow::{Result, ensure};
+use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
+use blackbox::expect::contains;
+use blackbox::own_machine::on_own_machine;
+use blackbox::server::Launch;
+use serde_json::json;
+use std::net::TcpListener;
+
+fn register(at: &Node, id: &str, address: &str) -> Result<()> {
+    let service = json!({ "Name": id, "Address": address, "Port": 80, "Check": { "TTL": "10m" } });
+
+    at.http().put_ok("/v1/agent/service/register", service.to_string()).map(drop)
+}
+
+fn put(at: &Node, path: &str) -> Result<u16> {
+    Ok(at.http().put(&format!("/v1/agent/{path}"), "")?.status)
+}
+
+fn becomes_served_on(at: &Node, service: &str, nodes: &[&str]) -> Result<()> {
+    eventually(service, || {
+        let found = at.passing(service)?;
+        ensure!(found == nodes, "{found:?}");
+        Ok(())
+    })
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn a_guest_uses_any_server_and_outlives_its_host() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        Cluster::with_three(|cluster| {
+            let [first, second, third] = &mut cluster.nodes[..] else {
+                unreachable!("it has three hosts")
+            };
+
+            register(first, "own", "10.0.77.1")?;
+            ensure!(put(second, "check/pass/service:own")? == 404);
+
+            register(first, "shop", "10.1.0.7")?;
+            ensure!(put(second, "check/pass/service:shop")? == 200);
+            becomes_served_on(third, "shop", &["n1"])?;
+
+            // A second registration moves the instance with its status.
+            register(second, "shop", "10.1.0.7")?;
+            ensure!(third.passing("shop")? == ["n2"]);
+
+            ensure!(put(third, "service/maintenance/shop?enable=true")? == 200);
+            ensure!(third.passing("shop")?.is_empty());
+            ensure!(put(first, "service/maintenance/shop?enable=false")? == 200);
+            becomes_served_on(third, "shop", &["n1"])?;
+
+            first.take().kill()?;
+            eventually("another host", || {
+                ensure!(matches!(&third.passing("shop")?[..], [node] if node != "n1"));
+                Ok(())
+            })?;
+
+            for (server, status, served) in [(&*second, "fail", 0), (&*third, "pass", 1)] {
+                ensure!(put(server, &format!("check/{status}/service:shop"))? == 200);
+                eventually(status, || {
+                    ensure!(server.passing("shop")?.len() == served);
+                    Ok(())
+                })?;
+            }
+
+            // The first host still has the instance on its disk, and must not bring it back.
+            ensure!(put(second, "service/deregister/shop")? == 200);
+            first.start()?;
+            eventually("the former host", || {
+                let stored = first.http().get_json("/v1/agent/services")?;
+                ensure!(stored["shop"].is_null() && stored["own"].is_object(), "{stored}");
+                Ok(())
+            })?;
+
+            ensure!(third.http().get_json("/v1/catalog/service/shop")? == json!([]));
+            Ok(())
+        })
+    })
+}
+
+#[test]
+fn external_checks_run_only_within_the_allowed_networks_and_never_a_script() -> Result<()> {
+    let server = Launch::dev()
+        .args(&[
+            "-enable-script-checks",
+            r#"-hcl=external_checks { allowed_networks = ["127.68.0.4/32"] }"#,
+        ])
+        .start()?;
+    let database = TcpListener::bind("127.68.0.4:0")?;
+    let checks = [
+        json!({ "Name": "inside", "ServiceID": "db", "Definition": { "TCP": database.local_addr()?, "Interval": "1s", "ScriptArgs": ["false"] } }),
+        json!({ "Name": "outside", "Definition": { "HTTP": format!("http://localhost:{}/v1/status/leader", server.http.port()), "Interval": "1s" } }),
+    ];
+    let body = json!({ "Node": "hosted", "Address": "127.68.0.4", "Service": { "Service": "db" }, "Checks": checks });
+    server.client().put_ok("/v1/catalog/register", body.to_string())?;
+
+    eventually("the results", || {
+        let found = server.client().get_json("/v1/health/node/hosted")?;
+        ensure!(found[0]["Status"] == "passing" && found[1]["Status"] == "critical", "{found}");
+        contains(&found.to_string(), &["not in allowed_networks"])
+    })?;
+
+    drop(database);
+    eventually("the failure", || {
+        ensure!(server.client().get_json("/v1/health/checks/db")?[0]["Status"] == "critical");
+        Ok(())
+    })
+}

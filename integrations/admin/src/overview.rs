@@ -73,6 +73,9 @@ async fn response(call: &Call, request: &Request) -> Result<(Bytes, Index), Prob
         make(view, request, reader.contact())
             .inspect(|it| call.state(Overviews::default).keep(request, it))
     };
+
+    let turn = call.state(Overviews::default).turn(request);
+    let _turn = turn.lock().await;
     let found = match find_made() {
         Some(found) => found,
         None => Box::pin(call.search(reader.view(), find_made, make)).await?,
@@ -229,7 +232,7 @@ impl HealthCounts<'_> {
 }
 
 /// Counts the instances of a service that a token may read; `None` if there is none.
-pub(crate) fn health_counts<'v>(
+fn health_counts<'v>(
     view: &'v View,
     rights: &Authorizer,
     name: &Folded,

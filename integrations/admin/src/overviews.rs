@@ -6,7 +6,7 @@ use catalog::Authorizer;
 use model::Index;
 use rutter_http::read::ReadOutput;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -23,6 +23,7 @@ pub struct Overviews {
 struct Second {
     number: u64,
     responses: HashMap<Request, ReadOutput>,
+    turns: HashMap<Request, Arc<tokio::sync::Mutex<()>>>,
 }
 
 /// What a response depends on, besides the view.
@@ -66,6 +67,17 @@ impl Overviews {
         self.current().responses.get(request).cloned()
     }
 
+    /// The lock of a response that is not made yet. Only its holder waits for a permit. If all pages did, they would take
+    /// turns with every slow search of the server, and the last of them would get its line seconds late.
+    pub fn turn(&self, request: &Request) -> Arc<tokio::sync::Mutex<()>> {
+        let turns = &mut self.current().turns;
+        if turns.len() >= MAX_SHARED {
+            return Arc::default();
+        }
+
+        Arc::clone(turns.entry(request.clone()).or_default())
+    }
+
     /// Keeps a response for the rest of this second.
     pub fn keep(&self, request: &Request, found: &ReadOutput) {
         let responses = &mut self.current().responses;
@@ -78,7 +90,7 @@ impl Overviews {
         let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
         let number = self.began.elapsed().as_secs();
         if made.number != number {
-            *made = Second { number, responses: HashMap::new() };
+            *made = Second { number, ..Second::default() };
         }
         made
     }

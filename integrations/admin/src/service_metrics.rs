@@ -2,9 +2,10 @@
 //!
 //! They are not among the agent's own metrics, because those are not filtered by what a token may read.
 
-use crate::overview::{HealthCounts, health_counts};
-use catalog::{Interest, View};
+use crate::overview::HealthCounts;
+use catalog::{Authorizer, Held, Interest, View};
 use http::StatusCode;
+use model::Folded;
 use rutter_core::Consistency;
 use rutter_http::answer::{Answer, Content};
 use rutter_http::call::Call;
@@ -26,11 +27,7 @@ pub async fn service_metrics(call: Call) -> Result<Answer, Problem> {
     let evaluate = |view: &View| -> Result<ReadOutput, Stop> {
         view.require(Interest::Registry(permissions.tenant()))?;
 
-        let mut services = Vec::new();
-        for key in view.service_keys(permissions.tenant())? {
-            services.extend(health_counts(view, &permissions, &key.service)?);
-        }
-
+        let services = count(view, &permissions)?;
         let text = render(services, MAX_SERVICES).expect("a string takes any text");
         Ok(ReadOutput {
             body: Body::Raw(text.into()),
@@ -47,6 +44,27 @@ pub async fn service_metrics(call: Call) -> Result<Answer, Problem> {
         StatusCode::OK,
         Content::Typed("text/plain; version=0.0.4; charset=utf-8", text),
     ))
+}
+
+/// Counts the instances that a token may read.
+fn count<'v>(view: &'v View, permissions: &Authorizer) -> Held<Vec<HealthCounts<'v>>> {
+    let tenant = permissions.tenant();
+
+    let mut services: Vec<HealthCounts<'v>> = Vec::new();
+    for row in view.services(tenant)?.value {
+        if !permissions.instance_read(row) || view.served_instead(tenant, row).is_some() {
+            continue;
+        }
+
+        // The instances of a service follow each other.
+        let name = row.service.as_str();
+        let known = services.pop_if(|last| Folded::same(last.name, name));
+        let mut service = known.unwrap_or(HealthCounts { name, by_health: [0; 3] });
+        service.by_health[view.health(tenant, row) as usize] += 1;
+        services.push(service);
+    }
+
+    Ok(services)
 }
 
 fn render(mut services: Vec<HealthCounts<'_>>, limit: usize) -> Result<String, fmt::Error> {

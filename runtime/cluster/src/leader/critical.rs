@@ -18,10 +18,11 @@ use catalog::why::LIVENESS;
 use catalog::{CheckKey, Held, InstanceKey, NodeKey, View, Watch};
 use model::{Check, CheckId, InstanceId, NodeName, Owner, Row, Status, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often all checks are scanned.
+/// How often the failing checks are scanned.
 pub(crate) const PERIOD: Duration = Duration::from_secs(30);
 /// The minimum time between two examinations of the critical checks when their nodes change.
 pub(crate) const PAUSE: Duration = Duration::from_secs(1);
@@ -46,12 +47,12 @@ pub(crate) struct Overdue {
 }
 
 impl Critical {
-    /// Scans all checks and returns the instances to deregister, sorted by owner.
+    /// Scans the failing checks and returns the instances to deregister, sorted by owner.
     pub fn scan(&mut self, view: &View, now: Instant) -> BTreeSet<Overdue> {
-        let Ok(checks) = view.checks(Tenant::DEFAULT) else { return BTreeSet::new() };
+        let Ok(checks) = candidates(view) else { return BTreeSet::new() };
         let mut since = BTreeMap::new();
         let mut overdue = BTreeSet::new();
-        for row in checks.value {
+        for row in checks {
             let Ok(Some((limit, owner))) = limit_of(view, row) else { continue };
             let key = NodeKey::new(Tenant::DEFAULT, &row.node).check(&row.id);
             let from = self.since.get(&key).copied().unwrap_or(now);
@@ -77,6 +78,21 @@ impl Critical {
     pub fn watches(&self) -> BTreeSet<Watch> {
         self.since.keys().map(|key| Watch::Node(key.node_key())).collect()
     }
+}
+
+/// The checks that can count as critical: the failing ones, and all checks of a failed node. Some may be repeated.
+fn candidates(view: &View) -> Held<Vec<&Arc<Row<Check>>>> {
+    let mut candidates = Vec::new();
+
+    for row in view.failing_checks(Tenant::DEFAULT)? {
+        candidates.push(row);
+
+        if model::Folded::same(row.id.as_str(), LIVENESS) {
+            candidates.extend(view.checks_on(&NodeKey::new(Tenant::DEFAULT, &row.node))?.value);
+        }
+    }
+
+    Ok(candidates)
 }
 
 /// How long the instance of this check may stay critical, and its owner. `None` if the check has no

@@ -93,7 +93,7 @@ fn endpoint(given: &discovery::Endpoint) -> Option<Endpoint> {
         readiness,
         target: target.map(|it| [text(&it.kind), text(&it.name)]).unwrap_or_default(),
         uid: target.and_then(|it| it.uid.as_ref()).map_or(0, |uid| fnv1(uid.as_bytes()) as u32),
-        node: text(&given.node_name),
+        node: Text::pooled(given.node_name.as_deref().unwrap_or_default()),
         zone: text(&given.zone),
         hostname: given.hostname.as_ref().map(|name| Box::new(Text::new(name))),
     })

@@ -5,18 +5,21 @@ use crate::weights::steer;
 use catalog::steering::{Change, Selector};
 use catalog::{Held, View, drain};
 use consul_api::params;
-use model::{Folded, Instance, Tenant};
+use model::{Check, Folded, Instance, Tenant};
 use rutter_core::WriteError;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
+
+/// The most characters of a reason that are kept, because one row has all drains of a service.
+const MAX_REASON: usize = 256;
 
 /// Makes the drains of the request's instances last.
 pub(super) async fn keep(call: &Call) -> Result<(), Problem> {
     let commands = |view: &View, row: &Instance| {
         // The check may belong to another row of the same task.
         let own = view.draining(Tenant::DEFAULT, row).filter(|check| check.instance == row.id);
-        Vec::from_iter(own.map(|check| drain::keep(row, check.claim.clone())))
+        Vec::from_iter(own.map(|check| drain::keep(row, shortened(check))))
     };
 
     match write_for_subject(call, commands).await {
@@ -24,6 +27,12 @@ pub(super) async fn keep(call: &Call) -> Result<(), Problem> {
         Err(Problem::Write(WriteError::Unsupported(_))) => Ok(()),
         result => result,
     }
+}
+
+fn shortened(check: &Check) -> Check {
+    let reason: String = check.output.chars().take(MAX_REASON).collect();
+
+    Check { output: reason.into(), ..check.clone() }
 }
 
 /// Ends the drains of instances that are not registered at the moment. Returns `None` if the request means no such drain.

@@ -23,6 +23,10 @@ use tokio::time::{sleep, timeout};
 /// The time between two rounds.
 const PERIOD: Duration = Duration::from_secs(4);
 
+/// The time until the first round of a leader, and until a round is repeated that lacked the list of a server. The loss of a
+/// server causes both, and must not delay a finding by whole periods.
+const RETRY: Duration = Duration::from_secs(1);
+
 /// The time for the list of another server.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -106,7 +110,7 @@ async fn lead(members: &Members, reader: &dyn Reader) {
     let mut missing = Missing::default();
 
     loop {
-        sleep(PERIOD).await;
+        sleep(RETRY).await;
 
         let Some(followers) = followers_of_all(members).await else { continue };
         let now = members.clock.time_of_day();
@@ -117,6 +121,8 @@ async fn lead(members: &Members, reader: &dyn Reader) {
             *old = silent;
             is_new
         });
+
+        sleep(PERIOD.saturating_sub(RETRY)).await;
     }
 }
 

@@ -246,11 +246,15 @@ async fn start(
     let agent = agent::start(settings, access).await;
     let agent = agent.context("the agent's own registrations")?;
     cluster.report_on(&agent, process.tokens());
+
+    // A node whose certificate has ended while it was down needs a new one before it can update its rows.
+    let securing = secrets.maintain(config, &cluster);
     let is_complete = cluster.wait_until_ready().await?;
     config_entries::start(config, cluster.access()).await;
     initial_tokens::start(config, cluster.access());
     register_at_start(&agent, loaded, adoption).await?;
-    let core = Core { cluster, agent, sources, checks, table, shares, http_limits, secrets };
+    let core =
+        Core { cluster, agent, sources, checks, table, shares, http_limits, secrets, securing };
     let mut http =
         [sockets.http, sockets.https].map(|all| Vec::from_iter(all.into_iter().map(OwnedFd::from)));
     http[0].extend(sockets.unix);
@@ -299,6 +303,7 @@ struct Core {
     shares: nofile::Shares,
     http_limits: net::http::Limits,
     secrets: Secrets,
+    securing: Option<Arc<dyn rutter_core::Securing>>,
 }
 
 /// The sockets for clients, and the addresses of all ports.
@@ -318,7 +323,8 @@ fn serve(
     sockets: ClientSockets,
     process: &Arc<Process>,
 ) -> anyhow::Result<Running> {
-    let Core { cluster, agent, sources, checks, table, shares, http_limits, secrets } = core;
+    let Core { cluster, agent, sources, checks, table, shares, http_limits, secrets, securing } =
+        core;
     let access = cluster.access().clone();
     let datacenters = Datacenters::only(&config.datacenter, access.clone()).with(cluster.wan());
     let (mut tasks, shared) =
@@ -340,7 +346,7 @@ fn serve(
         sources: Arc::clone(&sources),
         sinks: Arc::clone(&sinks),
         protection: Arc::clone(&secrets.tls),
-        securing: secrets.maintain(config, &cluster),
+        securing,
         dns: dns.live(),
     });
     let mut bound = Bound { dns: dns.addresses().to_vec(), ..sockets.bound };

@@ -4,6 +4,7 @@ mod agents;
 mod endings;
 mod faults;
 mod files;
+mod guests;
 mod hidden;
 mod leases;
 mod mesh;

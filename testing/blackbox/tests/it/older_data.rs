@@ -22,8 +22,12 @@ pub(crate) fn fixture(format: u32) -> PathBuf {
 
 /// Waits until the selected paths have the responses that were recorded with the data of a format.
 pub(crate) fn is_served(server: &Server, format: u32, selects: fn(&str) -> bool) -> Result<()> {
+    has_answers(server, &fixture(format), selects)
+}
+
+fn has_answers(server: &Server, fixture: &Path, selects: fn(&str) -> bool) -> Result<()> {
     let mut http = server.client();
-    let answers: Value = serde_json::from_slice(&fs::read(fixture(format).join("answers.json"))?)?;
+    let answers: Value = serde_json::from_slice(&fs::read(fixture.join("answers.json"))?)?;
     let answers = answers.as_object().expect("answers by path");
     answers.iter().filter(|(path, _)| selects(path)).try_for_each(|(path, expected)| {
         until(path, SOON, || {
@@ -41,7 +45,10 @@ fn check(format: u32) -> Result<Server> {
 
 /// The same with more configuration.
 fn check_with(format: u32, blocks: &str) -> Result<Server> {
-    let kept = fixture(format);
+    check_directory(&fixture(format), format, blocks)
+}
+
+fn check_directory(kept: &Path, format: u32, blocks: &str) -> Result<Server> {
     let launch = Launch::durable();
     let data = launch.dir().join("data");
     copy_directory(&kept.join("data"), &data)?;
@@ -53,7 +60,7 @@ fn check_with(format: u32, blocks: &str) -> Result<Server> {
         _ => launch.args(&["-hcl", blocks]),
     };
     let server = launch.start()?;
-    is_served(&server, format, |_| true)?;
+    has_answers(&server, kept, |_| true)?;
     let identity = fs::read_to_string(data.join("identity"))?;
     let kept = format!("\nformat {format}\n");
     ensure!(identity.contains(&kept), "the older program could not go back: {identity}");
@@ -188,4 +195,17 @@ fn data_of_format_15_is_served_unchanged_with_its_rules_for_agents() -> Result<(
 #[test]
 fn data_of_format_16_is_served_unchanged_while_marathon_and_mesos_are_down() -> Result<()> {
     check_without_marathon_and_mesos(16)
+}
+
+/// Its service has two weights and a port. The instance on h3 was drained and then deregistered.
+#[test]
+fn data_of_format_16_keeps_weights_service_ports_and_drains() -> Result<()> {
+    let server = check_directory(&fixture(16).with_file_name("format-16-steering"), 16, "")?;
+
+    let drained = r#"{"Node": "h3", "Address": "10.1.0.3", "Service": {"Service": "web"}}"#;
+    server.client().put_ok("/v1/catalog/register", drained)?;
+
+    let checks = server.client().get_json("/v1/health/node/h3")?;
+    ensure!(checks[0]["Status"] == "critical", "{checks}");
+    Ok(())
 }

@@ -39,6 +39,32 @@ pub static ALL: &[KnownFailure] = &[
                 && case.is_task_of_a_dead_agent()
         },
     },
+    KnownFailure {
+        name: "restarted-holder",
+        cause: "a failing holder that restarts takes its lease again, and the time until a takeover begins anew",
+        explains: |case| {
+            case.breaks(Rule::EndedInstancesLeave) && case.follows_the_restart_of_a_failing_holder()
+        },
+    },
+    KnownFailure {
+        name: "outdated-reload",
+        cause: "HAProxy loads a file without an app that had no task, although the app has got one during the reload",
+        explains: |case| {
+            case.breaks(Rule::NeverEmpty)
+                && case.is_seen_by(Way::HaProxy)
+                && case.has_just_returned()
+        },
+    },
+    // An agent's disk is the only record of what was deregistered there.
+    KnownFailure {
+        name: "forgotten-deregistration",
+        cause: "an agent whose disk was rolled back registers an instance again that still passes its check",
+        explains: |case| {
+            case.breaks(Rule::NothingReturns)
+                && case.is_during("disk-rolled-back")
+                && case.is_registered_at_a_restarted_agent()
+        },
+    },
     // Nodes that start with older rows. DNS and HTTP clients, unlike those of xDS, state no version.
     KnownFailure {
         name: "older-saved-rows",

@@ -49,6 +49,7 @@ fn unreported_trouble(chronicle: &Chronicle, entry: &TroubleSpan) -> Option<Find
             // A trouble ends when its repair is confirmed, and the repair takes effect before that.
             && report.span.to + REPAIR_TIME <= entry.span.to
             && is_from_a_working_cluster(chronicle, report)
+            && is_noticeable(chronicle, entry.trouble, report)
     };
     let mentions_it = |text: &String| text.to_lowercase().contains(keyword);
 
@@ -60,6 +61,21 @@ fn unreported_trouble(chronicle: &Chronicle, entry: &TroubleSpan) -> Option<Find
         at: silent.span.to,
         subject: Subject::Trouble(entry.trouble),
         detail: format!("{} reported {:?}", silent.server, silent.texts),
+    })
+}
+
+/// A deleted token shows only while an agent that reaches the servers has an instance with it.
+fn is_noticeable(chronicle: &Chronicle, trouble: Trouble, report: &HealthReport) -> bool {
+    let Trouble::ServiceTokenDeleted(service) = trouble else { return true };
+
+    let recently = Span::before(report.span.to, CALM_BOUND);
+    let is_connected =
+        |host| !chronicle.troubles_during(recently).any(|other| other.separates(host));
+
+    chronicle.instances.iter().any(|instance| {
+        instance.service == service
+            && instance.is_healthy_throughout(recently)
+            && instance.host.is_some_and(is_connected)
     })
 }
 

@@ -220,6 +220,15 @@ fn a_lasting_trouble_must_be_named() {
 }
 
 #[test]
+fn a_deleted_token_must_be_named_only_if_a_connected_agent_uses_it() {
+    let deleted = Trouble::ServiceTokenDeleted(Service::Billing);
+    let day = || Day::of(Service::Billing).with_unreported(deleted, 5..40);
+
+    day().breaks(&[Rule::TroubleIsReported]);
+    day().with(Trouble::CutOff(Node::A1), 5..40).breaks(&[]);
+}
+
+#[test]
 fn lasting_wrong_answers_must_be_reported() {
     Day::of(Service::Cart).failing(20..80).breaks(&[Rule::AllAgree, Rule::TroubleIsReported]);
 }

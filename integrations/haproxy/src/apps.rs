@@ -4,7 +4,7 @@
 //! |---|---|
 //! | an app of Marathon, or one of its tasks | that app in its source |
 //! | any other instance with a service port, or with a label in its tags (`HAPROXY_GROUP=external`) or metadata | its service |
-//! | a task of Mesos that Marathon lists too; a sidecar proxy, which inherits the tags of its service | none |
+//! | a task of Mesos that Marathon lists too, or is about to; a sidecar proxy, which inherits the tags of its service | none |
 //!
 //! The tasks of an app can have different definitions, for example during a deployment. The newest one with a task that
 //! gets traffic counts for all. An app without tasks has its present definition.
@@ -15,6 +15,7 @@ mod groups;
 pub mod listed;
 pub mod namesakes;
 mod standing;
+mod unlisted;
 
 use super::app::{App, Condition, Definition, Kind, Task};
 use super::labels;
@@ -47,6 +48,8 @@ pub fn apps(view: &View, options: &Options) -> Held<Apps> {
     let tenant = Tenant::DEFAULT;
     let mut drafts: BTreeMap<Key, Draft<'_>> = BTreeMap::new();
     let mut complaints = Vec::new();
+    let known = unlisted::KnownApps::of(view);
+
     for node in view.nodes(tenant)?.value {
         let key = NodeKey::new(tenant, &node.name);
         let host = Host::of(node);
@@ -56,6 +59,10 @@ pub fn apps(view: &View, options: &Options) -> Held<Apps> {
         let has_others = rows.iter().any(|row| row.mesos.is_some() && marathon_app(row).is_none());
         for row in rows {
             let Some(id) = app_id(view, row, options) else { continue };
+            if known.will_list(row) {
+                continue;
+            }
+
             let on_node = match &mut checks {
                 Some(checks) => checks,
                 None => checks.insert(NodeChecks::of(view.checks_on(&key)?.value)),

@@ -395,3 +395,28 @@ fn of_two_apps_that_both_remain_the_one_scaled_last_is_the_new_one() {
         assert_eq!(drained, [format!("marathon:{old}")]);
     }
 }
+
+#[test]
+fn a_task_that_mesos_reports_first_does_not_compete_with_its_app() {
+    for (task_id, group, expected) in [
+        ("shop_web.1f0c", "external", &["/shop/web"][..]),
+        ("shop_web.instance-1f0c._app.1", "external", &["/shop/web"]),
+        ("other.1f0c", "external", &["/shop/web", "web"]),
+        ("shop_web.1f0c", "internal", &["/shop/web", "web"]),
+    ] {
+        let defined = DefinedApp {
+            app: Arc::new(app("/shop/web", "1")),
+            service: "web".into(),
+            labels: [("HAPROXY_GROUP".into(), group.into())].into_iter().collect(),
+            is_suspended: false,
+        };
+        let task = model::MesosTask { id: task_id.into(), ..Default::default() };
+        let row =
+            instance("mesos:t", |row| row.mesos = Some(Arc::new(Mesos::Task(Box::new(task)))));
+
+        let found = found(vec![Command::PutApp(defined.into()), row], &options());
+
+        let ids = Vec::from_iter(found.apps.iter().map(|app| app.id.as_str()));
+        assert_eq!(ids, expected, "{task_id} {group}");
+    }
+}

@@ -89,11 +89,15 @@ fn a_drained_instance_is_withheld_until_its_draining_ends() -> Result<()> {
     serves(&server, 0)?;
     cli.prints(&["drain", "web@n1", "-undo"], "web on n1 is in use\n")?;
     serves(&server, 1)?;
-    // A deregistered instance takes its draining along.
+
+    // A drain also outlasts a deregistration.
     let gone = r#"{"Node":"n2","ServiceID":"web"}"#;
     server.client().put_ok("/v1/catalog/deregister", gone)?;
     let written = r#"{"Node":"n2","Address":"10.0.0.6","Service":{"Service":"web","Port":80}}"#;
     server.client().put_ok("/v1/catalog/register", written)?;
+    serves(&server, 1)?;
+
+    cli.prints(&["drain", "web@n2", "-undo"], "web on n2 is in use\n")?;
     serves(&server, 2)?;
     server.stop()
 }

@@ -111,7 +111,11 @@ fn roll_out(stage: &mut Stage, step: impl Fn(&mut Stage, &[Task]) -> Result<()>)
 
     step(stage, &tasks("web", 20..40, Starting))?;
     stage.report(|report| report["InCatalog"].as_u64() >= Some(40) || stage.kind == "file")?;
-    ensure!(numbers(stage.catalog(), "web?passing")? == old_tasks, "unknown is not healthy");
+
+    // Containers fail for a moment with the node of a reader that was killed, so the old tasks may have yet to return.
+    let passing = numbers(stage.catalog(), "web?passing")?;
+    ensure!(passing.iter().all(|task| old_tasks.contains(task)), "unknown is not healthy");
+    stage.serves("web", 0..20)?;
 
     step(stage, &[tasks("web", 20..40, Ready), tasks("web", 0..20, Stopped)].concat())?;
     stage.serves("web", 20..40)?;

@@ -3,6 +3,11 @@
 //! The pool has a fixed number of slots, each with the last text that hashed to it. So it needs no cleaning, and a miss only
 //! costs the allocation that the text would have had anyway. No caller can tell a hit from a miss.
 
+#![expect(
+    clippy::disallowed_types,
+    reason = "nobody waits for this lock, and no result depends on it"
+)]
+
 use crate::Text;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Mutex;

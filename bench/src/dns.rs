@@ -91,8 +91,9 @@ fn filled(questions: &Queries) -> Result<Fleet> {
     let fleet = Fleet::start(1, &[])?;
     load::fill(fleet.server.http_port, SERVICES * INSTANCES, registration)?;
 
-    // The agent fetches each name at its first query.
+    // Each name is encoded at its first query, for which the agent also fetches it.
     for question in questions.take(0, QUESTIONS as usize) {
+        fleet::ask(&fleet.server, question)?;
         fleet::ask(&fleet.agents[0], question)?;
     }
     Ok(fleet)

@@ -41,7 +41,8 @@ fn propagation() -> Result<()> {
     const LIMIT_MS: f64 = 50.0;
     let fleet = Fleet::start(10, &[])?;
     let alone = std::slice::from_ref(&fleet.server);
-    let (mut through_agents, mut on_server) = (Vec::new(), Vec::new());
+    let mut through_agents = Vec::new();
+    let mut on_server = Vec::new();
     for number in 0..REGISTRATIONS {
         for (at, asked, number, times) in [
             (&fleet.agents[0], &fleet.agents[1..], 2 * number, &mut through_agents),
@@ -53,8 +54,8 @@ fn propagation() -> Result<()> {
             times.push(began.elapsed());
         }
     }
-    let ([p50, p99], [alone_p50, alone_p99]) =
-        (percentiles(through_agents), percentiles(on_server));
+    let [p50, p99] = percentiles(through_agents);
+    let [alone_p50, alone_p99] = percentiles(on_server);
     println!("  registration to DNS on 9 other agents, ms: p50 {p50:.1}, p99 {p99:.1}");
     println!("  on the server alone: p50 {alone_p50:.1}, p99 {alone_p99:.1}");
     println!(
@@ -81,7 +82,8 @@ fn repeated_outputs() -> Result<()> {
         std::thread::sleep(Duration::from_secs(2));
         Ok(Scrape::of(port)?.sum("rutter_proposals_forwarded_total", &[]))
     };
-    let (first, second) = (report_all()?, report_all()?);
+    let first = report_all()?;
+    let second = report_all()?;
     println!(
         "  {CHECKS} checks repeat their output: {} writes are sent; before, {first}",
         second - first
@@ -102,7 +104,9 @@ fn restart() -> Result<()> {
     }
     register(&fleet.server, 0)?;
     until_all_have(&fleet.agents, 0)?;
-    let (mut current, mut writes, mut quiet) = (Vec::new(), Vec::new(), Vec::new());
+    let mut current = Vec::new();
+    let mut writes = Vec::new();
+    let mut quiet = Vec::new();
     for number in 1..=3 {
         let a_while = || {
             std::thread::sleep(Duration::from_secs(3));
@@ -118,7 +122,9 @@ fn restart() -> Result<()> {
             Ok(())
         })?);
     }
-    let (current, writes, quiet) = (Spread::of(current), Spread::of(writes), Spread::of(quiet));
+    let current = Spread::of(current);
+    let writes = Spread::of(writes);
+    let quiet = Spread::of(quiet);
     println!(
         "  {AGENTS} agents are current {} s after their server is back, to the limit of 5 s × {:.2}",
         current.show(2),
@@ -141,7 +147,8 @@ fn restart() -> Result<()> {
 fn while_writing(server: &Server, work: impl FnOnce() -> Result<()>) -> Result<f64> {
     let is_done = AtomicBool::new(false);
     let write = || -> Result<f64> {
-        let (mut connection, mut times) = (Connection::open(server.http_port)?, Vec::new());
+        let mut connection = Connection::open(server.http_port)?;
+        let mut times = Vec::new();
         while times.is_empty() || !is_done.load(Ordering::Relaxed) {
             let began = Instant::now();
             connection.put("/v1/kv/count", times.len().to_string().as_bytes())?;

@@ -43,7 +43,9 @@ pub fn run() -> Result<()> {
     std::thread::sleep(INTERVAL + Duration::from_secs(2));
     let passing = Scrape::of(server.http_port)?.sum("rutter_agent_checks", &["status=\"passing\""]);
     ensure!(passing == CHECKS as f64, "{passing} of {CHECKS} checks pass");
-    let (mut cpu, mut own, mut runs) = (Vec::new(), Vec::new(), Vec::new());
+    let mut cpu = Vec::new();
+    let mut own = Vec::new();
+    let mut runs = Vec::new();
     let from = target.began.elapsed().as_secs() + 1;
     for _ in 0..ROUNDS {
         let requested = target.requested.load(Ordering::Relaxed);
@@ -83,7 +85,8 @@ impl Target {
             requested: AtomicU64::new(0),
         });
         for _ in 0..ANSWERERS {
-            let (listener, target) = (Arc::clone(&listener), Arc::clone(&target));
+            let listener = Arc::clone(&listener);
+            let target = Arc::clone(&target);
             // These threads end with the process.
             std::thread::spawn(move || while target.answer(&listener).is_ok() {});
         }
@@ -125,8 +128,10 @@ impl Target {
         let from = usize::try_from(from).unwrap_or(0);
         let whole = &seconds[from..seconds.len() - 1];
         let mean = whole.iter().sum::<u64>() as f64 / whole.len() as f64;
-        let (least, most) = (whole.iter().min().copied(), whole.iter().max().copied());
-        let (least, most) = (least.unwrap_or(0) as f64, most.unwrap_or(0) as f64);
+        let least = whole.iter().min().copied();
+        let most = whole.iter().max().copied();
+        let least = least.unwrap_or(0) as f64;
+        let most = most.unwrap_or(0) as f64;
         println!("  checks by second: {whole:?}");
         println!("  most to the mean {:.2}, least {:.2}", most / mean, least / mean);
     }

@@ -83,11 +83,13 @@ fn until_in_dns(Registry { server, namespace }: &Registry) -> Result<()> {
     let socket = UdpSocket::bind("127.0.0.1:0")?;
     socket.connect(("127.0.0.1", server.dns_port))?;
     socket.set_read_timeout(Some(Duration::from_secs(5)))?;
-    let (mut times, mut response) = (Vec::new(), [0; 512]);
+    let mut times = Vec::new();
+    let mut response = [0; 512];
     for number in 0..REGISTRATIONS {
         let request = signed("RegisterInstance", &registration(service, number))?;
         let labels = [&format!("task-{number}"), "growing", "bench", "example"].map(str::to_owned);
-        let (question, began) = (queries::question(0, &labels, queries::A), Instant::now());
+        let question = queries::question(0, &labels, queries::A);
+        let began = Instant::now();
         api.send(&request)?;
         socket.send(&question)?;
         socket.recv(&mut response)?;
@@ -134,7 +136,8 @@ fn call(api: &mut Connection, operation: &str, input: &Value) -> Result<Value> {
 
 /// A whole request with its signature, which is valid for five minutes.
 fn signed(operation: &str, input: &Value) -> Result<Vec<u8>> {
-    let (body, target) = (input.to_string(), format!("Route53AutoNaming_v20170314.{operation}"));
+    let body = input.to_string();
+    let target = format!("Route53AutoNaming_v20170314.{operation}");
     let headers = [
         ("host", "bench"),
         ("content-type", "application/x-amz-json-1.1"),

@@ -112,7 +112,8 @@ fn our_side<'a>(fleet: &'a Fleet, place: Place, questions: &'a Queries) -> Resul
 /// Prints and checks the share of responses made on the hot path, by the server's own counters.
 fn hot_path(before: &Scrape, after: &Scrape) -> Result<()> {
     let by = |path| after.since(before, "rutter_dns_queries_total", &["transport=\"udp\"", path]);
-    let (hot, slow) = (by("path=\"hot\""), by("path=\"slow\""));
+    let hot = by("path=\"hot\"");
+    let slow = by("path=\"slow\"");
     let shed = after.since(before, "rutter_dns_events_total", &["event=\"shed\""]);
     let share = hot / (hot + slow + shed);
     println!("  on the hot path {:.4} % of {:.0}", share * 100.0, hot + slow + shed);
@@ -129,7 +130,8 @@ fn address(node: u64) -> String {
 }
 
 fn registration(number: u64) -> String {
-    let (service, instance) = (number / INSTANCES, number % INSTANCES);
+    let service = number / INSTANCES;
+    let instance = number % INSTANCES;
     instance_on(node_of(service, instance), service, &instance.to_string(), 20_000 + instance)
 }
 
@@ -141,7 +143,8 @@ fn extra_registration(number: u64) -> String {
 
 fn extra_removal(number: u64) -> String {
     let service = extra_service(number);
-    let (node, name) = (node_of(service, INSTANCES), service_name(service));
+    let node = node_of(service, INSTANCES);
+    let name = service_name(service);
     format!(r#"{{"Node":"node-{node:04}","ServiceID":"{name}-extra"}}"#)
 }
 
@@ -150,7 +153,8 @@ fn extra_service(number: u64) -> u64 {
 }
 
 fn instance_on(node: u64, service: u64, id: &str, port: u64) -> String {
-    let (address, name) = (address(node), service_name(service));
+    let address = address(node);
+    let name = service_name(service);
     format!(
         r#"{{"Node":"node-{node:04}","Address":"{address}","Service":{{"ID":"{name}-{id}","Service":"{name}","Port":{port}}}}}"#
     )

@@ -132,7 +132,8 @@ fn changing_side<'a>(server: &'a Server, questions: &'a Queries) -> Result<Side<
 }
 
 fn registration(number: u64) -> String {
-    let (node, port) = (number % NODES, 20_000 + number % 10_000);
+    let node = number % NODES;
+    let port = 20_000 + number % 10_000;
     format!(
         r#"{{"Node":"node-{node:04}","Address":"10.0.{}.{}","Service":{{"ID":"large-{number}","Service":"large","Port":{port}}}}}"#,
         node / 250,

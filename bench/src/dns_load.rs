@@ -119,7 +119,8 @@ pub fn over_tcp(port: u16, question: &[u8], times: u64) -> Result<u64> {
     stream.set_read_timeout(Some(TCP_LIMIT))?;
     let length = u16::try_from(question.len()).expect("a query is short");
     let framed = [&length.to_be_bytes()[..], question].concat();
-    let (mut answer, mut bytes) = (vec![0; usize::from(u16::MAX)], 0);
+    let mut answer = vec![0; usize::from(u16::MAX)];
+    let mut bytes = 0;
     for _ in 0..times {
         stream.write_all(&framed).context("send a query")?;
         let mut length = [0; 2];

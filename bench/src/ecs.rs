@@ -34,7 +34,8 @@ pub fn run() -> Result<()> {
         next_poll(&ecs)?;
     }
     println!("  {TASKS} tasks in {SERVICES} services");
-    let (index, calls) = (last_index(&server)?, ecs.account().calls.len());
+    let index = last_index(&server)?;
+    let calls = ecs.account().calls.len();
     let unchanged = measured(&ecs, &server, |_| {})?;
     ensure!(last_index(&server)? == index, "unchanged polls wrote to the log");
     let calls = (ecs.account().calls.len() - calls) as f64 / POLLS as f64;
@@ -63,7 +64,8 @@ fn measured(ecs: &Ecs, server: &Server, change: impl Fn(usize)) -> Result<Spread
 /// Waits until the next poll has begun.
 fn next_poll(ecs: &Ecs) -> Result<()> {
     let begun = || ecs.account().calls_of("ListTasks").div_ceil(PAGES);
-    let (before, began) = (begun(), Instant::now());
+    let before = begun();
+    let began = Instant::now();
     while begun() == before {
         ensure!(began.elapsed() < PATIENCE, "the source does not poll");
         std::thread::sleep(Duration::from_millis(1));
@@ -72,7 +74,8 @@ fn next_poll(ecs: &Ecs) -> Result<()> {
 }
 
 fn start(ecs: &Ecs) -> Result<Server> {
-    let (directory, http_port) = (private_directory()?, free_port()?);
+    let directory = private_directory()?;
+    let http_port = free_port()?;
     let keys = r#"interval = "3s" services_interval = "1h" calls_per_second = 1000"#;
     let mut command = program()?;
     command

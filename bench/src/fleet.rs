@@ -96,7 +96,8 @@ pub fn run() -> Result<()> {
 fn processes(system: System) -> Result<()> {
     println!("  {SMALL} processes of {system:?}");
     let mut servers = Servers::start(system, SMALL)?;
-    let (alone, agents) = (idle_seconds(&servers, 1)?, real::Agents::start(&servers, SMALL)?);
+    let alone = idle_seconds(&servers, 1)?;
+    let agents = real::Agents::start(&servers, SMALL)?;
     agents.versions.until_all_have(servers.change()?)?;
     // The first network coordinates are written meanwhile.
     sleep(Duration::from_secs(60));
@@ -124,11 +125,13 @@ fn idle_seconds(servers: &Servers, turns: usize) -> Result<Spread> {
 fn costs(servers: &mut Servers, versions: &Versions, alone: f64) -> Result<f64> {
     let agents = versions.0.len() as f64;
     let idle = idle_seconds(servers, TURNS)?.median;
-    let (each, all) = ((idle - alone) * 1e6 / agents, idle * 1e6 / agents);
+    let each = (idle - alone) * 1e6 / agents;
+    let all = idle * 1e6 / agents;
     println!(
         "    servers' CPU for an idle agent, µs a second: {each:.1}; with what they need alone {all:.1}"
     );
-    let (mut cpu, mut times) = (Vec::new(), Vec::new());
+    let mut cpu = Vec::new();
+    let mut times = Vec::new();
     for _ in 0..TURNS {
         let before = servers.cpu_seconds()?;
         // Each change arrives before the next, or an agent would get several for the price of one.

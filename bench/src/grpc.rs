@@ -88,7 +88,8 @@ impl<W: FnMut(u64, &mut Vec<u8>)> Client for Caller<W> {
     }
 
     fn receive(&mut self, received: &mut Vec<u8>, out: &mut Vec<u8>) -> Result<bool> {
-        let (mut at, mut done) = (0, false);
+        let mut at = 0;
+        let mut done = false;
         while let Some(head) = Head::read(&received[at..]) {
             let start = at + HEAD;
             let Some(payload) = received.get(start..start + head.length) else { break };

@@ -133,7 +133,8 @@ pub fn registration(size: u64, number: u64) -> String {
 /// The expected response, with every index as 0; nodes are in the order of their names.
 fn expected(size: u64) -> String {
     let of = |number: u64| {
-        let (node, id) = (format!("node-{size}-{number:03}"), format!("of-{size}-{number}"));
+        let node = format!("node-{size}-{number:03}");
+        let id = format!("of-{size}-{number}");
         format!(
             concat!(
                 r#"{{"Node":{{"ID":"","Node":"{node}","Address":"{address}","Datacenter":"dc1","#,

@@ -95,7 +95,8 @@ impl<S: Read + Write> Connection<S> {
         self.stream.write_all(&self.request).context("send")?;
         self.answer.clear();
         let mut chunk = [0; 16 << 10];
-        let (mut head_end, mut length) = (None, 0);
+        let mut head_end = None;
+        let mut length = 0;
         loop {
             if head_end.is_none()
                 && let Some(end) = self.answer.windows(4).position(|part| part == b"\r\n\r\n")

@@ -19,7 +19,9 @@ const TURN: Duration = Duration::from_secs(12);
 
 /// The agent holds one service of 100 instances, while its cluster has 100,000.
 pub fn run() -> Result<()> {
-    let (server, etcd, fleet) = (Server::rutter()?, Server::etcd(&[])?, Fleet::start(1, &[])?);
+    let server = Server::rutter()?;
+    let etcd = Server::etcd(&[])?;
+    let fleet = Fleet::start(1, &[])?;
     let agent = &fleet.agents[0];
     load::fill(fleet.server.http_port, 100_000, memory::registration)?;
     ensure!(Connection::open(agent.http_port)?.get("/v1/health/service/svc-001")?.0 == 200);

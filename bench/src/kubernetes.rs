@@ -90,7 +90,9 @@ fn until_read(server: &Server) -> Result<()> {
 /// Makes one Pod after the other not ready. The API server sends the event while it responds to the write.
 fn changes(cluster: &ControlPlane, server: &Server) -> Result<()> {
     let resolver = Resolver::of(server)?;
-    let (mut times, mut costs, first) = (Vec::new(), Vec::new(), exact_seconds(server.pid())?);
+    let mut times = Vec::new();
+    let mut costs = Vec::new();
+    let first = exact_seconds(server.pid())?;
     for number in 0..CHANGES {
         let before = exact_seconds(server.pid())?;
         cluster.put(&path_of("endpointslices", "default"), &pods(number, false))?;

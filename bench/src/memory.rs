@@ -59,7 +59,9 @@ fn fill_and_restart(Size { count, limit_bytes, limit_seconds, starts }: Size) ->
     let queried = measure::resident_bytes(server.pid())?;
     println!("  after DNS queries for all {SERVICES} services: {:.1} MB", queried / 1e6);
 
-    let (mut ready, mut cpu, mut again) = (Vec::new(), Vec::new(), Vec::new());
+    let mut ready = Vec::new();
+    let mut cpu = Vec::new();
+    let mut again = Vec::new();
     for _ in 0..starts {
         let began = Instant::now();
         server = server.again(&[])?;
@@ -72,7 +74,8 @@ fn fill_and_restart(Size { count, limit_bytes, limit_seconds, starts }: Size) ->
         std::thread::sleep(SETTLE);
         again.push(measure::resident_bytes(server.pid())? / 1e6);
     }
-    let (ready, again) = (Spread::of(ready), Spread::of(again));
+    let ready = Spread::of(ready);
+    let again = Spread::of(again);
     println!("  restarted from disk: {} MB", again.show(1));
     println!("  to the limit: × {:.2}", again.median * 1e6 / limit_bytes);
     println!("  ready after {} s, of CPU {} s", ready.show(2), Spread::of(cpu).show(2));
@@ -82,7 +85,8 @@ fn fill_and_restart(Size { count, limit_bytes, limit_seconds, starts }: Size) ->
 
 /// The registration with this number, which `idle` uses too.
 pub fn registration(number: u64) -> String {
-    let (node, instance) = (number % NODES, number / NODES);
+    let node = number % NODES;
+    let instance = number / NODES;
     let service = number % SERVICES;
     let port = 20_000 + instance;
     let address = format!("10.{}.{}.{}", node / 62_500, node / 250 % 250, node % 250 + 1);

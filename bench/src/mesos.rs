@@ -114,7 +114,8 @@ impl Master {
 
     /// Waits until so many more states were sent.
     fn next(&self, count: u64) -> Result<()> {
-        let (target, began) = (self.sent.load(Ordering::SeqCst) + count, Instant::now());
+        let target = self.sent.load(Ordering::SeqCst) + count;
+        let began = Instant::now();
         while self.sent.load(Ordering::SeqCst) < target {
             ensure!(began.elapsed() < PATIENCE, "the source does not read the state");
             std::thread::sleep(Duration::from_millis(1));
@@ -124,7 +125,9 @@ impl Master {
 
     fn answer(&self, stream: TcpStream) -> std::io::Result<()> {
         let mut reader = BufReader::new(stream);
-        let (mut first, mut line, mut length) = (String::new(), String::new(), 0);
+        let mut first = String::new();
+        let mut line = String::new();
+        let mut length = 0;
         reader.read_line(&mut first)?;
         while reader.read_line(&mut line)? > 2 {
             let header = line.to_ascii_lowercase();
@@ -196,7 +199,8 @@ fn task(number: usize, state: &str) -> String {
             r#"{{"state":"{state}","timestamp":1561484{at}.12345,"container_status":{{"container_id":{{"value":"5b0a9a5e-6f0d-4d43-9a77-3f7b4ad0f0b1"}},"network_infos":[{{"ip_addresses":[{{"protocol":"IPv4","ip_address":"172.17.0.2"}}]}}]}}}}"#
         )
     };
-    let (first, last) = (status("TASK_STARTING", 529), status(state, 530));
+    let first = status("TASK_STARTING", 529);
+    let last = status(state, 530);
     format!(
         r#"{{"id":"app-{app}.instance-31234567-9770-11e9-a1b2-{number:012}._app.1","name":"app-{app}","framework_id":"c3b1-0000","executor_id":"","slave_id":"c3b1-S{agent}","state":"{state}","resources":{resources},"role":"*","statuses":[{first},{last}],"discovery":{{"visibility":"FRAMEWORK","name":"app-{app}","ports":{{"ports":[{{"number":{port},"name":"http","protocol":"tcp","labels":{{"labels":[{{"key":"network-scope","value":"host"}}]}}}}]}}}}}}"#
     )

@@ -57,7 +57,8 @@ fn zone() -> String {
     let line = "writing to a String cannot fail";
     for number in 0..TASKS {
         let (app, agent, port) = mesos::place(number);
-        let (address, own) = (mesos::address(agent), format!("app-{app}-{number:05}-s{agent}"));
+        let address = mesos::address(agent);
+        let own = format!("app-{app}-{number:05}-s{agent}");
         writeln!(zone, "app-{app}.marathon A {address}").expect(line);
         writeln!(zone, "{own}.marathon A {address}").expect(line);
         writeln!(zone, "_app-{app}._tcp.marathon SRV 0 1 {port} {own}.marathon").expect(line);

@@ -40,7 +40,8 @@ fn service(number: u64) -> String {
 }
 
 fn registration(id: &str, number: u64) -> String {
-    let (node, service) = (number % 997, service(number));
+    let node = number % 997;
+    let service = service(number);
     format!(
         r#"{{"Node":"n{node}","Address":"10.0.{}.{}","Service":{{"ID":"{id}-{number}","Service":"{service}","Port":80}},
             "Check":{{"CheckID":"{id}-{number}","ServiceID":"{id}-{number}","Status":"passing"}}}}"#,
@@ -71,7 +72,8 @@ pub fn run() -> Result<()> {
     };
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-    let (mut alone, mut added) = (Vec::new(), Vec::new());
+    let mut alone = Vec::new();
+    let mut added = Vec::new();
     for _ in 0..ROUNDS {
         let without = share()?;
         let mut pages = JoinSet::new();
@@ -106,7 +108,8 @@ async fn page(port: u16, number: usize) -> Result<()> {
             ensure!(length > 0, "the list is no longer followed");
         }
     }
-    let (name, mut index) = (service(number as u64 * 7), 0);
+    let name = service(number as u64 * 7);
+    let mut index = 0;
     loop {
         let waiting = format!("stale&index={index}&wait=15s");
         let changed =

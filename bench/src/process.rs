@@ -56,7 +56,8 @@ impl Server {
     }
 
     fn rutter_in(directory: TempDir, arguments: &[String]) -> Result<Self> {
-        let (http_port, dns_port) = (free_port()?, free_port()?);
+        let http_port = free_port()?;
+        let dns_port = free_port()?;
         let mut command = program()?;
         command
             .args(["agent", "-server", "-bootstrap-expect=1", "-node=bench", "-server-port=0"])
@@ -130,7 +131,8 @@ impl Server {
     /// etcd with one member and its default durability, on the same disk.
     pub fn etcd(settings: peers::Etcd) -> Result<Self> {
         let directory = private_directory()?;
-        let (http_port, peer_port) = (free_port()?, free_port()?);
+        let http_port = free_port()?;
+        let peer_port = free_port()?;
         let client = format!("http://127.0.0.1:{http_port}");
         let peer = format!("http://127.0.0.1:{peer_port}");
         let mut command = Command::new(found_in_sbin("etcd"));

@@ -43,7 +43,8 @@ pub fn changes() -> Result<()> {
 
 fn start(kind: &str, system: &dyn System, interval_s: u32, instances: u32) -> Result<Server> {
     let block = format!(r#"-hcl=source "{kind}" "bench" {{ {} }}"#, system.keys(interval_s));
-    let (server, began) = (Server::rutter_with(|_| Ok(vec![block.clone()]))?, Instant::now());
+    let server = Server::rutter_with(|_| Ok(vec![block.clone()]))?;
+    let began = Instant::now();
     while get(&server, "/v1/rutter/sources")?[0]["InCatalog"].as_u64() < Some(instances.into()) {
         ensure!(began.elapsed() < LIMIT, "{kind} was not read: {}", server.log()?);
         sleep(Duration::from_millis(500));
@@ -126,14 +127,16 @@ fn rollout(kind: &str, has_events: bool) -> Result<()> {
         system.apply(tasks);
         tasks.iter().filter(|_| has_events).for_each(|task| system.announce(task));
     };
-    let (mut longest, mut fewest) = (Duration::ZERO, usize::MAX);
+    let mut longest = Duration::ZERO;
+    let mut fewest = usize::MAX;
     for first in (0..TASKS).step_by(STEP as usize) {
-        let (old, new) =
-            (tasks("web", first..first + STEP, Stopped), TASKS + first..TASKS + first + STEP);
+        let old = tasks("web", first..first + STEP, Stopped);
+        let new = TASKS + first..TASKS + first + STEP;
         change(&tasks("web", new.clone(), Starting));
         sleep(Duration::from_millis(u64::from(first) * 100));
         change(&[tasks("web", new, Ready), old.clone()].concat());
-        let (began, mut has_old) = (Instant::now(), true);
+        let began = Instant::now();
+        let mut has_old = true;
         while has_old && began.elapsed() < LIMIT {
             sleep(Duration::from_millis(20));
             let served = get(&server, "/v1/health/service/web?passing")?;
@@ -148,7 +151,8 @@ fn rollout(kind: &str, has_events: bool) -> Result<()> {
                 .iter()
                 .flat_map(|id| id.split(':'))
                 .any(|id| old.iter().any(|task| task.id() == id));
-            (longest, fewest) = (longest.max(began.elapsed()), fewest.min(ids.len()));
+            longest = longest.max(began.elapsed());
+            fewest = fewest.min(ids.len());
         }
     }
     let events = if has_events { "with" } else { "without" };

@@ -31,7 +31,9 @@ pub fn run() -> Result<()> {
     let index = Scrape::of(server.http_port)?.sum("rutter_log_index", &[]) as u64;
     let path = |_| "/v1/health/service/web".to_owned();
     let watchers = Watchers::from_index(server.http_port, CLIENTS, index, path)?;
-    let (mut grown, mut took, mut cpu) = (Vec::new(), Vec::new(), Vec::new());
+    let mut grown = Vec::new();
+    let mut took = Vec::new();
+    let mut cpu = Vec::new();
     let mut length = 0;
     for round in 0..ROUNDS {
         std::thread::sleep(SETTLE);
@@ -39,7 +41,8 @@ pub fn run() -> Result<()> {
         ensure!(waiting == CLIENTS as f64, "{waiting} queries are blocked");
         measure::forget_peak(server.pid())?;
         let before = measure::resident_bytes(server.pid())?;
-        let (began, cpu_before) = (Instant::now(), measure::cpu_seconds(server.pid())?);
+        let began = Instant::now();
+        let cpu_before = measure::cpu_seconds(server.pid())?;
         let changed = registration(round * 7 % INSTANCES, round + 1);
         connection.put("/v1/catalog/register", changed.as_bytes())?;
         let answers = watchers.take(CLIENTS, ANSWERS_LIMIT)?;

@@ -25,7 +25,9 @@ const SYNCED: &str = "source synced";
 
 /// Writes the file of a source, changes one line of it, then leaves it unchanged.
 pub fn run() -> Result<()> {
-    let (mut all, mut one, mut still) = (Vec::new(), Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut one = Vec::new();
+    let mut still = Vec::new();
     for _ in 0..ROUNDS {
         let mut listed = Listed::start()?;
         all.push(listed.write(0)?);
@@ -104,7 +106,8 @@ fn synced(server: &Server) -> Result<Vec<f64>> {
 fn definitions(change: usize) -> String {
     let mut text = String::from("{\"services\":[");
     for number in 0..INSTANCES {
-        let (node, comma) = (number % NODES, if number == 0 { "" } else { "," });
+        let node = number % NODES;
+        let comma = if number == 0 { "" } else { "," };
         let port = 20_000 + if number == 0 { change } else { number };
         let _ = write!(
             text,

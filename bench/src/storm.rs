@@ -37,7 +37,8 @@ pub fn run() -> Result<()> {
     let beats = Arc::new(Beats::default());
     let beaters: Vec<_> = (0..BEATERS)
         .map(|first| {
-            let (beats, port) = (Arc::clone(&beats), server.http_port);
+            let beats = Arc::clone(&beats);
+            let port = server.http_port;
             std::thread::spawn(move || beats.send(port, first))
         })
         .collect();
@@ -45,7 +46,10 @@ pub fn run() -> Result<()> {
     std::thread::sleep(2 * RENEWED_EVERY);
     let before = State::of(&server)?;
     ensure!(before.lost == 0, "{} are critical before the load", before.lost);
-    let (mut calm, mut stormy, mut lists, mut refused) = (vec![], vec![], vec![], 0);
+    let mut calm = vec![];
+    let mut stormy = vec![];
+    let mut lists = vec![];
+    let mut refused = 0;
     for _ in 0..ROUNDS {
         beats.taken();
         std::thread::sleep(CALM);
@@ -79,7 +83,9 @@ fn print(calm: &[Vec<f64>], stormy: &[Vec<f64>], lists: &Spread, refused: u64) {
         Spread::of(turns.iter().map(|sorted| sorted[(sorted.len() as f64 * part) as usize]))
     };
     for (name, turns) in [("calm", calm), ("storm", stormy)] {
-        let (p50, p99, most) = (part(turns, 0.5), part(turns, 0.99), part(turns, 0.999_999));
+        let p50 = part(turns, 0.5);
+        let p99 = part(turns, 0.99);
+        let most = part(turns, 0.999_999);
         println!(
             "  {name:5} renewals: ms p50 {}, p99 {}, longest {}",
             p50.show(1),
@@ -192,7 +198,8 @@ impl Storm {
                 () = tokio::time::sleep(STORM) => Ok(()),
             }
         })?;
-        let (answered, refused) = (&counts.answered, &counts.refused);
+        let answered = &counts.answered;
+        let refused = &counts.refused;
         Ok(Self {
             answered: answered.load(Ordering::Relaxed),
             refused: refused.load(Ordering::Relaxed),

@@ -47,9 +47,12 @@ pub fn run() -> Result<()> {
     let before = measure::resident_bytes(server.pid())?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-    let ((arrivals, arrived), opening) = (channel(), Arc::new(Semaphore::new(OPENING)));
+    let (arrivals, arrived) = channel();
+    let opening = Arc::new(Semaphore::new(OPENING));
     for client in 0..count {
-        let (port, arrivals, opening) = (server.http_port, arrivals.clone(), Arc::clone(&opening));
+        let port = server.http_port;
+        let arrivals = arrivals.clone();
+        let opening = Arc::clone(&opening);
         runtime.spawn(
             async move { _ = arrivals.send(follow(port, client, &opening, &arrivals).await) },
         );
@@ -59,10 +62,12 @@ pub fn run() -> Result<()> {
             .try_for_each(|_| arrived.recv_timeout(Duration::from_secs(60)).context("no event")?)
     };
     all()?;
-    let (mut times, mut cpu) = (Vec::new(), Vec::new());
+    let mut times = Vec::new();
+    let mut cpu = Vec::new();
     for round in 0..ROUNDS {
         std::thread::sleep(Duration::from_secs(1));
-        let (began, used) = (Instant::now(), measure::cpu_seconds(server.pid())?);
+        let began = Instant::now();
+        let used = measure::cpu_seconds(server.pid())?;
         change(round + 2)?;
         all()?;
         times.push(began.elapsed().as_secs_f64() * 1e3);

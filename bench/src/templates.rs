@@ -19,8 +19,8 @@ const CHANGES: usize = 50;
 pub fn run() -> Result<()> {
     let server = Server::rutter_with(|directory| {
         let block = |number: usize| {
-            let (first, file) =
-                (number * SERVICES / TEMPLATES, directory.join(format!("out/{number}")));
+            let first = number * SERVICES / TEMPLATES;
+            let file = directory.join(format!("out/{number}"));
             let text = format!(
                 "{{{{ key `start` }}}}{{{{ range loop {first} {} }}}}{{{{ range service (print `s` (modulo {SERVICES} .)) }}}}\
                  server {{{{ .Address }}}}:{{{{ .Port }}}};\n{{{{ end }}}}{{{{ end }}}}",
@@ -43,7 +43,8 @@ pub fn run() -> Result<()> {
     http.put("/v1/kv/start", b"")?;
     converge(&mut http)?;
     println!("  all {TEMPLATES} files written after {:.2} s", began.elapsed().as_secs_f64());
-    let (before, cpu) = (renderings(&mut http)?, cpu_seconds(server.pid())?);
+    let before = renderings(&mut http)?;
+    let cpu = cpu_seconds(server.pid())?;
     let mut times = Vec::new();
     for change in 0..CHANGES {
         let began = Instant::now();

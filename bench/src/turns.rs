@@ -56,7 +56,8 @@ fn few_beside(port: u16, crowd: usize, headers: &'static str) -> Result<f64> {
         .enable_all()
         .build()
         .context("start a runtime")?;
-    let (few, many) = (Arc::new(Counts::default()), Arc::new(Counts::default()));
+    let few = Arc::new(Counts::default());
+    let many = Arc::new(Counts::default());
     runtime.block_on(async {
         let mut readers = tokio::task::JoinSet::new();
         for client in 0..FEW {

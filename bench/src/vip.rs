@@ -106,7 +106,8 @@ fn serve(keys: &str, front: SocketAddr, endpoint: &Endpoint) -> Result<Server> {
 /// The registration of one instance of the service behind `front`.
 fn registration(front: SocketAddr, slot: u64, endpoint: SocketAddr) -> String {
     let name = format!("app-{}", front.ip()).replace('.', "-");
-    let (ip, port) = (endpoint.ip(), endpoint.port());
+    let ip = endpoint.ip();
+    let port = endpoint.port();
     format!(
         r#"{{"Node":"n{slot}","Address":"{ip}","Service":{{"ID":"{name}-{slot}","Service":"{name}","Address":"{ip}","Port":{port},"Meta":{{"VIP_0":"{front}"}}}}}}"#
     )
@@ -117,8 +118,8 @@ fn haproxy(
     endpoint: &Endpoint,
     (global, defaults): peers::Haproxy,
 ) -> Result<(Server, SocketAddr)> {
-    let (directory, front) =
-        (private_directory()?, SocketAddr::from(([127, 9, 0, 2], free_port()?)));
+    let directory = private_directory()?;
+    let front = SocketAddr::from(([127, 9, 0, 2], free_port()?));
     let text = include_str!("../peers/haproxy-tcp.cfg")
         .replace("{global}", global)
         .replace("{defaults}", defaults)

@@ -93,7 +93,8 @@ fn one_round(server: &Server, watchers: &Watchers, round: u64) -> Result<Round> 
 
     let service = (round as usize * 7) % SERVICES;
     let mut connection = Connection::open(server.http_port)?;
-    let (began, cpu) = (Instant::now(), measure::cpu_seconds(server.pid())?);
+    let began = Instant::now();
+    let cpu = measure::cpu_seconds(server.pid())?;
     connection.put("/v1/agent/service/register", watched(service, round + 1).as_bytes())?;
     let of_service = CLIENTS / SERVICES;
     let changed = watchers.take(of_service, ANSWERS_LIMIT)?;
@@ -145,7 +146,8 @@ fn update(port: u16, round: u64, registered: &AtomicU64) -> Result<u64> {
             }
             let due = Duration::from_secs_f64(number as f64 / UPDATES_A_SECOND as f64);
             std::thread::sleep(due.saturating_sub(began.elapsed()));
-            let (service, step) = (number / 2 % SERVICES as u64, 1 + round * count + number);
+            let service = number / 2 % SERVICES as u64;
+            let step = 1 + round * count + number;
             if number.is_multiple_of(2) {
                 let path = format!("/v1/agent/check/pass/watched-{service:03}?note=n{step}");
                 connection.put(&path, b"")?;

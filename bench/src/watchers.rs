@@ -73,8 +73,9 @@ impl Watchers {
         let (responses, answers) = channel();
         let opening = Arc::new(Semaphore::new(OPENING));
         for client in 0..count {
-            let (path, responses, opening) =
-                (path(client), responses.clone(), Arc::clone(&opening));
+            let path = path(client);
+            let responses = responses.clone();
+            let opening = Arc::clone(&opening);
             runtime.spawn(async move {
                 if let Err(error) = watch(client, port, &path, index, opening, &responses).await {
                     // The receiver is closed: the benchmark has ended.
@@ -162,7 +163,8 @@ pub async fn receive(stream: &mut TcpStream) -> Result<Answer> {
     let mut chunk = vec![0; 64 << 10];
     let mut head = Vec::new();
     let mut answer: Option<Answer> = None;
-    let (mut hasher, mut got) = (DefaultHasher::new(), 0);
+    let mut hasher = DefaultHasher::new();
+    let mut got = 0;
     loop {
         let read = match stream.try_read(&mut chunk) {
             Ok(0) => bail!("the connection was closed"),

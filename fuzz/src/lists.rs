@@ -19,7 +19,8 @@ pub fn list(bytes: &[u8]) {
 /// The line of an instance.
 fn line(Listed { host, registration }: &Listed) -> String {
     let instance = &registration.instance;
-    let (host, port) = (host.as_str(), instance.port);
+    let host = host.as_str();
+    let port = instance.port;
     let endpoint = match host.contains(':') {
         true => format!("[{host}]:{port}"),
         false => format!("{host}:{port}"),

@@ -6,7 +6,8 @@ use mesos::marathon::{app, events as actions, pods, ports};
 /// A stream of events, which may be cut anywhere.
 pub fn events(bytes: &[u8]) {
     let read = |parts: &[&[u8]]| {
-        let (mut parser, mut events) = (Parser::default(), Vec::<Event>::new());
+        let mut parser = Parser::default();
+        let mut events = Vec::<Event>::new();
         let mut parts = parts.iter();
         let read = parts.try_for_each(|part| parser.read(part, &mut |event| events.push(event)));
         (events, read)

@@ -34,7 +34,8 @@ fn state(parts: &[&[u8]]) -> Option<Set> {
 
 /// The set after a stream; `None` if that has an invalid length.
 fn events(parts: &[&[u8]]) -> Option<Set> {
-    let (mut records, mut cluster) = (Records::default(), Cluster::default());
+    let mut records = Records::default();
+    let mut cluster = Cluster::default();
     for part in parts {
         for received in records.push(part).ok()? {
             apply(&mut cluster, received);

@@ -26,7 +26,8 @@ pub fn received(bytes: &[u8]) {
 }
 
 fn read(parts: &[&[u8]]) -> (Vec<Frame>, Option<Violation>) {
-    let (mut incoming, mut frames) = (Incoming::default(), Vec::new());
+    let mut incoming = Incoming::default();
+    let mut frames = Vec::new();
     for part in parts {
         incoming.bytes.extend_from_slice(part);
         loop {

@@ -80,7 +80,8 @@ pub fn view() -> View {
         check("n2", "node", "", "passing"),
     ];
     for number in 0..40 {
-        let (id, address) = (format!("many-{number}"), format!("10.1.0.{number}"));
+        let id = format!("many-{number}");
+        let address = format!("10.1.0.{number}");
         commands.push(instance("many", &id, "n1", &address, &["all"]));
     }
     let applied = write(&View::new(Acl::Off), entry(commands));

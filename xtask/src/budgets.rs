@@ -78,7 +78,8 @@ fn compare(program: &Path, here: &Versions) -> Result<usize> {
         bail!("{FILE} contains {unknown}, which is no task");
     }
     for task in &tasks {
-        let (count, held) = (count(program, task)?, held.get(task).copied());
+        let count = count(program, task)?;
+        let held = held.get(task).copied();
         let is_well = is_within(count, held, if is_held { TOLERANCE } else { ELSEWHERE });
         let verdict = if is_well { "ok" } else { "FAILED" };
         let held = held.map_or("none".to_owned(), |held| held.to_string());
@@ -99,8 +100,8 @@ fn count(program: &Path, task: &str) -> Result<u64> {
     valgrind.env(SAME_EVERYWHERE.0, SAME_EVERYWHERE.1);
     let done = valgrind.arg(program).arg(task).stdin(Stdio::null()).output();
     let done = done.context("start valgrind")?;
-    let (output, log) =
-        (String::from_utf8_lossy(&done.stdout), String::from_utf8_lossy(&done.stderr));
+    let output = String::from_utf8_lossy(&done.stdout);
+    let log = String::from_utf8_lossy(&done.stderr);
     if !done.status.success() {
         bail!("{task} failed under valgrind:\n{log}");
     }
@@ -147,7 +148,8 @@ impl Versions {
 
     /// Reads the file: `name = "text"` and `name = number`, with comments.
     fn read(text: &str) -> Result<(Versions, BTreeMap<String, u64>)> {
-        let (mut words, mut counts) = (BTreeMap::new(), BTreeMap::new());
+        let mut words = BTreeMap::new();
+        let mut counts = BTreeMap::new();
         for line in text.lines().filter(|line| !line.starts_with(['#', '[']) && !line.is_empty()) {
             let (name, value) =
                 line.split_once(" = ").with_context(|| format!("{FILE}: {line}"))?;

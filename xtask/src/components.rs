@@ -88,7 +88,8 @@ impl Components {
         }
         let mut file = format!("rutter contains these components.\n\n{}", self.table());
         for (text, users) in texts {
-            let (rule, users) = ("=".repeat(80), Vec::from_iter(users).join("\n"));
+            let rule = "=".repeat(80);
+            let users = Vec::from_iter(users).join("\n");
             file += &format!("\n{rule}\n{users}\n{rule}\n\n{text}\n");
         }
         Ok(file)

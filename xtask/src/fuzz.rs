@@ -100,7 +100,8 @@ impl Fuzzer {
         build.arg("--bin=fuzz");
         shell::run(build.env("RUSTC_WORKSPACE_WRAPPER", instrument))?;
         let target = shell::target_directory()?;
-        let (program, home) = (target.join("release/fuzz"), target.join("fuzz"));
+        let program = target.join("release/fuzz");
+        let home = target.join("fuzz");
         Ok(Fuzzer { program, home, targets: targets()? })
     }
 
@@ -151,7 +152,8 @@ impl Fuzzer {
 
     /// Runs one target, with its output in a file. Returns true if it has no finding.
     fn run(&self, target: &str, length: &Length) -> Result<bool> {
-        let (found, log_file) = (self.found(target)?, self.home.join(format!("{target}.log")));
+        let found = self.found(target)?;
+        let log_file = self.home.join(format!("{target}.log"));
         let log = std::fs::File::create(&log_file)
             .with_context(|| format!("create {}", log_file.display()))?;
         let finds = self.home.join(format!("find-{target}-"));
@@ -186,7 +188,8 @@ fn figures(log: &str) -> String {
     let rate = stat("stat::average_exec_per_sec:").unwrap_or_else(|| "?".into());
     let last = log.lines().rev().find_map(|line| line.split_once(" cov: ")).unwrap_or_default().1;
     let mut words = last.split_whitespace();
-    let (edges, features) = (words.next().unwrap_or("?"), words.nth(1).unwrap_or("?"));
+    let edges = words.next().unwrap_or("?");
+    let features = words.nth(1).unwrap_or("?");
     format!("{calls} inputs, {rate}/s, {edges} edges, {features} features")
 }
 

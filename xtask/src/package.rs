@@ -55,7 +55,8 @@ pub fn build(program: &Path, components: &Components) -> Result<PathBuf> {
 
 /// Creates the source directory for debhelper: its own files in `debian`, all others in `built`.
 fn lay(program: &Path, components: &Components, source: &Path) -> Result<()> {
-    let (debian, built) = (source.join("debian"), source.join("built"));
+    let debian = source.join("debian");
+    let built = source.join("built");
     shell::make_directory(&debian)?;
     shell::make_directory(&built.join("man"))?;
     for entry in std::fs::read_dir(SOURCES).with_context(|| format!("read {SOURCES}"))? {

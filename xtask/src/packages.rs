@@ -39,7 +39,8 @@ pub fn npm(to: &Path) -> Command {
 /// Installs a set into `root`, if it is not there yet, and returns whether it is there. If it cannot be installed, that is
 /// a warning; if it is `required`, it is an error.
 pub fn install(set: &Set, pinned_in: &Path, root: &Path, required: bool) -> Result<bool> {
-    let (from, to) = (pinned_in.join(set.name), root.join(set.name));
+    let from = pinned_in.join(set.name);
+    let to = root.join(set.name);
     if installed(&from, &to, set.pins) {
         return Ok(true);
     }
@@ -95,7 +96,8 @@ mod tests {
     #[test]
     fn an_installation_is_valid_only_if_complete_and_for_the_pinned_versions() {
         let directory = std::env::temp_dir().join(format!("xtask-packages-{}", std::process::id()));
-        let (from, to) = (directory.join("from"), directory.join("to"));
+        let from = directory.join("from");
+        let to = directory.join("to");
         std::fs::create_dir_all(&from).unwrap();
         let set = Set { name: "x", pins: &["list"], install: |_| Command::new("true") };
         assert!(!installed(&from, &to, set.pins), "nothing is pinned");
@@ -114,7 +116,8 @@ mod tests {
     #[test]
     fn a_failed_installation_is_an_error_only_if_required() {
         let directory = std::env::temp_dir().join(format!("xtask-install-{}", std::process::id()));
-        let (pinned_in, root) = (directory.join("pinned"), directory.join("root"));
+        let pinned_in = directory.join("pinned");
+        let root = directory.join("root");
         std::fs::create_dir_all(pinned_in.join("a")).unwrap();
         std::fs::write(pinned_in.join("a/list"), "a==1").unwrap();
         let set = |install| Set { name: "a", pins: &["list"], install };

@@ -158,7 +158,8 @@ impl Soak {
                 target_directory()?.join("soak/rutter")
             }
         };
-        let (kills, first) = (self.kills.div_ceil(self.jobs), UNIX_EPOCH.elapsed()?.as_secs());
+        let kills = self.kills.div_ceil(self.jobs);
+        let first = UNIX_EPOCH.elapsed()?.as_secs();
         let job = &|number: u64| {
             // The kill test of one server has up to ten times as many cycles on a slow machine.
             let seed = first + number * 10 * kills;
@@ -211,7 +212,8 @@ fn program_of(revision: &str) -> Result<PathBuf> {
         format!("this clone has no commit {revision}; a shallow one needs `git fetch --unshallow`")
     })?;
     let home = target_directory()?.join("released").join(commit.trim());
-    let (program, sources) = (home.join("rutter"), home.join("sources"));
+    let program = home.join("rutter");
+    let sources = home.join("sources");
     if !program.is_file() {
         shell::make_directory(&sources)?;
         run(Command::new("git")

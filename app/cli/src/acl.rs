@@ -134,7 +134,8 @@ impl SetAgentToken {
         let (_, name) = in_path(kind).ok_or("Unknown token type")?;
         // A file usually ends with a line feed, which no secret contains.
         let body = json!({ "Token": secret.trim() }).to_string();
-        let (client, path) = (self.client.client()?, format!("/v1/agent/token/{name}"));
+        let client = self.client.client()?;
+        let path = format!("/v1/agent/token/{name}");
         let set = client.put(&path, &Query::new(), body).await;
         set.map_err(|error| format!("Failed to set ACL token {}: {error}", quote(kind)))?;
         output::print(&format!("ACL token {} set successfully", quote(kind)));

@@ -81,7 +81,8 @@ impl Write {
             );
         };
         let (entry, name) = load(file)?;
-        let (client, query) = (self.connection.client()?, self.condition.query(&self.connection));
+        let client = self.connection.client()?;
+        let query = self.condition.query(&self.connection);
         let response = client.put("/v1/config", &query, entry.canonical()).await;
         let response =
             response.map_err(|error| format!("Error writing config entry {name}: {error}"))?;
@@ -139,7 +140,8 @@ struct List {
 
 impl List {
     async fn run(self) -> Outcome {
-        let (kind, client) = (required(&self.kind, "kind")?, self.connection.client()?);
+        let kind = required(&self.kind, "kind")?;
+        let client = self.connection.client()?;
         let query = self.connection.query().with_some("filter", self.filter.as_deref());
         let entries =
             client.get_json(&path("/v1/config/", kind), &query).await.map_err(|error| {
@@ -192,7 +194,8 @@ impl Delete {
             (false, 1..) => return Err("Cannot specify -modify-index without -cas".into()),
             _ => {}
         }
-        let (client, query) = (self.connection.client()?, self.condition.query(&self.connection));
+        let client = self.connection.client()?;
+        let query = self.condition.query(&self.connection);
         let path = path("/v1/config/", &name);
         let response = client.request(Method::DELETE, &path, &query, "").await;
         let response =

@@ -71,7 +71,8 @@ type Files = BTreeMap<&'static str, String>;
 impl DebugFlags {
     /// Captures until the time is over or a signal arrives, and writes the result.
     pub async fn run(self) -> Outcome {
-        let (client, mut stop) = (self.client.client()?, child::listen_for_stop()?);
+        let client = self.client.client()?;
+        let mut stop = child::listen_for_stop()?;
         let name = self.output.clone().unwrap_or_else(|| {
             jiff::Timestamp::now().strftime("rutter-debug-%Y-%m-%dT%H-%M-%SZ").to_string()
         });
@@ -90,14 +91,17 @@ impl DebugFlags {
             .await
             .map_err(|error| format!("Capture validation failed: {error}"))?;
         output::print(&format!("==> Capturing for {:?}", self.duration));
-        let (mut files, mut errors, mut redaction) = (Files::new(), Vec::new(), Redaction::new());
+        let mut files = Files::new();
+        let mut errors = Vec::new();
+        let mut redaction = Redaction::new();
         for (_, file, endpoint) in ONCE.iter().filter(|(target, ..)| self.captures(target)) {
             match read(&client, endpoint).await {
                 Ok(value) => drop(files.insert(file, format!("{:#}\n", redaction.json(value)))),
                 Err(error) => errors.push(format!("{file}: {error}")),
             }
         }
-        let (mut metrics, mut log) = (String::new(), Vec::new());
+        let mut metrics = String::new();
+        let mut log = Vec::new();
         let following = async {
             let log = async {
                 errors.extend(

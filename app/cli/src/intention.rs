@@ -207,7 +207,8 @@ impl Names {
             .into_iter()
             .flatten()
             .map(|(key, value)| vec![format!("Meta[{key}]:"), text(value).to_owned()]);
-        let (at, zone) = (text(&found["CreatedAt"]), jiff::tz::TimeZone::system());
+        let at = text(&found["CreatedAt"]);
+        let zone = jiff::tz::TimeZone::system();
         let created = crate::local_time::formatted(at, "%A, %d-%b-%y %T %Z", &zone)
             .map(|at| vec!["Created At:".to_owned(), at]);
         output::print(&output::columns(&Vec::from_iter(fields.chain(meta).chain(created))));

@@ -80,7 +80,8 @@ impl Keyring {
                 "Error validating local-only: local-only can only be set for list requests".into(),
             );
         }
-        let (client, query) = (self.client.client()?, Query::new().with_timeout(TIMEOUT));
+        let client = self.client.client()?;
+        let query = Query::new().with_timeout(TIMEOUT);
         let done = match changes.pop() {
             Some((method, key, announcement)) => {
                 output::print(&format!("==> {announcement}..."));

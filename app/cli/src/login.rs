@@ -89,7 +89,8 @@ pub struct Logout {
 impl Logout {
     /// Deletes the token that the command is run with.
     pub async fn run(self) -> Outcome {
-        let (client, query) = (self.connection.client()?, self.connection.write());
+        let client = self.connection.client()?;
+        let query = self.connection.write();
         let deleted = client.request(Method::POST, "/v1/acl/logout", &query, "").await;
         deleted.map_err(|error| format!("Error destroying token: {error}"))?;
         Ok(())

@@ -87,7 +87,8 @@ fn status_of(member: &Value) -> &'static str {
 }
 
 fn address(member: &Value) -> String {
-    let (ip, port) = (cell(&member["Addr"]), member["Port"].as_u64().unwrap_or(0));
+    let ip = cell(&member["Addr"]);
+    let port = member["Port"].as_u64().unwrap_or(0);
     match (ip.parse::<IpAddr>(), u16::try_from(port)) {
         (Ok(ip), Ok(port)) => SocketAddr::new(ip, port).to_string(),
         _ => format!("{ip}:{port}"),

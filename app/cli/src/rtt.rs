@@ -45,12 +45,14 @@ impl Rtt {
         let of = |node: &str| -> Vec<_> {
             all.iter().filter(|row| Folded::same(row.node.as_str(), node)).collect()
         };
-        let (one, other) = (of(first), of(second));
+        let one = of(first);
+        let other = of(second);
         let rtt = NodeCoordinate::distance(&one, &other).ok_or_else(|| {
             let node = if one.is_empty() { first } else { second };
             format!("Could not find a coordinate for node {}", gocompat::quote(node))
         })?;
-        let (ms, network) = (rtt.as_secs_f64() * 1000.0, if self.wan { "WAN" } else { "LAN" });
+        let ms = rtt.as_secs_f64() * 1000.0;
+        let network = if self.wan { "WAN" } else { "LAN" };
         let estimate =
             serde_json::json!({ "Nodes": [first, second], "Milliseconds": ms, "Network": network });
         if self.format == output::Format::Json {

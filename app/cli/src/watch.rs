@@ -62,7 +62,8 @@ impl Watch {
     }
 
     async fn follow(&self, client: &Client, plan: Plan) -> Outcome {
-        let (path, mut follower) = (plan.path.clone(), Watcher::new(plan));
+        let path = plan.path.clone();
+        let mut follower = Watcher::new(plan);
         let mut failures = 0;
         loop {
             let response = client.send(Method::GET, &path, &follower.query(), Bytes::new()).await;
@@ -72,7 +73,8 @@ impl Watch {
                 Err(error) if !self.program.is_empty() && error.is_transient() => {
                     failures += 1;
                     let pause = retry_delay(failures);
-                    let (kind, seconds) = (&self.subject.kind, pause.as_secs());
+                    let kind = &self.subject.kind;
+                    let seconds = pause.as_secs();
                     output::eprint(&format!(
                         "Watch (type: {kind}) errored: {error}, retry in {seconds}s"
                     ));

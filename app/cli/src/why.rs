@@ -100,7 +100,8 @@ impl Why {
             Format::Json => output::print_json(&found, "    ")?,
             Format::Pretty => {
                 let now = jiff::Timestamp::now();
-                let (colours, url) = (Colours::of_stdout(), client.url());
+                let colours = Colours::of_stdout();
+                let url = client.url();
                 let text = explanation::Explanation { response: &found, colours, now, url: &url };
                 // Not escaped again: it contains colour codes, and its texts are escaped already.
                 output::print_bytes(text.to_string().trim_end().as_bytes());

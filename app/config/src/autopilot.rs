@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 
 /// The configuration, and warnings about the values that are not used.
 pub(super) fn resolve(block: &BTreeMap<String, Value>) -> (Autopilot, Vec<String>) {
-    let (mut it, mut warnings) = (Autopilot::default(), Vec::new());
+    let mut it = Autopilot::default();
+    let mut warnings = Vec::new();
     for (key, value) in block {
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         if let Err(expected) = set(&mut it, key, &text) {

@@ -70,7 +70,8 @@ impl Own {
         let setup = self.setup(config);
         let is_free = |port: &integration::Port| check_free(config, port.keys[0], &port.addresses);
         let conflicts = integration::all().iter().filter_map(|it| {
-            let (block, served) = (it.block.as_ref()?.name, (it.extension)(&setup)?);
+            let block = it.block.as_ref()?.name;
+            let served = (it.extension)(&setup)?;
             let checked =
                 served.check(&setup).and(served.ports(&setup).iter().try_for_each(is_free));
             checked.err().map(|why| format!("{}: {block}: {why}", place(typed, block)))
@@ -116,7 +117,8 @@ pub struct Typed {
 pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
     let mut complaints = Vec::new();
     let mut settings = Settings::defaults(own::KEYS);
-    let (mut own, mut damping) = (Own::default(), None);
+    let mut own = Own::default();
+    let mut damping = None;
     for one @ Typed { file, member } in typed {
         if member.key == watches::KEY {
             own.watches.read(one);
@@ -170,7 +172,8 @@ fn keep<T>(read: Result<T, Vec<Diagnostic>>, block: &mut Option<T>) -> Vec<Diagn
 
 /// Reads the key `max_format`.
 fn format(settings: &Settings, typed: &[Typed], complaints: &mut Vec<String>) -> u32 {
-    let (newest, lowest) = (catalog::format::FORMAT, own::LOWEST_MAX_FORMAT);
+    let newest = catalog::format::FORMAT;
+    let lowest = own::LOWEST_MAX_FORMAT;
     let given = u32::try_from(settings.whole(&own::MAX_FORMAT)).ok().filter(|given| *given > 0);
     let format = given.map_or(newest, |given| given.min(newest));
     if format < lowest {
@@ -322,7 +325,8 @@ mod tests {
             assert_eq!(shared.collect::<Vec<_>>(), keys, "{a} {b}: {error}");
             assert_eq!(error.lines().count(), keys.len(), "{error}");
         };
-        let (admin, http) = (r#"admin_bind = ":1" appid_bind = ":2""#, "bind_http_https = false");
+        let admin = r#"admin_bind = ":1" appid_bind = ":2""#;
+        let http = "bind_http_https = false";
         let own = format!("config = \"/b.cfg\" {admin}");
         check("", &format!("{own} http_bind = \":3\" https_bind = \":4\""), &[]);
         check("", &format!("{own} {http}"), &[]);

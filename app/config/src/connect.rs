@@ -74,7 +74,8 @@ impl Connect {
     }
 
     fn read_authority(&mut self, keys: &[Guard], warnings: &mut Vec<String>) {
-        let (mut config, mut other_provider) = (Map::new(), None);
+        let mut config = Map::new();
+        let mut other_provider = None;
         for Guard { key, place, tree } in
             keys.iter().filter(|it| it.key.split('.').next() == Some("connect"))
         {

@@ -221,8 +221,9 @@ impl Inputs {
 
     /// The definitions in the files, whatever other keys the files have.
     pub(super) fn definitions(&self) -> Definitions {
-        let (mut all, mut skipped, mut without_service) =
-            (Gathered::default(), Vec::new(), Vec::new());
+        let mut all = Gathered::default();
+        let mut skipped = Vec::new();
+        let mut without_service = Vec::new();
         for path in &self.paths {
             let files = self.files(path).unwrap_or_else(|error| {
                 all.complaints.push(format!("{error:#}"));
@@ -282,7 +283,8 @@ impl Inputs {
         if !kind.is_dir() {
             return Ok(Files { files: vec![path.to_owned()], skipped: Vec::new() });
         }
-        let (mut files, mut skipped) = (Vec::new(), Vec::new());
+        let mut files = Vec::new();
+        let mut skipped = Vec::new();
         let entries = std::fs::read_dir(path).with_context(|| format!("cannot read {shown}"))?;
         for entry in entries {
             let file = entry.with_context(|| format!("cannot read {shown}"))?.path();
@@ -487,7 +489,8 @@ mod tests {
     fn the_last_file_decides_whether_protection_is_enabled() {
         let directory = tempfile::tempdir().unwrap();
         let at = |name: &str| directory.path().join(name);
-        let (on, off) = (at("on.hcl"), at("off.hcl"));
+        let on = at("on.hcl");
+        let off = at("off.hcl");
         std::fs::write(&on, "acl { enabled = true\ndefault_policy = \"deny\" }").unwrap();
         std::fs::write(&off, "acl { enabled = false }").unwrap();
         let acl = |files: &[_]| inputs(files).load().unwrap().config.access.acl;

@@ -76,8 +76,8 @@ fn rates(reader: &mut Reader<'_>) -> RateLimits {
             .read(key, "a number", |text| text.parse::<f64>().ok())
             .filter(|it| it.is_finite() && *it >= 0.0)
     };
-    let (reads, writes) =
-        (rate("limits.request_limits.read_rate"), rate("limits.request_limits.write_rate"));
+    let reads = rate("limits.request_limits.read_rate");
+    let writes = rate("limits.request_limits.write_rate");
     let mode =
         reader.read("limits.request_limits.mode", "disabled, permissive or enforcing", |text| {
             match &*text.to_ascii_lowercase() {

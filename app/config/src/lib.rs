@@ -147,7 +147,8 @@ fn sort(tree: Tree, shown: &str) -> Read {
     let guards = guards.collect();
     let own = sorted.own.into_iter().map(|member| Typed { file: shown.to_owned(), member });
     let own = own.collect();
-    let (warnings, definitions) = (sorted.warnings, sorted.definitions);
+    let warnings = sorted.warnings;
+    let definitions = sorted.definitions;
     let missed = Missed { keys: sorted.missed, whole_files: false };
     Read { raw, warnings, definitions, places, guards, own, complaints, missed }
 }

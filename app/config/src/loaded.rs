@@ -83,7 +83,8 @@ impl Loaded {
             wanted == id || !known.contains(&wanted)
         });
         let found = absent.map(|(place, check)| {
-            let (id, of) = (check.id.as_str(), check.instance.as_str());
+            let id = check.id.as_str();
+            let of = check.instance.as_str();
             format!("{place}: check {id:?}: unknown service id {of:?}")
         });
         match found.collect::<Vec<_>>() {
@@ -95,7 +96,8 @@ impl Loaded {
     /// A warning for each check on a service that no file defines.
     pub(super) fn absent_services(&self) -> Vec<String> {
         let found = |(place, check): (String, &Check)| {
-            let (id, of) = (check.id.as_str(), check.instance.as_str());
+            let id = check.id.as_str();
+            let of = check.instance.as_str();
             format!(
                 "{place}: check {id:?}: no file defines service {of:?}; it must be registered \
                  through the API"

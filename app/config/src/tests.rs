@@ -147,8 +147,8 @@ fn dns_prefers_the_zone_of_the_node_if_configured() {
         let zone = c.dns.availability_zone.as_deref().unwrap_or_default().to_owned();
         (c.dns.prefer, c.dns.prefer_min_instances.get(), zone)
     };
-    let (zone, prefer) =
-        (r#"node_meta { availability_zone = "a" }"#, r#"prefer = "availability_zone""#);
+    let zone = r#"node_meta { availability_zone = "a" }"#;
+    let prefer = r#"prefer = "availability_zone""#;
     check(zone, read, (Nothing, 1, "a".to_owned()));
     check(r#"dns_config { prefer = "none" }"#, read, (Nothing, 1, String::new()));
     let both = format!("{zone} dns_config {{ {prefer} prefer_min_instances = 3 }}");

@@ -95,8 +95,8 @@ pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (TlsConfig,
     let [https, dns, nodes] =
         ["https", "dns", "internal_rpc"].map(|block| port(&mut reader, block, warnings));
     let mut truth = |name| reader.truth(&key(&reader, "internal_rpc", name)).unwrap_or(false);
-    let (verifies_server_name, verifies_outgoing) =
-        (truth("verify_server_hostname"), truth("verify_outgoing"));
+    let verifies_server_name = truth("verify_server_hostname");
+    let verifies_outgoing = truth("verify_outgoing");
     let auto = AutoEncrypt {
         requests: reader.truth("auto_encrypt.tls").unwrap_or(false),
         allows: reader.truth("auto_encrypt.allow_tls").unwrap_or(false),
@@ -160,8 +160,9 @@ fn port(reader: &mut Reader<'_>, block: &str, warnings: &mut Vec<String>) -> Por
     ]
     .map(|name| key(reader, block, name));
     let mut file = |key: &str| reader.text(key).map(PathBuf::from);
-    let (identity, ca_file, ca_path) =
-        ((file(&cert), file(&private)), file(&ca_file), file(&ca_path));
+    let identity = (file(&cert), file(&private));
+    let ca_file = file(&ca_file);
+    let ca_path = file(&ca_path);
     match identity {
         (Some(_), None) => reader.complain(&cert, "needs key_file"),
         (None, Some(_)) => reader.complain(&private, "needs cert_file"),
@@ -176,7 +177,8 @@ fn port(reader: &mut Reader<'_>, block: &str, warnings: &mut Vec<String>) -> Por
         ..Port::default()
     };
     // Without TLS, earlier versions accepted any value of the other keys.
-    let (is_used, complaints) = (port != Port::default(), reader.complaints.len());
+    let is_used = port != Port::default();
+    let complaints = reader.complaints.len();
     let versions = "TLSv1_2, TLSv1_3 or TLS_AUTO";
     port.requires_1_3 =
         reader.read(&version, versions, |text| match text.to_ascii_lowercase().as_str() {
@@ -226,7 +228,8 @@ pub(super) fn complete(config: &mut super::Config, warnings: &mut Vec<String>) -
     let has_acls = config.access.acl != catalog::Acl::Off;
     let has_keyring =
         config.data.as_ref().is_some_and(|data| data.join(crate::KEYRING_FILE).exists());
-    let (ports, is_server) = (&mut config.ports, config.server);
+    let ports = &mut config.ports;
+    let is_server = config.server;
     let faults = [
         (
             auto.requests && is_server,

@@ -107,7 +107,8 @@ impl Watches {
             _ => std::slice::from_ref(&member.tree),
         };
         for block in blocks {
-            let (line, mut warnings) = (block.place.line, Vec::new());
+            let line = block.place.line;
+            let mut warnings = Vec::new();
             let read = match self.valid.len() < WATCHES_MAX {
                 true => read_watch(block, &mut warnings),
                 false => Err((block.place, format!("an agent has at most {WATCHES_MAX}"))),
@@ -161,7 +162,8 @@ fn read_watch(tree: &Tree, warnings: &mut Vec<String>) -> Result<Option<Watch>, 
     let plan = plan.map_err(|what| (block.place, what))?;
     let token = block.text("token")?.filter(|token| !token.is_empty());
     let token = token.map(|token| header_value(&token).ok_or_else(|| block.wrong("token", ASCII)));
-    let (token, handler) = (token.transpose()?, read_handler(&block, warnings)?);
+    let token = token.transpose()?;
+    let handler = read_handler(&block, warnings)?;
     Ok(Some(Watch { name: subject.to_string(), plan, token, handler }))
 }
 
@@ -222,7 +224,8 @@ fn read_http(tree: &Tree) -> Result<HttpHandler, Wrong> {
 }
 
 fn read_headers(tree: &Tree) -> Result<HeaderMap, Wrong> {
-    let (block, mut headers) = (Block::of("header", tree)?, HeaderMap::new());
+    let block = Block::of("header", tree)?;
+    let mut headers = HeaderMap::new();
     for member in &block.members {
         let wrong = |what: &str| (member.place, format!("the header {:?} {what}", member.key));
         let name = HeaderName::try_from(&member.key).map_err(|_| wrong("has an invalid name"))?;

@@ -99,7 +99,8 @@ impl Judge {
         }
         // The settings of an auth method may have credentials.
         for it in found.iter_mut().filter(|it| it.field == "Config" && request.contains("/acl/")) {
-            (it.consul, it.rutter) = ("one value".to_owned(), "another".to_owned());
+            it.consul = "one value".to_owned();
+            it.rutter = "another".to_owned();
         }
         // An older Consul has dropped these when a check was copied back.
         found.retain(|it| !(NEWER_FIELDS.contains(&it.field.as_str()) && it.consul == EMPTY));
@@ -139,7 +140,9 @@ impl Judge {
 fn fields(prefix: &str, one: &Value, other: &Value, found: &mut Vec<(String, String, String)>) {
     let members = [one, other].into_iter().filter_map(Value::as_object).flatten();
     for name in members.map(|(name, _)| name).collect::<BTreeSet<_>>() {
-        let (one, other, field) = (&one[name], &other[name], format!("{prefix}{name}"));
+        let one = &one[name];
+        let other = &other[name];
+        let field = format!("{prefix}{name}");
         if one == other || (is_empty_field(name, one) && is_empty_field(name, other)) {
             continue;
         }

@@ -63,7 +63,8 @@ impl Comparison<'_> {
     }
 
     async fn compare(&mut self, part: Part, direction: Direction) -> Result<Report, Error> {
-        let (import, mut report) = (self.import, Report::default());
+        let import = self.import;
+        let mut report = Report::default();
         let (mut source, mut target) = import.read(part, direction).await?;
         let (from, to) = direction.names();
         report.note_incomplete(&source, from);
@@ -125,7 +126,9 @@ impl Comparison<'_> {
     }
 
     async fn probe_all(&mut self, probes: Vec<Probe>, judge: &Judge) -> Result<Report, Error> {
-        let (mut report, mut compared, from) = (Report::default(), 0, judge.direction.names().0);
+        let mut report = Report::default();
+        let mut compared = 0;
+        let from = judge.direction.names().0;
         let (passed, probes): (Vec<_>, Vec<_>) =
             probes.into_iter().partition(|it| self.passed.contains(&it.title()));
         let results = stream::iter(&probes).map(|probe| self.probe(probe, judge)).buffered(AT_ONCE);

@@ -87,7 +87,8 @@ impl Replicator<'_> {
     }
 
     async fn rounds(&self, mut progress: Progress) {
-        let (mut notes, mut full_at) = (None, Instant::now());
+        let mut notes = None;
+        let mut full_at = Instant::now();
         loop {
             let began = Instant::now();
             if began >= full_at + FULL_PERIOD {
@@ -171,7 +172,9 @@ impl Replicator<'_> {
     /// Wakes the loop when a list changes or cannot be read. Never returns.
     async fn watch(&self, path: &str, wait: Duration) {
         let source = &self.import.sides(self.import.direction).0.system;
-        let (mut index, mut last, mut blocks) = (0, None, true);
+        let mut index = 0;
+        let mut last = None;
+        let mut blocks = true;
         loop {
             let began = Instant::now();
             let query = match index > 0 && blocks {
@@ -210,7 +213,8 @@ impl Replicator<'_> {
 
     /// Prints the changes of a round, and its notes if they differ from the last ones.
     fn report_round(&self, report: &Report, last_notes: &mut Option<Value>) {
-        let (total, notes) = (report.total(), report.notes_json());
+        let total = report.total();
+        let notes = report.notes_json();
         let has_recovered = self.failure.take().is_some();
         let are_new = last_notes.as_ref() != Some(&notes);
         if !(are_new || has_recovered || total.written + total.removed > 0) {
@@ -247,11 +251,13 @@ impl Replicator<'_> {
     }
 
     fn print(&self, text: &str, mut event: Value) {
-        let (time, part) = (format!("{:.0}", jiff::Timestamp::now()), self.part.name());
+        let time = format!("{:.0}", jiff::Timestamp::now());
+        let part = self.part.name();
         match self.format {
             Format::Pretty => output::print(&format!("{time} {part}: {text}")),
             Format::Json => {
-                (event["Time"], event["Part"]) = (time.into(), part.into());
+                event["Time"] = time.into();
+                event["Part"] = part.into();
                 output::print(&output::escaped_json(&event.to_string()));
             }
         }

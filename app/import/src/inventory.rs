@@ -156,8 +156,8 @@ impl Inventory {
             })
         };
         for same in all.chunk_by(|one, next| one["DestinationName"] == next["DestinationName"]) {
-            let (name, sources) =
-                (&same[0]["DestinationName"], Value::from_iter(same.iter().map(source)));
+            let name = &same[0]["DestinationName"];
+            let sources = Value::from_iter(same.iter().map(source));
             self.add(Row::entry(
                 json!({ "Kind": "service-intentions", "Name": name, "Sources": sources }),
             ));
@@ -317,7 +317,8 @@ pub fn items(list: Value) -> impl Iterator<Item = Value> {
 
 /// Converts an entry of `/v1/catalog/service` to one of `/v1/health/service`.
 fn unflattened(entry: Map<String, Value>) -> Value {
-    let (mut node, mut service) = (Map::new(), Map::new());
+    let mut node = Map::new();
+    let mut service = Map::new();
     for (name, value) in entry {
         match name.strip_prefix("Service") {
             Some("Name") => service.insert("Service".to_owned(), value),

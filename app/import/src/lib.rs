@@ -185,7 +185,8 @@ impl Consul {
                 Ok(())
             }
         };
-        let (switch, forget) = (("-switch", self.switch), ("-forget", self.forget));
+        let switch = ("-switch", self.switch);
+        let forget = ("-forget", self.forget);
         given(&[
             ("-dry-run", self.dry_run),
             ("-follow", self.follow),

@@ -103,7 +103,8 @@ impl Record {
             let words: [&str; 5] = Vec::from_iter(line.split(' ')).try_into().ok()?;
             let number = |at: usize| u64::from_str_radix(words[at], 16).ok();
             let (_, is_brought, is_held) = *STATES.iter().find(|state| state.0 == words[1])?;
-            let (consul, rutter) = (number(2)?, number(if words[3] == "=" { 2 } else { 3 })?);
+            let consul = number(2)?;
+            let rutter = number(if words[3] == "=" { 2 } else { 3 })?;
             let mark = Mark { is_brought, is_held, consul, rutter, pending: number(4)? };
             self.marks[part as usize].insert(number(0)?, mark);
         }
@@ -179,7 +180,8 @@ mod tests {
         let shared = Mark { consul: 10, rutter: 11, pending: 12, ..Mark::default() };
         let marks = vec![(Part::Keys, u64::MAX, Some(held)), (Part::Catalog, 7, Some(shared))];
         let head = Head { phases: [(Part::Keys, Phase::Switched)].into(), ..Head::default() };
-        let (mut record, update) = (Record::default(), Update { head, marks });
+        let mut record = Record::default();
+        let update = Update { head, marks };
         let pages: Map<_, _> =
             record.apply(&update).into_iter().map(|(name, text)| (name, text.into())).collect();
         let expected = json!({

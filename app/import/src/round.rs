@@ -175,13 +175,16 @@ impl Import {
         work: impl Future<Output = T>,
     ) -> T {
         let responses = || self.consul.system.responses.get() + self.rutter.system.responses.get();
-        let (mut work, began, before) = (Box::pin(work), Instant::now(), responses());
+        let mut work = Box::pin(work);
+        let began = Instant::now();
+        let before = responses();
         loop {
             if let Ok(done) = tokio::time::timeout(PROGRESS_PERIOD, &mut work).await {
                 return done;
             }
-            let (part, seconds, count) =
-                (part.name(), began.elapsed().as_secs(), responses() - before);
+            let part = part.name();
+            let seconds = began.elapsed().as_secs();
+            let count = responses() - before;
             let left = match self.sides(self.direction).1.system.unwritten.get() {
                 0 => String::new(),
                 rows => format!(", {rows} rows left to write"),
@@ -286,7 +289,8 @@ impl Import {
         left_out: &BTreeMap<Id, LeftOut>,
         target: Inventory,
     ) -> Result<Round, Error> {
-        let (part, from) = (progress.part, self.direction.names().0);
+        let part = progress.part;
+        let from = self.direction.names().0;
         let indexes = source.indexes.iter().map(|(list, index)| (format!("{from} {list}"), *index));
         let indexes: BTreeMap<String, u64> = indexes.collect();
         let mut store = self.store.lock().await;
@@ -336,7 +340,8 @@ impl Import {
 
     /// Writes, and records what the target has afterwards.
     async fn execute(&self, progress: &Progress, round: &mut Round) -> Result<Failures, Error> {
-        let (part, reader) = (progress.part, self.sides(self.direction).1);
+        let part = progress.part;
+        let reader = self.sides(self.direction).1;
         let Round { source, target, plan, before } = round;
         let failures = Writer { system: &reader.system, source, target, plan }.write(part).await;
         reader.system.unwritten.set(0);
@@ -370,7 +375,8 @@ impl Import {
         failures: Failures,
         report: &mut Report,
     ) {
-        let (plan, (from, to)) = (&round.plan, self.direction.names());
+        let plan = &round.plan;
+        let (from, to) = self.direction.names();
         for (table, count) in &plan.unchanged {
             report.counts(table).unchanged += count;
         }

@@ -226,7 +226,8 @@ impl Row {
     /// A prepared query; one without a name is identified by its id.
     pub fn query(mut body: Value) -> (Id, Row) {
         body.get_mut("Service").into_iter().for_each(remove_default_tenancy);
-        let (name, id) = (text(&body["Name"]), text(&body["ID"]).to_owned());
+        let name = text(&body["Name"]);
+        let id = text(&body["ID"]).to_owned();
         let is_named = !name.is_empty() || !is_empty(&body["Template"]);
         let name = if is_named { name.to_lowercase() } else { id.clone() };
         (Id::Query(name), Row::new(pruned(body), id, &["ID"]))
@@ -401,7 +402,8 @@ mod tests {
 
     #[test]
     fn references_lose_the_default_namespace_of_consul_enterprise() {
-        let (team, meta) = (json!({ "Namespace": "team" }), json!({ "Namespace": "default" }));
+        let team = json!({ "Namespace": "team" });
+        let meta = json!({ "Namespace": "default" });
         let web = json!({ "Name": "web", "Namespace": "default", "Partition": "default" });
         let entry = json!({ "Namespace": "default", "Sources": [web, team], "Meta": meta });
         assert_eq!(

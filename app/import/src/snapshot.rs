@@ -97,7 +97,8 @@ impl Snapshot {
 
     /// The rows of a part; of the keys, those with the prefixes.
     pub fn read(&self, part: Part, prefixes: &[String]) -> Inventory {
-        let (mut found, mut intentions) = (Inventory::default(), Vec::new());
+        let mut found = Inventory::default();
+        let mut intentions = Vec::new();
         let read = records(&self.bytes, |kind, record| {
             if part_of(kind) != Ok(part) {
                 return Ok(());
@@ -129,7 +130,8 @@ impl Snapshot {
 
 /// Adds a node, which comes first, or one of its instances or checks.
 fn register(mut record: Value, found: &mut Inventory) {
-    let (service, check) = (record["Service"].take(), record["Check"].take());
+    let service = record["Service"].take();
+    let check = record["Check"].take();
     if service.is_object() {
         found.add(Row::instance(text(&record["Node"]), service));
     } else if check.is_object() {
@@ -165,7 +167,9 @@ fn is_gzip(bytes: &[u8]) -> bool {
 
 fn verify(bytes: &[u8]) -> Result<(), String> {
     const FOREIGN: &str = "is not a file of `consul snapshot save`";
-    let (mut state, mut meta, mut sums) = (None, String::new(), String::new());
+    let mut state = None;
+    let mut meta = String::new();
+    let mut sums = String::new();
     let read = files(bytes, |name, file| match name {
         "meta.json" => file.take(MAX_RECORD_BYTES).read_to_string(&mut meta).map(drop),
         "SHA256SUMS" => file.take(MAX_RECORD_BYTES).read_to_string(&mut sums).map(drop),

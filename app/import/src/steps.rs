@@ -142,8 +142,8 @@ impl Steps {
         }
         for (kind, path) in TENANTS.into_iter().filter(|_| source.snapshot.is_none()) {
             for tenant in items(source.system.find(path).await?.unwrap_or_default()) {
-                let (name, why) =
-                    (text(&tenant["Name"]), "all data of other namespaces and partitions");
+                let name = text(&tenant["Name"]);
+                let why = "all data of other namespaces and partitions";
                 report.note_if(name != "default", Topic::LeftOut, why, &format!("{kind} {name}"));
             }
         }
@@ -250,7 +250,8 @@ impl Steps {
 
     /// Compares, and writes nothing.
     pub async fn compare(&self) -> Outcome {
-        let (mut report, mut comparison) = (Report::default(), self.comparison());
+        let mut report = Report::default();
+        let mut comparison = self.comparison();
         self.connect(&mut report).await.map_err(unchanged)?;
         let returning = self.parts_in(|phase| phase == Some(Phase::Returning)).await;
         for part in &self.parts_in(|_| true).await {
@@ -288,8 +289,8 @@ impl Steps {
         self.import.store.lock().await.load(rutter).await.map_err(unchanged)?;
         let is_open = |phase| phase != Some(Phase::Switched);
         // Without ACLs, their part was never begun. Consul may be gone by now.
-        let (open, unbegun) =
-            (self.parts_in(is_open).await, self.parts_in(|it| it.is_none()).await);
+        let open = self.parts_in(is_open).await;
+        let unbegun = self.parts_in(|it| it.is_none()).await;
         if open.is_empty()
             || open == [Part::Acl]
                 && unbegun == open
@@ -356,7 +357,8 @@ impl Steps {
     }
 
     async fn follow_parts(&self) -> Outcome {
-        let (mut report, mut last) = (Report::default(), None);
+        let mut report = Report::default();
+        let mut last = None;
         let datacenter = loop {
             match self.connect(&mut report).await {
                 Ok(datacenter) => break datacenter,

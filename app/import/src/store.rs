@@ -90,13 +90,14 @@ async fn put(
 ) -> Result<Option<String>, Error> {
     let mut pages = pages.into_iter().peekable();
     while pages.peek().is_some() {
-        let (mut batch, mut bytes) = (Map::new(), 0);
+        let mut batch = Map::new();
+        let mut bytes = 0;
         while let Some((name, page)) = pages.next_if(|_| bytes < BATCH_BYTES) {
             bytes += page.as_ref().map_or(0, String::len);
             batch.insert(name, page.into());
         }
-        let (query, body) =
-            (Query::new().with("known", &revision), Value::Object(batch).to_string());
+        let query = Query::new().with("known", &revision);
+        let body = Value::Object(batch).to_string();
         let response = rutter.send(Method::PUT, WRITE, query, body.into()).await?;
         match response.status {
             StatusCode::OK => {

@@ -163,7 +163,8 @@ impl System {
         response: &Response,
         parse: impl FnOnce(&[u8]) -> serde_json::Result<Value>,
     ) -> Result<Option<Listing>, Error> {
-        let (index, header) = (response.index(), "x-consul-results-filtered-by-acls");
+        let index = response.index();
+        let header = "x-consul-results-filtered-by-acls";
         let is_filtered = response.headers.get(header).is_some_and(|value| value == "true");
         let body = match response.status {
             StatusCode::OK => parse(&response.body).map_err(|error| {

@@ -188,7 +188,8 @@ impl Writer<'_> {
         let batches = std::iter::from_fn(|| {
             let size = |row: &Row| row.text("Key").len() + row.text("Value").len();
             let first = keys.next()?;
-            let (mut batch, mut bytes) = (vec![first.0], size(first.1));
+            let mut batch = vec![first.0];
+            let mut bytes = size(first.1);
             while let Some((id, row)) = keys.next_if(|(_, row)| {
                 batch.len() < MAX_OPERATIONS && bytes + size(row) <= BATCH_BYTES
             }) {
@@ -208,7 +209,8 @@ impl Writer<'_> {
                     Some(row) => ("cas", row.body.clone()),
                     None => ("delete-cas", json!({ "Key": key_of(id) })),
                 };
-                (fields["Verb"], fields["Index"]) = (verb.into(), self.index_of(id).into());
+                fields["Verb"] = verb.into();
+                fields["Index"] = self.index_of(id).into();
                 json!({ "KV": fields })
             };
             let body = Value::from_iter(ids.iter().map(operation)).to_string();
@@ -253,8 +255,8 @@ impl Writer<'_> {
     /// Consul validates entries against each other, so they are written in the order of their kinds and removed in reverse.
     fn entries(&self) -> impl Iterator<Item = Request> {
         let rank = |(_, row): &(&Id, &Row)| KINDS.iter().position(|kind| *kind == row.text("Kind"));
-        let (mut writes, mut removals) =
-            (Vec::from_iter(self.writes()), Vec::from_iter(self.removals()));
+        let mut writes = Vec::from_iter(self.writes());
+        let mut removals = Vec::from_iter(self.removals());
         writes.sort_by_key(rank);
         removals.sort_by_key(rank);
         let removals = removals.into_iter().rev().map(|(id, row)| {
@@ -272,7 +274,8 @@ impl Writer<'_> {
                 Request::new(id, Method::PUT, "/v1/config", Some(body))
                     .with("cas", self.index_of(id))
             };
-            let (mut body, with_ids) = (row.body.clone(), row.address.parse::<Value>());
+            let mut body = row.body.clone();
+            let with_ids = row.address.parse::<Value>();
             let Some(sources) = with_ids.ok().filter(|_| self.system.name == "rutter") else {
                 return put(&body);
             };
@@ -350,7 +353,8 @@ fn key_of(id: &Id) -> &str {
 
 /// The registration of a node or an instance with checks, or of checks alone.
 fn registration(rows: &[(&Id, &Row)]) -> Request {
-    let (mut body, mut checks) = (json!({ "SkipNodeUpdate": true }), Vec::new());
+    let mut body = json!({ "SkipNodeUpdate": true });
+    let mut checks = Vec::new();
     for (id, row) in rows {
         match id {
             Id::Node(_) => {
@@ -369,7 +373,8 @@ fn registration(rows: &[(&Id, &Row)]) -> Request {
     }
     body["Checks"] = checks.into();
     let ids = rows.iter().map(|(id, _)| (*id).clone()).collect();
-    let (method, path) = (Method::PUT, "/v1/catalog/register".to_owned());
+    let method = Method::PUT;
+    let path = "/v1/catalog/register".to_owned();
     Request { ids, method, path, query: Query::new(), body: body.to_string().into() }
 }
 

@@ -63,7 +63,8 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
         };
         text += &banner(&url);
     }
-    let (http, dns) = (first(&bound.http), first(&bound.dns));
+    let http = first(&bound.http);
+    let dns = first(&bound.dns);
     text += &format!("ports: http={http} dns={dns} server={}", first(bound.server.as_slice()));
     text += &format!(" gossip={}", SocketAddr::new(config.members.gossip_bind, bound.gossip_port));
     for BoundPort { of, port, .. } in &bound.added {
@@ -82,8 +83,11 @@ fn rows(config: &Config, bound: &Bound, as_consul: bool) -> Vec<(&'static str, S
         false => env!("CARGO_PKG_VERSION"),
     };
     let clients: Vec<String> = config.http.iter().map(IpAddr::to_string).collect();
-    let (http, https, dns) = (port(&bound.http), port(&bound.https), port(&bound.dns));
-    let (tls, has) = (&config.tls, |step| config.secured.has(step));
+    let http = port(&bound.http);
+    let https = port(&bound.https);
+    let dns = port(&bound.dns);
+    let tls = &config.tls;
+    let has = |step| config.secured.has(step);
     let segment = if config.server { "<all>" } else { "" };
     let mut rows = vec![
         ("Version", format!("'{version}'")),
@@ -121,7 +125,8 @@ fn cluster(config: &Config, bound: &Bound, as_consul: bool) -> String {
     let address = config.advertise;
     match as_consul {
         true => {
-            let (lan, wan) = (bound.gossip_port, bound.wan_port);
+            let lan = bound.gossip_port;
+            let wan = bound.wan_port;
             format!("{address} (LAN: {lan}, WAN: {wan})")
         }
         false => {

@@ -70,7 +70,8 @@ impl Extensions {
         sources: Arc<dyn rutter_core::Sources>,
         agent: &agent::Config,
     ) -> (JoinSet<()>, http::Extensions) {
-        let (mut shared, sources) = (http::Extensions::new(), &sources);
+        let mut shared = http::Extensions::new();
+        let sources = &sources;
         let tasks = self.all.iter().filter_map(|(of, extension)| {
             let own = ports.iter().filter(|it| it.of.name == of.name);
             let addresses = own.flat_map(|it| it.port.addresses.clone()).collect();
@@ -95,7 +96,8 @@ impl Extensions {
             if sockets.is_empty() {
                 continue;
             }
-            let (connections, dns) = (parts.connections.clone(), parts.dns.clone());
+            let connections = parts.connections.clone();
+            let dns = parts.dns.clone();
             let own =
                 OwnPorts { sockets, connections, dns, registry: &mut *parts.registry, ..parts };
             if let Some((task, subscribers)) =
@@ -112,7 +114,8 @@ impl Extensions {
 impl BoundPort {
     /// Gives its sockets to the HTTP server.
     pub fn take_listeners(&mut self, tls: &net::tls::Tls) -> impl Iterator<Item = Listener> {
-        let (dialects, tls) = (&self.port.dialects, self.has_tls.then_some(tls));
+        let dialects = &self.port.dialects;
+        let tls = self.has_tls.then_some(tls);
         self.sockets.drain(..).map(move |it| Listener::new(it, dialects.clone()).secured(tls))
     }
 }

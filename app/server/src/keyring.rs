@@ -108,7 +108,8 @@ mod tests {
     #[test]
     fn the_keys_in_the_data_directory_override_the_configured_one() {
         let directory = tempfile::tempdir().expect("a directory");
-        let (one, other) = ("i0P+gFTkLPg0h53eNYjydg==", "AAAAAAAAAAAAAAAAAAAAAA==");
+        let one = "i0P+gFTkLPg0h53eNYjydg==";
+        let other = "AAAAAAAAAAAAAAAAAAAAAA==";
         let load = |key, file| {
             load(&config(directory.path(), key, file)).expect("readable keys").keyring().keys
         };

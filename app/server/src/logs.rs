@@ -219,7 +219,8 @@ impl<S: Subscriber + for<'s> LookupSpan<'s>> Layer<S> for Lines {
             }
             write(&line);
         };
-        let (configured, monitors) = (self.wanted.configured(), &self.wanted.monitors);
+        let configured = self.wanted.configured();
+        let monitors = &self.wanted.monitors;
         if level <= configured {
             lines(configured, &|line| self.write(level, line));
         }

@@ -26,7 +26,8 @@ impl Default for Numbers {
     fn default() -> Numbers {
         let mut registry = Registry::with_prefix("rutter");
         registry.register_collector(Box::new(Process));
-        let (http, dns) = (rutter_http::Metrics::default(), dns::Metrics::default());
+        let http = rutter_http::Metrics::default();
+        let dns = dns::Metrics::default();
         Numbers { registry, http, dns }
     }
 }
@@ -35,7 +36,8 @@ impl Default for Numbers {
 pub fn expose(registry: Registry, config: &config::Config) -> std::io::Result<Exposition> {
     let exposition = Exposition::new(registry).with(config.telemetry.clone());
     tokio::spawn(consul_api::metrics::push(exposition.clone()));
-    let (mut requests, metrics) = (signal(SignalKind::user_defined1())?, exposition.clone());
+    let mut requests = signal(SignalKind::user_defined1())?;
+    let metrics = exposition.clone();
     tokio::spawn(async move {
         while requests.recv().await.is_some() {
             client::output::eprint(&consul_api::metrics::dump(&metrics));

@@ -92,7 +92,8 @@ impl Process {
     /// A process with this configuration.
     pub fn new(inputs: Inputs, loaded: &Loaded, level: LogLevel) -> Process {
         let leaving = CancellationToken::new();
-        let (parts, reloading) = (OnceLock::new(), Mutex::new(()));
+        let parts = OnceLock::new();
+        let reloading = Mutex::new(());
         let adapters = std::sync::Mutex::default();
         let manager = Manager::from_environment();
         let watches = OnceLock::new();
@@ -277,8 +278,8 @@ impl Lifecycle for Process {
             self.parts
                 .get()
                 .inspect(|it| it.role.access().reader.present(&self.tokens().get(TokenUse::Dns)));
-            let (tokens, dns) =
-                (Arc::clone(&self.tokens), self.parts.get().map(|parts| parts.dns.clone()));
+            let tokens = Arc::clone(&self.tokens);
+            let dns = self.parts.get().map(|parts| parts.dns.clone());
             let set = tokio::task::spawn_blocking(move || {
                 let mut tokens = lock(&tokens);
                 tokens.set(of, &secret)?;

@@ -34,7 +34,8 @@ pub struct Coordinator {
 impl Coordinator {
     /// From now on this node answers other coordinators. Must be called within a tokio runtime.
     pub fn start(own: Member, gossip: Gossip) -> Arc<Coordinator> {
-        let (own, runtime) = (Arc::new(own), tokio::runtime::Handle::current());
+        let own = Arc::new(own);
+        let runtime = tokio::runtime::Handle::current();
         let member = Arc::clone(&own);
         gossip.answer_with(Box::new(move |request| {
             let member = Arc::clone(&member);
@@ -56,7 +57,8 @@ impl Coordinator {
         let hint =
             "it has failed and would be cut off; start it, or remove it with `rutter force-leave`";
         listed(failed.map(|member| format!("{}: {hint}", member.name)).collect())?;
-        let (mut reports, mut errors) = (Vec::new(), Vec::new());
+        let mut reports = Vec::new();
+        let mut errors = Vec::new();
         for (member, answer) in
             self.gossip.request_all(serde_json::json!(request).to_string().into_bytes()).await
         {
@@ -82,8 +84,8 @@ impl Coordinator {
             }
             _ => return Err(format!("{name:?} is not the next step")),
         };
-        let (mut request, authority) =
-            (Request { step: Some(step), ..Request::default() }, &self.own.renewal.authority);
+        let mut request = Request { step: Some(step), ..Request::default() };
+        let authority = &self.own.renewal.authority;
         match step {
             // Otherwise each server would make a key.
             Step::Certificates => {
@@ -122,7 +124,8 @@ impl Coordinator {
     }
 
     async fn files(&self, for_server: bool) -> Result<Vec<(String, String)>, String> {
-        let (own, steps) = (&self.own, self.own.steps.lock().await.clone());
+        let own = &self.own;
+        let steps = self.own.steps.lock().await.clone();
         if !Step::all().all(|step| own.report(&steps).steps.has(step)) {
             return Err(
                 "this node is not protected yet; run `rutter operator secure` first".to_owned()

@@ -167,7 +167,8 @@ impl Protection {
             if ends != applied.ends {
                 ends::report(&ends, now().saturating_add_signed(inputs.clock_correction_s));
             }
-            (applied.settings, applied.ends) = (settings, ends);
+            applied.settings = settings;
+            applied.ends = ends;
         }
         applied.inputs = inputs;
         Ok(is_new)
@@ -222,7 +223,8 @@ impl Protection {
     ///
     /// A certificate and its key are replaced one after the other, so an error counts when it is seen twice.
     pub async fn follow_files(self: Arc<Self>, reader: Arc<dyn rutter_core::Reader>) {
-        let (mut reported, mut failed) = (Instant::now(), Failures::default());
+        let mut reported = Instant::now();
+        let mut failed = Failures::default();
         loop {
             tokio::time::sleep(WATCH).await;
             if !self.applied().has_certificates() {

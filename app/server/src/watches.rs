@@ -97,7 +97,8 @@ impl Running {
 }
 
 async fn run(api: Local, watch: Watch, stop: CancellationToken) {
-    let (mut follower, mut client) = (Watcher::new(watch.plan.clone()), None);
+    let mut follower = Watcher::new(watch.plan.clone());
+    let mut client = None;
     while let Some((index, json)) =
         stop.run_until_cancelled(next(&api, &watch, &mut follower)).await
     {
@@ -113,7 +114,8 @@ async fn run(api: Local, watch: Watch, stop: CancellationToken) {
                 stop.run_until_cancelled(sending).await.unwrap_or(Ok(()))
             }
         };
-        let (watch, output) = (&watch.name, output.text());
+        let watch = &watch.name;
+        let output = output.text();
         match handled {
             Ok(()) => debug!(watch, index, output, "watch handler ended"),
             Err(error) => error!(watch, index, error, output, "watch handler failed"),
@@ -123,13 +125,15 @@ async fn run(api: Local, watch: Watch, stop: CancellationToken) {
 
 /// Waits for a new result, and returns its index and its JSON.
 async fn next(api: &Local, watch: &Watch, follower: &mut Watcher) -> (String, String) {
-    let (mut pause, mut logged) = (PAUSES, None);
+    let mut pause = PAUSES;
+    let mut logged = None;
     loop {
         let response = query(api, watch, follower).await;
         let error = match response.and_then(|it| follower.accept(&it).map_err(|e| e.to_string())) {
             Ok(Some((index, result))) => return (index, format!("{result}\n")),
             Ok(None) => {
-                (pause, logged) = (PAUSES, None);
+                pause = PAUSES;
+                logged = None;
                 // A response may come without any waiting.
                 tokio::task::yield_now().await;
                 continue;

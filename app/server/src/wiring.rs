@@ -135,7 +135,8 @@ async fn run_until_stopped(
     };
     let _pid = pid::File::write(config.pid_file.as_deref())?;
     if config.auto_reload {
-        let (process, files) = (Arc::clone(&process), loaded.files.clone());
+        let process = Arc::clone(&process);
+        let files = loaded.files.clone();
         tokio::spawn(async move { process.follow_files(files).await });
     }
     announce(&config, &running.bound, &invoked_as);
@@ -264,7 +265,8 @@ async fn start(
     running.cluster.serve_api(&running.http);
     process.start_watches(&running.http, &loaded.own);
     if let Some(gossip) = running.cluster.gossip().filter(|_| config.coordinates) {
-        let (access, node) = (running.cluster.access().clone(), config.node.name.clone());
+        let access = running.cluster.access().clone();
+        let node = config.node.name.clone();
         tokio::spawn(cluster::publish_coordinate(&gossip, access, node));
     }
     running.joining = Some(complete(is_complete, &running.cluster, process));
@@ -352,7 +354,8 @@ fn serve(
     let mut bound = Bound { dns: dns.addresses().to_vec(), ..sockets.bound };
     identity.dns_port = bound.dns.first().map_or(0, SocketAddr::port);
     let access = access::settings(&config.access, process.tokens(), cluster.client())?;
-    let (rates, dns_addresses) = (Arc::clone(&process.rates), bound.dns.clone());
+    let rates = Arc::clone(&process.rates);
+    let dns_addresses = bound.dns.clone();
     let settings = Settings { access, rates, dns_addresses, ..http_settings(config) };
     let own = integration::OwnPorts {
         sockets: Vec::new(),
@@ -395,7 +398,8 @@ fn serve_http(
     process: &Process,
     context: rutter_http::Context,
 ) -> anyhow::Result<rutter_http::Server> {
-    let (consul, tls) = (consul_api::Consul::with(integration::all()), &secrets.tls.ports);
+    let consul = consul_api::Consul::with(integration::all());
+    let tls = &secrets.tls.ports;
     let dialects = &Vec::from_iter(process.extensions.dialects().chain([Arc::clone(&consul)]));
     let own = own.into_iter().zip([&tls.http, &tls.https]).flat_map(|(sockets, tls)| {
         sockets.into_iter().map(|it| Listener::new(it, dialects.clone()).secured(Some(tls)))
@@ -409,7 +413,8 @@ fn complete(is_complete: bool, cluster: &Role, process: &Arc<Process>) -> AbortO
     if is_complete {
         process.catalog_is_complete();
     }
-    let (cluster, process) = (cluster.clone(), Arc::clone(process));
+    let cluster = cluster.clone();
+    let process = Arc::clone(process);
     AbortOnDropHandle::new(tokio::spawn(async move {
         if !is_complete {
             cluster.ready().await;
@@ -477,8 +482,10 @@ fn start_sources(
     addresses.push(config.advertise);
     let this = sources::ThisNode { name: config.node.name.clone(), addresses };
     let catalog = Arc::clone(&access.reader);
-    let (definitions, node) = (config::read_definitions, this.name.clone());
-    let (name, address) = (String::new(), config.advertise);
+    let definitions = config::read_definitions;
+    let node = this.name.clone();
+    let name = String::new();
+    let address = config.advertise;
     let tools = sources::Tools { name, definitions, catalog, blocks, node, address };
     let prober = Arc::new(agent::start_prober(settings));
     Ok(Arc::new(sources::Running::new(access, prober, this, tools)))
@@ -509,7 +516,8 @@ fn start_sinks(
 
 async fn show_sample(config: &Config, running: &Running) -> anyhow::Result<()> {
     sample::start(&*running.agent.registrar(), &config.node.name).await?;
-    let (http, dns) = (running.bound.http.first().copied(), running.bound.dns.first().copied());
+    let http = running.bound.http.first().copied();
+    let dns = running.bound.dns.first().copied();
     tokio::spawn(sample::show(http, dns));
     Ok(())
 }

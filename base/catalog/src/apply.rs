@@ -58,7 +58,8 @@ fn apply_one(state: &mut State, position: Index, entry: Entry, touched: &mut Tou
         state.history.trim(time);
         return Outcome::Refused(Rejection::TooLateToKnow);
     }
-    let (request, new_time) = (entry.request, entry.new_time());
+    let request = entry.request;
+    let new_time = entry.new_time();
     let outcome = match execute(state, index, time, entry, touched) {
         Ok(replies) => Outcome::Done(replies),
         Err(refusal) => Outcome::Refused(refusal.shortened()),
@@ -92,7 +93,8 @@ fn execute(
         }
         return Ok(vec![Reply::Done]);
     }
-    let (tables, limits) = (state.tables, state.history.limits);
+    let tables = state.tables;
+    let limits = state.history.limits;
     let mut tx = Tx {
         state,
         index,

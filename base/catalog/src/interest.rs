@@ -340,7 +340,8 @@ mod tests {
 
     #[test]
     fn a_service_needs_the_instances_and_the_checks() {
-        let (web, n1) = (Interest::Service(service_key("web")), Interest::Node(node_key("n1")));
+        let web = Interest::Service(service_key("web"));
+        let n1 = Interest::Node(node_key("n1"));
         check(&[Interest::Services(TENANT)], web.clone(), false);
         check(&[Interest::Services(TENANT)], Interest::Nodes(TENANT), true);
         check(&[Interest::Services(TENANT), Interest::Checks(TENANT)], web.clone(), true);

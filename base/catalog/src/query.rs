@@ -165,7 +165,8 @@ impl<'v> Resolved<'v> {
     /// Executes the query.
     pub fn execute(&self, caller: &Caller<'_>) -> Held<Execution<'v>> {
         let (judged, filtered) = self.judge(caller)?;
-        let (mut served, mut withheld) = (Vec::new(), Vec::new());
+        let mut served = Vec::new();
+        let mut withheld = Vec::new();
         for (offer, verdict) in judged {
             match verdict {
                 Ok(health) => served.push((offer, health)),

@@ -158,8 +158,10 @@ mod tests {
 
     #[test]
     fn the_texts_of_a_refusal_are_truncated() {
-        let (long, cut) = ("x".repeat(1 << 20), "x".repeat(REFUSAL_TEXT));
-        let (long, cut) = (long.as_str(), cut.as_str());
+        let long = "x".repeat(1 << 20);
+        let cut = "x".repeat(REFUSAL_TEXT);
+        let long = long.as_str();
+        let cut = cut.as_str();
         let missing = |instance, id| Rejection::MissingInstance {
             instance: InstanceId::new(instance),
             check: CheckId::new(id),

@@ -164,7 +164,8 @@ impl View {
 
     /// A kind of data that clients have written and that no agent or source would write again; `None` in a new cluster.
     pub fn data_of_clients(&self) -> Option<&'static str> {
-        let (state, api) = (self.state(), Owner::http());
+        let state = self.state();
+        let api = Owner::http();
         let is_registered = || state.instances.iter().any(|(_, row)| row.owner == api);
         let has_namespace = || state.cloud_map.namespaces.values().any(|it| !it.owner.is_source());
         let policies = state.acl.of_kind(Tenant::DEFAULT, Kind::Policy).count();

@@ -224,7 +224,8 @@ impl State {
         service: &ServiceKey,
         node: &NodeName,
     ) -> impl Iterator<Item = &Arc<Row<Instance>>> {
-        let (name, node) = (service.service.as_str(), node.as_str());
+        let name = service.service.as_str();
+        let node = node.as_str();
         let rows = self.service_instances.from(service.tenant, SortKey([name, node, ""]));
         rows.take_while(move |row| {
             Folded::same(row.service.as_str(), name) && Folded::same(row.node.as_str(), node)

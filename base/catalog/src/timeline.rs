@@ -195,7 +195,8 @@ impl View {
                 }
             }
             Subject::Node(node) => {
-                let (instances, checks) = (self.instances_on(node)?, self.checks_on(node)?.value);
+                let instances = self.instances_on(node)?;
+                let checks = self.checks_on(node)?.value;
                 keys.push(RowKey::Node(node.clone()));
                 keys.extend(instances.iter().map(|row| RowKey::Instance(node.instance(&row.id))));
                 keys.extend(checks.iter().map(|row| RowKey::Check(node.check(&row.id))));
@@ -270,7 +271,8 @@ impl<'v> Walk<'v> {
             let after = self.earlier.insert(key.clone(), before.clone());
             let after = after.unwrap_or_else(|| Version::present(self.view, &key));
             if before.is_some() || after.is_some() {
-                let (entry, row) = (Arc::clone(entry), RowId(key));
+                let entry = Arc::clone(entry);
+                let row = RowId(key);
                 changes.push(Change { index, entry, before, after, row });
             }
         }

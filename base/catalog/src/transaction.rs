@@ -322,7 +322,8 @@ impl Tx<'_> {
     pub fn transact(&mut self, operations: Vec<Operation>) -> Result<Reply, Rejection> {
         let mut report = Report::default();
         for operation in operations {
-            let (changes, tables) = (self.before.len(), self.state.tables);
+            let changes = self.before.len();
+            let tables = self.state.tables;
             let outcome = self.operate(operation, &mut report.left);
             if outcome.is_err() {
                 self.roll_back(changes, tables);

@@ -115,7 +115,8 @@ impl View {
 
     /// A view of another state with the same access control and holdings.
     pub fn replaced_by(&self, state: State) -> View {
-        let (holdings, omitted) = (self.holdings.clone(), self.omitted.clone());
+        let holdings = self.holdings.clone();
+        let omitted = self.omitted.clone();
         View { state, acl: self.acl, holdings, omitted, service_names: None, lost_values: None }
     }
 

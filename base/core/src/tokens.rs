@@ -101,7 +101,8 @@ impl AgentTokens {
 
     /// Completes at the first change after this call.
     pub fn changed(&self) -> impl Future<Output = ()> + Send + use<> {
-        let (mut tokens, kept) = (self.0.subscribe(), self.clone());
+        let mut tokens = self.0.subscribe();
+        let kept = self.clone();
         async move {
             // It fails only without a sender, and this future has one.
             let _changed = tokens.changed().await;

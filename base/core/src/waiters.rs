@@ -75,7 +75,8 @@ impl Waiters {
     /// Subscribes to changes of these keys.
     pub fn subscribe(&self, watches: &[Watch]) -> Subscription {
         let id = self.inner.next.fetch_add(1, Ordering::Relaxed);
-        let (waiters, signal) = (self.clone(), Arc::default());
+        let waiters = self.clone();
+        let signal = Arc::default();
         let mut subscription = Subscription { waiters, id, watches: Vec::new(), signal };
         subscription.extend(watches);
         subscription

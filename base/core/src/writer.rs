@@ -28,7 +28,8 @@ pub struct Proposal {
 impl Proposal {
     /// A write to the default tenant that may replace or remove any row, without a request key or a lease.
     pub fn explicit(author: Author, owner: Owner, commands: Vec<Command>) -> Proposal {
-        let (claim, tenant) = (Claim::Explicit, Tenant::DEFAULT);
+        let claim = Claim::Explicit;
+        let tenant = Tenant::DEFAULT;
         Proposal {
             author,
             credential: Credential::OWN,

@@ -71,7 +71,9 @@ impl<'p> Question<'p> {
             return Err(Verdict::Error(rcode::NOTIMP));
         }
         let count = |at: usize| u16::from_be_bytes([header[at], header[at + 1]]);
-        let (answers, authorities, additionals) = (count(6), count(8), count(10));
+        let answers = count(6);
+        let authorities = count(8);
+        let additionals = count(10);
         if count(4) != 1 || answers > 1 || authorities > 1 || additionals > 2 {
             return Err(Verdict::Error(rcode::FORMERR));
         }

@@ -159,7 +159,9 @@ impl<'b> Writer<'b> {
 
     /// Removes all that was written since `mark`.
     pub fn back_to(&mut self, mark: Mark) {
-        (self.at, self.uncompressed, self.counts) = (mark.at, mark.uncompressed, mark.counts);
+        self.at = mark.at;
+        self.uncompressed = mark.uncompressed;
+        self.counts = mark.counts;
     }
 
     /// Replaces bytes of a record's data, from offset `at` of the message.

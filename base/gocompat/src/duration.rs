@@ -152,7 +152,8 @@ pub fn format(nanos: i64) -> String {
 }
 
 fn decimal(n: u64, scale: u64) -> String {
-    let (whole, rest) = (n / scale, n % scale);
+    let whole = n / scale;
+    let rest = n % scale;
     if rest == 0 {
         return whole.to_string();
     }

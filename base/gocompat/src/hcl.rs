@@ -174,7 +174,8 @@ impl<'t> Parser<'t> {
     }
 
     fn member(&mut self, depth: usize) -> Result<Member, SyntaxError> {
-        let (place, key) = (self.place, self.key()?);
+        let place = self.place;
+        let key = self.key()?;
         if depth + 1 > DEPTH {
             return Err(self.error(format!("nested deeper than {DEPTH} levels")));
         }

@@ -104,7 +104,8 @@ impl<'t> Reader<'t> {
         let mut value = operand(self)?;
         while self.takes(operator) {
             let other = operand(self)?;
-            let (one, other) = (self.boolean(start, &value)?, self.boolean(start, &other)?);
+            let one = self.boolean(start, &value)?;
+            let other = self.boolean(start, &other)?;
             value = (if is_or { one || other } else { one && other }).to_string();
         }
         Ok(value)

@@ -75,10 +75,8 @@ mod tests {
     fn the_text_is_the_same_in_every_encoding() {
         let text = "name = \"Käse 😀\"\n";
         let units: Vec<u16> = text.encode_utf16().collect();
-        let (little, big) = (
-            units.iter().flat_map(|unit| unit.to_le_bytes()).collect::<Vec<u8>>(),
-            units.iter().flat_map(|unit| unit.to_be_bytes()).collect::<Vec<u8>>(),
-        );
+        let little = units.iter().flat_map(|unit| unit.to_le_bytes()).collect::<Vec<u8>>();
+        let big = units.iter().flat_map(|unit| unit.to_be_bytes()).collect::<Vec<u8>>();
         for (mark, bytes) in [
             (&b""[..], text.as_bytes()),
             (b"\xef\xbb\xbf", text.as_bytes()),

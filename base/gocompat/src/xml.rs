@@ -31,7 +31,8 @@ impl Element {
         let mut reader = Reader::from_str(text);
         reader.config_mut().expand_empty_elements = true;
         // The first stands for the document.
-        let (mut open, mut count) = (vec![Element::default()], 0);
+        let mut open = vec![Element::default()];
+        let mut count = 0;
         loop {
             let event = reader.read_event().map_err(|error| error.to_string())?;
             let depth = open.len() - 1;

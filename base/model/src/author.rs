@@ -132,7 +132,8 @@ impl Owner {
     /// The source, if the owner is one.
     pub fn as_source(&self) -> Option<SourceScope> {
         let mut parts = self.0.strip_prefix("source/")?.split('/').map(unescape);
-        let (kind, name) = (parts.next()?, parts.next()?);
+        let kind = parts.next()?;
+        let name = parts.next()?;
         let node = parts.next().map(|node| Folded::new(&node));
         parts.next().is_none().then(|| SourceScope { kind: kind.into(), name: name.into(), node })
     }
@@ -180,7 +181,8 @@ mod tests {
     fn check(owner: Owner, text: &str, kind: &str, name: &str, node: Option<&str>) {
         assert_eq!(owner.as_str(), text);
         assert!(owner.is_source() && owner.reconciles());
-        let (kind, name) = (kind.into(), name.into());
+        let kind = kind.into();
+        let name = name.into();
         let node = node.map(Folded::new);
         assert_eq!(owner.as_source(), Some(SourceScope { kind, name, node }));
     }

@@ -29,9 +29,11 @@ impl Folded {
     /// are ASCII. From the first other character on, a slower comparison is used.
     #[inline]
     pub fn order(one: &str, other: &str) -> Ordering {
-        let (mut left, mut right) = (one.as_bytes(), other.as_bytes());
+        let mut left = one.as_bytes();
+        let mut right = other.as_bytes();
         loop {
-            let (x, y) = (word(left), word(right));
+            let x = word(left);
+            let y = word(right);
             if (x | y) & NON_ASCII != 0 {
                 return order_non_ascii(one, other);
             }
@@ -44,7 +46,8 @@ impl Folded {
             let (Some(after_x), Some(after_y)) = (left.get(8..), right.get(8..)) else {
                 return left.len().cmp(&right.len());
             };
-            (left, right) = (after_x, after_y);
+            left = after_x;
+            right = after_y;
         }
     }
 
@@ -114,7 +117,8 @@ fn word(text: &[u8]) -> u64 {
     // The two loads overlap if the text is shorter than both; the shared bytes are the same in both.
     match (text.first_chunk(), text.last_chunk(), text.len()) {
         (Some(first), Some(last), length) => {
-            let (first, last) = (u32::from_be_bytes(*first), u32::from_be_bytes(*last));
+            let first = u32::from_be_bytes(*first);
+            let last = u32::from_be_bytes(*last);
             u64::from(first) << 32 | u64::from(last) << shift(length - 1)
         }
         (.., 0) => 0,
@@ -125,7 +129,8 @@ fn word(text: &[u8]) -> u64 {
 /// A word of eight ASCII bytes in lower case.
 fn lower(word: u64) -> u64 {
     // The highest bit of a byte is set in the first sum from 'A' on, in the second only after 'Z'.
-    let (from_a, after_z) = (word + repeated(0x80 - b'A'), word + repeated(0x7f - b'Z'));
+    let from_a = word + repeated(0x80 - b'A');
+    let after_z = word + repeated(0x7f - b'Z');
     let capitals = (from_a ^ after_z) & NON_ASCII;
     word | capitals >> 2
 }

@@ -55,7 +55,8 @@ impl Instance {
             return Ok(());
         }
         let port = NamedPort::default_number(&ports)?;
-        (self.port, self.ports) = (port, ports);
+        self.port = port;
+        self.ports = ports;
         Ok(())
     }
 }

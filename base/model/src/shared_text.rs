@@ -90,7 +90,9 @@ mod tests {
 
     #[test]
     fn only_equal_texts_are_shared() {
-        let (known, mut same, mut other) = (shared("web"), shared("web"), shared("Web"));
+        let known = shared("web");
+        let mut same = shared("web");
+        let mut other = shared("Web");
         same.share_with(&known);
         other.share_with(&known);
         assert!(std::ptr::eq(&*same, &*known));

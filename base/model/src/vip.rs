@@ -142,7 +142,8 @@ impl Host {
             let is_wrong = ip.is_unspecified() || ip.is_multicast() || ip == IpAddr::from([255; 4]);
             return if is_wrong { Err(LabelError::Address) } else { Ok(Host::Address(ip)) };
         }
-        let (own, framework) = (labels(text), labels(framework));
+        let own = labels(text);
+        let framework = labels(framework);
         let name = if framework.is_empty() { own.clone() } else { format!("{own}.{framework}") };
         match name.len() {
             _ if own.is_empty() => Err(LabelError::Nameless),

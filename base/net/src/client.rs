@@ -167,12 +167,14 @@ impl Client {
             let response = connection::exchange(&self.tls, &request, deadline).await?;
             let Some(to) = redirect(&request.url, &response)? else { return Ok(response) };
             let Some(to) = self.servers.find(to.clone()).await else {
-                let (url, to) = (request.url.to_string(), to.to_string());
+                let url = request.url.to_string();
+                let to = to.to_string();
                 return Err(ClientError::Elsewhere { url, to });
             };
             request.url = to;
             if !matches!(response.status.as_u16(), 307 | 308) {
-                (request.method, request.body) = (Method::GET, Bytes::new());
+                request.method = Method::GET;
+                request.body = Bytes::new();
             }
         }
         let why = format!("stopped after {MAX_REDIRECTS} redirects");

@@ -149,7 +149,8 @@ mod tests {
     #[test]
     fn a_released_permit_can_be_acquired_again() {
         let connections = Connections::new(2, 3);
-        let (a, b) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
+        let a = IpAddr::from([10, 0, 0, 1]);
+        let b = IpAddr::from([10, 0, 0, 2]);
         let mapped = "::ffff:10.0.0.1".parse().unwrap();
         let first = connections.acquire(a).unwrap();
         let _second = connections.acquire(mapped).unwrap();

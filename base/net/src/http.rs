@@ -292,7 +292,8 @@ async fn accept(listener: Listener, service: Arc<dyn Service>, shared: Arc<Share
 fn admit(stream: TcpStream, peer: SocketAddr, service: &Arc<dyn Service>, shared: &Arc<Shared>) {
     match shared.connections.acquire(peer.ip()) {
         Ok(permit) => {
-            let (service, held) = (Arc::clone(service), Arc::clone(shared));
+            let service = Arc::clone(service);
+            let held = Arc::clone(shared);
             shared.tasks.spawn(connection(permit, stream, peer, service, held));
         }
         Err(limit) => {
@@ -522,7 +523,8 @@ impl AcceptErrors {
             return;
         }
         warn!(%error, suppressed = self.suppressed, "connection not accepted");
-        (self.logged_at, self.suppressed) = (Some(Instant::now()), 0);
+        self.logged_at = Some(Instant::now());
+        self.suppressed = 0;
     }
 }
 

@@ -163,8 +163,9 @@ async fn connection<S: Service>(
                 service_fn(|request| ready(Ok::<_, Infallible>(service.call(request, client)))),
             ),
     );
-    let (mut streams, mut idle, mut was_idle) =
-        (FuturesUnordered::new(), pin!(sleep(IDLE_LIMIT)), true);
+    let mut streams = FuturesUnordered::new();
+    let mut idle = pin!(sleep(IDLE_LIMIT));
+    let mut was_idle = true;
     poll_fn(|context| {
         while let Poll::Ready(Some(())) = streams.poll_next_unpin(context) {}
         if engine.as_mut().poll(context).is_ready() {

@@ -205,7 +205,8 @@ mod tests {
     #[test]
     fn a_draft_that_is_not_committed_changes_nothing() {
         let root = tempfile::tempdir().unwrap();
-        let (file, link) = (root.path().join("file"), root.path().join("link"));
+        let file = root.path().join("file");
+        let link = root.path().join("link");
         replace(&file, "old").unwrap();
         std::os::unix::fs::symlink(&file, &link).unwrap();
         let refused = Draft::at(link).unwrap().with("new").unwrap().commit_new(&file);

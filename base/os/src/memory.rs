@@ -30,7 +30,8 @@ pub fn trim_memory() {
 // alignment is required (`MI_MAX_ALIGN_SIZE`). All other blocks are allocated with their alignment.
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        let (size, align) = (layout.size(), layout.align());
+        let size = layout.size();
+        let align = layout.align();
         // SAFETY: accepts any size, and any power of two as alignment.
         let block = unsafe {
             if is_plain(size, align) {
@@ -43,7 +44,8 @@ unsafe impl GlobalAlloc for Allocator {
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        let (size, align) = (layout.size(), layout.align());
+        let size = layout.size();
+        let align = layout.align();
         // SAFETY: as above.
         let block = unsafe {
             if is_plain(size, align) {
@@ -61,7 +63,8 @@ unsafe impl GlobalAlloc for Allocator {
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        let (block, align) = (block.cast(), layout.align());
+        let block = block.cast();
+        let align = layout.align();
         // SAFETY: as for the two above.
         let block = unsafe {
             if is_plain(size, align) {

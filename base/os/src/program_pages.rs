@@ -21,8 +21,8 @@ unsafe extern "C" fn release(object: *mut dl_phdr_info, _: usize, _: *mut c_void
     };
     for header in headers.iter().filter(|it| it.p_type == PT_LOAD && it.p_flags & PF_W == 0) {
         let first = base + header.p_vaddr as usize;
-        let (start, end) =
-            (first.next_multiple_of(page), (first + header.p_filesz as usize) / page * page);
+        let start = first.next_multiple_of(page);
+        let end = (first + header.p_filesz as usize) / page * page;
         if start < end {
             // SAFETY: these whole pages belong to a segment that is never written, not even by relocations, so they are
             // read from the file again with the same bytes. After an error they just stay mapped.
@@ -42,7 +42,8 @@ mod tests {
     fn is_mapped(address: usize) -> bool {
         // SAFETY: has no requirements.
         let page = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize;
-        let (file, mut entry) = (File::open("/proc/self/pagemap").expect("Linux has it"), [0; 8]);
+        let file = File::open("/proc/self/pagemap").expect("Linux has it");
+        let mut entry = [0; 8];
         file.read_exact_at(&mut entry, (address / page * 8) as u64).expect("the page has an entry");
         u64::from_ne_bytes(entry) >> 63 == 1
     }

@@ -78,8 +78,8 @@ impl Certificate {
         if root.not_after < now {
             return Err(Error::Rejected("the certificate of the authority has expired".to_owned()));
         }
-        let (own, root) =
-            (CertificateDer::from(&self.der[..]), CertificateDer::from(&root.der[..]));
+        let own = CertificateDer::from(&self.der[..]);
+        let root = CertificateDer::from(&root.der[..]);
         let between: Vec<_> = between.iter().map(|it| CertificateDer::from(&it.der[..])).collect();
         let anchors = [webpki::anchor_from_trusted_cert(&root).map_err(rejected)?];
         let provider = rustls::crypto::aws_lc_rs::default_provider();

@@ -5,7 +5,8 @@ use super::*;
 const NOW: i64 = 1_800_000_000;
 
 fn terms(name: &str, purpose: Purpose) -> Terms {
-    let (not_before, not_after) = (NOW - 60, NOW + 40 * 365 * 86_400);
+    let not_before = NOW - 60;
+    let not_after = NOW + 40 * 365 * 86_400;
     Terms {
         common_name: name.into(),
         serial: 7,

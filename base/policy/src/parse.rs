@@ -31,7 +31,9 @@ impl Rules {
     pub fn parse(text: &str) -> Result<Rules, RulesError> {
         let tree = gocompat::hcl::parse(text.trim_start_matches('\u{feff}'));
         let tree = tree.or_else(|error| wrong(error.place, error.why))?;
-        let (mut rules, mut quotas, mut ignored) = (Vec::new(), Vec::new(), Vec::new());
+        let mut rules = Vec::new();
+        let mut quotas = Vec::new();
+        let mut ignored = Vec::new();
         for member in members(&tree)? {
             let key = member.key.to_ascii_lowercase();
             let (kind, is_prefix) =
@@ -56,7 +58,8 @@ impl Rules {
             }
         }
         let mut rules = Rules::new(rules);
-        (rules.quotas, rules.ignored) = (quotas.into(), ignored.into());
+        rules.quotas = quotas.into();
+        rules.ignored = ignored.into();
         Ok(rules)
     }
 }

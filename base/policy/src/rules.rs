@@ -175,7 +175,8 @@ impl Rule {
 /// The rule in HCL.
 impl fmt::Display for Rule {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (access, name) = (self.access.as_str(), quote(&self.name));
+        let access = self.access.as_str();
+        let name = quote(&self.name);
         let prefix = if self.is_prefix { "_prefix" } else { "" };
         match self.resource {
             Resource::Intention => {

@@ -54,7 +54,8 @@ impl Finding {
     /// A problem that is about nothing in particular yet.
     pub fn new(kind: &'static str, text: impl Into<String>, advice: &'static str) -> Finding {
         let [service, node, instance] = Default::default();
-        let (severity, text) = (Severity::Problem, text.into());
+        let severity = Severity::Problem;
+        let text = text.into();
         Finding { severity, kind, service, node, instance, text, advice: advice.into() }
     }
 
@@ -64,7 +65,8 @@ impl Finding {
     }
 
     fn of(self, row: &Instance) -> Finding {
-        let (service, node) = (row.service.to_string(), row.node.to_string());
+        let service = row.service.to_string();
+        let node = row.node.to_string();
         Finding { service, node, instance: row.id.to_string(), ..self }
     }
 }
@@ -147,7 +149,8 @@ pub fn is_host_name(address: &str) -> bool {
 
 fn address(offer: &Offer<'_>, is_one_machine: bool) -> Option<Finding> {
     const ADVICE: &str = "register an IP address or a host name that other machines reach";
-    let (row, address) = (offer.instance, address_of(offer));
+    let row = offer.instance;
+    let address = address_of(offer);
     let ip = address.parse::<IpAddr>().ok();
     let (kind, text) = match () {
         () if !row.socket_path.is_empty() => return None,
@@ -249,7 +252,8 @@ fn checks(view: &View, tenant: Tenant, rights: &Authorizer, now: Timestamp) -> H
         } else {
             continue;
         };
-        let (service, instance) = (check.service.to_string(), check.instance.to_string());
+        let service = check.service.to_string();
+        let instance = check.instance.to_string();
         findings.push(Finding { service, node: check.node.to_string(), instance, ..finding });
     }
     Ok(findings)
@@ -278,7 +282,8 @@ fn is_new(view: &View, check: &Row<Check>, now: Timestamp) -> bool {
 
 /// For the checks whose registration is in the history: whether they have been critical ever since.
 fn always_critical(view: &View, tenant: Tenant) -> Held<BTreeMap<(Folded, Folded), bool>> {
-    let (mut has_passed, mut found) = (BTreeSet::new(), BTreeMap::new());
+    let mut has_passed = BTreeSet::new();
+    let mut found = BTreeMap::new();
     for change in view.changes_of(&Subject::Registry(tenant), Index(0))? {
         let Some(Version::Check(check)) = &change.after else { continue };
         let key = (check.node.fold(), check.id.fold());

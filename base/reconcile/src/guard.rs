@@ -175,7 +175,8 @@ impl Guard {
         owned: usize,
         read: Read<'_>,
     ) {
-        let (mut new, holds) = (Vec::new(), view.state().holds());
+        let mut new = Vec::new();
+        let holds = view.state().holds();
         for key in missing.keys() {
             let loss = |decision| Loss { read: read.number, at: read.now, decision };
             if moved.contains(key) || read.is_withdrawal {
@@ -187,7 +188,8 @@ impl Guard {
             }
         }
         let earlier = self.lost.iter().filter(|(_, loss)| loss.counts(read.now));
-        let (mut lost, mut total) = (new.len(), owned);
+        let mut lost = new.len();
+        let mut total = owned;
         for (key, _) in earlier {
             lost += 1;
             total += usize::from(view.state().instance(key).is_none());

@@ -182,7 +182,8 @@ impl<'v, 'w> Comparison<'v, 'w> {
             !is_writable || (row.owner == *self.owner && row.address == wanted.address)
         };
         if !existing.is_some_and(|row| is_up_to_date(row)) {
-            let (name, address) = (wanted.name.clone(), wanted.address.clone());
+            let name = wanted.name.clone();
+            let address = wanted.address.clone();
             self.difference.writes.push(Command::PutNode(Node {
                 name,
                 address,

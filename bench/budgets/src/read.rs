@@ -51,7 +51,8 @@ fn run(instances: usize, changes: bool) -> Result<usize> {
     for _ in 0..10 {
         client.read(&runtime)?;
     }
-    let (mut least, mut failure) = (usize::MAX, None);
+    let mut least = usize::MAX;
+    let mut failure = None;
     // One by one, so that the change itself is not counted.
     for round in 0..ROUNDS {
         if changes {
@@ -86,7 +87,8 @@ impl Client {
         runtime.block_on(async {
             self.buffer.clear();
             self.stream.write_all(REQUEST).await?;
-            let (mut whole, mut body) = (usize::MAX, 0);
+            let mut whole = usize::MAX;
+            let mut body = 0;
             while self.buffer.len() < whole {
                 ensure!(
                     self.stream.read_buf(&mut self.buffer).await? > 0,
@@ -94,7 +96,8 @@ impl Client {
                 );
                 if whole == usize::MAX {
                     let Some((head, length)) = lengths(&self.buffer)? else { continue };
-                    (whole, body) = (head + length, length);
+                    whole = head + length;
+                    body = length;
                 }
             }
             ensure!(self.buffer.starts_with(b"HTTP/1.1 200"), "the request was rejected");

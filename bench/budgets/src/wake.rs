@@ -30,7 +30,8 @@ pub fn run() -> Result<usize> {
     };
     let waiting: Vec<Subscription> = (0..WAITERS).map(subscribe).collect();
     let mut context = Context::from_waker(Waker::noop());
-    let (mut woken, mut ran) = (0, 0);
+    let mut woken = 0;
+    let mut ran = 0;
     crate::measured(|| {
         for (round, touched) in touched.iter().enumerate() {
             let mut changed = pin!(waiting[round].changed());

@@ -25,7 +25,9 @@ pub struct Fleet {
 
 /// Starts a member with these arguments.
 pub fn member(name: &str, arguments: &[&str]) -> Result<(Server, Command)> {
-    let (directory, http, dns) = (private_directory()?, free_port()?, free_port()?);
+    let directory = private_directory()?;
+    let http = free_port()?;
+    let dns = free_port()?;
     let mut command = program()?;
     command
         .args(["agent", "-bind=127.0.0.1", "-node", name])
@@ -44,7 +46,8 @@ fn is_alive(at: &Server, node: &str) -> Result<bool> {
 impl Fleet {
     /// Starts the server, then the agents with these arguments, and waits until the catalog has all.
     pub fn start(agents: usize, arguments: &[&str]) -> Result<Fleet> {
-        let (gossip, port) = (free_port()?.to_string(), free_port()?.to_string());
+        let gossip = free_port()?.to_string();
+        let port = free_port()?.to_string();
         let of_server = ["-server", "-bootstrap", "-serf-lan-port", &gossip, "-server-port", &port];
         let (mut server, command) = member("server", &of_server)?;
         server.wait(|server| is_alive(server, "server"))?;
@@ -83,7 +86,8 @@ pub fn ask(at: &Server, question: &[u8]) -> Result<Vec<u8>> {
 pub fn until_all_have(all: &[Server], number: u16) -> Result<()> {
     let question = queries::question(1, &["web", "service", "consul"].map(String::from), A);
     let [high, low] = number.to_be_bytes();
-    let (data, began) = ([0, 4, 10, 1, high, low], Instant::now());
+    let data = [0, 4, 10, 1, high, low];
+    let began = Instant::now();
     for one in all {
         while !ask(one, &question)?.windows(data.len()).any(|part| part == data) {
             ensure!(began.elapsed() < LIMIT, "10.1.{high}.{low} did not arrive:\n{}", one.log()?);

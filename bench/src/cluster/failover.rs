@@ -33,7 +33,8 @@ pub fn run() -> Result<()> {
     })?;
     // DNS of a new server needs a leader until it has noticed that the catalog is whole.
     std::thread::sleep(Duration::from_secs(1));
-    let (mut gaps, reads) = (Vec::new(), AtomicU64::new(0));
+    let mut gaps = Vec::new();
+    let reads = AtomicU64::new(0);
     for kill in 0..KILLS {
         let leader = ours.leader()?;
         gaps.push(kill_one(ours, leader, kill, &reads).with_context(|| format!("kill {kill}"))?);
@@ -82,7 +83,8 @@ fn kill_one(ours: &mut Members, leader: usize, kill: usize, reads: &AtomicU64) -
 
 /// Reads from a server by HTTP and DNS until `over`. Any failure is an error.
 fn read_until((http, dns): (u16, u16), over: &AtomicBool, reads: &AtomicU64) -> Result<()> {
-    let (mut connection, mut socket) = (Connection::open(http)?, UdpClient::open(dns)?);
+    let mut connection = Connection::open(http)?;
+    let mut socket = UdpClient::open(dns)?;
     let labels = ["consul", "service", "consul"].map(str::to_owned);
     let query = question(1, &labels, 1);
     while !over.load(Ordering::Relaxed) {

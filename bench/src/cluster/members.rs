@@ -60,9 +60,10 @@ impl Members {
             .collect();
         let mut all = Vec::new();
         for (number, peer) in peers.iter().enumerate() {
-            let (directory, http) = (private_directory()?, free_port()?);
-            let (client, peer_url) =
-                (format!("http://127.0.0.1:{http}"), format!("http://127.0.0.1:{peer}"));
+            let directory = private_directory()?;
+            let http = free_port()?;
+            let client = format!("http://127.0.0.1:{http}");
+            let peer_url = format!("http://127.0.0.1:{peer}");
             let mut command = Command::new(found_in_sbin("etcd"));
             command.envs(settings.iter().copied());
             command
@@ -111,8 +112,10 @@ impl Members {
 
 impl Member {
     fn rutter(number: usize, gossip_port: u16, others: &[u16]) -> Result<Member> {
-        let (directory, http, dns, peer) =
-            (private_directory()?, free_port()?, free_port()?, free_port()?);
+        let directory = private_directory()?;
+        let http = free_port()?;
+        let dns = free_port()?;
+        let peer = free_port()?;
         let mut command = program()?;
         command
             .args(["agent", "-server", "-bootstrap-expect=3", "-bind=127.0.0.1"])

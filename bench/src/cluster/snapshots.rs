@@ -68,7 +68,8 @@ fn transaction(node: u64) -> String {
         r#"[{{"Node":{{"Verb":"set","Node":{{"Node":"node-{node}","Address":"{address}"}}}}}}"#
     );
     for number in node * ON_NODE..(node + 1) * ON_NODE {
-        let (service, port) = (number % 10_000, 20_000 + number % ON_NODE);
+        let service = number % 10_000;
+        let port = 20_000 + number % ON_NODE;
         body += &format!(
             r#",{{"Service":{{"Verb":"set","Node":"node-{node}","Service":{{"ID":"web-{number}","Service":"web-{service}","Tags":["v1"],"Port":{port}}}}}}}"#
         );
@@ -93,14 +94,16 @@ fn join(members: &mut Members) -> Result<()> {
 
 /// Runs an action while a client writes, and prints how long both took.
 fn while_writing(what: &str, port: u16, action: impl FnOnce() -> Result<()>) -> Result<()> {
-    let (over, began) = (AtomicBool::new(false), Instant::now());
+    let over = AtomicBool::new(false);
+    let began = Instant::now();
     let (done, written) = std::thread::scope(|scope| {
         let writer = scope.spawn(|| write(port, &over));
         let done = action().map(|()| began.elapsed().as_secs_f64());
         over.store(true, Relaxed);
         (done, writer.join().expect("the writer does not panic"))
     });
-    let (seconds, (mut latencies, failed)) = (done?, written?);
+    let seconds = done?;
+    let (mut latencies, failed) = written?;
     latencies.sort();
     let at = |percent: usize| latencies[(latencies.len() - 1) * percent / 100].as_secs_f64() * 1e3;
     println!(
@@ -115,8 +118,10 @@ fn while_writing(what: &str, port: u16, action: impl FnOnce() -> Result<()>) -> 
 
 /// Returns the latency of each write that was due before the end, and the number of those that failed.
 fn write(port: u16, over: &AtomicBool) -> Result<(Vec<Duration>, usize)> {
-    let (mut connection, mut due) = (Connection::open(port)?, Instant::now());
-    let (mut latencies, mut failed) = (Vec::new(), 0);
+    let mut connection = Connection::open(port)?;
+    let mut due = Instant::now();
+    let mut latencies = Vec::new();
+    let mut failed = 0;
     loop {
         failed += usize::from(connection.put("/v1/kv/written", b"1").is_err());
         latencies.push(due.elapsed());

@@ -17,7 +17,8 @@ const LARGE: u64 = 10_000;
 pub fn small() -> Result<()> {
     println!("  {SMALL} clients of the protocol");
     let mut servers = Servers::start(System::Rutter, SMALL)?;
-    let (alone, agents) = (idle_seconds(&servers, 1)?, bare::Agents::start(&servers, SMALL)?);
+    let alone = idle_seconds(&servers, 1)?;
+    let agents = bare::Agents::start(&servers, SMALL)?;
     agents.versions.until_all_have(servers.change()?)?;
     costs(&mut servers, &agents.versions, alone.median).map(drop)
 }
@@ -25,12 +26,15 @@ pub fn small() -> Result<()> {
 pub fn large() -> Result<()> {
     println!("  {LARGE} clients of the protocol, {} instances", LARGE * servers::PER_NODE);
     let mut servers = Servers::start(System::Rutter, LARGE)?;
-    let (without, alone) = (unheld_writes(&servers, 0, 0.0)?, idle_seconds(&servers, 1)?);
+    let without = unheld_writes(&servers, 0, 0.0)?;
+    let alone = idle_seconds(&servers, 1)?;
     println!("    a server's memory without agents, MB: {}", servers.memory()?.show(0));
-    let (term, began) = (servers.term()?, Instant::now());
+    let term = servers.term()?;
+    let began = Instant::now();
     let agents = bare::Agents::start(&servers, LARGE)?;
     agents.versions.until_all_have(servers.change()?)?;
-    let (seconds, elections) = (began.elapsed().as_secs_f64(), servers.term()? - term);
+    let seconds = began.elapsed().as_secs_f64();
+    let elections = servers.term()? - term;
     println!("    all start at once: current after {seconds:.1} s, with {elections} elections");
     let idle = costs(&mut servers, &agents.versions, alone.median)?;
     let with = unheld_writes(&servers, 1, idle)?;
@@ -46,9 +50,11 @@ pub fn large() -> Result<()> {
     println!("    agents of each server 50 s after its return: {:?}", servers.agents()?);
     servers.kill_all();
     servers.start_again()?;
-    let (term, began) = (servers.term()?, Instant::now());
+    let term = servers.term()?;
+    let began = Instant::now();
     agents.versions.until_all_have(servers.change()?)?;
-    let (seconds, elections) = (began.elapsed().as_secs_f64(), servers.term()? - term);
+    let seconds = began.elapsed().as_secs_f64();
+    let elections = servers.term()? - term;
     println!(
         "    all servers restart: current {seconds:.1} s after the first leader, with {elections} further elections"
     );
@@ -59,7 +65,8 @@ pub fn large() -> Result<()> {
 fn unheld_writes(servers: &Servers, round: u64, idle: f64) -> Result<Spread> {
     let turn = |turn: u64| {
         let write = move |number: u64, out: &mut Vec<u8>| {
-            let (id, version) = (number % 1000, format!("{round}-{turn}-{number}"));
+            let id = number % 1000;
+            let version = format!("{round}-{turn}-{number}");
             let body = format!(
                 r#"{{"Node":"other-{id}","Address":"10.200.0.1","Service":{{"Service":"other-{id}","Meta":{{"v":"{version}"}}}}}}"#
             );

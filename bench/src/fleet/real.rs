@@ -32,7 +32,8 @@ impl Agents {
                     get(port, &format!("/v1/health/service/{service}?stale&cached"))
                 })?;
             }
-            let (versions, has_ended) = (agents.versions.clone(), Arc::clone(&agents.has_ended));
+            let versions = agents.versions.clone();
+            let has_ended = Arc::clone(&agents.has_ended);
             std::thread::spawn(move || {
                 let mut index = 0;
                 while !has_ended.load(Relaxed) {

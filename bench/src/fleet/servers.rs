@@ -87,7 +87,8 @@ impl System {
                 Command::new(std::env::var_os("CONSUL_BIN").context("CONSUL_BIN names no binary")?)
             }
         };
-        let (directory, http) = (private_directory()?, free_port()?);
+        let directory = private_directory()?;
+        let http = free_port()?;
         let settings = format!(
             r#"disable_update_check = true
             performance {{ raft_multiplier = 1 }}
@@ -106,7 +107,8 @@ impl System {
 }
 
 fn registration(node: u64, service: &str, port: u64) -> String {
-    let (id, address) = (node_id(node), format!("10.0.{}.{}", node / 250, node % 250 + 1));
+    let id = node_id(node);
+    let address = format!("10.0.{}.{}", node / 250, node % 250 + 1);
     format!(
         r#"{{"Node":"host-{node}","ID":"{id}","Address":"{address}","Service":{{"Service":"{service}","Port":{port},"Tags":["v1"]}},
         "Check":{{"CheckID":"service:{service}","Name":"up","ServiceID":"{service}","Status":"passing"}}}}"#
@@ -201,7 +203,8 @@ impl Servers {
     /// Writes the next version of `web`, and returns it.
     pub fn change(&mut self) -> Result<u32> {
         self.version += 1;
-        let (body, port) = (registration(0, "web", self.version.into()), self.ports()[0]);
+        let body = registration(0, "web", self.version.into());
+        let port = self.ports()[0];
         until("a write", || Connection::open(port)?.put("/v1/catalog/register", body.as_bytes()))?;
         Ok(self.version)
     }

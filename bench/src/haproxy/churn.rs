@@ -64,7 +64,8 @@ pub fn under_load() -> Result<()> {
     let router = Router::start("maxconn = 4000")?;
     router.fill(1, &ports[..INSTANCES])?;
     router.settle()?;
-    let (reloads, cpu) = (router.reloads()?, measure::cpu_seconds(router.server.pid())?);
+    let reloads = router.reloads()?;
+    let cpu = measure::cpu_seconds(router.server.pid())?;
     let wrk = Command::new("wrk")
         .args(["--threads=1", "--timeout=10s"])
         .arg(format!("--connections={CLIENTS}"))
@@ -73,10 +74,12 @@ pub fn under_load() -> Result<()> {
         .stdout(Stdio::piped())
         .spawn()
         .context("start wrk")?;
-    let (began, mut catalog) = (Instant::now(), Connection::open(router.server.http_port)?);
+    let began = Instant::now();
+    let mut catalog = Connection::open(router.server.http_port)?;
     for change in 0..CHANGES {
         // Each instance alternates between two ports.
-        let (slot, turn) = (change % INSTANCES, change / INSTANCES);
+        let slot = change % INSTANCES;
+        let turn = change / INSTANCES;
         router.register(&mut catalog, 0, slot, ports[slot + INSTANCES * ((turn + 1) % 2)])?;
         if change % (CHANGES / NEW_APPS) == 0 {
             router.register(
@@ -90,8 +93,8 @@ pub fn under_load() -> Result<()> {
         std::thread::sleep(due.saturating_sub(began.elapsed()));
     }
     let output = String::from_utf8(wrk.wait_with_output()?.stdout)?;
-    let (reloads, cpu) =
-        (router.reloads()? - reloads, measure::cpu_seconds(router.server.pid())? - cpu);
+    let reloads = router.reloads()? - reloads;
+    let cpu = measure::cpu_seconds(router.server.pid())? - cpu;
     println!(
         "  {CLIENTS} connections, {CHANGES} changed instances, {NEW_APPS} new apps, {SECONDS} s"
     );

@@ -26,10 +26,13 @@ const CERTIFICATE: &str = concat!(
 pub fn run() -> Result<()> {
     let body = apps()?;
     println!("  {APPS} apps with {TASKS} tasks each, a response of {} KB", body.len() / 1000);
-    let (marathon, directory) = (serve(body)?, private_directory()?);
+    let marathon = serve(body)?;
+    let directory = private_directory()?;
     let (directory, file) = (directory.path(), directory.path().join("haproxy.cfg"));
     std::fs::write(directory.join("cert.pem"), CERTIFICATE)?;
-    let (mut written, mut unchanged, mut validated) = (Vec::new(), Vec::new(), Vec::new());
+    let mut written = Vec::new();
+    let mut unchanged = Vec::new();
+    let mut validated = Vec::new();
     for _ in 0..ROUNDS {
         std::fs::write(&file, "")?;
         written.push(once(marathon, directory, &["--skip-validation"])?);

@@ -52,7 +52,8 @@ impl Router {
     pub fn fill(&self, apps: usize, ports: &[u16]) -> Result<()> {
         let count = apps * ports.len();
         load::fill(self.server.http_port, count as u64, |number| {
-            let (app, slot) = (number as usize / ports.len(), number as usize % ports.len());
+            let app = number as usize / ports.len();
+            let slot = number as usize % ports.len();
             self.registration(app, slot, ports[slot])
         })
     }
@@ -64,7 +65,8 @@ impl Router {
 
     /// Waits until HAProxy matches the catalog.
     pub fn settle(&self) -> Result<()> {
-        let (mut connection, began) = (Connection::open(self.server.http_port)?, Instant::now());
+        let mut connection = Connection::open(self.server.http_port)?;
+        let began = Instant::now();
         loop {
             let (status, body) = connection.get("/v1/rutter/sinks")?;
             let state = String::from_utf8(body)?;

@@ -43,7 +43,8 @@ pub fn run(endpoint: &Endpoint) -> Result<()> {
     })?;
     // A table that has this one has all before it.
     register(front(VIPS), ENDPOINTS, endpoint.address)?;
-    let (mut nodes, mut programmed) = (Vec::new(), Vec::new());
+    let mut nodes = Vec::new();
+    let mut programmed = Vec::new();
     for number in 0..NODES {
         let node = Node::start(number)?;
         node.until(|| Ok(exchange(front(VIPS)).is_ok() && node.applied()?.0 > 0.0))?;
@@ -92,7 +93,8 @@ fn events(nodes: &[Node], endpoint: &Endpoint) -> Result<()> {
 
 impl Node {
     fn start(number: u8) -> Result<Self> {
-        let (namespace, address) = (Namespace::new()?, format!("10.9.0.{}", 2 + number));
+        let namespace = Namespace::new()?;
+        let address = format!("10.9.0.{}", 2 + number);
         let peer = format!("peer name eth0 netns {}", namespace.path());
         ip(&format!("link add name node{number} up master bridge0 type veth {peer}"))?;
         let agent = namespace.within(|| {

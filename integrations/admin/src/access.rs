@@ -50,7 +50,8 @@ pub fn audit(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let entries = entries
         .filter(|(_, it)| is("accessor", &it.author.actor) && is("request", &it.author.request));
     let shapes = entries.take(limit).map(|(index, entry)| {
-        let (author, rows) = (&entry.author, entry.changed());
+        let author = &entry.author;
+        let rows = entry.changed();
         let time = Timestamp::from_millisecond(entry.time.0.cast_signed());
         json!({
             "Index": index.0,

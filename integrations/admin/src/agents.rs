@@ -62,7 +62,8 @@ pub async fn set_rules(mut call: Call) -> Result<Answer, Problem> {
 /// `PUT shut-out/:node`.
 pub async fn shut_out(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
-    let (node, (view, _)) = (call.required_name("node")?, current(&call).await?);
+    let node = call.required_name("node")?;
+    let (view, _) = current(&call).await?;
     let objects = view.acl(TENANT);
     if members::servers(&call.context)
         .iter()
@@ -100,7 +101,8 @@ pub async fn shut_out(call: Call) -> Result<Answer, Problem> {
 /// `DELETE shut-out/:node`: the name is free for any machine, and its former certificates stay invalid.
 pub async fn admit(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
-    let (node, (view, _)) = (call.required_name("node")?, current(&call).await?);
+    let node = call.required_name("node")?;
+    let (view, _) = current(&call).await?;
     let objects = view.acl(TENANT);
     let known = objects
         .exclusion(&node)
@@ -132,8 +134,8 @@ async fn current(call: &Call) -> Result<(Arc<View>, AgentRules), Problem> {
 
 /// The agents that would lose something by a change of the rules, and the nodes of which that is not known.
 async fn affected(call: &Call, view: &View, old: AgentRules, new: AgentRules) -> Vec<Condition> {
-    let (ends_trust, needs_tokens) =
-        (old.are_trusted && !new.are_trusted, new.need_tokens && !old.need_tokens);
+    let ends_trust = old.are_trusted && !new.are_trusted;
+    let needs_tokens = new.need_tokens && !old.need_tokens;
     let Some(membership) =
         call.membership().filter(|_| (ends_trust || needs_tokens) && view.acl_settings().is_some())
     else {

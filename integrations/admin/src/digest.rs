@@ -26,7 +26,8 @@ pub fn digest(input: &ReadInput) -> Result<ReadOutput, Stop> {
         )
         .into());
     }
-    let (index, digest) = (input.view.index().0, format!("{:032x}", input.view.digest()));
+    let index = input.view.index().0;
+    let digest = format!("{:032x}", input.view.digest());
     let watches = vec![Watch::Nodes(input.tenant())];
     Ok(ReadOutput { watches, ..of_view(input, &DigestShape { index, digest }) })
 }

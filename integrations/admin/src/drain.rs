@@ -210,7 +210,8 @@ async fn uses_of(call: &Call, view: &View, row: &Row<Instance>) -> Vec<Use> {
     let check = view.draining(Tenant::DEFAULT, row);
     let mut uses: Vec<Use> = dns_use(call, view, row, check).into_iter().collect();
     for all in &call.context.subscribers {
-        let (by, clients) = (all.protocol().to_owned(), all.using(&key));
+        let by = all.protocol().to_owned();
+        let clients = all.using(&key);
         let text = format!(
             "subscriptions by {by} that have {}: {}{}",
             row.id,

@@ -108,7 +108,8 @@ fn of_rows(interest: &Interest) -> Vec<Scope> {
 }
 
 fn of_history(call: &Call) -> Vec<Scope> {
-    let (query, name) = (&call.query, call.name());
+    let query = &call.query;
+    let name = call.name();
     match (query.given("service"), query.given("node"), query.first("prefix")) {
         (Some(service), ..) => of_service(service),
         (_, Some(node), _) => of_node(node),

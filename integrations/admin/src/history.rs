@@ -88,7 +88,9 @@ pub fn history(input: &ReadInput) -> Result<ReadOutput, Stop> {
     };
     let limit = input.call.query.given("limit").map_or(Ok(DEFAULT_CHANGES), str::parse);
     let limit = limit.map_err(|_| Problem::bad("Invalid limit: it must be a whole number"))?;
-    let (mut rows, mut last, mut more) = (Vec::new(), None, false);
+    let mut rows = Vec::new();
+    let mut last = None;
+    let mut more = false;
     for change in input.view.changes_of(&subject, since)? {
         let index = change.index;
         let Some(shape) = shape(input, &subject, change) else { continue };
@@ -168,7 +170,8 @@ fn fields_of(version: Option<&Version>) -> Fields {
 /// A change as the caller may see it; `None` if that is nothing.
 fn shape(input: &ReadInput, subject: &Subject, change: Change) -> Option<ChangeShape> {
     let readable = |version: Option<Version>| version.filter(|it| may_read(input, subject, it));
-    let (before, after) = (readable(change.before), readable(change.after));
+    let before = readable(change.before);
+    let after = readable(change.after);
     let (action, version) = match (&before, &after) {
         (None, None) => return None,
         (None, Some(after)) => ("created", after),

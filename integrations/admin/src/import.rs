@@ -52,7 +52,9 @@ pub fn record(input: &ReadInput) -> Result<ReadOutput, Stop> {
 /// `GET managed`: the rows of the catalog that agents, sources, the leader or another API maintain.
 pub fn managed(input: &ReadInput) -> Result<ReadOutput, Stop> {
     Problem::unless(input.auth.acl_write(), "acl:write", "")?;
-    let (view, tenant, unmanaged) = (input.view, input.tenant(), [Owner::http(), Owner::nobody()]);
+    let view = input.view;
+    let tenant = input.tenant();
+    let unmanaged = [Owner::http(), Owner::nobody()];
     let is_managed = |owner: &Owner| !unmanaged.contains(owner);
     let nodes = view.nodes(tenant)?.value.into_iter().filter(|row| is_managed(&row.owner));
     let instances = view.services(tenant)?.value.into_iter().filter(|row| is_managed(&row.owner));

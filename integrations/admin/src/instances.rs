@@ -79,13 +79,15 @@ impl Withheld {
 
 /// Returns the instances of `service`, of `node`, or of both; `tag` and `passing` are those of the explained query.
 pub fn instances(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let (query, tenant) = (&input.call.query, input.tenant());
+    let query = &input.call.query;
+    let tenant = input.tenant();
     // Without a server, a client agent returns what it can from the rows that it holds.
     if input.call.here().reader.contact().0 {
         input.view.require(Interest::Registry(tenant))?;
         input.view.require(Interest::History)?;
     }
-    let (on, id) = (query.given("node"), query.given("id").map(Folded::new));
+    let on = query.given("node");
+    let id = query.given("id").map(Folded::new);
     let (services, node) = match (query.given("service"), on) {
         (Some(name), _) => {
             Problem::unless(input.auth.service_read(name), "service:read", name)?;
@@ -105,7 +107,9 @@ pub fn instances(input: &ReadInput) -> Result<ReadOutput, Stop> {
     }
     all.retain(|(offer, _)| id.as_ref().is_none_or(|id| offer.instance.id.fold() == *id));
     all.sort_by_key(|(_, withheld)| withheld.is_none());
-    let (count, mut rows, mut bytes) = (all.len(), Vec::new(), 0);
+    let count = all.len();
+    let mut rows = Vec::new();
+    let mut bytes = 0;
     for (offer, withheld) in all {
         let details = if id.is_some() { details(input, &offer) } else { Value::Null };
         let row = to_raw_value(&RowShape { details, ..row(input, &offer, withheld) });
@@ -125,8 +129,10 @@ fn judged<'v>(
     key: &ServiceKey,
     on: Option<&str>,
 ) -> Result<Vec<(Offer<'v>, Option<Withheld>)>, Stop> {
-    let (view, query) = (input.view, &input.call.query);
-    let (tag, passing) = (query.given("tag"), params::passing(query)?);
+    let view = input.view;
+    let query = &input.call.query;
+    let tag = query.given("tag");
+    let passing = params::passing(query)?;
     let mut offers = match on {
         Some(node) => view.service_on(key, &NodeName::new(node))?,
         None => view.service(key)?,
@@ -185,7 +191,8 @@ fn node(input: &ReadInput, key: &NodeKey) -> Result<Value, Stop> {
     let Some(row) = input.view.node(key)?.value else { return Ok(Value::Null) };
     let (checks, more) = checks(input.view.node_checks(key).map(|it| &**it));
     let mut node = json!(NodeShape(row, datacenter(input)));
-    (node["Checks"], node["MoreChecks"]) = (checks.into(), more.into());
+    node["Checks"] = checks.into();
+    node["MoreChecks"] = more.into();
     Ok(node)
 }
 

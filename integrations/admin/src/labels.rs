@@ -58,7 +58,9 @@ impl Labels<'_> {
 
 /// With `word`, returns the folded names that match; otherwise the labels of each `name`.
 pub fn labels(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let (view, query, tenant) = (input.view, &input.call.query, input.tenant());
+    let view = input.view;
+    let query = &input.call.query;
+    let tenant = input.tenant();
     let of = match &input.call.rest[..] {
         b"services" => of_service,
         b"nodes" => of_node,

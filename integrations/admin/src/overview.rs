@@ -45,8 +45,8 @@ pub async fn overview(mut call: Call) -> Result<Answer, Problem> {
         _ => return Err(Problem::Absent("there are overviews of services and nodes".to_owned())),
     };
     reject_if(call.context.settings.blocks_any(&[data]))?;
-    let (since, follows) =
-        (Index(params::index_and_wait(&call.query)?.0), call.query.has("follow"));
+    let since = Index(params::index_and_wait(&call.query)?.0);
+    let follows = call.query.has("follow");
     let gzip = !follows && accepts_gzip(&call.request.head.headers);
     let reader = call.access()?.reader;
     if !reader.is_complete() {
@@ -119,7 +119,8 @@ impl PieceSource for Lines {
 
 /// Waits for the first second that begins after a change, or for a heartbeat.
 async fn next_change(call: &Call, request: &Request) {
-    let (reader, since) = (&call.here().reader, request.since);
+    let reader = &call.here().reader;
+    let since = request.since;
     let registry = Subject::Registry(request.rights.tenant());
     let has_changed = || {
         let view = reader.view();
@@ -142,7 +143,9 @@ fn make(
     request: &Request,
     (has_leader, age): (bool, Duration),
 ) -> Result<ReadOutput, Stop> {
-    let (rights, since, tenant) = (&request.rights, request.since, request.rights.tenant());
+    let rights = &request.rights;
+    let since = request.since;
+    let tenant = request.rights.tenant();
     view.require(Interest::Registry(tenant))?;
     // Without a server, a client agent cannot obtain the history.
     let is_whole = since.0 == 0 || !has_leader && view.require(Interest::History).is_err() || {
@@ -183,8 +186,9 @@ fn make(
 /// The names of the rows that may have changed.
 fn changed(view: &View, request: &Request) -> Held<BTreeSet<Folded>> {
     let tenant = request.rights.tenant();
-    let (mut services, mut nodes, mut whole_nodes) =
-        (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let mut services = BTreeSet::new();
+    let mut nodes = BTreeSet::new();
+    let mut whole_nodes = BTreeSet::new();
     for change in view.changes_of(&Subject::Registry(tenant), request.since)? {
         for version in change.before.iter().chain(&change.after) {
             let node = match version {

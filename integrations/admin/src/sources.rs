@@ -169,7 +169,8 @@ pub(super) fn findings(call: &Call) -> Vec<Finding> {
         .sources
         .as_ref()
         .filter(|_| call.site.is_none() && call.must_read_agent().is_ok());
-    let (mut findings, node) = (Vec::new(), call.context.identity.node_name.as_str());
+    let mut findings = Vec::new();
+    let node = call.context.identity.node_name.as_str();
     for report in sources.map(|sources| sources.reports()).unwrap_or_default() {
         let finding = |text: String| Finding {
             node: node.to_owned(),

@@ -45,7 +45,8 @@ const MAX_COPIED: usize = 8 << 10;
 
 /// Begins the stream. Until its first event, errors are ordinary responses.
 pub async fn stream(mut call: Call) -> Result<Answer, Problem> {
-    let (seen, interval) = (seen(&call)?, interval(&call.query)?);
+    let seen = seen(&call)?;
+    let interval = interval(&call.query)?;
     let read = redirect(&mut call)?;
     let end = begin(&mut call).await;
     let (follower, found) = Watcher::start(Box::new(call), read, seen).await?;
@@ -132,7 +133,8 @@ fn redirect(call: &mut Call) -> Result<&'static Read, Problem> {
     call.query = Query::parse(&query).ok_or_else(malformed)?;
     call.request.head.uri = format!("{path}?{query}").parse().map_err(|_| malformed())?;
     call.hints.lists |= call.query.has("recurse");
-    (call.endpoint, call.class) = (endpoint, endpoint.class);
+    call.endpoint = endpoint;
+    call.class = endpoint.class;
     Ok(read)
 }
 
@@ -190,7 +192,8 @@ impl Events {
     }
 
     async fn wait(&mut self) -> Option<Bytes> {
-        let (follower, earliest) = (&mut self.follower, self.earliest);
+        let follower = &mut self.follower;
+        let earliest = self.earliest;
         let next = async {
             let now = Instant::now();
             if now < earliest {

@@ -139,7 +139,9 @@ impl Tally<'_, '_> {
 
 /// Returns the points after the index `since`; without it, those of the whole window.
 pub fn trend(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let (view, query, tenant) = (input.view, &input.call.query, input.tenant());
+    let view = input.view;
+    let query = &input.call.query;
+    let tenant = input.tenant();
     let name = query.given("service").ok_or_else(|| Problem::bad("Missing service"))?;
     Problem::unless(input.auth.service_read(name), "service:read", name)?;
     let since = query.given("since").map_or(Ok(0), str::parse);

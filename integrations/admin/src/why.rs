@@ -97,7 +97,8 @@ struct Explainer<'s, 'c> {
 
 impl Explainer<'_, '_> {
     fn service(&self, query: &ServiceQuery) -> Result<Explanation, Stop> {
-        let (input, tenant) = (self.input, self.input.tenant());
+        let input = self.input;
+        let tenant = self.input.tenant();
         let key = ServiceKey::new(tenant, &ServiceName::new(query.service.as_str()));
         let ServiceOutcome { judged, protocols } = self.judged(&key, query)?;
         let mut answer = Explanation::new("service", &query.service, input);
@@ -165,7 +166,8 @@ impl Explainer<'_, '_> {
 
     /// Determines for each instance whether DNS and HTTP serve it.
     fn judged(&self, key: &ServiceKey, query: &ServiceQuery) -> Result<ServiceOutcome<'_>, Stop> {
-        let (input, tenant) = (self.input, self.input.tenant());
+        let input = self.input;
+        let tenant = self.input.tenant();
         let mut dns = self.options.includes(Protocol::Dns).then(|| self.query_dns(query));
         let elsewhere = matches!(&dns, Some((_, Some(answer)))
             if answer.absence == Some(Absence::NoSuchDatacenter));
@@ -246,7 +248,8 @@ impl Explainer<'_, '_> {
     }
 
     fn node(&self, node: &str, name: Option<&str>) -> Result<Explanation, Stop> {
-        let (input, tenant) = (self.input, self.input.tenant());
+        let input = self.input;
+        let tenant = self.input.tenant();
         let mut answer = Explanation::new("node", node, input);
         answer.node = node.to_owned();
         answer.tag = self.options.tag.clone().unwrap_or_default();
@@ -272,7 +275,8 @@ impl Explainer<'_, '_> {
             return Ok(answer);
         }
         answer.registered = Some(TraceShape::of(input, row.created));
-        (answer.owner, answer.address) = (row.owner.to_string(), row.address.to_string());
+        answer.owner = row.owner.to_string();
+        answer.address = row.address.to_string();
         let checks = input.view.node_checks(&key).take(types::MAX_CHECKS);
         answer.checks = checks.map(|check| types::CheckShape::of(check)).collect();
         // Names that differ only in case are the same service.
@@ -286,7 +290,8 @@ impl Explainer<'_, '_> {
         answer.more_services = services.len().saturating_sub(MAX_SERVICES);
         let mut judged = Vec::new();
         for (key, service) in services.into_iter().take(MAX_SERVICES) {
-            let (service, tag) = (service.to_string(), self.options.tag.clone());
+            let service = service.to_string();
+            let tag = self.options.tag.clone();
             let query = ServiceQuery { service, tag, node: Some(node.to_owned()), name: None };
             judged.extend(self.judged(&key, &query)?.judged);
         }
@@ -319,11 +324,13 @@ impl Explainer<'_, '_> {
         listed: Vec<(NodeName, InstanceId, Causes)>,
         preferred_zone: Option<&Text>,
     ) -> Result<Vec<JudgedInstance<'_>>, Stop> {
-        let (view, tenant) = (self.input.view, self.input.tenant());
+        let view = self.input.view;
+        let tenant = self.input.tenant();
         let mut judged = Vec::new();
         for (node, id, causes) in listed {
             let key = NodeKey::new(tenant, &node);
-            let (node, instance) = (view.node(&key)?.value, view.instance(&key.instance(&id))?);
+            let node = view.node(&key)?.value;
+            let instance = view.instance(&key.instance(&id))?;
             // Either may have been removed since the response was made.
             let Some((node, instance)) = node.zip(instance) else { continue };
             let offer = Offer { node, instance };

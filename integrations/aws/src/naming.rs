@@ -135,7 +135,8 @@ impl Scheme for Namespaces {
             "" => Folded::new(&names.namespace),
             _ => Folded::new(&format!("{below}.{}", names.namespace)),
         };
-        let (owner, target) = (key(&names.owner()), key(&names.target()));
+        let owner = key(&names.owner());
+        let target = key(&names.target());
         rows.put_if(owner.clone(), |input| Member::of(input.view, instance, names)?.host(input));
         rows.put_if(owner, |input| Member::of(input.view, instance, names)?.service(input));
         rows.put_if(target, |input| Member::of(input.view, instance, names)?.target(input));
@@ -148,7 +149,8 @@ impl Scheme for Namespaces {
     fn ttl(&self, view: &View, key: &Folded) -> Ttl {
         let Some((service, is_own)) = deciding(view, key) else { return 0.into() };
         let of = |kind| service.dns.as_ref().and_then(|dns| dns.ttl(kind)).unwrap_or(0);
-        let (srv, alias) = (of(RecordType::Srv), of(RecordType::Cname));
+        let srv = of(RecordType::Srv);
+        let alias = of(RecordType::Cname);
         match is_own {
             true => Ttl { v4: of(RecordType::A), v6: of(RecordType::Aaaa), srv, alias },
             false => srv.into(),
@@ -255,7 +257,8 @@ impl<'v> Member<'v> {
             return None;
         }
         let any = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
-        let (mut addresses, mut name) = (Vec::new(), None);
+        let mut addresses = Vec::new();
+        let mut name = None;
         for Record { kind, data, .. } in &self.records {
             match *data {
                 RecordData::Address(ip) => addresses.push(ip),

@@ -60,7 +60,8 @@ impl CloudMapHealth {
         let mut was_probing = false;
         loop {
             let watched = watches(&reader.view());
-            let (subscription, results) = (reader.subscribe(&watched), self.prober.changed());
+            let subscription = reader.subscribe(&watched);
+            let results = self.prober.changed();
             let view = reader.view();
             if watches(&view) != watched {
                 continue;
@@ -94,7 +95,8 @@ impl CloudMapHealth {
         let changed = targets.iter().filter_map(|Target { namespace, id, check }| {
             let (status, output) =
                 self.prober.result(&owner, check).filter(|(new, _)| *new != check.status)?;
-            let (service, is_healthy) = (check.node.text().clone(), status == Status::Passing);
+            let service = check.node.text().clone();
+            let is_healthy = status == Status::Passing;
             Some((namespace, Change::Probed { service, instance: id.clone(), is_healthy, output }))
         });
         let changed: Vec<(&Text, Change)> = changed.collect();

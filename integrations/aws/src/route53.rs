@@ -70,7 +70,8 @@ impl Route53 {
 
     fn find(&self, context: &Context, request: &Request) -> Result<Matched, Problem> {
         self.settings()?;
-        let (method, uri) = (request.head.method.as_str(), &request.head.uri);
+        let method = request.head.method.as_str();
+        let uri = &request.head.uri;
         let malformed = || error::invalid("The URL has a malformed escape");
         let path = decode(uri.path(), false).ok_or_else(malformed)?;
         if context.settings.blocks(&path) {

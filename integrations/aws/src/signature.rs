@@ -182,7 +182,8 @@ impl<'h> Authorization<'h> {
         let identity = Credentials::new(self.key, &key.secret, None, None, "configuration").into();
         let params = SigningParams::builder().identity(&identity).settings(settings);
         let params = params.region(self.region).name(self.service).time(at.into()).build().ok()?;
-        let (method, body) = (head.method.as_str(), SignableBody::Bytes(body));
+        let method = head.method.as_str();
+        let body = SignableBody::Bytes(body);
         let request = SignableRequest::new(method, head.uri.to_string(), headers.into_iter(), body);
         Some(sign(request.ok()?, &params.into()).ok()?.into_parts().1)
     }
@@ -255,7 +256,8 @@ mod tests {
         check(|case| case.set("user-agent", "not signed"), "us-east-1");
         check(|case| case.now = "2026-11-20T16:11:38Z", "us-east-1");
         let route53 = |case: &mut Case| {
-            (case.body, case.now) = ("", "2026-11-20T16:21:23Z");
+            case.body = "";
+            case.now = "2026-11-20T16:21:23Z";
             case.head.method = http::Method::GET;
             case.head.uri =
                 "/2013-04-01/hostedzonesbyname?dnsname=tutorial".parse().expect("a target");
@@ -316,8 +318,8 @@ mod tests {
         );
         let temporary = |token: &'static str, expires: &'static str| {
             move |case: &mut Case| {
-                (case.key().token, case.key().expires) =
-                    (Some("t".to_owned()), expires.parse().ok());
+                case.key().token = Some("t".to_owned());
+                case.key().expires = expires.parse().ok();
                 case.set("x-amz-security-token", token);
             }
         };

@@ -55,8 +55,8 @@ pub async fn replication(call: Call) -> Result<Answer, Problem> {
             "the state of a datacenter's replication is known only to its own nodes",
         ));
     }
-    let (datacenters, primary) =
-        (&call.context.datacenters, &call.context.identity.primary_datacenter);
+    let datacenters = &call.context.datacenters;
+    let primary = &call.context.identity.primary_datacenter;
     let wan = datacenters.wan().filter(|_| !primary.eq_ignore_ascii_case(datacenters.own()));
     let state = match wan {
         Some(wan) => wan.replication().await?,
@@ -66,8 +66,8 @@ pub async fn replication(call: Call) -> Result<Answer, Problem> {
         at.and_then(|at| jiff::Timestamp::try_from(at).ok())
             .map_or(NEVER.to_owned(), |at| format!("{at:.0}"))
     };
-    let (index, (error, failed_at)) =
-        (state.success.map_or(0, |(index, _)| index.0), state.error.unzip());
+    let index = state.success.map_or(0, |(index, _)| index.0);
+    let (error, failed_at) = state.error.unzip();
     Ok(Answer::json(&json!({
         "Enabled": wan.is_some(),
         "Running": wan.is_some(),

@@ -57,7 +57,8 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
 pub async fn deregister(call: Call) -> Result<Answer, Problem> {
     let instance = permissions::instance_to_write(&call, &call.name()).await?;
     if let Some(row) = local_rows::of_source(&call, &instance.id) {
-        let (id, owner) = (gocompat::quote(row.id.as_str()), &row.owner);
+        let id = gocompat::quote(row.id.as_str());
+        let owner = &row.owner;
         return Err(Problem::Absent(format!(
             "Unknown service ID {id}: it belongs to {owner}. Remove it there, or use maintenance mode"
         )));
@@ -163,7 +164,8 @@ async fn observe(call: Call, status: Status) -> Result<Answer, Problem> {
 pub async fn update(mut call: Call) -> Result<Answer, Problem> {
     let body = call.json().await?;
     let path = FieldPath::root("checkUpdate");
-    let (mut status, mut output) = (Text::default(), Text::default());
+    let mut status = Text::default();
+    let mut output = Text::default();
     members(&body, "agent.checkUpdate", true, &mut |key, value| {
         match key {
             "status" => path.text("Status", value, &mut status)?,

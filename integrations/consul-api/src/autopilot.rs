@@ -163,7 +163,8 @@ impl Server {
 pub async fn examine(call: &Call) -> Result<Vec<Server>, Problem> {
     must_read(call)?;
     call.here().reader.current(Consistency::Default).await?;
-    let (all, (limits, _)) = (servers(call).await?, in_effect(call, true).await?);
+    let all = servers(call).await?;
+    let (limits, _) = in_effect(call, true).await?;
     let members = call
         .site
         .as_ref()

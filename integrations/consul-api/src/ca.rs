@@ -84,7 +84,8 @@ pub async fn local_roots(call: Call) -> Result<Answer, Problem> {
 
 async fn list_roots(call: &Call, options: ReadOptions, is_pem: bool) -> Result<Answer, Problem> {
     let mut options = ReadOptions { cached: false, ..options };
-    let (certificates, reader) = (certificates(call)?, &*call.here().reader);
+    let certificates = certificates(call)?;
+    let reader = &*call.here().reader;
     certificates.authority().await?;
     options.view(reader).await?;
     let mut authority = certificates.authority().await?;
@@ -130,8 +131,10 @@ fn shape(root: &Root, authority: &Row<Authority>) -> Value {
 
 /// `GET /v1/agent/connect/ca/leaf/:service`; with `index` it waits for the next certificate.
 pub async fn leaf(call: Call) -> Result<Answer, Problem> {
-    let (service, options) = (call.name(), params::read_options(&call)?);
-    let (certificates, deadline) = (certificates(&call)?, deadline(&options));
+    let service = call.name();
+    let options = params::read_options(&call)?;
+    let certificates = certificates(&call)?;
+    let deadline = deadline(&options);
     // Also after each wait: the token may have lost the right meanwhile.
     let may_have =
         || Problem::unless(call.authorizer().service_write(&service), "service:write", &service);

@@ -78,7 +78,8 @@ pub fn services(input: &ReadInput) -> Result<ReadOutput, Stop> {
     } else {
         let found = input.view.services(input.tenant())?;
         let on = search.as_ref().map(|_| nodes_by_name(input, &mut watches));
-        let (on, mut kept) = (on.transpose()?.unwrap_or_default(), Vec::new());
+        let on = on.transpose()?.unwrap_or_default();
+        let mut kept = Vec::new();
         for row in found.value {
             if nodes.as_ref().is_some_and(|nodes| !nodes.contains(&row.node.fold()))
                 || input.view.served_instead(input.tenant(), row).is_some()
@@ -274,7 +275,8 @@ fn on_node<'v>(input: &ReadInput<'v>) -> Result<OnNode<'v>, Stop> {
         }
     }
     let Some(node) = found.value.filter(|node| input.auth.node_read(node.name.as_str())) else {
-        let (instances, filtered) = (Vec::new(), found.value.is_some());
+        let instances = Vec::new();
+        let filtered = found.value.is_some();
         return Ok(OnNode { node: None, instances, index: found.index, watches, filtered });
     };
     let all = input.view.instances_on(&NodeKey::new(input.tenant(), &node.name))?;

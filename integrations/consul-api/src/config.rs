@@ -91,7 +91,8 @@ fn list(input: &ReadInput, kind: &str, watches: Vec<Watch>) -> Result<ReadOutput
 
 /// Appends an entry with its indexes.
 fn render(row: &Arc<Row<ConfigEntry>>, out: &mut Vec<u8>) {
-    let (fields, Row { created, modified, .. }) = (row.body.strip_suffix('}'), &**row);
+    let fields = row.body.strip_suffix('}');
+    let Row { created, modified, .. } = &**row;
     let rest = format!(r#","CreateIndex":{created},"ModifyIndex":{modified}}}"#);
     out.extend_from_slice(fields.unwrap_or_default().as_bytes());
     out.extend_from_slice(rest.as_bytes());
@@ -105,12 +106,14 @@ fn cas(call: &Call) -> Result<Option<Index>, Problem> {
 /// `PUT /v1/config`: whether the entry was written.
 pub async fn put(mut call: Call) -> Result<Answer, Problem> {
     let given = Entry::read(&gocompat::json::parse(&call.body().await?).map_err(undecodable)?)?;
-    let (unchanged, access) = (cas(&call)?, call.access()?);
+    let unchanged = cas(&call)?;
+    let access = call.access()?;
     // `import consul` keeps the ids of intentions, by which Terraform knows them.
     let entry = given.finish(call.query.has("import-ids"))?;
     let auth = call.authorizer();
 
-    let (kind, name) = (entry.kind.clone(), entry.name.clone());
+    let kind = entry.kind.clone();
+    let name = entry.name.clone();
     let command = Command::PutConfigEntry(Box::new(entry), unchanged);
     Ok(match call.write(&access, &auth, vec![command], "").await? {
         true => without_effect(Answer::json(&true), &kind, &name),
@@ -139,7 +142,8 @@ pub async fn delete(call: Call) -> Result<Answer, Problem> {
         return Err(Problem::Absent("Must provide both a kind and name to delete".to_owned()));
     };
     entry::kind(kind).map_err(Problem::Bad)?;
-    let (unchanged, access) = (cas(&call)?, call.access()?);
+    let unchanged = cas(&call)?;
+    let access = call.access()?;
     let name = entry::stored_name(kind, name).map_err(Problem::Invalid)?;
     let auth = call.authorizer();
 

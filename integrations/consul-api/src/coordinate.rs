@@ -25,7 +25,8 @@ fn enabled(call: &Call) -> Result<(), Problem> {
 /// `GET datacenters`: the coordinates that the servers of all datacenters have among each other.
 pub async fn datacenters(call: Call) -> Result<Answer, Problem> {
     enabled(&call)?;
-    let (members, rights) = (super::members::of_wan(&call.context).await?, call.authorizer());
+    let members = super::members::of_wan(&call.context).await?;
+    let rights = call.authorizer();
     let of_datacenter = |name: &String| {
         let members = members.iter().filter(|(member, _)| member.tags.get("dc") == Some(name));
         let rows = members.filter_map(|(member, coordinate)| {

@@ -34,7 +34,9 @@ const MAX_BYTES: usize = 512;
 pub async fn fire(mut call: Call) -> Result<Answer, Problem> {
     let name = call.required_name("name")?;
     let given = |name: &str| call.query.first(name).unwrap_or_default().to_owned();
-    let (node, service, tag) = (given("node"), given("service"), given("tag"));
+    let node = given("node");
+    let service = given("service");
+    let tag = given("tag");
     let payload = call.body().await?;
     let event = Event { id: Uuid::new_v4(), name, payload, node, service, tag, time: 0 };
     let filters = Filters::of(&event)?;
@@ -47,7 +49,8 @@ pub async fn fire(mut call: Call) -> Result<Answer, Problem> {
         return Ok(Answer::json(&shape(&event)));
     }
     let node = call.context.identity.node_name.as_str();
-    let (supervisor, instances) = (&call, call.context.registrar.instances());
+    let supervisor = &call;
+    let instances = call.context.registrar.instances();
     let is_search = filters.service.0.is_some();
     let search =
         move || filters.match_node(node, &instances, &Work::new(supervisor)).map_err(search_error);
@@ -83,7 +86,8 @@ fn receive_one(shared: &Shared, received: &PoolEvent) {
         false => context.registrar.instances(),
     };
     let matched = Filters::of(&event).and_then(|filters| {
-        let (node, work) = (context.identity.node_name.as_str(), Work::new(&Unsupervised));
+        let node = context.identity.node_name.as_str();
+        let work = Work::new(&Unsupervised);
         filters.match_node(node, &instances, &work).map_err(search_error)
     });
     match matched {
@@ -100,7 +104,8 @@ fn receive_one(shared: &Shared, received: &PoolEvent) {
 
 /// `GET list`: the newest events, oldest first. Blocks while the newest event has the index in the request.
 pub async fn list(call: Call) -> Result<Answer, Problem> {
-    let ((known, _), wait) = (params::index_and_wait(&call.query)?, params::wait(&call)?);
+    let (known, _) = params::index_and_wait(&call.query)?;
+    let wait = params::wait(&call)?;
     let deadline = Instant::now() + wait + read::jitter(wait);
     let mut changes = user_events(&call).subscribe();
     let mut on_overload = OnOverload::Reject;

@@ -186,7 +186,8 @@ mod tests {
         for round in 0..50 {
             std::thread::scope(|scope| {
                 for thread in 0..4 {
-                    let (events, start) = (&events, &start);
+                    let events = &events;
+                    let start = &start;
                     scope.spawn(move || {
                         start.wait();
                         for n in 0..50 {

@@ -69,8 +69,8 @@ impl HealthFilter {
     /// Whether an instance in this datacenter matches. One that takes too much work does not.
     pub fn matches(&self, view: &View, offer: Offer<'_>, datacenter: &str) -> bool {
         let checks = ChecksOf { view, tenant: Tenant::DEFAULT, instance: offer.instance };
-        let (node, instance) =
-            (NodeShape(offer.node, datacenter), InstanceRow::new(offer.instance));
+        let node = NodeShape(offer.node, datacenter);
+        let instance = InstanceRow::new(offer.instance);
         self.0
             .search(&Unsupervised)
             .matches(&InstanceWithChecks { node, instance, checks })

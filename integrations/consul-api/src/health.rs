@@ -51,7 +51,8 @@ fn instances(
     found: ServiceInstances,
 ) -> Result<ReadOutput, Stop> {
     let ServiceInstances { offers, watches, index } = found;
-    let (wanted, tenant) = (InstanceFilter::of(input, passing), input.tenant());
+    let wanted = InstanceFilter::of(input, passing);
+    let tenant = input.tenant();
     let matching: Vec<_> =
         offers.into_iter().filter(|offer| wanted.matches(input, offer)).collect();
     let mut readable: Vec<_> = matching.iter().filter(|offer| may_read(input, offer)).collect();
@@ -70,8 +71,10 @@ fn instances(
 
 /// Renders the instances with their nodes and checks. Each row comes from the cache, if it is there.
 fn rendered(input: &ReadInput, rows: Vec<Located>) -> Body {
-    let (view, tenant) = (Arc::clone(input.view), input.tenant());
-    let (shared, name) = (Arc::clone(&input.call.shared), datacenter(input).to_owned());
+    let view = Arc::clone(input.view);
+    let tenant = input.tenant();
+    let shared = Arc::clone(&input.call.shared);
+    let name = datacenter(input).to_owned();
     let render = move |(node, instance): &Located, out: &mut Vec<u8>| {
         let put = |out: &mut Vec<u8>, row| put(&shared, &name, out, row);
         out.extend_from_slice(b"{\"Node\":");

@@ -28,7 +28,8 @@ fn gather() -> Value {
             String::new()
         })
     };
-    let (memory, cpus) = (read("/proc/meminfo"), read("/proc/cpuinfo"));
+    let memory = read("/proc/meminfo");
+    let cpus = read("/proc/cpuinfo");
     let host = host_info(&mut read);
     let disk = disk(&read("/proc/self/mounts"));
     let disk = disk.unwrap_or_else(|error| {
@@ -207,7 +208,8 @@ fn disk(mounts: &str) -> nix::Result<Value> {
     let total = bytes(figures.blocks());
     let free = bytes(figures.blocks_available());
     let used = total.saturating_sub(bytes(figures.blocks_free()));
-    let (inodes, inodes_free) = (figures.files(), figures.files_free());
+    let inodes = figures.files();
+    let inodes_free = figures.files_free();
     let inodes_used = inodes.saturating_sub(inodes_free);
     Ok(json!({
         "path": "/",

@@ -263,7 +263,9 @@ mod tests {
     fn check(body: &str, expected: Result<&str, &str>) {
         let json = gocompat::json::parse(body.as_bytes()).unwrap();
         let path = FieldPath::root("Thing");
-        let (mut text, mut number, mut list) = (Text::default(), 0, Vec::new());
+        let mut text = Text::default();
+        let mut number = 0;
+        let mut list = Vec::new();
         let read = members(&json, "pkg.Thing", true, &mut |key, value| {
             match key {
                 "name" => path.text("Name", value, &mut text)?,

@@ -59,10 +59,8 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
         let report = pool.keys(action.map(|action| (action, key.as_slice())));
         report.ok_or_else(|| in_both("key size must be 16, 24 or 32 bytes"))
     };
-    let (own, sites) = (
-        here(action)?,
-        if is_local_only { Default::default() } else { call.context.datacenters.sites() },
-    );
+    let own = here(action)?;
+    let sites = if is_local_only { Default::default() } else { call.context.datacenters.sites() };
     let mut reports = of_sites(&call, &sites, None, "nothing was changed").await?;
     if let Some(action) = action {
         // Each datacenter checks its own members again, but by then another may have made the change.
@@ -133,7 +131,8 @@ fn refusals(listed: &KeyReport, action: KeyAction, key: &[u8]) -> KeyReport {
 
 /// Consul's error, which has this node for each pool.
 fn not_encrypted(call: &Call, lists: bool) -> Problem {
-    let (node, dc) = (&call.context.identity.node_name, &call.context.identity.datacenter);
+    let node = &call.context.identity.node_name;
+    let dc = &call.context.identity.datacenter;
     let why = match lists {
         true => "Keyring is empty (encryption not enabled)",
         false => "No keyring to modify (encryption not enabled)",
@@ -161,7 +160,8 @@ fn check(report: &KeyReport, dc: &str, lists: bool) -> Result<(), Problem> {
         (false, false) => "; nothing was changed",
         (false, true) => "; the others have made the change, repeat it for these",
     };
-    let (count, all) = (failed.len(), report.members.len());
+    let count = failed.len();
+    let all = report.members.len();
     let first = format!("{dc} (LAN) error: {count}/{all} nodes reported failure{outcome}");
     let errors: Vec<String> =
         [first].into_iter().chain(failed.into_iter().take(NAMED_MAX)).collect();

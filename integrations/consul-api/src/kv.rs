@@ -194,7 +194,8 @@ pub async fn delete(call: Call) -> Result<Answer, Problem> {
         Some(text) => Some(Index(unsigned(text)?)),
     };
     let authorizer = access.reader.view().authorizer(&call.token);
-    let (key, name) = (KvKey::new(&call.rest), to_text(&call.rest));
+    let key = KvKey::new(&call.rest);
+    let name = to_text(&call.rest);
     let (allowed, command) = match recurse {
         true => (authorizer.key_write_prefix(&name), Command::KvDeleteTree(key)),
         false => (authorizer.key_write(&name), Command::KvDelete(key, unchanged)),

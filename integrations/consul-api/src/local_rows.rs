@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 /// The instances, by id; with a name, those of that service.
 pub fn instances(call: &Call, service: Option<&str>) -> Vec<Instance> {
-    let (registrar, view) = (&call.context.registrar, call.here().reader.view());
+    let registrar = &call.context.registrar;
+    let view = call.here().reader.view();
     let mut all =
         service.map_or_else(|| registrar.instances(), |name| registrar.instances_of(name));
     let registered = all.len();
@@ -27,7 +28,8 @@ pub fn instances(call: &Call, service: Option<&str>) -> Vec<Instance> {
 
 /// The checks, by id.
 pub fn checks(call: &Call) -> Vec<Check> {
-    let (mut all, view) = (call.context.registrar.checks(), call.here().reader.view());
+    let mut all = call.context.registrar.checks();
+    let view = call.here().reader.view();
     let registered = all.len();
     for row in of_sources(call, &view) {
         all.extend(view.instance_checks(&node(call).instance(&row.id)).map(|it| it.claim.clone()));

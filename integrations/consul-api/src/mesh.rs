@@ -30,7 +30,8 @@ pub fn mesh_instances<'v>(
     key: &ServiceKey,
     mark: fn(&ServiceMark) -> Index,
 ) -> Result<ServiceInstances<'v>, Stop> {
-    let (view, tenant) = (input.view, input.tenant());
+    let view = input.view;
+    let tenant = input.tenant();
     let (offers, names) = view.mesh_service(key)?;
     let mut index = mark(&view.service_mark(key)?);
     let requested_index = input.call.query.given("index").and_then(|index| index.parse().ok());

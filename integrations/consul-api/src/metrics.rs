@@ -84,10 +84,8 @@ const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 fn prometheus_response(call: &Call, with_consul_names: bool) -> Answer {
-    let (metrics, is_open) = (
-        &call.context.exposition,
-        accepts(&call.request.head.headers, "application/openmetrics-text"),
-    );
+    let metrics = &call.context.exposition;
+    let is_open = accepts(&call.request.head.headers, "application/openmetrics-text");
     let own = metrics.text();
     let more =
         if with_consul_names { summaries::text(&own, metrics, is_open) } else { String::new() };
@@ -273,7 +271,8 @@ impl HistogramChange {
             self.middles += within * middle;
             self.squares += within * middle * middle;
         }
-        (self.below, self.edge) = (up_to, most);
+        self.below = up_to;
+        self.edge = most;
     }
 
     fn shape(self, name: String, seconds: f64) -> SampleShape {

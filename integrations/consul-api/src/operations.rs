@@ -55,7 +55,8 @@ async fn join_any(call: &Call, is_wan: bool) -> Result<(), Vec<String>> {
     let addresses = resolve(host, port.unwrap_or(default_port)).await;
     let addresses = addresses
         .map_err(|why| vec![format!("Failed to resolve {address}: lookup {host}: {why}")])?;
-    let (mut joined, mut errors) = (false, Vec::new());
+    let mut joined = false;
+    let mut errors = Vec::new();
     // A name may have the addresses of all members, this node's among them.
     for at in addresses {
         let outcome = if is_own(&at) { Ok(()) } else { join_one(call, at, is_wan).await };
@@ -123,7 +124,8 @@ async fn dial(at: SocketAddr) -> Result<(), String> {
 pub async fn force_leave(call: Call) -> Result<Answer, Problem> {
     let may = call.authorizer().operator_write();
     Problem::unless(may, "operator:write", "")?;
-    let (is, name) = (&call.context.identity, call.name());
+    let is = &call.context.identity;
+    let name = call.name();
     let wan = call.context.datacenters.wan();
     let left = match &call.context.membership {
         _ if call.query.has("wan")
@@ -163,8 +165,8 @@ pub async fn force_leave(call: Call) -> Result<Answer, Problem> {
 pub async fn leave(call: Call) -> Result<Answer, Problem> {
     must_write_agent(&call)?;
     majority::may_leave(&call.context)?;
-    let (membership, lifecycle) =
-        (call.context.membership.clone(), Arc::clone(&call.context.lifecycle));
+    let membership = call.context.membership.clone();
+    let lifecycle = Arc::clone(&call.context.lifecycle);
     // A task of its own goes on if the client disconnects.
     let leaving = tokio::spawn(async move {
         if let Some(membership) = membership {
@@ -193,7 +195,9 @@ pub async fn token(mut call: Call) -> Result<Answer, Problem> {
     }
     must_write_agent(&call)?;
     let name = call.name();
-    let (body, path, mut secret) = (call.json().await?, FieldPath::root(""), Text::default());
+    let body = call.json().await?;
+    let path = FieldPath::root("");
+    let mut secret = Text::default();
     members(&body, "api.AgentToken", true, &mut |key, value| match key {
         "token" => path.text("Token", value, &mut secret).map(|()| true),
         _ => Ok(false),
@@ -210,8 +214,8 @@ pub async fn token(mut call: Call) -> Result<Answer, Problem> {
 
 /// For `force-leave`: lets another machine get certificates for a name. Without a leader, it stays taken.
 async fn free_name(call: &Call, node: &str) {
-    let (reader, commands) =
-        (&call.here().reader, vec![Command::Acl(Change::Remove(Kind::Enrolment.key(node)).into())]);
+    let reader = &call.here().reader;
+    let commands = vec![Command::Acl(Change::Remove(Kind::Enrolment.key(node)).into())];
     let view = reader.view();
     // An agent has no enrolments, and has the authority only if it has a certificate of it.
     let may_exist = match call.context.identity.server {

@@ -72,7 +72,8 @@ pub async fn raft_configuration(call: Call) -> Result<Answer, Problem> {
 
 /// `DELETE raft/peer`: removes a server from the log.
 pub async fn remove_peer(call: Call) -> Result<Answer, Problem> {
-    let (id, address) = (call.query.given("id"), call.query.given("address"));
+    let id = call.query.given("id");
+    let address = call.query.given("address");
     let (what, given, server) = match (id, address) {
         (None, None) => {
             return Err(Problem::bad(

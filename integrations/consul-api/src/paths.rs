@@ -43,7 +43,8 @@ pub fn route(
     request: &Request,
 ) -> Routing {
     let settings = &context.settings;
-    let (method, path) = (&request.head.method, request.head.uri.path());
+    let method = &request.head.method;
+    let path = request.head.uri.path();
     let query = request.head.uri.query().unwrap_or_default();
     let Some(decoded) = decoded(path) else {
         let text = "400 Bad Request: malformed escape in the path";
@@ -129,7 +130,8 @@ fn match_endpoint(
     request: &Request,
     query: Query,
 ) -> Result<Matched, Answer> {
-    let (method, headers) = (&request.head.method, &request.head.headers);
+    let method = &request.head.method;
+    let headers = &request.head.headers;
     let handler = endpoint.handler(method.as_str()).or_else(|| tolerated(&endpoint, method));
     let Some((verb, handler)) = handler else { return Err(not_allowed(&endpoint, method)) };
     let reads = matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS);
@@ -144,7 +146,8 @@ fn match_endpoint(
         lists: query.has("recurse") || query.has("keys"),
         uncompressed: false,
     };
-    let (token, rest) = (token(&query, headers), decode(rest, false).unwrap_or_default());
+    let token = token(&query, headers);
+    let rest = decode(rest, false).unwrap_or_default();
     Ok(Matched { endpoint, verb, handler, rest, query, token, hints })
 }
 

@@ -69,7 +69,8 @@ fn own_rows(call: &Call, rights: &Authorizer) -> (Arc<View>, NodeKey) {
 /// Rejects a check for this agent that replaces one that the token may not write, or that copies the output of checks
 /// that it may not read.
 pub fn allow_replacing(call: &Call, rights: &Authorizer, check: &Check) -> Result<(), Problem> {
-    let (own, registrar) = (&call.context.identity.node_name, &call.context.registrar);
+    let own = &call.context.identity.node_name;
+    let registrar = &call.context.registrar;
     if let Some(old) = registrar.check(&check.id) {
         rights.require_for_check(own.as_str(), old.service.as_str())?;
     }
@@ -78,7 +79,8 @@ pub fn allow_replacing(call: &Call, rights: &Authorizer, check: &Check) -> Resul
         rights.require_for_check(own.as_str(), old.service.as_str())?;
     }
     let Some(run) = check.definition.as_deref() else { return Ok(()) };
-    let (node, id) = (run.alias_node.as_str(), run.alias_service.as_str());
+    let node = run.alias_node.as_str();
+    let id = run.alias_service.as_str();
     Problem::unless(node.is_empty() || rights.node_read(node), "node:read", node)?;
     if id.is_empty() {
         return Ok(());

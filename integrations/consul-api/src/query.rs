@@ -124,7 +124,8 @@ pub fn may_read(auth: &Authorizer, query: &PreparedQuery) -> bool {
 
 /// `GET /v1/query`.
 pub fn list(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let (auth, all) = (input.auth.clone(), input.view.queries(input.tenant())?);
+    let auth = input.auth.clone();
+    let all = input.view.queries(input.tenant())?;
     let filtered = all.value.iter().any(|row| row.is_named() && !may_read(&auth, row));
     let rows = all.value.into_iter().filter(|row| may_read(&auth, row)).cloned().collect();
     let render = move |row: &Arc<Row<PreparedQuery>>, out: &mut Vec<u8>| {
@@ -204,7 +205,8 @@ async fn change(
     call: &Call,
     command: impl FnOnce(&Authorizer, QueryId) -> Result<Command, Problem>,
 ) -> Result<Answer, Problem> {
-    let (access, text) = (call.access()?, call.name());
+    let access = call.access()?;
+    let text = call.name();
     let id = id(&text, "Prepared Query lookup failed: ")?;
     let absent =
         || Problem::Invalid(format!("Cannot modify non-existent prepared query: '{text}'"));

@@ -111,7 +111,9 @@ fn read(json: &Json) -> Result<Registration, Problem> {
 fn check(json: &Json, path: &FieldPath) -> Result<ParsedCheck, Problem> {
     let mut node = Text::default();
     let mut check = Check::default();
-    let (mut id, mut instance, mut status) = (Text::default(), Text::default(), Text::default());
+    let mut id = Text::default();
+    let mut instance = Text::default();
+    let mut status = Text::default();
     members(json, "structs.HealthCheck", true, &mut |key, value| {
         match key {
             "node" => path.text("Node", value, &mut node)?,
@@ -228,8 +230,10 @@ const DEREGISTER: &str = "struct { Address string; *structs.Alias }";
 pub async fn deregister(mut call: Call) -> Result<Answer, Problem> {
     let json = call.json().await?;
     let path = FieldPath::root("").inside("Alias", "");
-    let (mut datacenter, mut node) = (Text::default(), Text::default());
-    let (mut service, mut check) = (Text::default(), Text::default());
+    let mut datacenter = Text::default();
+    let mut node = Text::default();
+    let mut service = Text::default();
+    let mut check = Text::default();
     members(&json, DEREGISTER, true, &mut |key, value| {
         match key {
             "datacenter" => path.text("Datacenter", value, &mut datacenter)?,
@@ -264,7 +268,8 @@ pub async fn deregister(mut call: Call) -> Result<Answer, Problem> {
 /// Also removes an instance or check from this agent if its id is too long for a path. The agent would
 /// register it again, and its own endpoints accept ids only in paths.
 async fn remove_from_agent(call: &Call, command: &Command) -> Result<(), Problem> {
-    let (own, registrar) = (&call.context.identity.node_name, &call.context.registrar);
+    let own = &call.context.identity.node_name;
+    let registrar = &call.context.registrar;
     let is_too_long =
         |id: &str| matches!(check_in_path(id.as_bytes()), Err(PathError::TooLong { .. }));
     let removed = match command {

@@ -104,7 +104,8 @@ pub fn node_service(
     given: &[(String, Json)],
     ignored: &[&str],
 ) -> Result<(Instance, u64), Problem> {
-    let (mut instance, mut modified) = (Instance::default(), 0);
+    let mut instance = Instance::default();
+    let mut modified = 0;
     each_member(given, true, &mut |key, value| {
         match key {
             "service" => service_name(inside, "Service", value, &mut instance.service)?,

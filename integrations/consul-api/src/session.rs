@@ -171,7 +171,8 @@ fn service_checks(
     let inside = path.inside("ServiceChecks", "ServiceCheck");
     let mut checks = Vec::new();
     for item in items {
-        let (mut id, mut namespace) = (Text::default(), Text::default());
+        let mut id = Text::default();
+        let mut namespace = Text::default();
         members(item, "structs.ServiceCheck", false, &mut |key, value| {
             match key {
                 "id" => inside.text("ID", value, &mut id)?,
@@ -205,7 +206,8 @@ fn ttl(text: &str, shortest: Nanos) -> Result<Nanos, Problem> {
 
 /// The caller's rights, if it may write the sessions of a node.
 fn must_write(call: &Call, node: &NodeName) -> Result<Authorizer, Problem> {
-    let (rights, node) = (call.authorizer(), node.as_str());
+    let rights = call.authorizer();
+    let node = node.as_str();
     Problem::unless(rights.session_write(node), "session:write", node).map(|()| rights)
 }
 

@@ -34,7 +34,8 @@ pub async fn save(call: Call) -> Result<Answer, Problem> {
 
     // Until the first piece, an error can still be the response.
     let first = backup.pieces.recv().await.transpose()?;
-    let (index, contact) = (backup.index, options.contact(&*call.here().reader));
+    let index = backup.index;
+    let contact = options.contact(&*call.here().reader);
     let stream = Stream::received(first, backup.pieces);
     let answer = Answer::new(StatusCode::OK, Content::Stream(stream));
     let answer = answer.with(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));

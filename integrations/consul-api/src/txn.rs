@@ -61,7 +61,8 @@ pub async fn txn(mut call: Call) -> Result<Answer, Problem> {
 /// size.
 async fn read(call: &mut Call) -> Result<(Vec<Op>, u64), Problem> {
     let settings = &call.context.settings;
-    let (largest, txn) = (settings.kv_max_value_size, settings.txn_max_req_len);
+    let largest = settings.kv_max_value_size;
+    let txn = settings.txn_max_req_len;
     let limit = txn.max(largest);
     let body = call.request.body(limit).await.map_err(|error| match error {
         BodyError::TooLarge(size) => Problem::OverLimit { size, limit, setting: "txn_max_req_len" },
@@ -143,7 +144,8 @@ pub(super) fn command_of(body: &[u8], view: &View, auth: &Authorizer) -> Result<
 
 async fn write(call: &Call, mut ops: Vec<Op>) -> Result<Answer, Problem> {
     let access = call.access()?;
-    let (mut view, settings) = (access.reader.view(), &call.context.settings);
+    let mut view = access.reader.view();
+    let settings = &call.context.settings;
     let auth = view.authorizer(&call.token);
     if auth.is_enforced() {
         let holding = |view: &View| {
@@ -208,7 +210,9 @@ async fn read_only(call: &Call, mut ops: Vec<Op>, fingerprint: u64) -> Result<An
     let limit = call.context.settings.hold_limit;
     // Each operation may name two rows, and each may have to be obtained.
     let limits = (limit, 2 * operations.len());
-    let (renderer, operations, tenant) = (&renderer, &operations, auth.tenant());
+    let renderer = &renderer;
+    let operations = &operations;
+    let tenant = auth.tenant();
     let attempt = |view: Arc<View>| async move {
         Stop::held(renderer.evaluate(call, fingerprint, || view.evaluate(tenant, operations)).await)
     };
@@ -234,7 +238,8 @@ impl Renderer<'_> {
     ) -> Result<Answer, Stop> {
         if !self.ops.iter().any(|op| op.verb == "get-tree") {
             let outcome = find()?;
-            let (size, make) = (rendered_size(&outcome), || self.answer(outcome));
+            let size = rendered_size(&outcome);
+            let make = || self.answer(outcome);
             return Ok(call
                 .scheduler
                 .make(call.request_info(), size, OnOverload::Reject, make)
@@ -295,7 +300,8 @@ fn errors(ops: &[Op], failures: &[Failure]) -> Vec<OperationError> {
 fn results(ops: &[Op], shown: Vec<Shown>, auth: &Authorizer) -> (Vec<AnyRow>, bool) {
     let all = shown.len();
     let mut shown = shown.into_iter().peekable();
-    let (mut rows, mut seen) = (Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut seen = 0;
     for (index, op) in ops.iter().enumerate() {
         let mut is_absent = true;
         while let Some(one) = shown.next_if(|shown| shown.operation as usize <= index) {
@@ -319,7 +325,9 @@ fn results(ops: &[Op], shown: Vec<Shown>, auth: &Authorizer) -> (Vec<AnyRow>, bo
 fn empty(kv: &ops::Kv, index: u64) -> AnyRow {
     let session = kv.session.parse().ok();
     let entry = KvEntry { flags: kv.flags, session, ..KvEntry::default() };
-    let (owner, created, modified) = (Owner::nobody(), Index(0), Index(index));
+    let owner = Owner::nobody();
+    let created = Index(0);
+    let modified = Index(index);
     AnyRow::Kv(
         KvKey::new(kv.key.as_bytes()),
         Arc::new(Row { claim: entry, owner, created, modified }),

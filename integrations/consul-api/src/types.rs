@@ -212,7 +212,8 @@ pub struct ServiceNode<'v> {
 
 impl Serialize for ServiceNode<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let (node, row) = (self.node, self.instance);
+        let node = self.node;
+        let row = self.instance;
         let none = TextMap::new();
         let mut map = to.serialize_map(None)?;
         node_members(&mut map, node, self.datacenter)?;

@@ -101,7 +101,8 @@ fn dump<'v>(
     }
     let key = NodeKey::new(auth.tenant(), &row.name);
     let seen = |service: &str| service.is_empty() || auth.service_read(service);
-    let (mut instances, mut checks) = (view.instances_on(&key)?, view.checks_on(&key)?.value);
+    let mut instances = view.instances_on(&key)?;
+    let mut checks = view.checks_on(&key)?.value;
     let count = instances.len() + checks.len();
     instances.retain(|row| seen(row.service.as_str()));
     checks.retain(|row| seen(row.service.as_str()));
@@ -146,7 +147,8 @@ pub fn nodes(input: &ReadInput) -> Result<ReadOutput, Stop> {
             rows.push(Arc::clone(row));
         }
     }
-    let (view, auth) = (Arc::clone(input.view), input.auth.clone());
+    let view = Arc::clone(input.view);
+    let auth = input.auth.clone();
     // The first pass over the same view succeeded, so this one does too.
     let render = move |row: &Arc<Row<Node>>, out: &mut Vec<u8>| {
         append(out, &dump(&view, &auth, row).ok().and_then(|(shown, _)| shown));

@@ -85,8 +85,8 @@ fn defined(service: &Service<'_>, rules: &Rules) -> Result<Option<Check>, String
         Some((name, kind, get(name).filter(|attribute| !is_switch || attribute.is_on())?))
     });
     let Some((name, kind, attribute)) = selected else { return Ok(None) };
-    let (interval, timeout) =
-        (get("check_interval").map(duration), get("check_timeout").map(duration));
+    let interval = get("check_interval").map(duration);
+    let timeout = get("check_timeout").map(duration);
     let definition = CheckDefinition {
         interval: interval.transpose()?.unwrap_or(INTERVAL),
         timeout: timeout.transpose()?.unwrap_or_default(),
@@ -104,7 +104,8 @@ fn defined(service: &Service<'_>, rules: &Rules) -> Result<Option<Check>, String
     let shown = |nanos: Nanos| {
         nanos.positive().map_or(Text::EMPTY, |_| gocompat::duration::format(nanos.0).into())
     };
-    let (interval, timeout) = (shown(definition.interval), shown(definition.timeout));
+    let interval = shown(definition.interval);
+    let timeout = shown(definition.timeout);
     Ok(Some(Check {
         name: get("check_name").map_or("Service check", |name| name.value).into(),
         status,
@@ -122,7 +123,8 @@ fn target(
     service: &Service<'_>,
     rules: &Rules,
 ) -> Result<CheckDefinition, String> {
-    let (endpoint, get) = (service.endpoint, |name: &str| service.attributes.get(name));
+    let endpoint = service.endpoint;
+    let get = |name: &str| service.attributes.get(name);
     let shell = |line: &str| vec!["/bin/sh".into(), "-c".into(), Text::new(line)];
     let mut run = CheckDefinition::default();
     match name {

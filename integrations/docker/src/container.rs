@@ -134,8 +134,8 @@ impl Container {
         }
         container.name = container.name.trim_start_matches('/').to_owned();
         container.config.env.retain(|variable| variable.starts_with(super::attributes::PREFIX));
-        let (state, defined) =
-            (&mut container.state, container.config.healthcheck.take().unwrap_or_default());
+        let state = &mut container.state;
+        let defined = container.config.healthcheck.take().unwrap_or_default();
         // Podman may have no status before the first run.
         let first = defined
             .test

@@ -49,8 +49,8 @@ async fn receive(
     backoff: &mut Backoff,
 ) -> Result<(), DockerError> {
     let limits = Limits { connect, silence: SILENCE, total: None };
-    let (mut events, mut line) =
-        (daemon.get(&["events"], &[("filters", EVENTS)], limits).await?, Vec::new());
+    let mut events = daemon.get(&["events"], &[("filters", EVENTS)], limits).await?;
+    let mut line = Vec::new();
     // The receiver owns this future, so it is there.
     let _ = news.send(News::Opened).await;
     while let Some(part) = events.body.next().await? {

@@ -80,7 +80,8 @@ struct Work {
 impl Source for Containers {
     fn run(self: Box<Self>, publisher: Publisher) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let (mut known, mut backoff) = (Known::default(), Backoff::default());
+            let mut known = Known::default();
+            let mut backoff = Backoff::default();
             known.earlier =
                 publisher.take_earlier().instances.iter().map(|row| row.id.clone()).collect();
             publisher.reads_every(self.interval);
@@ -123,7 +124,8 @@ impl Containers {
             };
             let now = Instant::now();
             if !work.is_listing && work.next_list.is_some_and(|at| at <= now) {
-                (work.next_list, work.is_listing) = (Some(now + self.interval), true);
+                work.next_list = Some(now + self.interval);
+                work.is_listing = true;
                 requests.push(Box::pin(async { Response::Listed(self.list().await) }));
             }
             work.due.extend(
@@ -151,7 +153,8 @@ impl Containers {
             } else {
                 publisher.change(set)
             }
-            (work.publish_at, work.is_complete) = (None, true);
+            work.publish_at = None;
+            work.is_complete = true;
             backoff.reset();
         }
     }
@@ -206,7 +209,8 @@ impl Work {
             }
         };
         // Changes may have been missed.
-        (self.silence, self.next_list) = (silence, Some(Instant::now()));
+        self.silence = silence;
+        self.next_list = Some(Instant::now());
         false
     }
 
@@ -229,7 +233,8 @@ impl Work {
         let (id, inspected) = match response {
             Response::Inspected(id, inspected) => (id, *inspected),
             Response::Listed(names) => {
-                (self.names, self.is_listing) = (names?, false);
+                self.names = names?;
+                self.is_listing = false;
                 let all: BTreeSet<String> = self.names.keys().chain(known.ids()).cloned().collect();
                 self.due.extend(all.difference(&self.under_way).cloned());
                 self.unread = Some(all);

@@ -61,7 +61,8 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
     }
     // As in Registrator, a port that is ignored counts too.
     let reachable = ports.iter().filter(|port| endpoint(network, **port, rules).is_some()).count();
-    let (mut services, mut unreachable) = (Vec::new(), Vec::new());
+    let mut services = Vec::new();
+    let mut unreachable = Vec::new();
     for port in ports {
         let attributes = attributes.of_port(Some(port.number));
         let is_named = attributes.get("name").is_some_and(|name| name.is_of_port);
@@ -126,7 +127,8 @@ impl Service<'_> {
         rules: &Rules,
         errors: &mut BTreeSet<String>,
     ) -> Option<Instance> {
-        let (name, id) = (self.attributes.get("name"), self.attributes.get("id"));
+        let name = self.attributes.get("name");
+        let id = self.attributes.get("id");
         let wrong = [(name, "-_."), (id, "-_.:@")].into_iter().find_map(|(attribute, signs)| {
             let attribute = attribute.filter(|attribute| !is_name(attribute.value, signs))?;
             Some(attribute.error(&format!("use at most {MAX_NAME} letters, digits and `{signs}`")))

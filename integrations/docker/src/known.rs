@@ -101,10 +101,8 @@ impl Known {
         else {
             return;
         };
-        let (converted, image) = (
-            convert(container, self.network_of(container), rules),
-            repository(container).to_owned(),
-        );
+        let converted = convert(container, self.network_of(container), rules);
+        let image = repository(container).to_owned();
         for registration in &converted.registrations {
             let all = self.claims.entry(registration.instance.id.fold()).or_default();
             self.changed.extend(all.iter().map(|(_, other)| other.clone()));
@@ -149,7 +147,8 @@ impl Known {
             match self.claims[&claimed.fold()].first().filter(|(_, first)| first != id) {
                 None => item.instances.push(Listed { host: Text::EMPTY, registration }),
                 Some((_, first)) => {
-                    let (name, first) = (&self.containers[id].name, &self.containers[first].name);
+                    let name = &self.containers[id].name;
+                    let first = &self.containers[first].name;
                     let detail = format!(
                         "container {name}: {claimed} is the id of container {first}; give it another SERVICE_ID"
                     );

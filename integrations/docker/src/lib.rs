@@ -123,7 +123,8 @@ fn open(settings: &Settings, tools: Tools) -> Box<dyn Source> {
         runs_host_scripts: settings.truth(&HOST_SCRIPTS),
         is_daemon_of_checks: Daemon::from_environment().is_ok_and(|own| is_same(&own, &daemon)),
     };
-    let (interval, timeout) = (settings.duration(&INTERVAL), settings.duration(&TIMEOUT));
+    let interval = settings.duration(&INTERVAL);
+    let timeout = settings.duration(&TIMEOUT);
     Box::new(Containers { daemon, rules, interval, timeout })
 }
 

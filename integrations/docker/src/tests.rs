@@ -278,10 +278,10 @@ fn a_faulty_container_is_reported_by_name() {
         &format!("80/tcp>:1 @SERVICE_A={}", "x".repeat(513)),
         &["app n1:c:80 :1", "!container c: \"a\" is omitted…"],
     );
-    let (mut new, mut old) =
-        (inspection("a", "80/tcp>:1 SERVICE_ID=X"), inspection("b", "80/tcp>:2 SERVICE_ID=x"));
-    (new["Created"], old["Created"]) =
-        ("2026-01-01T00:00:00.51Z".into(), "2026-01-01T00:00:00.5Z".into());
+    let mut new = inspection("a", "80/tcp>:1 SERVICE_ID=X");
+    let mut old = inspection("b", "80/tcp>:2 SERVICE_ID=x");
+    new["Created"] = "2026-01-01T00:00:00.51Z".into();
+    old["Created"] = "2026-01-01T00:00:00.5Z".into();
     check_all(&rules(), &[new, old], &["app x :2", "!container a: X is the id of container b…"]);
     let range: String = (1..=300).map(|port| format!("{port}/tcp>:{port} ")).collect();
     let set = set_of(&rules(), &[inspection("c", &range)]);
@@ -339,7 +339,8 @@ async fn faults_of_a_daemon_remove_nothing() {
     let served = Arc::clone(&fake);
     let server = StandIn::start(move |exchange| serve(Arc::clone(&served), exchange)).await;
     let daemon = Daemon::Tcp("127.0.0.1".to_owned(), server.url.port().unwrap());
-    let (interval, limit) = (Duration::from_millis(50), Duration::from_secs(1));
+    let interval = Duration::from_millis(50);
+    let limit = Duration::from_secs(1);
     let (publisher, mut published) = publishing();
     let source = Box::new(Containers { daemon, rules: rules(), interval, timeout: limit });
     let _running = tokio_util::task::AbortOnDropHandle::new(tokio::spawn(source.run(publisher)));

@@ -165,7 +165,8 @@ impl Cluster {
         if is_overtaken || task.version > 0 && task.version < self.version(&id) {
             self.changed.insert(id.clone());
             if let Some(tracked) = self.tasks.get_mut(&id) {
-                (tracked.task.tags, tracked.is_described) = (task.tags, true);
+                tracked.task.tags = task.tags;
+                tracked.is_described = true;
             }
             return;
         }
@@ -255,13 +256,15 @@ mod tests {
     use super::*;
 
     fn task(version: i64, status: &str) -> Task {
-        let (task_arn, cluster_arn) = ("task/c/1".into(), "cluster/c".into());
+        let task_arn = "task/c/1".into();
+        let cluster_arn = "cluster/c".into();
         Task { task_arn, cluster_arn, version, last_status: status.into(), ..Task::default() }
     }
 
     /// Runs steps like `poll 2 RUNNING`, `event 3 STOPPED`, `absent`, `missing` and `wait`; returns the task's status.
     fn after(steps: &str) -> String {
-        let (mut cluster, mut now) = (Cluster::default(), Duration::ZERO);
+        let mut cluster = Cluster::default();
+        let mut now = Duration::ZERO;
         for step in steps.split(", ") {
             let mut polled = Polled { listed: vec!["task/c/1".into()], ..Polled::default() };
             now += Duration::from_secs(1);

@@ -180,9 +180,11 @@ impl Poller {
     }
 
     async fn changes(&self) {
-        let (mut lookups, mut under_way) = (FuturesUnordered::new(), BTreeSet::new());
-        let (mut patience, mut patient_until, mut rests_until) =
-            (FIRST_TIMEOUT, None, Instant::now());
+        let mut lookups = FuturesUnordered::new();
+        let mut under_way = BTreeSet::new();
+        let mut patience = FIRST_TIMEOUT;
+        let mut patient_until = None;
+        let mut rests_until = Instant::now();
         let mut due: Option<Instant> = None;
         loop {
             tokio::select! {
@@ -195,7 +197,8 @@ impl Poller {
                 due = Some(rests_until);
                 continue;
             }
-            let (view, mut state) = (self.catalog.view(), self.shared.lock());
+            let view = self.catalog.view();
+            let mut state = self.shared.lock();
             let is_local = |id: &str| {
                 view.cloud_map(Tenant::DEFAULT).is_ok_and(|all| all.service(id).is_some())
             };
@@ -246,7 +249,8 @@ impl Poller {
 
     /// Performs lookups, and returns them.
     async fn look_up(&self, batch: Vec<Lookup>) -> Vec<Lookup> {
-        let (began, name) = (self.shared.now(), batch[0].cluster().cloned().unwrap_or_default());
+        let began = self.shared.now();
+        let name = batch[0].cluster().cloned().unwrap_or_default();
         let reference =
             self.shared.lock().known.clusters.get(&name).map(|it| it.cluster.reference.clone());
         let results = read::look_up(

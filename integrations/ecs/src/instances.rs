@@ -50,7 +50,8 @@ pub fn rows(
         None => mapper.finder.required(Lookup::Service(name.clone(), service.into())).map(|_| None),
     });
     let of = describe(mapper, task)?;
-    let (service, ()) = (service.transpose()?.flatten(), tags?);
+    let service = service.transpose()?.flatten();
+    let () = tags?;
     let Some(of) = of else { return Ok(Vec::new()) };
     let services = mapper.services(of, service)?;
     if services.is_empty() {

@@ -226,7 +226,8 @@ impl Known {
 
     /// The set. `is_local` says whether the catalog has a service of Cloud Map with an id.
     pub fn set(&mut self, is_local: &dyn Fn(&str) -> bool, now: Duration) -> Set {
-        let (mut clusters, mut is_polled) = (std::mem::take(&mut self.clusters), false);
+        let mut clusters = std::mem::take(&mut self.clusters);
+        let mut is_polled = false;
         for (name, it) in clusters.iter_mut().filter(|(_, it)| !it.reads.contains(&None)) {
             let is_whole = std::mem::take(&mut it.is_outdated);
             if is_whole {
@@ -287,8 +288,9 @@ impl Known {
         is_local: &dyn Fn(&str) -> bool,
         now: Duration,
     ) {
-        let (key, mut item, mut finder) =
-            (origin(name, &id), Item::default(), Finder::new(&self.lookups));
+        let key = origin(name, &id);
+        let mut item = Item::default();
+        let mut finder = Finder::new(&self.lookups);
         it.incomplete.remove(&id);
         it.waiting.remove(&id);
         let Some(tracked) = it.cluster.tasks.get(&id) else {

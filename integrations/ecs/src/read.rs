@@ -37,7 +37,8 @@ pub async fn tasks(
     let (described, looked_up) =
         tokio::join!(describe(aws, cluster, &selected), describe(aws, cluster, &unlisted));
     // The loss guard decides about those that cannot be looked up.
-    let (mut described, looked_up) = (described?, looked_up.unwrap_or_default());
+    let mut described = described?;
+    let looked_up = looked_up.unwrap_or_default();
     described.tasks.extend(looked_up.tasks);
     described.missing.extend(looked_up.missing);
     Ok(Polled { listed, described })
@@ -46,8 +47,8 @@ pub async fn tasks(
 async fn describe(aws: &Aws, cluster: &str, arns: &[Text]) -> Result<Descriptions, AwsError> {
     let calls: Vec<_> =
         arns.chunks(TASKS_PER_CALL).map(|arns| aws.describe_tasks(cluster, arns)).collect();
-    let (mut calls, mut all) =
-        (stream::iter(calls).buffer_unordered(MAX_AT_ONCE), Descriptions::default());
+    let mut calls = stream::iter(calls).buffer_unordered(MAX_AT_ONCE);
+    let mut all = Descriptions::default();
     while let Some(Descriptions { tasks, missing }) = calls.try_next().await? {
         all.tasks.extend(tasks);
         all.missing.extend(missing);
@@ -87,7 +88,8 @@ pub async fn look_up(
 ) -> Result<Results, Diagnostic> {
     let keys: Vec<Text> = batch.iter().map(|lookup| lookup.key().clone()).collect();
     let mut results = Results { found: vec![Found::Nothing; keys.len()], ..Results::default() };
-    let (key, first) = (keys[0].as_str(), &mut results.found[0]);
+    let key = keys[0].as_str();
+    let first = &mut results.found[0];
     match batch[0] {
         Lookup::Task(..) => results.tasks = aws.describe_tasks(cluster, &keys).await?.tasks,
         Lookup::Service(..) => results.services = aws.describe_services(cluster, &keys).await?,

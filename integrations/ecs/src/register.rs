@@ -102,8 +102,8 @@ impl RegisterEcsTask {
     /// Runs until SIGTERM or SIGINT, or until the server rejects the task.
     pub async fn run(self) -> Outcome {
         let mut signals = signals::Stop::listen().map_err(|error| error.to_string())?;
-        let (metadata, registry) =
-            (Metadata::of_environment()?, Registry::new(self.server.clone()));
+        let metadata = Metadata::of_environment()?;
+        let registry = Registry::new(self.server.clone());
         let mut progress = Progress::default();
         let ended = tokio::select! {
             failure = self.report(&metadata, &registry, &mut progress) => Err(failure),
@@ -196,7 +196,8 @@ impl RegisterEcsTask {
         }
         progress
             .print(format!("Task {} is registered in {} as {status}", instance.id, self.service));
-        (progress.registered, progress.is_outdated) = (Some(instance), false);
+        progress.registered = Some(instance);
+        progress.is_outdated = false;
         Ok(())
     }
 }
@@ -208,6 +209,7 @@ async fn deregister(registry: &Registry, progress: &mut Progress) -> Result<(), 
     if registry.call_unless_absent("DeregisterInstance", &service.region, &request).await? {
         progress.print(format!("Task {id} is deregistered"));
     }
-    (progress.id, progress.registered) = (None, None);
+    progress.id = None;
+    progress.registered = None;
     Ok(())
 }

@@ -63,7 +63,9 @@ mod tests {
     /// The calls for tasks without health checks in ten minutes, in the first seconds of which events arrive.
     fn calls(tasks: usize, push_s: u64) -> usize {
         let mut schedule = Schedule::new(read("").0.intervals);
-        let (mut now, mut last, mut calls) = (Duration::ZERO, Duration::ZERO, 0);
+        let mut now = Duration::ZERO;
+        let mut last = Duration::ZERO;
+        let mut calls = 0;
         while now.as_secs() < 600 {
             if now.as_secs() < push_s {
                 schedule.push_works(now);

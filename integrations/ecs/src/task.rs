@@ -177,7 +177,9 @@ mod tests {
 
     #[test]
     fn the_containers_with_a_check_decide_if_the_health_of_the_task_is_unknown() {
-        let (good, bad, unknown) = ("HEALTHY", "UNHEALTHY", "UNKNOWN");
+        let good = "HEALTHY";
+        let bad = "UNHEALTHY";
+        let unknown = "UNKNOWN";
         let lenient = r#"unknown = "healthy""#;
         for (block, checked, [task, a, b], is_healthy) in [
             ("", "ab", [good, good, bad], true),

@@ -212,7 +212,8 @@ pub fn normalised<'l>(
     found.dedup_by(|later, first| {
         let is_same = later.0 == first.0;
         if is_same && later.2 != first.2 {
-            let (name, kept) = (escaped(later.1), shown(first.2));
+            let name = escaped(later.1);
+            let kept = shown(first.2);
             ignored.push(format!("label {name} is given twice; {kept} is used"));
         }
         is_same

@@ -238,8 +238,10 @@ impl Process {
             return inner.start.then_some("HAProxy has ended");
         };
         let state = lock(&inner.state);
-        let (is_blocked, is_missing) = (state.is_blocked, state.is_missing);
-        let (unusable, written) = (state.unusable.clone(), state.written);
+        let is_blocked = state.is_blocked;
+        let is_missing = state.is_missing;
+        let unusable = state.unusable.clone();
+        let written = state.written;
         drop(state);
         let has_deployed = unusable.is_some();
         let Unusable { ports, certificates } = unusable.unwrap_or_default();

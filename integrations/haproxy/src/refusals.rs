@@ -131,7 +131,8 @@ impl Subject for Selection {
 /// Tries the refused definitions again, without a change of HAProxy. Returns the apps whose refusals no longer hold, and
 /// when the next review is due.
 pub fn review(built: &Built, works: &mut dyn FnMut(Configuration) -> bool) -> (Apps, Instant) {
-    let (began, refused) = (Instant::now(), built.inputs.memory.refused_apps());
+    let began = Instant::now();
+    let refused = built.inputs.memory.refused_apps();
     let mut is_cleared = |apps: &Apps| {
         let mut inputs = built.inputs.clone();
         Arc::make_mut(&mut inputs.memory).forget_refusals_of(apps);

@@ -48,7 +48,8 @@ pub struct Rendered {
 /// Renders the routes, which are sorted by app and port.
 pub fn render(routes: &[Route], options: &Options) -> Rendered {
     let (templates, mut complaints) = Templates::of(options);
-    let (mut refused, mut unused) = (Vec::new(), Vec::new());
+    let mut refused = Vec::new();
+    let mut unused = Vec::new();
     let mut shared = Shared::new(options, &templates);
     let mut users = String::new();
     let mut frontends = Vec::with_capacity(2 * routes.len());
@@ -84,8 +85,10 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
     let sections: Vec<Arc<Section>> = sections.into_iter().map(Arc::new).collect();
     let (maxconn, too_low) = limits::maxconn(options, binds.len(), &sections);
     complaints.extend(too_low);
-    let (maps, binds) = (Arc::new(maps), Arc::new(binds));
-    let (name, has_whole_head) = (options.name.clone(), options.is_standalone());
+    let maps = Arc::new(maps);
+    let binds = Arc::new(binds);
+    let name = options.name.clone();
+    let has_whole_head = options.is_standalone();
     let configuration = Configuration { name, maxconn, has_whole_head, sections, maps, binds };
     Rendered { configuration, refused, unused, complaints }
 }

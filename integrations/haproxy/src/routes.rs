@@ -64,7 +64,8 @@ struct Used {
 
 /// Determines the routes of apps. Same apps and memory, same routes.
 pub fn routes(apps: &[App], options: &Options, memory: &Memory) -> Routed {
-    let (mut memory, mut staying) = (Cow::Borrowed(memory), BTreeSet::new());
+    let mut memory = Cow::Borrowed(memory);
+    let mut staying = BTreeSet::new();
     let mut rounds = 0;
     loop {
         let routed = distribute(apps, options, &memory, &staying);
@@ -226,7 +227,8 @@ impl Router<'_> {
         let mut pairs: Vec<Given<'a>> = Vec::with_capacity(plans.len());
         for plan in plans {
             let claims = claims_of(&plan, self.options);
-            let (app, held) = (&plan.app.id, &self.memory.held(&plan.app.id).claims);
+            let app = &plan.app.id;
+            let held = &self.memory.held(&plan.app.id).claims;
             if staying.contains(app) {
                 held.iter().for_each(|claim| holders.give(app, claim));
             } else {
@@ -299,7 +301,8 @@ impl Router<'_> {
             }
             let held = Arc::new(Held::new(&plan, claims));
             let before = routed.routes.len();
-            let (app, planned) = (plan.app, plan.ports.len());
+            let app = plan.app;
+            let planned = plan.ports.len();
             routed.routes.extend(plan.ports.into_iter().filter_map(|port| {
                 let servers = servers::servers(app, &port.route, options);
                 let route = Route { servers, ..port.route };

@@ -166,7 +166,8 @@ impl Block {
 
 /// The files of a directory whose names begin with `HAPROXY_`, and what cannot be read of it.
 pub fn template_files(directory: &Path) -> (BTreeMap<String, String>, Vec<Diagnostic>) {
-    let (mut files, mut complaints) = (BTreeMap::new(), Vec::new());
+    let mut files = BTreeMap::new();
+    let mut complaints = Vec::new();
     let mut complain = |path: &Path, error: io::Error| {
         let detail = format!(
             "{}: {error}; it is ignored until it is corrected and /_mlb_signal/hup is requested",

@@ -45,7 +45,8 @@ impl Connection {
     /// Reads the keys, and adds their errors to `wrong`.
     pub fn read(settings: &Settings, wrong: &mut Vec<String>) -> Connection {
         let get = |key: &Key| Some(settings.text(key).to_owned()).filter(|it| !it.is_empty());
-        let (path, context) = (get(&KUBECONFIG).map(PathBuf::from), get(&CONTEXT));
+        let path = get(&KUBECONFIG).map(PathBuf::from);
+        let context = get(&CONTEXT);
         let has_kubeconfig = path.is_some() || context.is_some();
         let Some(url) = get(&URL) else {
             let files = [CA_FILE, TOKEN_FILE, CERT_FILE, KEY_FILE];
@@ -70,7 +71,8 @@ impl Connection {
         {
             wrong.push("url must be like https://HOST:PORT".to_owned());
         }
-        let (certificate, key) = (get(&CERT_FILE), get(&KEY_FILE));
+        let certificate = get(&CERT_FILE);
+        let key = get(&KEY_FILE);
         if certificate.is_some() != key.is_some() {
             wrong.push("cert_file and key_file require each other".to_owned());
         }

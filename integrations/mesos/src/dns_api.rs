@@ -158,7 +158,8 @@ impl MesosDns {
         let matched = Matched::new(endpoint, method);
         let matched = matched.ok_or_else(|| Problem::WrongMethod(method.to_owned()))?;
         if !accepts_json(&head.headers) {
-            let (status, text) = (StatusCode::NOT_ACCEPTABLE, "406: Not Acceptable".to_owned());
+            let status = StatusCode::NOT_ACCEPTABLE;
+            let text = "406: Not Acceptable".to_owned();
             return Err(Problem::Own { status, code: "", text });
         }
         // The query string is part of the key in the response cache. That of the request has no meaning.
@@ -171,7 +172,8 @@ impl MesosDns {
 
 /// The name in a path that matches a pattern; empty if the pattern has none. The path may end in a slash.
 fn name_in<'p>(route: &Route, path: &'p str) -> Option<&'p str> {
-    let (mut name, mut parts) = ("", path.strip_suffix('/').unwrap_or(path).split('/'));
+    let mut name = "";
+    let mut parts = path.strip_suffix('/').unwrap_or(path).split('/');
     for expected in route.pattern.split('/') {
         let part = parts.next()?;
         if expected.starts_with('{') && !part.is_empty() {

@@ -46,7 +46,8 @@ impl MesosDns {
     pub fn reloaded(&self, new: Option<&MesosDns>) -> MesosDns {
         let new = new.unwrap_or(self).clone();
         let zone = crate::MesosDns { domain: self.zone.domain.clone(), ..new.zone };
-        let (http_port, http_addresses) = (self.http_port, self.http_addresses.clone());
+        let http_port = self.http_port;
+        let http_addresses = self.http_addresses.clone();
         MesosDns { http_port, http_addresses, zone, ..new }
     }
 }

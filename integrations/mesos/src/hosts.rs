@@ -159,7 +159,8 @@ mod tests {
     #[test]
     fn text_that_is_no_host_name_is_reported_and_never_looked_up() {
         for name in ["a b", "db1\n", "<b>", "d\u{fc}", &"a".repeat(MAX_NAME + 1)] {
-            let (mut hosts, name) = (Hosts::default(), Text::new(name));
+            let mut hosts = Hosts::default();
+            let name = Text::new(name);
             assert!(hosts.addresses(&name).is_empty() && !hosts.is_pending(), "{name}");
             assert_eq!(hosts.unresolved().count(), 1, "{name}");
             assert_eq!((hosts.due(FRESH), hosts.next_due()), (vec![], None), "{name}");
@@ -171,7 +172,8 @@ mod tests {
 
     #[test]
     fn a_name_is_looked_up_when_it_is_new_and_later_again() {
-        let (mut hosts, name) = (Hosts::default(), Text::new("db1"));
+        let mut hosts = Hosts::default();
+        let name = Text::new("db1");
         assert_eq!(hosts.addresses(&"10.0.0.5".into()), [ip("10.0.0.5")]);
         assert!(hosts.addresses(&name).is_empty() && hosts.is_pending());
         assert_eq!(hosts.due(Duration::ZERO), ["db1"]);
@@ -185,7 +187,8 @@ mod tests {
 
     #[test]
     fn a_name_that_is_no_longer_resolved_keeps_its_addresses() {
-        let (mut hosts, name) = (Hosts::default(), Text::new("db1"));
+        let mut hosts = Hosts::default();
+        let name = Text::new("db1");
         hosts.addresses(&name);
         hosts.due(Duration::ZERO);
         hosts.found(&name, Ok(vec![ip("10.0.0.6")]), Duration::ZERO);
@@ -200,7 +203,8 @@ mod tests {
 
     #[test]
     fn an_unused_name_is_removed() {
-        let (mut hosts, name) = (Hosts::default(), Text::new("db1"));
+        let mut hosts = Hosts::default();
+        let name = Text::new("db1");
         hosts.addresses(&name);
         hosts.due(Duration::ZERO);
         hosts.found(&name, Err("no such host".to_owned()), Duration::ZERO);

@@ -142,7 +142,8 @@ impl Names {
             Data::Address(ip) => Entry::address(*ip),
             Data::Service { port, target, addresses } => {
                 let target = self.apex.below(target).expect("`is_queryable` has checked it");
-                let (priority, weight) = (self.priority, self.settings.srv_weight);
+                let priority = self.priority;
+                let weight = self.settings.srv_weight;
                 Entry::service(&Srv { priority, weight, port: *port, target }, addresses)
             }
         }

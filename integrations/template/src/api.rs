@@ -204,7 +204,8 @@ async fn write(
     id: &str,
     command: impl FnOnce(KvKey) -> Command,
 ) -> Result<(), Problem> {
-    let (key, rights) = (format!("bamboo/{}", gocompat::url::query_escape(id)), call.authorizer());
+    let key = format!("bamboo/{}", gocompat::url::query_escape(id));
+    let rights = call.authorizer();
     reject_if(call.context.settings.blocked(Data::Keys).has(&key))?;
     Problem::unless(rights.key_write(&key), "key:write", &key)?;
     call.write(call.here(), &rights, vec![command(KvKey::new(key.as_bytes()))], "").await.map(drop)
@@ -213,7 +214,8 @@ async fn write(
 /// As in bamboo, the id is that of the body, also if the path has one.
 async fn upsert(mut call: Call) -> Result<Answer, Problem> {
     let invalid = |_| Problem::bad("Unable to decode JSON request");
-    let (body, limit) = (call.body().await?, call.context.settings.kv_max_value_size);
+    let body = call.body().await?;
+    let limit = call.context.settings.kv_max_value_size;
     if body.len() > limit {
         return Err(Problem::OverLimit {
             size: body.len() as u64,
@@ -230,7 +232,8 @@ async fn upsert(mut call: Call) -> Result<Answer, Problem> {
     };
     let text =
         |name| serde_json::from_value::<Option<String>>(field(name)).map(Option::unwrap_or_default);
-    let (id, acl) = (absolute(&text("id").map_err(invalid)?)?, text("acl").map_err(invalid)?);
+    let id = absolute(&text("id").map_err(invalid)?)?;
+    let acl = text("acl").map_err(invalid)?;
     let config: Option<BTreeMap<String, String>> =
         serde_json::from_value(field("config")).map_err(invalid)?;
     let mut stored = config.clone().unwrap_or_default();

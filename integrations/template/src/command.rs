@@ -23,7 +23,8 @@ const POLL: Duration = Duration::from_millis(5);
 
 /// The error has the command, how it ended, and its output.
 pub fn run(command: &str, limit: Duration) -> Result<(), String> {
-    let (output, (open, closed)) = (Arc::new(Mutex::new(Vec::new())), mpsc::channel::<()>());
+    let output = Arc::new(Mutex::new(Vec::new()));
+    let (open, closed) = mpsc::channel::<()>();
     let mut child = start(command, Arc::clone(&output), open)
         .map_err(|error| format!("`{command}` cannot be started: {error}"))?;
     let began = Instant::now();

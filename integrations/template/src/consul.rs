@@ -150,7 +150,8 @@ fn service(reading: &Reading, query: &Query<'_>, is_mesh: bool) -> Result<Value,
     }
     let wanted = if wanted.is_empty() { vec!["passing"] } else { wanted };
     let (tag, name) = query.name.rsplit_once('.').unwrap_or(("", query.name));
-    let (view, key) = (&reading.view, ServiceKey::new(TENANT, &name.into()));
+    let view = &reading.view;
+    let key = ServiceKey::new(TENANT, &name.into());
     let interest =
         if is_mesh { Interest::Registry(TENANT) } else { Interest::Service(key.clone()) };
     let mut offers = match !name.is_empty() && reading.holds(interest) {
@@ -205,7 +206,9 @@ fn address(address: Text, port: i64) -> Value {
 }
 
 fn instance(view: &Arc<View>, offer: Offer<'_>) -> Value {
-    let (view, node, row) = (Arc::clone(view), Arc::clone(offer.node), Arc::clone(offer.instance));
+    let view = Arc::clone(view);
+    let node = Arc::clone(offer.node);
+    let row = Arc::clone(offer.instance);
     Value::record(&SERVICE, move |field| match field {
         "Node" => node.name.as_str().into(),
         "NodeID" => node_id(&node),

@@ -119,7 +119,8 @@ fn begin(file: &Path, options: &Options) -> io::Result<(File, bool)> {
 }
 
 fn replace(file: &Path, options: &Options, text: &[u8]) -> io::Result<Result<(), Diagnostic>> {
-    let (new, old) = (beside(file, "new"), beside(file, "old"));
+    let new = beside(file, "new");
+    let old = beside(file, "old");
     let run = |command: &str| {
         if command.is_empty() { Ok(()) } else { command::run(command, options.command_timeout) }
     };

@@ -82,7 +82,8 @@ impl Extension for Templates {
     }
 
     fn start(&self, setup: &Setup, parts: Parts) -> Option<rutter_core::BoxFuture<'static, ()>> {
-        let (node, datacenter) = (parts.agent.node.to_string(), setup.datacenter.clone());
+        let node = parts.agent.node.to_string();
+        let datacenter = setup.datacenter.clone();
         parts.for_sinks.insert(Shared::new(Agent {
             identity: Identity { node, datacenter },
             reader: Some(Arc::clone(&parts.access.reader)),

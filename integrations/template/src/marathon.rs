@@ -38,7 +38,8 @@ struct Task {
 /// If several Marathons have an app with one id, the first source by name keeps that id. The others get `/web@SOURCE`.
 fn apps(reading: &Reading) -> Vec<App> {
     let reading = &reading.in_datacenter("");
-    let (tenant, view) = (Tenant::DEFAULT, &reading.view);
+    let tenant = Tenant::DEFAULT;
+    let view = &reading.view;
     let mut apps: BTreeMap<(Text, Owner), App> = BTreeMap::new();
     let is_held = reading.holds(Interest::Registry(tenant));
     for row in view.services(tenant).into_iter().filter(|_| is_held).flat_map(|found| found.value) {

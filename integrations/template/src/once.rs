@@ -24,7 +24,8 @@ fn text(Diagnostic { cause, detail }: Diagnostic) -> String {
 impl Once {
     /// Loads the template of a block with these keys and values. Each value of a list is a pair of its own.
     pub fn new<'p>(pairs: impl Iterator<Item = (&'p str, &'p str)>) -> Result<Once, String> {
-        let (mut block, mut variables) = (String::new(), Vec::new());
+        let mut block = String::new();
+        let mut variables = Vec::new();
         for (name, value) in pairs {
             match KEYS.iter().find(|key| key.name == name).map(|key| key.form) {
                 Some(Form::TextsOr(_)) => variables.push(quote(value)),
@@ -78,15 +79,16 @@ impl Once {
                         .collect(),
                 ));
             }
-            let (wanted, read) = (reads.wanted(&reading.view), Vec::from_iter(reads.rows));
+            let wanted = reads.wanted(&reading.view);
+            let read = Vec::from_iter(reads.rows);
             let known = match fetch(&own, &wanted).await {
                 // A token that may read many keys need not have the right to list all.
                 Err(_) if wanted != read => fetch(&own, &read).await?,
                 fetched => fetched?,
             };
             reading.view = known.view.unwrap_or_else(reading::without_rows);
-            let (found, mut names) =
-                (Arc::make_mut(&mut reading.outside), std::collections::BTreeSet::new());
+            let found = Arc::make_mut(&mut reading.outside);
+            let mut names = std::collections::BTreeSet::new();
             for (need, rows) in reads.needs {
                 match need {
                     _ if rows.is_empty() && found.contains_key(&need) => {}

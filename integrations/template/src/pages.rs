@@ -62,7 +62,8 @@ pub struct Status {
 
 impl Status {
     pub fn rendered(&mut self, warnings: BTreeSet<(&'static str, String)>) {
-        (self.renderings, self.rendered_at) = (self.renderings + 1, reading::now());
+        self.renderings = self.renderings + 1;
+        self.rendered_at = reading::now();
         warnings.iter().for_each(|(cause, _)| *self.warned.entry(cause).or_default() += 1);
         self.warnings = warnings.into_iter().take(MAX_WARNINGS).collect();
     }
@@ -72,7 +73,8 @@ impl Status {
             self.failures += 1;
             return;
         }
-        (self.installs, self.installed_at) = (self.installs + 1, reading::now());
+        self.installs = self.installs + 1;
+        self.installed_at = reading::now();
         self.seconds += took.as_secs_f64();
         for (count, bound) in self.buckets.iter_mut().zip(BUCKETS) {
             *count += u64::from(took.as_secs_f64() <= bound);
@@ -90,7 +92,8 @@ impl Status {
         let mut text = counters
             .map(|(name, count)| format!("# TYPE nixy_{name} counter\nnixy_{name} {count}\n"))
             .concat();
-        let (name, Status { installs, seconds, .. }) = ("nixy_reload_duration", self);
+        let name = "nixy_reload_duration";
+        let Status { installs, seconds, .. } = self;
         text += &format!("# TYPE {name} histogram\n");
         for (count, bound) in self.buckets.iter().zip(BUCKETS) {
             text += &format!("{name}_bucket{{le=\"{bound}\"}} {count}\n");
@@ -112,8 +115,9 @@ impl Pages {
         let api = apis.find(|(api, _)| {
             api.sink == name && Some((api.dialect, api.address)) == options.listen
         });
-        let (options, shared, address) =
-            (Arc::clone(options), shared.clone(), api.map(|(_, bound)| *bound));
+        let options = Arc::clone(options);
+        let shared = shared.clone();
+        let address = api.map(|(_, bound)| *bound);
         Pages {
             options,
             shared,

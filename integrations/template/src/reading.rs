@@ -160,10 +160,8 @@ impl Reading {
         if name.eq_ignore_ascii_case(&self.identity.datacenter) {
             return true;
         }
-        let (need, servers) = (
-            Need::Rows(name.to_lowercase()),
-            catalog::ServiceKey::new(Tenant::DEFAULT, &"consul".into()),
-        );
+        let need = Need::Rows(name.to_lowercase());
+        let servers = catalog::ServiceKey::new(Tenant::DEFAULT, &"consul".into());
         let known = self.outside.get(&need);
         self.note(need, Some(Interest::Service(servers)), known.is_some());
         known.is_some_and(|it| it.error.is_none())

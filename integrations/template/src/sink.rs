@@ -95,7 +95,9 @@ pub async fn with_rows(
     let mut fetches = 0;
     reading.outside = follows.found();
     loop {
-        let (function, mut given, rights) = (function.clone(), reading.clone(), rights.clone());
+        let function = function.clone();
+        let mut given = reading.clone();
+        let rights = rights.clone();
         let render = move || {
             let authorizer = given.view.authorizer(&rights.token());
             let denied = rights.of(&given.view, true).err();
@@ -158,7 +160,8 @@ impl Sink for TemplateSink {
 
     fn apply<'a>(&'a mut self, view: &'a Arc<View>) -> BoxFuture<'a, Applied> {
         Box::pin(async {
-            let (now, (quiet, longest)) = (Instant::now(), self.options.wait);
+            let now = Instant::now();
+            let (quiet, longest) = self.options.wait;
             let since = *self.since.get_or_insert(now);
             let due = (now + quiet).min(since + longest);
             if !std::mem::take(&mut self.is_due) && due > now {
@@ -178,7 +181,8 @@ impl Sink for TemplateSink {
 
     fn changed(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async {
-            let (due, pages) = (self.due, Arc::clone(&self.pages));
+            let due = self.due;
+            let pages = Arc::clone(&self.pages);
             tokio::select! {
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
                 () = pages.requested.notified() => self.source = None,
@@ -289,7 +293,8 @@ impl TemplateSink {
     async fn bring_up_to_date(&mut self, view: &Arc<View>) -> Result<bool, Diagnostic> {
         // With the time of the last text, so that the clock alone changes no file.
         let (mut text, has_time) = self.render(view).await?;
-        let (options, compared) = (Arc::clone(&self.options), text.clone());
+        let options = Arc::clone(&self.options);
+        let compared = text.clone();
         let (file, is_current) = blocking(&self.shared.renderings, move || {
             let file = install::resolved(&options.destination);
             let is_current = install::is_current(&file, &options, &compared);
@@ -321,7 +326,8 @@ impl TemplateSink {
             true => self.options.check.clone(),
             false => file.display().to_string(),
         };
-        let (guard, options) = (self.shared.exclusive(name).await, Arc::clone(&self.options));
+        let guard = self.shared.exclusive(name).await;
+        let options = Arc::clone(&self.options);
         let began = Instant::now();
         let done = blocking(&self.shared.installs, move || {
             (install::install(&file, &options, &text), guard).0

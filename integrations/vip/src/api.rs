@@ -120,7 +120,8 @@ pub async fn one(call: Call) -> Result<Answer, Problem> {
     call.must_read_agent()?;
     let listing = Listing::of(&call).await?;
     let given = call.name().trim_end_matches('.').to_ascii_lowercase();
-    let (mut found, mut known) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut known = Vec::new();
     for (key, shape) in listing.shapes() {
         let mut names: Vec<String> = shape.addresses.iter().map(IpAddr::to_string).collect();
         names.extend(shape.addresses.iter().map(|ip| format!("[{ip}]")));

@@ -171,7 +171,8 @@ fn explain(vip: &Value) -> String {
     } else {
         "\nNo endpoint is eligible, so new connections are refused"
     };
-    let (name, protocol) = (cell(&vip["VIP"]), cell(&vip["Protocol"]));
+    let name = cell(&vip["VIP"]);
+    let protocol = cell(&vip["Protocol"]);
     format!(
         "{name} ({protocol}) at {}\n{here}\n{}{end}",
         or_dash(&vip["Addresses"]),
@@ -194,7 +195,8 @@ fn test(vips: &[Value]) -> bool {
                 "VIP {}: not served by this agent; see `rutter vip explain`",
                 cell(&vip["VIP"])
             ));
-            (is_well, all) = (false, Vec::new());
+            is_well = false;
+            all = Vec::new();
         }
         all.extend(
             eligible(vip)

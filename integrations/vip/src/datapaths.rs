@@ -150,9 +150,11 @@ impl Datapaths {
             let mut connections = counters.get(front).copied().unwrap_or_default();
             for used in usage.get(front).into_iter().flatten() {
                 let one = endpoints.entry(used.address).or_default();
-                (one.open, one.total, one.failures) =
-                    (used.open, Some(used.total), Some(used.failures));
-                (one.is_left_out, one.latency) = (used.is_left_out, used.latency);
+                one.open = used.open;
+                one.total = Some(used.total);
+                one.failures = Some(used.failures);
+                one.is_left_out = used.is_left_out;
+                one.latency = used.latency;
                 connections += used.total;
             }
             let (datapath, error) = match &self.kernel {

@@ -85,7 +85,8 @@ impl Service {
             }
             let judged = judge(view, tenant, offer.instance);
             let endpoint = |address| {
-                let (instance, node) = (Arc::clone(offer.instance), Arc::clone(offer.node));
+                let instance = Arc::clone(offer.instance);
+                let node = Arc::clone(offer.node);
                 judged.map(|(standing, weight)| Endpoint {
                     address,
                     standing,

@@ -65,8 +65,8 @@ impl Planner {
 
     /// Reads the next view whole.
     pub fn forget_view(&mut self) {
-        (self.table, self.view) =
-            (Table::new(self.options.service_ports.is_some()), Arc::default());
+        self.table = Table::new(self.options.service_ports.is_some());
+        self.view = Arc::default();
         self.has_new_own = true;
     }
 
@@ -108,7 +108,8 @@ impl Planner {
 
     /// Names come before explicit addresses, so a name keeps an address and port that both have.
     fn add_vips(&self, planned: &mut Planned, is_same_place: bool) {
-        let (view, ranges) = (&self.view, &self.options.ranges);
+        let view = &self.view;
+        let ranges = &self.options.ranges;
         for range in ranges.iter().filter(|range| range.first().is_ipv4()) {
             let assigned = view.vip_names(TENANT, *range).map(|(_, row)| row.address);
             planned.addresses.extend(assigned.filter(|ip| !self.own.contains(ip)));

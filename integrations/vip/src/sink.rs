@@ -142,7 +142,8 @@ impl VipSink {
         if repairs {
             self.repaired = Some(now);
         }
-        let (plan, metrics) = (Arc::clone(&planned), self.tools.metrics.clone());
+        let plan = Arc::clone(&planned);
+        let metrics = self.tools.metrics.clone();
         let apply = move |datapaths: &mut Datapaths| {
             let is_new = !Arc::ptr_eq(&datapaths.planned(), &plan);
             if checks {
@@ -182,8 +183,8 @@ impl VipSink {
 
     /// Adds the ranges that the catalog lacks, and sets their hold time once.
     async fn add_ranges(&mut self, view: &View) -> Result<(), Diagnostic> {
-        let (hold, known) =
-            (self.options.address_hold, BTreeMap::from_iter(view.vip_ranges(TENANT)));
+        let hold = self.options.address_hold;
+        let known = BTreeMap::from_iter(view.vip_ranges(TENANT));
         let is_missing =
             |range: &&_| known.get(*range).is_none_or(|it| *it != hold && !self.has_set_hold);
         let missing = self.options.ranges.iter().filter(is_missing);

@@ -40,7 +40,8 @@ impl Table {
     /// Reads the services that differ from the view before. Returns whether the table has changed.
     pub fn follow(&mut self, view: &View, tenant: Tenant) -> Held<bool> {
         view.require(Interest::Registry(tenant))?;
-        let (mut keys, mut has_changed) = (BTreeSet::new(), false);
+        let mut keys = BTreeSet::new();
+        let mut has_changed = false;
         for key in self.changed_services(view, tenant) {
             let new = Service::of(view, tenant, &view.service(&key)?, self.has_service_ports);
             let old = self.services.remove(&key.service).unwrap_or_default();
@@ -154,7 +155,8 @@ mod tests {
 
     #[test]
     fn a_table_that_follows_changes_equals_one_that_is_read_anew() {
-        let (mut rig, mut table) = (rig(), Table::new(false));
+        let mut rig = rig();
+        let mut table = Table::new(false);
         let mut check = |command, expected: &[(u16, Standing)], causes: &[&str]| {
             rig.does(command);
             assert!(table.follow(&rig.view, TENANT).expect(HELD));
@@ -166,10 +168,13 @@ mod tests {
             assert_eq!(found, expected);
             assert_eq!(table.findings().map(|one| one.cause).collect::<Vec<_>>(), causes);
         };
-        let (ready, unhealthy) = (Standing::Ready, Standing::Unhealthy);
+        let ready = Standing::Ready;
+        let unhealthy = Standing::Unhealthy;
         check(put("a", 1, "/x:80"), &[(1, ready)], &[]);
         check(put("b", 2, "x:80"), &[(1, ready), (2, ready)], &["VIP is shared"]);
-        let (node, id, instance) = ("n1".into(), "c".into(), "1".into());
+        let node = "n1".into();
+        let id = "c".into();
+        let instance = "1".into();
         let critical = Check { node, id, instance, status: Status::Critical, ..Check::default() };
         check(
             Command::PutCheck(Box::new(critical)),

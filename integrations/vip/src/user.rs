@@ -113,7 +113,8 @@ impl Proxy {
         }
         builder.thread_name(NAME).enable_all();
         let tasks = TaskTracker::new();
-        let (running, (report, started)) = (tasks.clone(), std::sync::mpsc::channel());
+        let running = tasks.clone();
+        let (report, started) = std::sync::mpsc::channel();
         // Built on its own thread: a runtime must not be dropped inside another one.
         std::thread::Builder::new().name(NAME.into()).spawn(move || match builder.build() {
             Ok(runtime) => {
@@ -161,7 +162,8 @@ impl Proxy {
 
     fn serve(&self, front: Front, targets: &Arc<[Target]>) -> io::Result<Served> {
         let _entered = self.runtime.enter();
-        let (shared, tasks) = (self.shared.clone(), &self.shared.tasks);
+        let shared = self.shared.clone();
+        let tasks = &self.shared.tasks;
         let pool = Arc::new(Pool::new(front.address, &shared.options));
         pool.update(targets);
         let close: Box<dyn Fn() + Send> = match front.protocol {

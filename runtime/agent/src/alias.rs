@@ -70,7 +70,8 @@ pub fn evaluate<'c>(
     checks: impl Iterator<Item = TargetCheck<'c>>,
 ) -> Option<Observation> {
     let mut result = observation(Status::Passing, "No checks found.".to_owned());
-    let (mut found, mut unproven) = (found, false);
+    let mut found = found;
+    let mut unproven = false;
     for TargetCheck { check, unproven: unknown } in checks {
         found |= check.instance.fold() == target.instance.fold();
         match check.status {
@@ -165,7 +166,8 @@ mod tests {
     #[test]
     fn the_worst_check_of_the_instance_and_the_node_is_the_result() {
         let passing = Some(("passing", "All checks passing."));
-        let (warns, fails) = ("Aliased check \"B\" failing: o", "Aliased check \"N\" failing: o");
+        let warns = "Aliased check \"B\" failing: o";
+        let fails = "Aliased check \"N\" failing: o";
         check_result("web", true, &[], Some(("passing", "No checks found.")));
         check_result("web", true, &[("a", "web", "passing")], passing);
         check_result("web", false, &[("a", "WEB", "odd"), ("n", "", "passing")], passing);

@@ -31,7 +31,8 @@ mod tests {
 
     #[test]
     fn a_name_that_dns_cannot_serve_has_consuls_warning() {
-        let (fits, long) = ("a".repeat(63), "a".repeat(64));
+        let fits = "a".repeat(63);
+        let long = "a".repeat(64);
         for (name, warnings) in [
             ("web-1", None),
             ("WEB", None),

@@ -314,7 +314,8 @@ impl EventLoop {
             self.store.compact(&self.local.operations());
         }
         if let Some(pass) = self.syncer.begin(self.now()) {
-            let (access, local) = (self.access.clone(), self.local.clone());
+            let access = self.access.clone();
+            let local = self.local.clone();
             let of_files = self.config.tokens.get(rutter_core::TokenUse::Registration);
             self.tasks
                 .spawn(async move { Task::Synced(sync::run(access, local, pass, of_files).await) });

@@ -84,7 +84,8 @@ impl Prober {
 
 impl rutter_core::Prober for Prober {
     fn run(&self, owner: &Owner, checks: Vec<Check>) -> Vec<(Check, &'static str)> {
-        let (mut accepted, mut rejected) = (BTreeMap::new(), Vec::new());
+        let mut accepted = BTreeMap::new();
+        let mut rejected = Vec::new();
         for check in checks {
             let Some(definition) = check.definition.as_deref() else { continue };
             match self.refusal(definition) {
@@ -272,7 +273,8 @@ mod tests {
     #[tokio::test]
     async fn a_check_runs_for_its_owner_until_it_is_removed() {
         let prober = start(&Config::new("n1".into()));
-        let (ours, theirs) = (Owner::new("source/file/a"), Owner::new("source/file/b"));
+        let ours = Owner::new("source/file/a");
+        let theirs = Owner::new("source/file/b");
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let open = check("Up", tcp(listener.local_addr().expect("it listens").port()));
         assert_eq!(prober.run(&ours, vec![open.clone()]), []);

@@ -108,7 +108,8 @@ impl Syncer {
 
     /// Compares everything immediately, and again if a pass is running.
     pub fn compare_now(&mut self, now: Moment) {
-        (self.full_due, self.retry_at) = (now, None);
+        self.full_due = now;
+        self.retry_at = None;
         self.is_outdated = self.running.is_some();
     }
 

@@ -278,7 +278,8 @@ impl Client {
             let response = self.exchange(method.clone(), target, is_sent, body.clone()).await?;
             let next = redirect::next(target, &method, response.status, &response.headers)?;
             let Some((to, by, repeats)) = next else { return Ok(response) };
-            (*target, method) = (to, by);
+            *target = to;
+            method = by;
             if !repeats {
                 body = Bytes::new();
             }
@@ -321,7 +322,8 @@ impl Client {
         match connection.sender.send_request(request).await {
             Ok(response) => {
                 let (head, body) = response.into_parts();
-                let (status, headers) = (head.status, head.headers);
+                let status = head.status;
+                let headers = head.headers;
                 Ok(ResponseStream { status, headers, body, connection })
             }
             // The connection's error is more specific than the request's.

@@ -80,7 +80,8 @@ impl Target {
 }
 
 fn is_same_host_or_subdomain(to: &Transport, from: &Transport) -> bool {
-    let ((to, _), (from, _)) = (to.host_and_port(), from.host_and_port());
+    let (to, _) = to.host_and_port();
+    let (from, _) = from.host_and_port();
     to.eq_ignore_ascii_case(from) || to.strip_suffix(from).is_some_and(|rest| rest.ends_with('.'))
 }
 

@@ -23,7 +23,8 @@ pub fn name(one: &Value) -> String {
 /// Appends the complaints about something, by cause.
 pub fn add_complaints(text: &mut String, name: &str, complaints: &Value) {
     for complaint in items(complaints) {
-        let (cause, count) = (cell(&complaint["Cause"]), cell(&complaint["Count"]));
+        let cause = cell(&complaint["Cause"]);
+        let count = cell(&complaint["Count"]);
         text.push_str(&format!("\n\n{name}: {cause} ({count})"));
         for detail in items(&complaint["Details"]) {
             text.push_str(&format!("\n  {}", cell(detail)));

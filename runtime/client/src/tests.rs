@@ -6,7 +6,9 @@ use tokio::time::Instant;
 
 fn client(address: &str) -> Client {
     let transport = Transport::parse(address, false).expect("an address");
-    let (tls, token, auth) = (Tls::default(), None, None);
+    let tls = Tls::default();
+    let token = None;
+    let auth = None;
     Client::new(Settings {
         transport,
         explain_token: None,

@@ -32,7 +32,8 @@ impl Transport {
             Some(slash) => (&rest[..slash], rest[slash..].trim_end_matches('/')),
             None => (rest, ""),
         };
-        let (address, prefix) = (address.to_owned(), prefix.to_owned());
+        let address = address.to_owned();
+        let prefix = prefix.to_owned();
         Ok(Transport::Tcp { encrypted, address, prefix })
     }
 
@@ -62,7 +63,8 @@ impl Transport {
     pub fn target(&self, path: &str) -> Target {
         let (transport, path) = match self {
             Transport::Tcp { encrypted, address, prefix } => {
-                let (encrypted, address) = (*encrypted, address.clone());
+                let encrypted = *encrypted;
+                let address = address.clone();
                 let transport = Transport::Tcp { encrypted, address, prefix: String::new() };
                 (transport, format!("{prefix}{path}"))
             }

@@ -78,7 +78,8 @@ pub(crate) fn has_majority_without(
     alive: &BTreeSet<u64>,
 ) -> bool {
     let count = |voters: &mut dyn Iterator<Item = &consensus::Server>| {
-        let (mut all, mut responding) = (0, 0);
+        let mut all = 0;
+        let mut responding = 0;
         for voter in voters {
             all += 1;
             responding += usize::from(alive.contains(&voter.id));
@@ -94,7 +95,8 @@ mod tests {
 
     #[test]
     fn the_time_of_a_server_begins_again_after_each_interruption() {
-        let (mut stability, start) = (Stability::default(), Instant::now());
+        let mut stability = Stability::default();
+        let start = Instant::now();
         let mut at = |second, healthy: &[u64]| {
             let now = start + Duration::from_secs(second);
             stability.observe(&healthy.iter().copied().collect(), now);

@@ -78,7 +78,8 @@ impl Clock {
     pub fn reading(machine: Arc<dyn Time>) -> Clock {
         let reading =
             Reading { time: machine.wall(), read_at: machine.monotonic(), catalog: Duration::ZERO };
-        let (earliest, latest) = (Offset::MIN.into(), Offset::MAX.into());
+        let earliest = Offset::MIN.into();
+        let latest = Offset::MAX.into();
         Clock {
             machine,
             is_wrong: watch::Sender::new(false),
@@ -122,7 +123,8 @@ impl Clock {
 
     /// Takes over the time of a view, before that is published.
     pub fn follow(&self, catalog: Timestamp) {
-        let (mut reading, time) = (self.advanced(), Duration::from_millis(catalog.0));
+        let mut reading = self.advanced();
+        let time = Duration::from_millis(catalog.0);
         if time < std::mem::replace(&mut reading.catalog, time) {
             drop(reading);
             self.begin_again(catalog);
@@ -183,7 +185,8 @@ impl Clock {
 
     /// The wall clock, unless it is clearly outside of what the other clocks allow.
     fn corrected(&self, monotonic: Duration) -> Duration {
-        let (wall, base) = (self.machine.wall(), milliseconds(monotonic));
+        let wall = self.machine.wall();
+        let base = milliseconds(monotonic);
         let own = milliseconds(wall) - base;
         let allowed = own.max(self.earliest.load(Relaxed)).min(self.latest.load(Relaxed));
         match allowed.abs_diff(own) < TOLERANCE_MS {
@@ -196,10 +199,12 @@ impl Clock {
         let mut reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
         let now = self.machine.monotonic();
         let elapsed = now.saturating_sub(reading.read_at);
-        let (steady, slew) = (reading.time + elapsed, elapsed / SLEW);
+        let steady = reading.time + elapsed;
+        let slew = elapsed / SLEW;
         // A wall clock that nobody has confirmed must not pull it ahead.
         let fastest = if self.is_known() { steady + slew } else { steady };
-        (reading.time, reading.read_at) = (self.corrected(now).clamp(steady - slew, fastest), now);
+        reading.time = self.corrected(now).clamp(steady - slew, fastest);
+        reading.read_at = now;
         reading
     }
 }

@@ -78,7 +78,8 @@ impl Clones {
         messenger: Arc<dyn Messenger>,
         clock: Arc<Clock>,
     ) -> Arc<Clones> {
-        let (started, (winner, loser)) = (clock.monotonic(), Default::default());
+        let started = clock.monotonic();
+        let (winner, loser) = Default::default();
         Arc::new(Clones { own, consensus, messenger, clock, started, winner, loser })
     }
 
@@ -107,8 +108,10 @@ impl Clones {
 
     /// For ever: challenges the nodes that have this one's node ID, and the members that have its ID in the log.
     pub async fn follow_gossip(self: Arc<Self>, gossip: Gossip) {
-        let (mut duplicate, mut members) = (gossip.duplicate(), gossip.members());
-        let (own, mut attempts) = (self.consensus.status().node_id, MAX_ATTEMPTS);
+        let mut duplicate = gossip.duplicate();
+        let mut members = gossip.members();
+        let own = self.consensus.status().node_id;
+        let mut attempts = MAX_ATTEMPTS;
         let advertised = self.own.address.parse::<std::net::SocketAddr>();
         let is_advertised_elsewhere = advertised.is_ok_and(|it| !net::host::is_own(it.ip()));
         loop {

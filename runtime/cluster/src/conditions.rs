@@ -37,7 +37,8 @@ pub(crate) async fn of_all(members: &Members) -> Vec<Condition> {
 
 /// What this server sees.
 pub(crate) async fn of_this(members: &Members) -> Vec<Condition> {
-    let (status, own) = (members.consensus.status(), members.own.name.as_str());
+    let status = members.consensus.status();
+    let own = members.own.name.as_str();
     let mut links = Vec::new();
     for (server, shown) in all(&status).zip(members.list(&status)) {
         let messenger = members.messenger.as_deref().filter(|_| server.id != status.node_id);
@@ -72,7 +73,8 @@ async fn of_link(
     to: &Server,
     name: String,
 ) -> Option<Condition> {
-    let (own, mut fastest) = (&members.own.name, Duration::MAX);
+    let own = &members.own.name;
+    let mut fastest = Duration::MAX;
     for _ in 0..SLOW_ROUND_TRIPS {
         let sent = Instant::now();
         let response =
@@ -88,7 +90,8 @@ async fn of_link(
             return None;
         }
     }
-    let (took, allowed) = (fastest.as_millis(), members.consensus.heartbeat().as_millis());
+    let took = fastest.as_millis();
+    let allowed = members.consensus.heartbeat().as_millis();
     let text = format!(
         "a round trip from {own} to {name} takes {took} ms, and a heartbeat has {allowed} ms"
     );

@@ -90,7 +90,8 @@ impl Publisher {
     }
 
     async fn write(&mut self, coordinate: Coordinate) -> Result<(), String> {
-        let (reader, key) = (&*self.access.reader, NodeKey::new(Tenant::DEFAULT, &self.node));
+        let reader = &*self.access.reader;
+        let key = NodeKey::new(Tenant::DEFAULT, &self.node);
         let created = evaluate(reader, reader.view(), HOLD_LIMIT, |view| {
             Ok(view.node(&key)?.value.map(|row| row.created))
         });
@@ -110,7 +111,8 @@ impl Publisher {
     }
 
     fn proposal(&self, coordinate: Coordinate) -> Proposal {
-        let (node, owner) = (self.node.clone(), Owner::agent(&self.node.fold()));
+        let node = self.node.clone();
+        let owner = Owner::agent(&self.node.fold());
         let row = NodeCoordinate { node, segment: Text::EMPTY, coordinate: convert(coordinate) };
         let actor = Text::new(owner.as_str());
         let author = Author { actor, origin: Origin::Agent, ..Author::default() };
@@ -146,7 +148,8 @@ mod tests {
         }
 
         fn publisher(&self) -> Publisher {
-            let (access, members) = (self.access.clone(), self.members.subscribe());
+            let access = self.access.clone();
+            let members = self.members.subscribe();
             Publisher { access, node: "n1".into(), members, last: None, writes: 0 }
         }
 

@@ -88,7 +88,8 @@ impl Sites {
             }
             is_new
         });
-        let (mut known, twins) = (lock(&self.twins), order::twins(members));
+        let mut known = lock(&self.twins);
+        let twins = order::twins(members);
         for problem in twins.iter().filter(|it| !known.contains(it)) {
             tracing::error!(problem, remedy = TWINS_REMEDY, "datacenters of one name");
         }

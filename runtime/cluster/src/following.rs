@@ -29,8 +29,11 @@ const PERIOD: Duration = Duration::from_secs(10);
 
 /// Follows the members for ever.
 pub(crate) async fn follow(this: Arc<Members>, gossip: Gossip, addresses: Arc<Addresses>) {
-    let (mut members, mut leadership) = (gossip.members(), this.consensus.leadership());
-    let (mut last_step, mut is_reported, mut remembered) = (None, false, Remembered::default());
+    let mut members = gossip.members();
+    let mut leadership = this.consensus.leadership();
+    let mut last_step = None;
+    let mut is_reported = false;
+    let mut remembered = Remembered::default();
     loop {
         let now = Arc::clone(&members.borrow_and_update());
         if !is_reported && this.port.is_closed() && gossip.counts().dropped_closed > 0 {
@@ -83,10 +86,12 @@ pub(crate) async fn search(
     configured: Join,
     remembered: Vec<SocketAddr>,
 ) {
-    let (mut leadership, mut members) = (this.consensus.leadership(), gossip.members());
+    let mut leadership = this.consensus.leadership();
+    let mut members = gossip.members();
     let has_addresses = !(remembered.is_empty() && configured.is_empty());
     // At the start, the configured nodes are being joined anyway.
-    let (mut pause, mut is_first) = (pauses(&configured), true);
+    let mut pause = pauses(&configured);
+    let mut is_first = true;
     loop {
         let now = Arc::clone(&members.borrow_and_update());
         let has_leader = leadership.borrow_and_update().leader.is_some();
@@ -97,7 +102,8 @@ pub(crate) async fn search(
                 return;
             }
             // Most elections are over by then.
-            (pause, is_first) = (pauses(&configured), false);
+            pause = pauses(&configured);
+            is_first = false;
             sleep(FIRST_PAUSE).await;
             continue;
         }

@@ -35,7 +35,8 @@ impl ClusterFormat {
             return Ok(());
         }
         let Some((log, members, own)) = self.cluster.get() else { return Ok(()) };
-        let (status, members) = (log.status(), Arc::clone(&members.borrow()));
+        let status = log.status();
+        let members = Arc::clone(&members.borrow());
         if format <= self.used.fetch_max(status.format, Relaxed).max(status.format) {
             return Ok(());
         }

@@ -63,7 +63,8 @@ pub(crate) fn answer(members: &Members, request: &[u8]) -> Option<Bytes> {
 }
 
 fn own_state(members: &Members) -> State {
-    let (consensus, status) = (&members.consensus, members.consensus.status());
+    let consensus = &members.consensus;
+    let status = members.consensus.status();
     let stable = status.is_leader.then(|| members.autopilot.stability().since());
     State {
         last_index: status.last_log_index,

@@ -61,7 +61,8 @@ mod tests {
     #[test]
     fn an_entry_is_found_once_by_its_own_bytes_while_the_guard_exists() {
         let entry = Entry::new(Timestamp(7), vec![Command::EnsureNode("n1".into())]);
-        let (in_flight, bytes) = (InFlight::default(), format::encode_entry(&entry));
+        let in_flight = InFlight::default();
+        let bytes = format::encode_entry(&entry);
         let copied = Bytes::copy_from_slice(&bytes);
         let guard = in_flight.insert(entry.clone(), &bytes);
         assert_eq!(in_flight.take(&copied), None, "equal bytes in another allocation");

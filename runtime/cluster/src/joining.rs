@@ -86,7 +86,8 @@ impl Attempt {
 
     /// Adds all addresses of the configured nodes, and returns them.
     pub async fn add_configured(&mut self, join: &Join) -> Vec<SocketAddr> {
-        let (mut texts, mut addresses) = (join.addresses.clone(), Vec::new());
+        let mut texts = join.addresses.clone();
+        let mut addresses = Vec::new();
         for found in join_all(join.lookups.iter().map(look_up)).await {
             match found {
                 Ok(found) => texts.extend(found),
@@ -179,8 +180,9 @@ pub(crate) fn most_common(clusters: impl Iterator<Item = u128> + Clone) -> Optio
 /// Joins the configured nodes after the start, until one has responded; returns an error for the operator if all
 /// attempts failed.
 pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(), String> {
-    let (mut attempts, mut counts_at, mut pause) =
-        (0, Instant::now(), Backoff::new(FIRST_PAUSE, join.interval));
+    let mut attempts = 0;
+    let mut counts_at = Instant::now();
+    let mut pause = Backoff::new(FIRST_PAUSE, join.interval);
     while !join.is_empty() {
         let mut attempt = Attempt::default();
         attempt.add_configured(join).await;

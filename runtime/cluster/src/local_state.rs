@@ -41,7 +41,8 @@ impl LocalState {
     pub fn open(data: Option<PathBuf>) -> io::Result<LocalState> {
         let exists = |name: &str| data.as_ref().is_some_and(|data| data.join(name).exists());
         let is_new = !exists("identity");
-        let (is_joinable, is_removed) = (exists("joinable") || is_new, exists("removed"));
+        let is_joinable = exists("joinable") || is_new;
+        let is_removed = exists("removed");
         let kept = LocalState {
             data,
             is_joinable: false.into(),

@@ -45,7 +45,8 @@ impl Published {
     pub fn new(acl: Acl, projections: Vec<Arc<dyn Projection>>, waiters: Waiters) -> Published {
         let view = ArcSwap::from_pointee(View::new(acl));
         let replay = Mutex::new(Some(State::default()));
-        let (marks, consumers) = (KeyVersions::default(), Consumers::default());
+        let marks = KeyVersions::default();
+        let consumers = Consumers::default();
         let (is_incomplete, is_recovering) = Default::default();
         Published {
             view,
@@ -81,7 +82,8 @@ impl Published {
     pub fn publish(&self, view: View, touched: &Touched) {
         self.clock.follow(view.time());
         let view = Arc::new(view);
-        let (old, new) = (self.view.load().index(), view.index());
+        let old = self.view.load().index();
+        let new = view.index();
         self.consumers.publish(touched, old, new, || {
             self.marks.publish(touched, || self.view.store(Arc::clone(&view)));
         });
@@ -210,7 +212,8 @@ mod tests {
         let counted = Arc::new(Counted::default());
         let projections: Vec<Arc<dyn Projection>> = vec![Arc::clone(&counted) as _];
         let published = Published::new(Acl::default(), projections, Waiters::default());
-        let (published, in_flight) = (Arc::new(published), Arc::default());
+        let published = Arc::new(published);
+        let in_flight = Arc::default();
         (Machine { published, in_flight, metrics: Metrics::default() }, counted)
     }
 

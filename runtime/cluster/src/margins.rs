@@ -16,7 +16,8 @@ pub(crate) fn encode(
     members: &Members,
     status: &Status,
 ) -> fmt::Result {
-    let (progress, autopilot) = (members.consensus.progress(), members.autopilot.now().0);
+    let progress = members.consensus.progress();
+    let autopilot = members.autopilot.now().0;
     let of = |id| progress.iter().find(|server| server.id == id);
     // Only the leader knows of a failure before gossip does.
     let responds = |id| of(id).is_none_or(|server| autopilot.keeps_up(server.last_contact, 0));

@@ -91,7 +91,8 @@ impl Members {
         };
         let identity = Identity { cluster: new.cluster, ..Identity::clone(&self.identity.load()) };
         for gossip in self.gossip.iter().chain(&self.wan) {
-            let (former, server_address) = (status.former_cluster, identity.address.clone());
+            let former = status.former_cluster;
+            let server_address = identity.address.clone();
             gossip.set_affiliation(Affiliation { cluster: new.cluster, former, server_address });
         }
         self.identity.store(Arc::new(identity));

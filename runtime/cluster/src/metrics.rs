@@ -54,7 +54,9 @@ impl Default for Metrics {
 impl Metrics {
     /// Counts the changes of the leader, until the log ends.
     pub(crate) async fn count_leaders(self, mut leadership: watch::Receiver<Leadership>) {
-        let (mut last, mut term, mut won) = (None, leadership.borrow().term, None);
+        let mut last = None;
+        let mut term = leadership.borrow().term;
+        let mut won = None;
         loop {
             let now = leadership.borrow_and_update().clone();
             self.elections.inc_by((std::mem::replace(&mut term, now.term) < now.term).into());

@@ -40,7 +40,8 @@ impl Messenger for Direct {
         kind: Kind,
         request: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
-        let (cluster, log) = (self.1.load().cluster, Some(to.id));
+        let cluster = self.1.load().cluster;
+        let log = Some(to.id);
         self.0.call(Target { address: to.address, cluster, node: None, log }, kind as u8, request)
     }
 }
@@ -69,7 +70,8 @@ pub(crate) trait AgentHandler: Send + Sync {
 
 /// The keys that both ends of a connection between servers must know: those of gossip. With them, what this end states.
 pub(crate) fn secrets(keys: &gossip::Keys, tls: &net::tls::Tls, identity: &OwnIdentity) -> Secrets {
-    let (keys, identity) = (keys.clone(), Arc::clone(identity));
+    let keys = keys.clone();
+    let identity = Arc::clone(identity);
     let now = move || {
         let mut all = crate::pool::bytes(keys.keyring());
         match keys.plain() {

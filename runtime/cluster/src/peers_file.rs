@@ -113,8 +113,8 @@ mod tests {
 
     #[test]
     fn the_first_listed_voter_keeps_its_data() {
-        let (own, other) =
-            (r#"{"id":"AB","address":"x"}"#, r#"{"id":"cd","address":"10.0.0.1:8300"}"#);
+        let own = r#"{"id":"AB","address":"x"}"#;
+        let other = r#"{"id":"cd","address":"10.0.0.1:8300"}"#;
         check(&format!("[{own},{other}]"), Ok(true));
         check(&format!("[{other},{own}]"), Ok(false));
         check(&format!(r#"[{{"id":"cd","address":"y","non_voter":true}},{own}]"#), Ok(true));

@@ -31,7 +31,8 @@ pub(crate) struct Reader {
 impl Reader {
     /// Shares its confirmations with the requests that other servers send to `leading`.
     pub fn new(leading: &Leading, route: Arc<Route>) -> Reader {
-        let (here, there) = (leading.rounds.clone(), Rounds::of_leader(&route));
+        let here = leading.rounds.clone();
+        let there = Rounds::of_leader(&route);
         Reader { published: Arc::clone(&leading.published), route, here, there }
     }
 

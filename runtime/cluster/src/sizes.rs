@@ -25,7 +25,8 @@ impl fmt::Debug for Sizes {
 
 impl Collector for Sizes {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let (view, status) = (self.published.view.load(), self.consensus.status());
+        let view = self.published.view.load();
+        let status = self.consensus.status();
         encode_rows(&mut encoder, &view)?;
         let waiters = &self.published.waiters;
         let gauges = [

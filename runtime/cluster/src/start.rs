@@ -94,7 +94,8 @@ async fn open_log(options: &mut Options) -> Result<Opened, StartError> {
     if let Some(original) = kept.original() {
         return Err(StartError::Clone(original));
     }
-    let (addresses, identity) = (Arc::<Addresses>::default(), OwnIdentity::default());
+    let addresses = Arc::<Addresses>::default();
+    let identity = OwnIdentity::default();
     let stated = Identity {
         datacenter: network.as_ref().map(|it| it.datacenter.clone()).unwrap_or_default(),
         node: server.node.id.unwrap_or_default().as_u128(),
@@ -140,7 +141,8 @@ impl Opened {
         let Some(network) = &options.network else { return Ok(None) };
         let peers = Peers::quiet(secrets(&network.keys, &network.tls, &self.identity));
         let messenger = Arc::new(Direct(peers, Arc::clone(&self.identity)));
-        let (name, address) = (options.server.node.name.to_string(), options.server.address());
+        let name = options.server.node.name.to_string();
+        let address = options.server.address();
         let own = Claim { run: Uuid::new_v4().as_u64_pair().1, name, address, ..Claim::default() };
         let clones = Clones::new(own, self.consensus.clone(), messenger, self.core.clock());
         let Some(original) = clones.look().await else { return Ok(Some(clones)) };
@@ -157,7 +159,8 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let Options { authority, data, server, acl_setup, format, limits, network, .. } = options;
     let comparison =
         messenger.clone().map(|it| Comparison::new(core.clock(), consensus.clone(), it));
-    let (node, largest) = (server.node.name.clone(), limits.max_entry_bytes);
+    let node = server.node.name.clone();
+    let largest = limits.max_entry_bytes;
     let connected = core.connect(consensus.clone(), messenger.clone(), largest, node);
     let (autopilot, forgotten_after) = managing(network.as_ref(), &connected.access);
     let catalog = (connected.access.clone(), core.clock());
@@ -190,9 +193,11 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let surroundings = follow_nodes(&members, &connected.access, &server.node, &mut tasks);
 
     let member_sync = MemberSync::new(server, acl_setup, &members, forgotten_after);
-    let (access, leadership, own_node) =
-        (connected.access, consensus.leadership(), member_sync.own_node.clone());
-    let (timers, damping) = (connected.timers, Damping::new(options.damping));
+    let access = connected.access;
+    let leadership = consensus.leadership();
+    let own_node = member_sync.own_node.clone();
+    let timers = connected.timers;
+    let damping = Damping::new(options.damping);
     let duties = Duties::start(
         access.clone(),
         leadership,
@@ -202,7 +207,8 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         core.clock(),
         damping.clone(),
     );
-    let (duties, tasks) = (Arc::new(duties), Arc::new(tasks));
+    let duties = Arc::new(duties);
+    let tasks = Arc::new(tasks);
     Ok(Cluster {
         own_node,
         surroundings,
@@ -393,7 +399,8 @@ impl Cluster {
     /// Adds the metrics to a registry; `docs/manual/metrics.md` lists them.
     pub fn register(&self, registry: &mut Registry) {
         let published = Arc::clone(&self.core.published);
-        let (consensus, feeds) = (self.consensus.clone(), Arc::clone(&self.feeds));
+        let consensus = self.consensus.clone();
+        let feeds = Arc::clone(&self.feeds);
         let sizes = Sizes { published, consensus, feeds };
         self.core.metrics.register(registry, sizes);
         self.damping.register(registry);
@@ -410,7 +417,8 @@ impl Cluster {
 
     /// Waits for an error after which the process must exit; returns its message.
     pub fn fatal(&self) -> BoxFuture<'static, String> {
-        let (engine, duties) = (self.consensus.fatal(), self.duties.failure());
+        let engine = self.consensus.fatal();
+        let duties = self.duties.failure();
         let joining = failure_of(self.failure.clone());
         Box::pin(async move {
             tokio::select! {

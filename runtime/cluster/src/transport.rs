@@ -77,7 +77,8 @@ fn start_gossip(
     let Some(sockets) = network.gossip.take() else { return Ok((None, None)) };
     let name = format!("{}.{}", own.name, network.datacenter);
     let wan = network.wan.take().filter(|_| name.len() <= gossip::NAME_MAX).map(|wan| {
-        let (datacenter, tags) = (pool::NAME.to_owned(), pool::in_wan(&own.tags));
+        let datacenter = pool::NAME.to_owned();
+        let tags = pool::in_wan(&own.tags);
         let of_wan = gossip::Options {
             name,
             datacenter,
@@ -102,7 +103,8 @@ impl Transport<'_> {
     ) -> Result<Started, StartError> {
         let (failed, failure) = watch::channel(None);
         let own = self.own_member(network.as_ref());
-        let (node, access) = (self.server.node.clone(), &connected.access);
+        let node = self.server.node.clone();
+        let access = &connected.access;
         let Some((mut network, clones)) = network.zip(self.clones.clone()) else {
             let members = Arc::new(self.members(own, None, None, None));
             let sites = Sites::new(SiteOptions::default(), node, Way::Direct(Default::default()));
@@ -113,7 +115,8 @@ impl Transport<'_> {
             error!("{REMOVED}");
         }
         let secrets = secrets(&network.keys, &network.tls, &self.identity);
-        let (addresses, backups) = (Arc::clone(&self.addresses), Arc::clone(&self.backups));
+        let addresses = Arc::clone(&self.addresses);
+        let backups = Arc::clone(&self.backups);
         let of_wan = network.wan.as_ref().map(|wan| (wan.sites.clone(), wan.join.clone()));
         let (of_sites, wan_join) = of_wan.unzip();
         let (gossip, wan) = start_gossip(&own, &mut network)?;

@@ -57,13 +57,15 @@ impl Writer {
         max_entry_bytes: usize,
         metrics: Metrics,
     ) -> Writer {
-        let (waiting, sequence) = (Waiting::default(), AtomicU64::new(0));
+        let waiting = Waiting::default();
+        let sequence = AtomicU64::new(0);
         Writer { leading, route, waiting, client, sequence, max_entry_bytes, metrics }
     }
 
     async fn propose_counted(&self, entry: Entry) -> Result<Committed, WriteError> {
         let began = Instant::now();
-        let (request, origin) = (entry.author.request.clone(), entry.author.origin);
+        let request = entry.author.request.clone();
+        let origin = entry.author.origin;
         let done = self.propose_entry(entry).await;
         match &done {
             Ok(committed) => {
@@ -83,7 +85,8 @@ impl Writer {
         let first_tried = self.first_tried(entry.time);
         if self.route.leader() != Leader::Here {
             entry.first_tried = Some(first_tried);
-            let (bytes, priority) = (format::encode_entry(&entry), priority(&entry.commands));
+            let bytes = format::encode_entry(&entry);
+            let priority = priority(&entry.commands);
             drop(entry);
             let _space = self.waiting.admit(bytes.len(), priority)?;
             return self.repeat(Repeated { bytes, may_forward, is_uncertain: false }).await;
@@ -102,7 +105,8 @@ impl Writer {
 
     /// Executes the write of a client agent, which has the time of its first attempt.
     pub async fn relay(&self, entry: Entry, is_uncertain: bool) -> Result<Committed, WriteError> {
-        let (bytes, priority) = (format::encode_entry(&entry), priority(&entry.commands));
+        let bytes = format::encode_entry(&entry);
+        let priority = priority(&entry.commands);
         drop(entry);
         let _space = self.waiting.admit(bytes.len(), priority)?;
         self.repeat(Repeated { bytes, may_forward: true, is_uncertain }).await
@@ -166,7 +170,8 @@ impl Writer {
             Leader::There(server) if entry.may_forward => server,
             Leader::There(_) | Leader::Unknown => return Err(ProposeError::NoLeader.into()),
         };
-        let (bytes, limit) = (entry.bytes.len(), self.max_entry_bytes);
+        let bytes = entry.bytes.len();
+        let limit = self.max_entry_bytes;
         if bytes > limit {
             return Err(ProposeError::TooLarge { bytes, limit }.into());
         }

@@ -44,7 +44,8 @@ async fn handle<H: Host>(
             Response::Transfer(raft.handle_transfer_leader(request).await.map_err(text)?)
         }
         Request::Snapshot(piece) => {
-            let (vote, meta) = (piece.vote, piece.meta.clone());
+            let vote = piece.vote;
+            let meta = piece.meta.clone();
             if !receive::<H>(server.snapshots.clone(), piece).await.map_err(text)? {
                 return Ok(Response::Snapshot(None));
             }

@@ -135,7 +135,8 @@ impl Batcher {
     fn take(&self) -> Option<Vec<Waiting>> {
         let mut held = self.lock();
         let queues = held.as_mut()?;
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         while batch.len() < self.most_entries
             && let Some(next) = queues.queue_for(batch.len()).front()
         {

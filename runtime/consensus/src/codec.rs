@@ -129,7 +129,9 @@ impl<'a> Input<'a> {
     }
 
     pub(crate) fn position(&mut self) -> io::Result<Option<LogId>> {
-        let (present, term, index) = (self.u8()?, self.u64()?, self.u64()?);
+        let present = self.u8()?;
+        let term = self.u64()?;
+        let index = self.u64()?;
         Ok((present == 1).then(|| log_id(term, index)))
     }
 }

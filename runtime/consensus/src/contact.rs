@@ -22,7 +22,8 @@ pub(crate) struct Contact<Rt: AsyncRuntime> {
 
 impl<Rt: AsyncRuntime> Contact<Rt> {
     pub(crate) fn new() -> Self {
-        let (started, recovery) = (Rt::Instant::now(), watch::Sender::new(None));
+        let started = Rt::Instant::now();
+        let recovery = watch::Sender::new(None);
         Contact { started, heard_us: AtomicU64::new(NEVER), recovery }
     }
 

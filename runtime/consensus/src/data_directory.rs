@@ -124,7 +124,8 @@ impl Identity {
             let id = lines.clone().find_map(|line| line.strip_prefix(name))?;
             u128::from_str_radix(id, 16).ok()
         };
-        let (owner, former) = (optional("owner "), optional("former "));
+        let owner = optional("owner ");
+        let former = optional("former ");
         let is_waiting = lines.next() == Some(WAITING);
         Some((layout, Identity { format, cluster, node, is_waiting, owner, former }))
     }

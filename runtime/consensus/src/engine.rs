@@ -122,7 +122,8 @@ pub(crate) struct Running<H: Host> {
 /// applied the whole log.
 pub(crate) async fn run<H: Host>(parts: Parts) -> Result<Consensus, StartError> {
     let Parts { identity, limits, address, timing, .. } = parts;
-    let (node, shared) = (identity.get().node, Arc::new(parts.shared));
+    let node = identity.get().node;
+    let shared = Arc::new(parts.shared);
     let formats = Formats { identity: identity.clone(), format_of: parts.format_of };
     let log = LogStore::<H::Runtime>::new(parts.wal, shared.clone(), formats);
     let (meta, size) = parts.recovered.map(|found| (found.meta, found.bytes)).unwrap_or_default();
@@ -220,8 +221,8 @@ fn start_submitting<H: Host>(
     let batcher = Batcher::new(limits);
     let submitting =
         H::Runtime::spawn(submit_batches::<H>(raft.clone(), batcher.clone(), limits.leader_wait));
-    let (submitting, closed) =
-        (or_fail(submitting, shared.clone(), "submitting proposals"), batcher.clone());
+    let submitting = or_fail(submitting, shared.clone(), "submitting proposals");
+    let closed = batcher.clone();
     let _ends_when_closed = H::Runtime::spawn(async move {
         submitting.await;
         closed.close();
@@ -319,7 +320,8 @@ impl<H: Host> Engine for Running<H> {
     }
 
     fn caught_up(&self) -> BoxFuture<'static, ()> {
-        let (raft, shared) = (self.raft.clone(), self.shared.clone());
+        let raft = self.raft.clone();
+        let shared = self.shared.clone();
         Box::pin(caught_up::<H>(raft, shared, self.contact.recovery()))
     }
 

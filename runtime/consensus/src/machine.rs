@@ -60,7 +60,8 @@ struct Batch<Rt: AsyncRuntime> {
 
 impl<Rt: AsyncRuntime> Batch<Rt> {
     fn new() -> Self {
-        let (commands, waiting) = (Vec::new(), Vec::new());
+        let commands = Vec::new();
+        let waiting = Vec::new();
         Batch { commands, waiting, members: None, last: None, bytes: 0 }
     }
 

@@ -110,7 +110,8 @@ impl<H: Host> Running<H> {
 
     /// Adds a server without a vote, or changes the address of a known one.
     pub(crate) async fn add_learner(&self, server: Server) -> Result<(), ChangeError> {
-        let (id, node) = (server.id, BasicNode::new(server.address));
+        let id = server.id;
+        let node = BasicNode::new(server.address);
         match self.changeable()?.get_node(&id) {
             None => self.change(ChangeMembers::AddNodes(BTreeMap::from([(id, node)]))).await,
             Some(known) if *known != node => {

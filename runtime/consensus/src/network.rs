@@ -130,7 +130,8 @@ impl<H: Host> Peer<H> {
     ) -> Result<Vote, StreamingError<Config<H>>> {
         let unreadable = |error: io::Error| StreamingError::Unreachable(Unreachable::new(&error));
         let meta = snapshot.meta;
-        let (snapshots, of) = (self.snapshots.clone(), meta.clone());
+        let snapshots = self.snapshots.clone();
+        let of = meta.clone();
         let mut file = H::offload(move || snapshots.open(&of)).await.map_err(unreadable)?;
         let mut offset = 0;
         loop {
@@ -141,7 +142,8 @@ impl<H: Host> Peer<H> {
             })
             .await;
             file = read.map_err(unreadable)?;
-            let (length, is_last) = (piece.len(), piece.len() < PIECE_BYTES);
+            let length = piece.len();
+            let is_last = piece.len() < PIECE_BYTES;
             let piece = Piece { vote, meta: meta.clone(), offset, bytes: piece, is_last };
             let to = Receiver { cluster: self.identity.get().cluster, node: self.server.id };
             let request = Request::<H::Runtime>::Snapshot(piece).encode(to);

@@ -62,7 +62,8 @@ impl Queue {
             Priority::Urgent => 0,
             Priority::Withdrawal | Priority::Usual => all / RESERVE,
         };
-        let (entries, most) = (kept(self.most_entries), kept(self.most_bytes));
+        let entries = kept(self.most_entries);
+        let most = kept(self.most_bytes);
         let mut held = self.lock();
         let crowded = held.1 > 0 && held.1 + bytes + most > self.most_bytes;
         if held.0 + 1 + entries > self.most_entries || crowded || held.1 + bytes > self.most_bytes {

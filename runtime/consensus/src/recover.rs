@@ -35,7 +35,8 @@ pub fn recover(data: &Path, format: u32) -> Result<(), StartError> {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(data.to_owned()));
     let identity = identify(disk.clone(), Identity::random(true)?, format)?;
     let mark = Arc::new(Mark::load(disk.clone(), Arc::default()).map_err(fail("read"))?);
-    let (log, limits) = (data.join("log"), Limits::default());
+    let log = data.join("log");
+    let limits = Limits::default();
     inspect(&log, &limits, mark.position())?;
     let mut wal = Chunks::open(&log, &limits, mark.clone()).map_err(fail("open the log in"))?;
     let state = wal.state();

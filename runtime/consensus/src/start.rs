@@ -90,7 +90,8 @@ fn open_files(
     let lock = claim(directory)?;
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(directory.to_owned()));
     let identity = identify(disk.clone(), fresh, format)?;
-    let (log, snapshots) = (directory.join("log"), directory.join("snapshots"));
+    let log = directory.join("log");
+    let snapshots = directory.join("snapshots");
     for path in [&log, &snapshots] {
         os::files::create_directory(path).map_err(|source| StartError::Io {
             doing: "make the directory",
@@ -114,7 +115,8 @@ fn open_files(
 
     let snapshots = Snapshots::in_files(disk, identity.clone());
     let state = crate::log::Wal::state(&wal);
-    let (purged, last) = (state.purged.as_ref(), state.last.as_ref());
+    let purged = state.purged.as_ref();
+    let last = state.last.as_ref();
     let recovered = snapshots.recover(fsm.as_mut(), purged, last, identity.get().node)?;
     identity.set_owner(options.owner);
     Ok(Parts {

@@ -27,7 +27,8 @@ impl<H: Host> Running<H> {
 
     pub(crate) fn status(&self) -> Status {
         let data = self.raft.data_metrics().borrow_watched().clone();
-        let (server, members) = (self.leadership.borrow().clone(), self.members());
+        let server = self.leadership.borrow().clone();
+        let members = self.members();
         let log = self.log.figures();
         let (queued, queued_bytes) = self.queue.held();
         // The engine publishes its metrics slightly later than the state machine.

@@ -170,7 +170,8 @@ fn a_leader_that_stops_hands_over_its_role_at_once() {
     for seed in 0..20 {
         let outage = with_cluster(seed, async |fleet| {
             let leader = fleet.leader().expect("the servers agree on one").0;
-            let (others, stopped) = (servers(&fleet), leader.shutdown());
+            let others = servers(&fleet);
+            let stopped = leader.shutdown();
             let (outage, ()) = futures_util::future::join(outage(&others), stopped).await;
             let (last, _) = (leader.leadership().borrow().clone(), leader);
             assert!(!last.is_leader);
@@ -334,7 +335,8 @@ fn a_server_with_a_log_does_not_follow_another_cluster() {
 fn servers_without_a_data_directory_exchange_snapshots() {
     let identity = Identity::new(7, 1, false);
     let store = || Snapshots::in_memory(IdentityFile::in_memory(identity, 1));
-    let (sender, receiver) = (store(), store());
+    let sender = store();
+    let receiver = store();
     let last_membership = StoredMembership::default();
     let meta = SnapshotMeta { last_log_id: Some(log_id(1, 5)), last_membership };
     let size = 2 * PIECE_BYTES as u64;
@@ -345,7 +347,8 @@ fn servers_without_a_data_directory_exchange_snapshots() {
     for bytes in file.chunks(PIECE_BYTES) {
         let end = offset + bytes.len();
         let is_last = end == file.len();
-        let (vote, bytes) = (Vote::new_committed(1, 1), Bytes::copy_from_slice(bytes));
+        let vote = Vote::new_committed(1, 1);
+        let bytes = Bytes::copy_from_slice(bytes);
         let piece = Piece { vote, meta: meta.clone(), offset: offset as u64, bytes, is_last };
         assert_eq!(receiver.receive(&piece).unwrap(), is_last);
         offset = end;
@@ -396,7 +399,8 @@ impl Direct {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_only_server_that_is_left_can_go_on_alone() {
-    let (directory, network) = (tempfile::tempdir().unwrap(), Direct::default());
+    let directory = tempfile::tempdir().unwrap();
+    let network = Direct::default();
     let data = directory.path();
     let first = network.start(data, "first", Origin::Found).await;
     let second = network.start(data, "second", Origin::Wait).await;
@@ -435,7 +439,8 @@ async fn the_only_server_that_is_left_can_go_on_alone() {
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
-        let (entry, to) = (entry.unwrap(), to.to_owned());
+        let entry = entry.unwrap();
+        let to = to.to_owned();
         let to = to.join(entry.file_name());
         match entry.file_type().unwrap().is_dir() {
             true => copy(&entry.path(), &to),
@@ -446,7 +451,8 @@ fn copy(from: &Path, to: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_server_starts_with_all_that_it_had_applied_even_without_the_others() {
-    let (directory, network) = (tempfile::tempdir().unwrap(), Direct::default());
+    let directory = tempfile::tempdir().unwrap();
+    let network = Direct::default();
     let data = directory.path();
     let first = network.start(data, "first", Origin::Found).await;
     let second = network.start(data, "second", Origin::Wait).await;
@@ -454,7 +460,8 @@ async fn a_killed_server_starts_with_all_that_it_had_applied_even_without_the_ot
     first.add_server(Server { id, address: "second".into() }).await.unwrap();
     let last = first.propose(Bytes::from_static(b"x")).await.unwrap().index;
     second.applied(last).await.unwrap();
-    let (mut tries, mut seen) = (0, 0);
+    let mut tries = 0;
+    let mut seen = 0;
     while seen < last {
         tries += 1;
         assert!(tries < 200, "after its start it has {seen} of {last}");

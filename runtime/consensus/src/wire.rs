@@ -92,7 +92,9 @@ fn put_vote(out: &mut Vec<u8>, vote: &Vote) {
 }
 
 fn vote(input: &mut Input<'_>) -> io::Result<Vote> {
-    let (term, node, is_committed) = (input.u64()?, input.u64()?, input.u8()? == 1);
+    let term = input.u64()?;
+    let node = input.u64()?;
+    let is_committed = input.u8()? == 1;
     Ok(if is_committed { Vote::new_committed(term, node) } else { Vote::new(term, node) })
 }
 
@@ -186,7 +188,8 @@ impl<Rt: AsyncRuntime> Request<Rt> {
         let to = Receiver { cluster: u128::from_be_bytes(cluster), node: input.u64()? };
         let request = match kind {
             APPEND => {
-                let (vote, prev_log_id) = (vote(&mut input)?, input.position()?);
+                let vote = vote(&mut input)?;
+                let prev_log_id = input.position()?;
                 let leader_commit = input.position()?;
                 let count = input.u32()?;
                 let entries = (0..count).map(|_| entry(&mut input, message));
@@ -199,17 +202,20 @@ impl<Rt: AsyncRuntime> Request<Rt> {
                 if kind == VOTE { Request::Vote(request) } else { Request::PreVote(request) }
             }
             SNAPSHOT => {
-                let (vote, last_log_id) = (vote(&mut input)?, input.position()?);
+                let vote = vote(&mut input)?;
+                let last_log_id = input.position()?;
                 let members_at = input.position()?;
                 let members = decode_membership(&mut Input(&bytes(&mut input, message)?))?;
                 let last_membership = StoredMembership::new(members_at, members);
                 let meta = SnapshotMeta { last_log_id, last_membership };
-                let (offset, is_last) = (input.u64()?, input.u8()? == 1);
+                let offset = input.u64()?;
+                let is_last = input.u8()? == 1;
                 let bytes = bytes(&mut input, message)?;
                 Request::Snapshot(Piece { vote, meta, offset, bytes, is_last })
             }
             TRANSFER => {
-                let (from, to) = (vote(&mut input)?, input.u64()?);
+                let from = vote(&mut input)?;
+                let to = input.u64()?;
                 Request::Transfer(TransferLeaderRequest::new(from, to, input.position()?))
             }
             other => return Err(invalid(format!("a request of unknown kind {other}"))),
@@ -284,7 +290,8 @@ impl<Rt: AsyncRuntime> Response<Rt> {
                 other => return Err(invalid(format!("an unknown response {other} to entries"))),
             }),
             VOTE => {
-                let (vote, is_granted) = (vote(&mut input)?, input.u8()? == 1);
+                let vote = vote(&mut input)?;
+                let is_granted = input.u8()? == 1;
                 Response::Vote(VoteResponse::new(vote, input.position()?, is_granted))
             }
             SNAPSHOT if input.u8()? == 0 => Response::Snapshot(None),
@@ -292,11 +299,13 @@ impl<Rt: AsyncRuntime> Response<Rt> {
             TRANSFER => Response::Transfer(match input.u8()? {
                 0 => Ok(()),
                 1 => {
-                    let (expected, actual) = (vote(&mut input)?, vote(&mut input)?);
+                    let expected = vote(&mut input)?;
+                    let actual = vote(&mut input)?;
                     Err(TransferLeaderError::VoteChanged { expected, actual })
                 }
                 _ => {
-                    let (expected, actual) = (input.position()?, input.position()?);
+                    let expected = input.position()?;
+                    let actual = input.position()?;
                     Err(TransferLeaderError::LogNotFlushed { expected, actual })
                 }
             }),
@@ -356,7 +365,8 @@ mod tests {
     }
 
     fn responses() -> Vec<Response<TokioRuntime>> {
-        let (vote, at) = (Vote::new(4, 7), Some(log_id(3, 7)));
+        let vote = Vote::new(4, 7);
+        let at = Some(log_id(3, 7));
         let changed = TransferLeaderError::VoteChanged { expected: vote, actual: vote };
         let behind = TransferLeaderError::LogNotFlushed { expected: at, actual: None };
         vec![

@@ -144,7 +144,8 @@ fn elsewhere(
     scratch: &mut Scratch,
 ) -> Outcome {
     let other = &context.options.others[other];
-    let (encoded, age_s) = (&other.table.load(), other.age_s());
+    let encoded = &other.table.load();
+    let age_s = other.age_s();
     let reply = question_into(Context { encoded, age_s, ..context }, question, out, scratch);
     reply.map_or(Outcome::Detour(DetourReason::Datacenter), Outcome::Reply)
 }
@@ -581,7 +582,8 @@ impl<'a> Answer<'a, '_, '_> {
             rcode: code,
         };
         let length = self.writer.finish(head);
-        let (qtype, why) = (self.question.qtype, self.why);
+        let qtype = self.question.qtype;
+        let why = self.why;
         Reply { length, rcode: code, qtype, truncated: self.overflowed, why }
     }
 }

@@ -243,7 +243,8 @@ mod tests {
 
     #[test]
     fn no_zone_is_preferred_in_another_datacenter() {
-        let (prefer, availability_zone) = (Prefer::AvailabilityZone, Some(Text::new("a")));
+        let prefer = Prefer::AvailabilityZone;
+        let availability_zone = Some(Text::new("a"));
         let config = Config { prefer, availability_zone, ..Config::default() };
         assert_eq!(config.preferred_zone("DC1"), Some(&Text::new("a")));
         assert_eq!(config.preferred_zone("dc2"), None);

@@ -426,7 +426,8 @@ impl<'v> OfService<'v> {
         let want = self.want(qtype);
         let has_addresses = LazyCell::new(|| self.has_served(|chunk| chunk.wanted(Want::Ip) != 0));
         let judge = self.encoder.judge(self.view);
-        let (mut judged, mut explained) = (Vec::new(), 0);
+        let mut judged = Vec::new();
+        let mut explained = 0;
         for (instance, rows) in self.drafts(on) {
             let mut causes = judge.causes(instance);
             let is_served = rows.iter().any(|row| row.is_served);

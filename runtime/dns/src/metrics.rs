@@ -258,7 +258,8 @@ pub struct Snapshot {
 impl Snapshot {
     fn add(&mut self, tally: &Tally) {
         let load = |cell: &AtomicU64| cell.load(Ordering::Relaxed);
-        let (transport, path) = (tally.transport, tally.path);
+        let transport = tally.transport;
+        let path = tally.path;
         for (row, qtype) in tally.answers.iter().zip(qtypes()) {
             for (cell, (_, rcode)) in row.iter().zip(RCODES) {
                 self.add_answers(Answers { qtype, rcode, transport, path, count: load(cell) });

@@ -216,7 +216,8 @@ impl Scratch {
         with_far: bool,
     ) {
         self.clear_masks();
-        (self.untagged, self.untagged_near) = (None, tag.is_none().then_some(want));
+        self.untagged = None;
+        self.untagged_near = tag.is_none().then_some(want);
         let wanted = |chunk: &Chunk| chunk.served_with(tag) & chunk.wanted(want);
         self.masks.extend(service.chunks.iter().map(|chunk| wanted(chunk) & chunk.near));
         if with_far {
@@ -276,7 +277,8 @@ impl Scratch {
     fn clear_masks(&mut self) {
         self.sums.clear();
         self.masks.clear();
-        (self.near, self.untagged_near) = (0, None);
+        self.near = 0;
+        self.untagged_near = None;
     }
 
     /// The next row of the selection in random order, each once. `service` must be the selected one.
@@ -394,7 +396,8 @@ const FIRST: usize = 8;
 
 impl Seen {
     fn new() -> Seen {
-        let (keys, rounds) = (vec![0; SEEN].into(), vec![0; SEEN].into());
+        let keys = vec![0; SEEN].into();
+        let rounds = vec![0; SEEN].into();
         Seen { first: [0; FIRST], keys, rounds, round: 1, entries: 0 }
     }
 
@@ -429,7 +432,8 @@ impl Seen {
             return false;
         }
         self.entries += 1;
-        (self.keys[at], self.rounds[at]) = (key, self.round);
+        self.keys[at] = key;
+        self.rounds[at] = self.round;
         true
     }
 }

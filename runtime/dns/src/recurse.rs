@@ -212,7 +212,8 @@ impl Recursion {
             let recursion = &landing.recursion;
             let outcome = recursion.query_in_order(route, &query).await;
             if query.may_be_cached() {
-                let (mut cache, now) = (lock(&recursion.cache), Instant::now());
+                let mut cache = lock(&recursion.cache);
+                let now = Instant::now();
                 match &outcome {
                     Ok(response) => cache.keep(&query.key, response, now),
                     Err(reason) => cache.fail(&query.key, reason, now),

@@ -25,13 +25,16 @@ impl Live {
     /// The complete response, as over TCP.
     pub(crate) async fn resolve_hosted(&self, asked: HostedQuestion<'_>) -> Option<HostedAnswer> {
         let HostedQuestion { name, qtype, client, .. } = asked;
-        let (edns, on) = (None, None);
+        let edns = None;
+        let on = None;
         let query =
             packet(&NameQuestion { name, qtype, edns, tcp: true, passing: false, on, client })?;
         let question = Question::parse(&query).ok()?;
         let options = Arc::clone(&self.settings.load());
-        let (mut scratch, mut out) = (Scratch::new(), vec![0; 1 << 16]);
-        let (mut hosts, random) = (Hosts::default(), *scratch.random());
+        let mut scratch = Scratch::new();
+        let mut out = vec![0; 1 << 16];
+        let mut hosts = Hosts::default();
+        let random = *scratch.random();
         for round in 0..=HOST_ROUNDS {
             hosts.is_final = round == HOST_ROUNDS || self.recursion.is_none();
             // The same numbers select the same alias again.
@@ -42,7 +45,9 @@ impl Live {
                 let inside = encoded.zones.inside_of(asked.namespace)?;
                 let is_in_a_vpc = client.is_some_and(|ip| encoded.zones.is_in_a_network(ip));
                 let viewer = &if is_in_a_vpc { Viewer::Client(client) } else { inside };
-                let (options, channel, hosts) = (&options, Channel::Tcp, Some(&hosts));
+                let options = &options;
+                let channel = Channel::Tcp;
+                let hosts = Some(&hosts);
                 let context = Context {
                     options,
                     encoded,

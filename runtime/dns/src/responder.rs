@@ -82,7 +82,8 @@ impl Responder {
 
     /// Begins a batch with the newest encoded view.
     pub fn round(&mut self) -> Round<'_> {
-        let (needs_leader, encoded) = (self.settings.staleness.needs_leader(), self.table.load());
+        let needs_leader = self.settings.staleness.needs_leader();
+        let encoded = self.table.load();
         Round {
             options: self.settings.load(),
             encoded,

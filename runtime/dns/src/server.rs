@@ -149,7 +149,8 @@ pub fn start(
 }
 
 fn slow(config: &Config, live: &Live, own: Arc<dyn Reader>, recursion: Arc<Recursion>) -> Slow {
-    let (settings, table) = (Arc::clone(&live.settings), Arc::clone(&live.table));
+    let settings = Arc::clone(&live.settings);
+    let table = Arc::clone(&live.table);
     Slow {
         settings,
         table,

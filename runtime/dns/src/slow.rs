@@ -127,7 +127,8 @@ impl Slow {
         let room = Arc::new(Semaphore::new(most));
         while let Some(job) = jobs.recv().await {
             let Ok(permit) = Arc::clone(&room).acquire_owned().await else { return };
-            let (slow, tally) = (Arc::clone(&self), Arc::clone(&tally));
+            let slow = Arc::clone(&self);
+            let tally = Arc::clone(&tally);
             tokio::spawn(async move {
                 let ip = job.peer.ip().unwrap_or(IpAddr::from([0; 4]));
                 let client = Client { ip, permit: Some(permit) };
@@ -188,7 +189,9 @@ impl Slow {
         Client { ip, mut permit }: Client,
     ) -> Answered {
         let mut obtained = Obtained::default();
-        let (mut rows, mut host_rounds, mut row_rounds) = (None, 0, 0);
+        let mut rows = None;
+        let mut host_rounds = 0;
+        let mut row_rounds = 0;
         let mut needs_leader = self.settings.staleness.needs_leader();
         loop {
             // The encoded view is released before anything is awaited.
@@ -201,7 +204,9 @@ impl Slow {
                 Ok((reply, _)) if needs_leader && reply.rcode != rcode::REFUSED => {
                     let confirmed = self.own.current(Consistency::Default);
                     tokio::time::timeout(self.hold, confirmed).await.ok()?.ok()?;
-                    (rows, obtained.datacenter, needs_leader) = (None, None, false);
+                    rows = None;
+                    obtained.datacenter = None;
+                    needs_leader = false;
                 }
                 Ok(answered) => return Some(answered),
                 Err(Missing::Response) => {
@@ -253,11 +258,13 @@ impl Slow {
         self.pool.with(|buffers| {
             let options = self.settings.load();
             let forwards = options.recurses && !obtained.is_local;
-            let (hosts, viewer) = (Some(&obtained.hosts), &Viewer::Client(Some(client)));
+            let hosts = Some(&obtained.hosts);
+            let viewer = &Viewer::Client(Some(client));
             let context =
                 Context { forwards, hosts, viewer, ..self.context(&options, channel, encoded) };
             let age_s = obtained.datacenter.as_ref().map_or(context.age_s, Other::age_s);
-            let (context, Buffers { scratch, out }) = (Context { age_s, ..context }, buffers);
+            let context = Context { age_s, ..context };
+            let Buffers { scratch, out } = buffers;
             let random = obtained.random.unwrap_or(*scratch.random());
             *scratch.random() = random;
             let is_sorted = encoded.query.as_ref().is_some_and(|query| query.is_sorted);
@@ -265,7 +272,9 @@ impl Slow {
             match scratch.keeping_order(is_sorted, respond) {
                 Ok(reply) => Ok((reply, out[..reply.length].to_vec())),
                 Err(Detour::Query(query)) => {
-                    let (name, client, edns) = (name(query), Some(client), question.edns);
+                    let name = name(query);
+                    let client = Some(client);
+                    let edns = question.edns;
                     Err(Missing::Query(QueryRequest { name, client, edns }))
                 }
                 Err(Detour::Datacenter(other)) => {
@@ -296,7 +305,8 @@ impl Slow {
         channel: Channel,
         encoded: &'a EncodedView,
     ) -> Context<'a> {
-        let (viewer, age_s) = (&Viewer::Client(None), self.settings.staleness.age_s());
+        let viewer = &Viewer::Client(None);
+        let age_s = self.settings.staleness.age_s();
         Context {
             options,
             encoded,

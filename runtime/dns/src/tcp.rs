@@ -53,7 +53,8 @@ impl Acceptor {
             self.tally.count(Count::ConnectionsRefused);
             return;
         };
-        let (acceptor, opened) = (Arc::clone(self), self.tally.open());
+        let acceptor = Arc::clone(self);
+        let opened = self.tally.open();
         let mut stop = self.stop.clone();
         tokio::spawn(async move {
             tokio::select! {

@@ -114,7 +114,9 @@ impl Apex {
         mailbox: &str,
         addresses: &[IpAddr],
     ) -> Result<Apex, BadDomain> {
-        let (all, primary, mailbox) = (vec![name.to_owned()], name.to_owned(), mailbox.to_owned());
+        let all = vec![name.to_owned()];
+        let primary = name.to_owned();
+        let mailbox = mailbox.to_owned();
         let ttl = self.min_ttl;
         self.with_servers(&rutter_core::Authority { all, primary, mailbox }, ttl, addresses)
     }
@@ -409,7 +411,8 @@ mod tests {
 
     #[test]
     fn a_domain_must_be_a_name() {
-        let (long, longer) = ("d.".repeat(106), "d.".repeat(107));
+        let long = "d.".repeat(106);
+        let longer = "d.".repeat(107);
         let apexes = |domain: &str| {
             let config = Config { domain: domain.to_owned(), ..Config::default() };
             consul::apexes(&config).map(|_| ())

@@ -30,7 +30,8 @@ fn node(id: u128, started_ms: u64) -> Protocol {
 /// Kinds from 3 let time pass.
 pub fn received(mut bytes: &[u8]) {
     let (mut node, mut other) = (node(1, 1), node(2, 1));
-    let (mut now, mut members) = (Duration::ZERO, Changes::new());
+    let mut now = Duration::ZERO;
+    let mut members = Changes::new();
     if let Ok(Answer::Return(response)) = node.answer(now, &other.state(Duration::ZERO), true) {
         other.answered(now, &response).expect("both are valid");
     }
@@ -65,7 +66,8 @@ pub fn received(mut bytes: &[u8]) {
 /// A valid input of [`received`]: what another node would send.
 #[cfg(test)]
 fn example() -> Vec<u8> {
-    let (mut first, mut other) = (node(1, 1), node(2, 1));
+    let mut first = node(1, 1);
+    let mut other = node(2, 1);
     let mut input = Vec::new();
     let mut add = |kind: u8, message: &[u8]| {
         input.push(kind);

@@ -88,7 +88,8 @@ impl Meeting<'_> {
     /// Decides whether the connection goes on.
     pub(crate) fn check(&self) -> Result<(), Mismatch> {
         let Meeting { caller, callee, expected, is_known, is_wan } = *self;
-        let (ours, theirs) = (&caller.affiliation, &callee.affiliation);
+        let ours = &caller.affiliation;
+        let theirs = &callee.affiliation;
         let is_expected = expected.id() == Some(callee.id);
         if caller.datacenter != callee.datacenter {
             return Err(Mismatch::Datacenter);
@@ -156,7 +157,8 @@ mod tests {
                 server_address: String::new(),
             },
         };
-        let (caller, callee) = (&node(1, "one.dc1", clusters[0]), &node(2, "two.dc2", clusters[1]));
+        let caller = &node(1, "one.dc1", clusters[0]);
+        let callee = &node(2, "two.dc2", clusters[1]);
         Meeting { caller, callee, expected, is_known, is_wan }.check().err()
     }
 
@@ -166,7 +168,8 @@ mod tests {
 
     #[test]
     fn in_a_datacenter_only_an_operator_connects_two_clusters() {
-        let (cluster, node) = (Some(Mismatch::Cluster(8)), Some(Mismatch::Node));
+        let cluster = Some(Mismatch::Cluster(8));
+        let node = Some(Mismatch::Node);
         for (expected, clusters, is_known, result) in [
             (Expected::Anyone, [7, 8], false, None),
             (Expected::Configured, [7, 8], true, cluster),

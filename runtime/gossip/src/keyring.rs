@@ -153,7 +153,8 @@ impl Keys {
         *current = (new.clone(), Arc::new(Ring::with(&new.keys, current.1.plain)));
         drop(current);
         let is_other_primary = new.keys.first() != old.keys.first();
-        let (keys, version) = (new.keys.len(), new.version);
+        let keys = new.keys.len();
+        let version = new.version;
         tracing::info!(keys, is_other_primary, version, "gossip keys changed");
         Ok(new)
     }

@@ -40,7 +40,9 @@ enum Edit {
 impl Listed {
     pub(crate) fn member(&self) -> Member {
         let Listed { profile, address, status } = self;
-        let (name, id, tags) = (profile.name.clone(), profile.id, profile.tags());
+        let name = profile.name.clone();
+        let id = profile.id;
+        let tags = profile.tags();
         Member { name, id, address: *address, tags, status: *status }
     }
 }
@@ -137,7 +139,8 @@ mod tests {
             rounds in vec((btree_map("[a-h]", proptest::option::of(0..3u128), 0..5), 0..3usize), 0..20),
         ) {
             let (published, mut reader) = watch::channel(List::default());
-            let (mut publisher, mut all) = (Publisher::default(), Changes::new());
+            let mut publisher = Publisher::default();
+            let mut all = Changes::new();
             let mut held: Vec<List> = Vec::new();
             for (ids, kept) in rounds {
                 let is_change = !ids.is_empty();

@@ -131,7 +131,9 @@ mod tests {
 
     #[test]
     fn keys_can_be_replaced_without_interruption() {
-        let (old, both, new) = (ring(&[&[1; 16]]), ring(&[&[2; 32], &[1; 16]]), ring(&[&[2; 32]]));
+        let old = ring(&[&[1; 16]]);
+        let both = ring(&[&[2; 32], &[1; 16]]);
+        let new = ring(&[&[2; 32]]);
         let readable = |from: &Ring, to: &Ring| to.open(&from.seal(b"x", b""), b"").is_ok();
         assert!(readable(&old, &both) && readable(&both, &both) && readable(&both, &new));
         assert!(!readable(&both, &old) && !readable(&old, &new));
@@ -139,7 +141,8 @@ mod tests {
 
     #[test]
     fn plain_and_foreign_messages_are_dropped() {
-        let (with, without) = (ring(&[&[1; 16]]), ring(&[]));
+        let with = ring(&[&[1; 16]]);
+        let without = ring(&[]);
         assert_eq!(with.open(&without.seal(b"x", b""), b""), Err(Unreadable::Plain));
         assert_eq!(without.open(&with.seal(b"x", b""), b""), Err(Unreadable::NoKey));
         assert_eq!(with.open(b"", b""), Err(Unreadable::Foreign));

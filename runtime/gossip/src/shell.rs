@@ -242,7 +242,8 @@ impl Shell {
         let mut protocol = self.lock();
         let result = act(&mut protocol, self.started.elapsed());
         let outputs = protocol.take_outputs();
-        let (has_changes, is_large) = (protocol.has_changes(), protocol.is_large());
+        let has_changes = protocol.has_changes();
+        let is_large = protocol.is_large();
         if let Some(coordinate) = protocol.take_coordinate() {
             self.coordinate.send_replace(Some(coordinate));
         }
@@ -367,7 +368,9 @@ impl Shell {
         // An operator may join two large clusters, and then both learn everything at once.
         let extent = if *expected == Expected::Anyone { Extent::Full } else { Extent::Short };
         // On the node's own thread, the steps of the exchange alternate with its datagrams. It ends with this future.
-        let (node, awaited, mut exchange) = (Arc::clone(self), expected.clone(), JoinSet::new());
+        let node = Arc::clone(self);
+        let awaited = expected.clone();
+        let mut exchange = JoinSet::new();
         let task = async move { node.exchange(address, &awaited, extent).await };
         exchange.spawn_on(task, &self.runtime);
         let result = exchange.join_next().await.and_then(Result::ok);

@@ -84,7 +84,8 @@ impl<'a> Allowance<'a> {
 
     /// Runs the exchange; `None` if it takes too long for its size.
     pub(crate) async fn limit<T>(&self, exchange: impl Future<Output = T>) -> Option<T> {
-        let (began, mut exchange) = (Instant::now(), std::pin::pin!(exchange));
+        let began = Instant::now();
+        let mut exchange = std::pin::pin!(exchange);
         let deadline = || {
             let bytes = self.transferred.load(Ordering::Relaxed);
             began + EXCHANGE_TIME + Duration::from_nanos(bytes * BYTE_TIME_NS)
@@ -173,9 +174,10 @@ mod tests {
 
     /// Reads a state of this many parts with so many permits, while a part arrives in each `pause`.
     async fn check(parts: usize, permits: usize, pause: Duration) -> Option<usize> {
-        let (ring, side) =
-            (crate::Keys::default().ring(), (&Challenge::default(), Side::Initiator));
-        let (permits, mut bytes) = (Semaphore::new(permits), Vec::new());
+        let ring = crate::Keys::default().ring();
+        let side = (&Challenge::default(), Side::Initiator);
+        let permits = Semaphore::new(permits);
+        let mut bytes = Vec::new();
         let state = vec![7; parts * PART_MAX];
         write(&mut bytes, &ring, side, &Allowance::new(&permits), &state).await.unwrap();
         let (mut near, mut far) = tokio::io::duplex(PART_MAX);

@@ -148,7 +148,8 @@ impl Vivaldi {
 
     /// Learns the round-trip time to a node with a valid coordinate.
     pub(crate) fn update(&mut self, other: &Coordinate, round_trip: Duration) {
-        let (own, measured) = (&mut self.own, round_trip.as_secs_f64().max(ZERO));
+        let own = &mut self.own;
+        let measured = round_trip.as_secs_f64().max(ZERO);
         let surplus = measured - own.distance(other);
         // The less certain of both nodes moves more.
         let weight = own.error / (own.error + other.error).max(ZERO);
@@ -164,7 +165,8 @@ impl Vivaldi {
         let origin = Coordinate::default();
         own.push(-(own.distance(&origin) / GRAVITY_RHO).powi(2), &origin, &mut self.rng);
         if !own.is_valid() {
-            (self.own, self.residuals) = (origin, [0.0; ADJUSTMENT_SAMPLES]);
+            self.own = origin;
+            self.residuals = [0.0; ADJUSTMENT_SAMPLES];
             self.resets += 1;
         }
     }

@@ -119,7 +119,8 @@ impl Call {
     }
 
     fn check_in_view(&mut self) -> Option<Result<(), Problem>> {
-        let (shared, site) = (Arc::clone(&self.shared), self.site.clone());
+        let shared = Arc::clone(&self.shared);
+        let site = self.site.clone();
         let settings = &shared.context.settings.access;
         let reader =
             &site.as_ref().map_or(shared.context.datacenters.here(), |site| &site.access).reader;

@@ -151,7 +151,8 @@ impl<W> AdmissionQueue<W> {
     /// Whether the queue has space: an endpoint of a client may occupy as much as is left. A single request
     /// may have any size.
     fn has_space(&self, request: &PermitRequest) -> bool {
-        let (all, own) = (self.queue.load(&[]), self.queue.load(&request.flow[..ENDPOINT]));
+        let all = self.queue.load(&[]);
+        let own = self.queue.load(&request.flow[..ENDPOINT]);
         let left = self.bounds.waiting.saturating_sub(all.count);
         let bytes_left = self.bounds.backlog.saturating_sub(all.size);
         own.count < left && (own.size == 0 || own.size.saturating_add(request.size) <= bytes_left)

@@ -296,7 +296,8 @@ pub const INDENT: usize = 4;
 /// Appends compact JSON, indented by `width` spaces a level. `depth` is the number of lists and objects that
 /// contain it.
 pub fn indent(compact: &[u8], width: usize, mut depth: usize, out: &mut Vec<u8>) {
-    let (mut in_text, mut escaped) = (false, false);
+    let mut in_text = false;
+    let mut escaped = false;
     let line = |out: &mut Vec<u8>, depth: usize| {
         out.push(b'\n');
         out.resize(out.len() + width * depth, b' ');

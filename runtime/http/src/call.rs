@@ -111,7 +111,8 @@ impl Call {
     /// What the scheduler needs to know about the request.
     pub fn request_info(&self) -> RequestInfo<'_> {
         let Call { request, class, endpoint, .. } = self;
-        let (client, path) = (request.peer.ip(), request.head.uri.path());
+        let client = request.peer.ip();
+        let path = request.head.uri.path();
         RequestInfo { client, class: *class, endpoint: endpoint.identity(), path }
     }
 
@@ -203,7 +204,8 @@ impl Call {
     ) -> Result<ReadOutput, Problem> {
         let work =
             Work { request_info: self.request_info(), auth: None, is_list: false, is_search: true };
-        let (find_made, function) = (&find_made, &function);
+        let find_made = &find_made;
+        let function = &function;
         let attempt = |view: Arc<View>| async move {
             let make = |_| function(&view);
             Stop::held(self.scheduler.evaluate(work, OnOverload::Reject, find_made, make).await)

@@ -119,7 +119,8 @@ impl Identity {
             ("segment", String::new()),
             ("build", format!("{}:{revision}", self.version)),
         ]);
-        let (port, wan) = (self.server_address.port(), self.serf_wan_port);
+        let port = self.server_address.port();
+        let wan = self.serf_wan_port;
         let of_server = [
             ("port", port),
             ("wan_join_port", wan),

@@ -123,8 +123,10 @@ impl Matched {
     /// A request without parameters, or `None` if the endpoint does not have this method.
     pub fn new(endpoint: Endpoint, method: &str) -> Option<Matched> {
         let (verb, handler) = endpoint.handler(method)?;
-        let (rest, query) = (Vec::new(), Query::default());
-        let (token, hints) = (Token::default(), Hints::default());
+        let rest = Vec::new();
+        let query = Query::default();
+        let token = Token::default();
+        let hints = Hints::default();
         Some(Matched { endpoint, verb, handler, rest, query, token, hints })
     }
 }
@@ -136,7 +138,8 @@ pub fn by_path<D: Dialect + ?Sized>(
     request: &Request,
 ) -> Result<Matched, Answer> {
     let refuse = |problem| dialect.refuse(&problem);
-    let (method, uri) = (request.head.method.as_str(), &request.head.uri);
+    let method = request.head.method.as_str();
+    let uri = &request.head.uri;
     let PathMatch::Endpoint(endpoint, rest) = dialect.routes().find(uri.path()) else {
         return Err(refuse(Problem::NoEndpoint(uri.path().to_owned())));
     };

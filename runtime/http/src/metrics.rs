@@ -155,7 +155,8 @@ impl Metrics {
             self.findings.clone(),
         );
         self.cache.register(registry);
-        let (traffic, rejected) = (self.traffic.clone(), self.rejected.clone());
+        let traffic = self.traffic.clone();
+        let rejected = self.rejected.clone();
         registry.register_collector(Box::new(Connections { traffic, rejected }));
     }
 
@@ -225,7 +226,8 @@ impl Metrics {
     ) {
         let slot = &handles.0[endpoint.number * Verb::COUNT + verb as usize];
         let (count, seconds) = slot.get_or_init(|| {
-            let (route, method) = (endpoint.pattern, verb.as_str());
+            let route = endpoint.pattern;
+            let method = verb.as_str();
             let count = self.requests.get_or_create(&RequestLabels { route, method, status: 200 });
             let seconds = self.seconds.get_or_create(&RouteLabels { route, method });
             (count.clone(), seconds.clone())

@@ -143,7 +143,8 @@ mod tests {
     #[test]
     fn a_bucket_allows_a_burst_and_then_its_rate() {
         for (rate, expected) in [(2.0, [20, 2, 20]), (0.05, [1, 0, 1]), (0.0, [0, 0, 0])] {
-            let (mut bucket, start) = (Bucket::default(), Instant::now());
+            let mut bucket = Bucket::default();
+            let start = Instant::now();
             let taken = [0, 1, 600].map(|second| {
                 (0..100).filter(|_| bucket.take(rate, start + Duration::from_secs(second))).count()
             });

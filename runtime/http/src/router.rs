@@ -69,8 +69,10 @@ pub fn serve(
     context: Context,
 ) -> std::io::Result<Server> {
     let ending = CancellationToken::new();
-    let (limits, traffic) = (context.limits.clone(), context.metrics.traffic());
-    let (mut sockets, mut mounted) = (Vec::new(), Vec::new());
+    let limits = context.limits.clone();
+    let traffic = context.metrics.traffic();
+    let mut sockets = Vec::new();
+    let mut mounted = Vec::new();
     for Listener { socket, dialects, tls } in listeners {
         if dialects.is_empty() {
             let error = "a port for HTTP without a dialect";
@@ -324,7 +326,8 @@ impl Exchange {
 
     /// The same without the configured headers.
     fn respond_bare(&self, answer: Answer) -> Response {
-        let (context, status) = (&self.shared.context, answer.status.as_u16());
+        let context = &self.shared.context;
+        let status = answer.status.as_u16();
         context.metrics.count_request("none", "other", status, self.began.elapsed(), false);
         self.log(&answer);
         let encoding = Encoding { pretty: context.identity.dev_mode, gzip: self.gzip };
@@ -356,14 +359,16 @@ impl Exchange {
     /// Counts and logs a response, and adds the headers that all responses have.
     fn record(&self, route: RouteMatch, answer: Answer) -> Answer {
         let RouteMatch { endpoint, verb, hints: Hints { could_wait, .. }, .. } = route;
-        let (metrics, took) = (&self.shared.context.metrics, self.began.elapsed());
+        let metrics = &self.shared.context.metrics;
+        let took = self.began.elapsed();
         match answer.status {
             StatusCode::OK => {
                 let handles = &self.shared.dialects[self.dialect].metrics;
                 metrics.count_success(handles, endpoint, verb, took, could_wait);
             }
             status => {
-                let (route, method) = (endpoint.pattern, verb.as_str());
+                let route = endpoint.pattern;
+                let method = verb.as_str();
                 metrics.count_request(route, method, status.as_u16(), took, could_wait);
             }
         }
@@ -534,8 +539,8 @@ async fn handle(
             Handler::Act(act) | Handler::Query(act) => match route.class {
                 Class::Heartbeat | Class::Write => exchange.answer_or_error(act(*call).await),
                 Class::Read | Class::Bulk => {
-                    let (request_info, is_search) =
-                        (exchange.request_info(route), call.hints.searches);
+                    let request_info = exchange.request_info(route);
+                    let is_search = call.hints.searches;
                     let work = Work { request_info, auth: None, is_list: false, is_search };
                     exchange.answer_or_error(exchange.shared.scheduler.act(work, act(*call)).await)
                 }

@@ -75,7 +75,8 @@ fn of_provider(entry: &str) -> Result<Lookup, String> {
 }
 
 fn pairs(entry: &str) -> Option<Arguments> {
-    let (mut all, mut rest) = (Arguments::new(), entry.trim_start());
+    let mut all = Arguments::new();
+    let mut rest = entry.trim_start();
     while !rest.is_empty() {
         let (key, after) = word(rest, |sign| sign == '=' || sign.is_whitespace())?;
         let after = after.trim_start().strip_prefix('=')?;
@@ -96,7 +97,8 @@ fn word(text: &str, ends: fn(char) -> bool) -> Option<(String, &str)> {
         let (word, rest) = text.split_at(text.find(ends).unwrap_or(text.len()));
         return Some((word.to_owned(), rest));
     };
-    let (mut word, mut signs) = (String::new(), quoted.chars());
+    let mut word = String::new();
+    let mut signs = quoted.chars();
     loop {
         match signs.next()? {
             '"' => return Some((word, signs.as_str())),
@@ -107,7 +109,8 @@ fn word(text: &str, ends: fn(char) -> bool) -> Option<(String, &str)> {
 }
 
 fn of_program(command: &str) -> Result<Lookup, String> {
-    let (mut words, mut rest) = (Vec::new(), command.trim_start());
+    let mut words = Vec::new();
+    let mut rest = command.trim_start();
     while !rest.is_empty() {
         let (next, after) = word(rest, char::is_whitespace).ok_or("exec= lacks a closing quote")?;
         words.push(next);

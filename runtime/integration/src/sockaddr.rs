@@ -69,7 +69,8 @@ struct Functions<'h> {
 impl Functions<'_> {
     fn list(&mut self, addresses: Vec<Address>) -> Value {
         Value::list(addresses.into_iter().map(|address| {
-            let (name, position) = (address.interface.clone(), self.passed.len() as i64);
+            let name = address.interface.clone();
+            let position = self.passed.len() as i64;
             self.passed.push(address);
             Value::record(&INTERFACE, move |field| {
                 if field == "Name" { name.as_str().into() } else { Value::Int(position) }
@@ -88,7 +89,8 @@ impl Functions<'_> {
 
 impl Host for Functions<'_> {
     fn call(&mut self, name: &'static str, arguments: Arguments<'_>) -> Result<Value, String> {
-        let (mut words, mut addresses) = (vec![name.to_owned()], None);
+        let mut words = vec![name.to_owned()];
+        let mut addresses = None;
         for argument in arguments.0 {
             match argument {
                 Value::Text(text) => words.push(text.to_string()),

@@ -64,7 +64,8 @@ pub type Configured = gocompat::settings::Configured<SinkFactory>;
 pub fn conflicts(sinks: &[Configured]) -> Vec<String> {
     let mut conflicts = shared_files(sinks);
     for (index, sink) in sinks.iter().enumerate() {
-        let (kind, name) = (sink.factory.kind, &sink.name);
+        let kind = sink.factory.kind;
+        let name = &sink.name;
         for other in sinks[..index].iter().filter(|other| other.factory.kind == kind) {
             if let Some(why) = sink.factory.only_one {
                 conflicts
@@ -93,7 +94,8 @@ fn shared_files(sinks: &[Configured]) -> Vec<String> {
     let mut conflicts = Vec::new();
     for sink in sinks {
         for key in (sink.factory.exclusive)(&sink.settings) {
-            let (kind, value) = (sink.factory.kind, sink.settings.text(&key));
+            let kind = sink.factory.kind;
+            let value = sink.settings.text(&key);
             let (other, spelled) = *writers.entry(Path::new(value)).or_insert((sink, value));
             let compares = sink.factory.compares_paths || other.factory.compares_paths;
             let is_other = kind != other.factory.kind || spelled != value;

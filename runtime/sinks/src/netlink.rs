@@ -237,7 +237,8 @@ pub fn messages(mut rest: &[u8]) -> impl Iterator<Item = Message<'_>> {
         let length = (u32::from_ne_bytes([l0, l1, l2, l3]) as usize).min(rest.len());
         let payload = rest.get(HEADER_BYTES..length)?;
         rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
-        let (kind, flags) = (u16::from_ne_bytes([k0, k1]), u16::from_ne_bytes([f0, f1]));
+        let kind = u16::from_ne_bytes([k0, k1]);
+        let flags = u16::from_ne_bytes([f0, f1]);
         Some(Message { kind, flags, payload })
     })
 }

@@ -387,7 +387,8 @@ impl Runner {
         let mut view = Arc::clone(view);
         // A sink that fetches rows hides them itself.
         if rights.is_enforced() && !fetches_rows {
-            let (own, whole) = (self.rights.clone(), Arc::clone(&view));
+            let own = self.rights.clone();
+            let whole = Arc::clone(&view);
             let visible = tokio::task::spawn_blocking(move || own.visible(&whole, &rights)).await;
             let Ok(visible) = visible else { return Applied::default() };
             view = visible;

@@ -51,7 +51,8 @@ pub fn join<'s>(items: impl Iterator<Item = &'s Item>) -> Vec<Joined<'s>> {
         });
         for member in instances {
             if !joined.is_final && member.is_listed() {
-                (joined.service, joined.is_final) = (service, true);
+                joined.service = service;
+                joined.is_final = true;
             }
             // The address of a load balancer is a row of each task behind it, and is as good as the best of them.
             let rank =
@@ -74,7 +75,8 @@ pub fn changes(
 ) -> Held<Vec<Command>> {
     let directory = view.cloud_map(Tenant::DEFAULT)?;
     let existing = Namespaces::of(directory, &set.region);
-    let (mut changes, mut new_namespaces) = (Vec::new(), BTreeMap::new());
+    let mut changes = Vec::new();
+    let mut new_namespaces = BTreeMap::new();
     let mut used = BTreeSet::new();
     for Joined { service, members, .. } in services {
         let named = match service {
@@ -285,7 +287,8 @@ mod tests {
         (settings, item): &(CloudMapSet, Item),
     ) -> Vec<String> {
         let set = (settings, &join([item].into_iter())[..]);
-        let (owner, reader) = (Owner::source("ecs", source), catalog.access().reader);
+        let owner = Owner::source("ecs", source);
+        let reader = catalog.access().reader;
         let commands = changes(&reader.view(), &owner, set, [source.as_bytes()[0]; 32]).unwrap();
         if !commands.is_empty() {
             catalog.write_as(owner.clone(), commands);
@@ -322,7 +325,8 @@ mod tests {
         let catalog = FakeCatalog::new(catalog::Acl::Off);
         apply(&catalog, "a", &set(&["n/gone", "n/idle", "n/used"], Phase::Running, None));
         apply(&catalog, "b", &set(&["n/foreign"], Phase::Running, None));
-        let (mut nodes, used) = (Vec::new(), set(&["n/used"], Phase::Staging, None));
+        let mut nodes = Vec::new();
+        let used = set(&["n/used"], Phase::Staging, None);
         add_nodes(
             &catalog.access().reader.view(),
             (&used.0, &join([&used.1].into_iter())),

@@ -52,7 +52,8 @@ impl Deadline {
     pub async fn measure<T>(&self, call: impl Future<Output = T>) -> T {
         let began = Instant::now();
         let result = call.await;
-        let (needed, limit) = ((began.elapsed() * 2).min(MAX_TIME), self.limit());
+        let needed = (began.elapsed() * 2).min(MAX_TIME);
+        let limit = self.limit();
         if needed > limit / 2 {
             let until = Instant::now() + self.round * 2 + RETRY + needed;
             *self.raised.lock().unwrap_or_else(PoisonError::into_inner) =

@@ -76,7 +76,8 @@ pub fn wanted<'s>(
             // The same line in two files is no mistake.
             Entry::Occupied(at) if node.instances[*at.get()] == instance => continue,
             Entry::Occupied(_) => {
-                let (id, on) = (instance.id.as_str(), node.name.as_str());
+                let id = instance.id.as_str();
+                let on = node.name.as_str();
                 repeated.push(Diagnostic {
                     cause: "id is listed twice",
                     detail: format!(

@@ -176,7 +176,8 @@ impl SetWriter {
 
     /// Follows the source. Returns only if the source withdraws, once its instances are removed.
     pub async fn run(mut self) {
-        let (mut logged, mut handover) = (LoggedDiagnostics::default(), Handover::default());
+        let mut logged = LoggedDiagnostics::default();
+        let mut handover = Handover::default();
         let mut checked = self.prober.changed();
         let mut restores = rutter_core::Restores::of(&self.access.reader);
         loop {
@@ -207,7 +208,8 @@ impl SetWriter {
                 Ok(()) = self.published.changed() => {}
                 () = &mut checked => {
                     checked = self.prober.changed();
-                    (self.matched, self.applied) = (None, None);
+                    self.matched = None;
+                    self.applied = None;
                 }
                 () = restores.next() => self.applied = None,
                 () = tokio::time::sleep_until(due), if published.set.is_some() => {}
@@ -217,7 +219,8 @@ impl SetWriter {
 
     /// Writes the changes since the `earlier` set, and reviews the others if that is due. Returns false if a full pass must follow.
     async fn quick_pass(&mut self, earlier: &Set, set: &Arc<Set>, reads: u64) -> bool {
-        let (now, view) = (Instant::now(), self.access.reader.view());
+        let now = Instant::now();
+        let view = self.access.reader.view();
         if self.due <= now || reads != self.compared.0 && self.compared.1 <= now {
             if !self.can_review(&view) {
                 return false;
@@ -351,7 +354,8 @@ impl SetWriter {
         (published, set): (&Arc<Set>, &Set),
         reads: u64,
     ) -> Result<Progress, Failure> {
-        let (began, reader) = (Instant::now(), Arc::clone(&self.access.reader));
+        let began = Instant::now();
+        let reader = Arc::clone(&self.access.reader);
         // It is at least as new as the one that the leader has just confirmed.
         let mut view = reader.view();
         self.ids = ids::Counts::default();
@@ -370,8 +374,8 @@ impl SetWriter {
         refused.extend(denied.into_iter().flatten());
         let mut progress = Progress::default();
         for attempt in 1..=ATTEMPTS {
-            let (tables, reconciler) =
-                (view.tables(), Reconciler { tokens: named.clone(), ..self.reconciler(&view)? });
+            let tables = view.tables();
+            let reconciler = Reconciler { tokens: named.clone(), ..self.reconciler(&view)? };
             let compared = evaluate(&*reader, view, HOLD_LIMIT, |view| {
                 self.compare(view, set, &services, reads)
             })
@@ -420,7 +424,8 @@ impl SetWriter {
         if commands.is_empty() {
             return Ok(Vec::new());
         }
-        let (reconciler, writer) = (self.reconciler(view)?, &*self.access.writer);
+        let reconciler = self.reconciler(view)?;
+        let writer = &*self.access.writer;
         let reconciled = reconciler.propose(writer, commands, true, |_| {}).await?;
         *view = reader.current(Consistency::Default).await?;
         Ok(complaints(&[], &reconciled))
@@ -464,8 +469,8 @@ impl SetWriter {
         complaints.extend(self.keep_unread(view, &mut difference.removals, set));
         let now = self.began.elapsed();
         let missing = difference.removals.iter().filter_map(removed_id);
-        let (is_withdrawal, ended) =
-            (set.is_withdrawal, &missing.filter(|id| self.is_no_loss(set, id)).cloned().collect());
+        let is_withdrawal = set.is_withdrawal;
+        let ended = &missing.filter(|id| self.is_no_loss(set, id)).cloned().collect();
         let read = Read { number: reads, now, is_withdrawal, ended };
         let held = self.guard.filter(view, &mut difference, read)?;
         let removed = removed_instances(&difference.removals);

@@ -210,7 +210,8 @@ impl Sources for Running {
         let configured = followed.iter().filter(|one| one.configured.is_some());
         let (known, unknown): (Vec<_>, Vec<_>) = configured.partition(is_known);
         let passes = unknown.into_iter().map(|one| {
-            let (progress, runs_on) = (one.progress.clone(), one.runs_on.clone());
+            let progress = one.progress.clone();
+            let runs_on = one.runs_on.clone();
             Runner::first_read(self.access.clone(), one.owner.clone(), progress, runs_on)
         });
         Box::pin(first_reads(passes.collect(), !known.is_empty()))
@@ -231,8 +232,8 @@ impl Sources for Running {
 impl Followed {
     fn report(&self, view: &View) -> Option<SourceReport> {
         let configured = self.configured.as_ref()?;
-        let (published, progress) =
-            (self.published.borrow().clone(), self.progress.borrow().clone());
+        let published = self.published.borrow().clone();
+        let progress = self.progress.borrow().clone();
         let set = published.set.as_deref();
         let wrong = set.map(Set::complaints).unwrap_or_default();
         let obstacle = self.runs_on.borrow().obstacle().cloned();

@@ -110,7 +110,9 @@ pub fn named_in(set: &Set) -> Vec<Token> {
 
 /// The set without the instances whose token may not register them, and a complaint for each.
 pub fn permitted(view: &View, set: &Set) -> (Set, Vec<Diagnostic>) {
-    let (mut permitted, mut complaints, mut denied) = (set.clone(), Vec::new(), Vec::new());
+    let mut permitted = set.clone();
+    let mut complaints = Vec::new();
+    let mut denied = Vec::new();
     let mut is_permitted = |listed: &Listed| {
         let (instance, Some(token)) = (&listed.registration.instance, &listed.registration.token)
         else {

@@ -171,14 +171,16 @@ impl Upstream {
 
     /// The servers with these URLs, for a command. Without a file of authorities, any certificate is accepted.
     pub fn with_account(servers: &[Url], account: Account, ca_file: Option<PathBuf>) -> Upstream {
-        let (is_insecure, login) = (ca_file.is_none(), Login::with(account));
+        let is_insecure = ca_file.is_none();
+        let login = Login::with(account);
         let access = Access { ca_file, is_insecure, client: OnceLock::new(), login };
         Upstream { servers: servers.into(), preferred: Arc::default(), access: Arc::new(access) }
     }
 
     /// Other servers with the same access.
     pub fn with_servers(&self, servers: &[Url]) -> Upstream {
-        let (servers, access) = (servers.into(), Arc::clone(&self.access));
+        let servers = servers.into();
+        let access = Arc::clone(&self.access);
         Upstream { servers, preferred: Arc::default(), access }
     }
 

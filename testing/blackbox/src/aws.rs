@@ -162,7 +162,8 @@ impl CloudMap {
 
     /// Creates a service with the further members of `more`, and returns its id.
     pub fn service(&mut self, namespace: &str, name: &str, mut more: Value) -> Result<String> {
-        (more["NamespaceId"], more["Name"]) = (namespace.into(), name.into());
+        more["NamespaceId"] = namespace.into();
+        more["Name"] = name.into();
         text(&self.call("CreateService", more)?["Service"]["Id"])
     }
 
@@ -179,7 +180,8 @@ impl CloudMap {
         service: &str,
         mut more: Value,
     ) -> Result<Vec<String>> {
-        (more["NamespaceName"], more["ServiceName"]) = (namespace.into(), service.into());
+        more["NamespaceName"] = namespace.into();
+        more["ServiceName"] = service.into();
         let found = self.call("DiscoverInstances", more)?;
         let instances = found["Instances"].as_array().into_iter().flatten();
         let mut ids = instances.map(|one| text(&one["InstanceId"])).collect::<Result<Vec<_>>>()?;

@@ -140,7 +140,8 @@ impl Cluster {
         eventually("all servers to vote, to be healthy and to have the same catalog", || {
             let mut digests = BTreeSet::new();
             for node in nodes() {
-                let (voters, healthy) = (node.voters()?, node.passing("consul")?);
+                let voters = node.voters()?;
+                let healthy = node.passing("consul")?;
                 ensure!(voters == names && healthy == names, "{voters:?} vote, {healthy:?} pass");
                 if compares {
                     digests.insert(node.http().get_json("/v1/rutter/digest?stale")?.to_string());
@@ -182,10 +183,12 @@ impl Cluster {
 
 impl Node {
     fn new(network: &Network, number: u8) -> Result<Node> {
-        let (name, address) = (format!("n{number}"), Ipv4Addr::new(10, 0, 77, number));
+        let name = format!("n{number}");
+        let address = Ipv4Addr::new(10, 0, 77, number);
         let joins = (1..=3).map(|number| format!("-retry-join=10.0.77.{number}"));
         let flags = ["-bootstrap-expect=3".to_owned()].into_iter().chain(joins).collect();
-        let (host, disk) = (network.host(&name, address)?, Disk::new()?);
+        let host = network.host(&name, address)?;
+        let disk = Disk::new()?;
         Ok(Node {
             server: None,
             flags,

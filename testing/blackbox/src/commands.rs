@@ -86,7 +86,8 @@ impl Cli {
             command.stdin(Stdio::piped());
         }
         let mut child = command.spawn().with_context(|| format!("{words:?}"))?;
-        let (out, err) = (all_of(child.stdout.take()), all_of(child.stderr.take()));
+        let out = all_of(child.stdout.take());
+        let err = all_of(child.stderr.take());
         if let Some(text) = stdin {
             child.stdin.take().context("stdin is piped")?.write_all(text.as_bytes())?;
         }

@@ -124,7 +124,9 @@ impl Page {
 }
 
 fn blocks(text: &str) -> Vec<Block<'_>> {
-    let (mut blocks, mut section, mut previous) = (Vec::new(), "", "");
+    let mut blocks = Vec::new();
+    let mut section = "";
+    let mut previous = "";
     let mut rest = text.lines().peekable();
     while let Some(line) = rest.next() {
         if let Some(language) = line.trim_start().strip_prefix("```") {
@@ -193,7 +195,8 @@ fn is_open(command: &str) -> bool {
 
 /// Whether a shell quote is still open at the end.
 fn quote_is_open(text: &str) -> bool {
-    let (mut open, mut escaped) = (None, false);
+    let mut open = None;
+    let mut escaped = false;
     for sign in text.chars() {
         match (open, sign) {
             _ if escaped => escaped = false,

@@ -12,7 +12,8 @@ use crate::wait::{SOON, until};
 pub fn nginx(at: &[SocketAddr]) -> Result<Process> {
     let program = find("nginx").context("nginx is not installed")?;
     let launch = Launch::bare(&[]).program(&program);
-    let (dir, file) = (launch.dir().display().to_string(), launch.dir().join("nginx.conf"));
+    let dir = launch.dir().display().to_string();
+    let file = launch.dir().join("nginx.conf");
     let listen: String = at.iter().map(|addr| format!("listen {addr} backlog=4096;\n")).collect();
     let user = if nix::unistd::geteuid().is_root() { "user root;" } else { "" };
     let text = format!(

@@ -63,7 +63,8 @@ pub fn on_own_machine<S: FnOnce() -> Result<()>>(programs: &[&str], scenario: S)
     machine.args(["--include-ignored", "--exact", test, "--nocapture"]);
     let ended = machine.output()?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let (out, err) = (text(&ended.stdout), text(&ended.stderr));
+    let out = text(&ended.stdout);
+    let err = text(&ended.stderr);
     // The lines of the test harness would look like those of the outer one.
     let is_own = |line: &&str| !HARNESS.iter().any(|start| line.starts_with(start));
     let own = out.lines().filter(is_own).collect::<Vec<_>>().join("\n");

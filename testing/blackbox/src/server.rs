@@ -240,7 +240,8 @@ impl Said {
         &self,
         from: Option<R>,
     ) -> Option<std::thread::JoinHandle<()>> {
-        let (all, from) = (self.0.clone(), from?);
+        let all = self.0.clone();
+        let from = from?;
         Some(std::thread::spawn(move || {
             for line in BufReader::new(from).split(b'\n').map_while(Result::ok) {
                 let mut all = all.lock().expect("no thread panics while it holds this");
@@ -342,7 +343,9 @@ impl Process {
         let lines = stats.filter_map(|stat| {
             let (name, rest) = stat.split_once('(')?.1.rsplit_once(") ")?;
             let fields: Vec<&str> = rest.split(' ').collect();
-            let (state, user, system) = (fields.first()?, fields.get(11)?, fields.get(12)?);
+            let state = fields.first()?;
+            let user = fields.get(11)?;
+            let system = fields.get(12)?;
             Some(format!("  {name}: {state}, {user} and {system} ticks in user and system mode\n"))
         });
         lines.collect()

@@ -47,7 +47,8 @@ impl Apps {
 
     /// Changes an app, or scales it.
     pub fn put(&self, app: &str, change: &Value) -> Result<()> {
-        let (change, path) = (change.to_string(), format!("/v2/apps/{app}"));
+        let change = change.to_string();
+        let path = format!("/v2/apps/{app}");
         let args = ["-X", "PUT", "--data", &change];
         let (body, status) = curl(self.marathon.http.addr, &path, &args)?;
         ensure!(status == 200, "{status} {body}");

@@ -26,7 +26,8 @@ pub fn installed(kind: &str) -> PathBuf {
 pub fn printed(mut command: Command) -> Result<String> {
     let output = command.output().with_context(|| format!("{command:?}"))?;
     let Output { status, stdout, stderr } = output;
-    let (out, err) = (String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
+    let out = String::from_utf8_lossy(&stdout);
+    let err = String::from_utf8_lossy(&stderr);
     ensure!(status.success(), "{command:?}: {status}\n{out}\n{err}");
     Ok(out.into_owned())
 }

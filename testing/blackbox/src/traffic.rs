@@ -39,7 +39,8 @@ impl Backend {
     /// Starts it at this address.
     pub fn start_at(name: &str, addr: SocketAddr) -> Result<Backend> {
         let listener = TcpListener::bind(addr).with_context(|| addr.to_string())?;
-        let (addr, ended) = (listener.local_addr()?, Arc::new(AtomicBool::new(false)));
+        let addr = listener.local_addr()?;
+        let ended = Arc::new(AtomicBool::new(false));
         let (name, flag, body) = (name.to_owned(), ended.clone(), name.to_owned());
         let serve = move || {
             for stream in listener.incoming().flatten() {
@@ -104,7 +105,8 @@ impl Traffic {
         let (stop, stopped) = mpsc::channel();
         let seen = Arc::new(Mutex::new(Vec::new()));
         let sending = Arc::new(Mutex::new(()));
-        let (book, turn) = (seen.clone(), sending.clone());
+        let book = seen.clone();
+        let turn = sending.clone();
         let send_requests = move || {
             let mut http = Http::new(proxy).timeout(Duration::from_secs(20));
             // The end is noticed during the pause between two requests.

@@ -30,7 +30,8 @@ impl Wrk {
     /// request.
     pub fn start(to: SocketAddr, clients: usize, headers: &[&str]) -> Result<Wrk> {
         let program = find("wrk").context("wrk is not installed")?;
-        let (clients, url) = (clients.to_string(), format!("http://{to}/"));
+        let clients = clients.to_string();
+        let url = format!("http://{to}/");
         let mut words = vec!["--threads", "1", "--connections", &clients, "--duration", LONGEST];
         words.extend(["--timeout", "10s"]);
         headers.iter().for_each(|header| words.extend(["--header", *header]));

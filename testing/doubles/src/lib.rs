@@ -88,7 +88,8 @@ impl FakeCatalog {
             last_contact: Duration::ZERO,
         };
         let inner = Inner { view, held: None, leadership, failing: None, held_on_demand: 0 };
-        let (waiters, marks) = (Waiters::default(), KeyVersions::default());
+        let waiters = Waiters::default();
+        let marks = KeyVersions::default();
         let consumers = Consumers::default();
         consumers.projections().applied(inner.view.index(), Instant::now(), true);
         Arc::new(FakeCatalog { inner: Mutex::new(inner), waiters, marks, consumers, projections })
@@ -173,7 +174,9 @@ impl FakeCatalog {
             commands: proposal.commands,
         };
         let applied = apply(&inner.view, [(index, entry)]);
-        let (old, began, touched) = (inner.view.index(), Instant::now(), &applied.touched);
+        let old = inner.view.index();
+        let began = Instant::now();
+        let touched = &applied.touched;
         self.consumers.publish(touched, old, index, || {
             self.marks.publish(touched, || inner.view = Arc::new(applied.view));
         });
@@ -317,7 +320,8 @@ impl FakeAgent {
             ..Node::default()
         })]);
         let changed = watch::Sender::new(());
-        let (rows, gate) = (Mutex::default(), Mutex::default());
+        let rows = Mutex::default();
+        let gate = Mutex::default();
         Arc::new(FakeAgent { node, catalog, rows, changed, gate, at_gate: AtomicUsize::new(0) })
     }
 

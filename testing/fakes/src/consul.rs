@@ -84,14 +84,17 @@ impl Consul {
     /// Serves the recorded rows, and accepts writes.
     pub fn live() -> Result<Consul> {
         let data = watch::Sender::new(recorded::data());
-        let (shared, watched) = (data.clone(), data.subscribe());
+        let shared = data.clone();
+        let watched = data.subscribe();
         let server =
             Server::start(any_port(), 0, Box::new(move |request| respond(&shared, request)))?;
         server.delay(Box::new(move |request| {
             let number =
                 |name| request.all(name).next()?.trim_end_matches("ms").parse::<u64>().ok();
-            let (known, wait) = (number("index").unwrap_or(0), number("wait").unwrap_or(300_000));
-            let (mut watched, path) = (watched.clone(), request.path.clone());
+            let known = number("index").unwrap_or(0);
+            let wait = number("wait").unwrap_or(300_000);
+            let mut watched = watched.clone();
+            let path = request.path.clone();
             Box::pin(async move {
                 if known >= watched.borrow_and_update().index_of(&path) {
                     let _timed_out =

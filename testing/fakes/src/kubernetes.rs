@@ -61,12 +61,10 @@ pub fn slice(
     pods: impl IntoIterator<Item = (String, Ipv4Addr, bool)>,
 ) -> Value {
     let endpoint = |(name, address, is_ready): (String, Ipv4Addr, bool)| {
-        let (target, place) =
-            (json!({ "kind": "Pod", "name": name, "uid": name }), address.to_bits() % 999);
-        let (node, zone) = (
-            format!("ip-10-0-{place}.eu-west-1.compute.internal"),
-            ["eu-west-1a", "eu-west-1b", "eu-west-1c"][place as usize % 3],
-        );
+        let target = json!({ "kind": "Pod", "name": name, "uid": name });
+        let place = address.to_bits() % 999;
+        let node = format!("ip-10-0-{place}.eu-west-1.compute.internal");
+        let zone = ["eu-west-1a", "eu-west-1b", "eu-west-1c"][place as usize % 3];
         json!({ "addresses": [address], "conditions": { "ready": is_ready }, "targetRef": target, "nodeName": node, "zone": zone })
     };
     json!({
@@ -87,7 +85,8 @@ impl ControlPlane {
     pub fn start_at(ip: IpAddr) -> Result<ControlPlane> {
         static NEXT: AtomicU16 = AtomicU16::new(6443);
         let port = NEXT.fetch_add(4, Ordering::Relaxed);
-        let (address, proxy) = ((ip, port).into(), (ip, port + 3).into());
+        let address = (ip, port).into();
+        let proxy = (ip, port + 3).into();
         let mut own =
             ControlPlane { address, proxy, processes: Vec::new(), directory: TempDir::new()? };
         ensure!(own.step("prepare")?.wait()?.success(), "{}", own.log());
@@ -212,10 +211,8 @@ impl ControlPlane {
 
     /// Lets an account do this with Services and slices in a namespace, which is created if it is missing.
     pub fn allow(&self, account: &str, namespace: &str, verbs: &[&str]) -> Result<()> {
-        let (named, base) = (
-            json!({ "name": account }),
-            format!("/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}"),
-        );
+        let named = json!({ "name": account });
+        let base = format!("/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}");
         self.put("/api/v1/namespaces", &json!({ "metadata": { "name": namespace } }))?;
         let rule = json!({ "apiGroups": ["", "discovery.k8s.io"], "resources": ["services", "endpointslices"], "verbs": verbs });
         self.put(&format!("{base}/roles"), &json!({ "metadata": named, "rules": [rule] }))?;
@@ -276,10 +273,8 @@ impl ControlPlane {
 
     fn call(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
         let kind = if method == "PATCH" { "merge-patch+json" } else { "json" };
-        let (mut stream, body) = (
-            TcpStream::connect(self.proxy)?,
-            if body.is_null() { String::new() } else { body.to_string() },
-        );
+        let mut stream = TcpStream::connect(self.proxy)?;
+        let body = if body.is_null() { String::new() } else { body.to_string() };
         stream.set_read_timeout(Some(LIMIT))?;
         let head = format!(
             "Host: localhost\r\nContent-Type: application/{kind}\r\nContent-Length: {}",

@@ -86,7 +86,8 @@ impl Marathon {
 
     /// Another node of the same Marathon, which does not lead.
     pub fn standby(&self, seed: u64) -> Result<Server> {
-        let (shared, leader) = (self.shared.clone(), self.http.addr);
+        let shared = self.shared.clone();
+        let leader = self.http.addr;
         let answer = move |request: &Request| match request.path.as_str() {
             "/v2/events" => {
                 Reply::message(302, "").header("location", format!("http://{leader}/v2/events"))
@@ -301,7 +302,8 @@ impl Shared {
     fn deployments(&self) -> Value {
         let apps = self.apps();
         let of = |app: &Value| {
-            let (id, version) = (&app["deployments"][0]["id"], &app["version"]);
+            let id = &app["deployments"][0]["id"];
+            let version = &app["version"];
             let actions = json!([{ "action": "ScaleApplication", "app": app["id"] }]);
             json!({
                 "id": id, "version": version, "affectedApps": [app["id"]], "currentStep": 1,

@@ -58,11 +58,13 @@ impl Mesos {
         let addr = mesos.http.addr;
         mesos.edit(|state| {
             let pid = json!(format!("master@{addr}"));
-            (state["pid"], state["leader"], state["hostname"]) =
-                (pid.clone(), pid.clone(), json!(addr.ip()));
+            state["pid"] = pid.clone();
+            state["leader"] = pid.clone();
+            state["hostname"] = json!(addr.ip());
             let leader = &mut state["leader_info"];
-            (leader["pid"], leader["hostname"], leader["port"]) =
-                (pid, json!(addr.ip()), json!(addr.port()));
+            leader["pid"] = pid;
+            leader["hostname"] = json!(addr.ip());
+            leader["port"] = json!(addr.port());
         });
         mesos.recorded_state().1 = true;
         Ok(mesos)

@@ -117,7 +117,8 @@ pub(crate) async fn send_all(
     seed: u64,
     to: Pieces,
 ) {
-    let (mut cutter, first) = (Cutter::new(seed, to), fault());
+    let mut cutter = Cutter::new(seed, to);
+    let first = fault();
     let end = match first {
         Some(Fault::Cut { after } | Fault::Stall { after }) => after.min(body.len()),
         _ => body.len(),

@@ -137,7 +137,8 @@ impl TestServer {
 
     /// Sends a read that may wait, in a task of its own.
     pub fn begin(&self, path: &str) -> JoinHandle<Reply> {
-        let (at, path) = (self.address(), path.to_owned());
+        let at = self.address();
+        let path = path.to_owned();
         tokio::spawn(async move { ask(at, "GET", &path, "", "").await })
     }
 
@@ -148,7 +149,8 @@ impl TestServer {
     #[track_caller]
     pub fn must(&self, path: &str, body: &str) -> impl Future<Output = ()> + use<'_> {
         let place = std::panic::Location::caller();
-        let (path, body) = (path.to_owned(), body.to_owned());
+        let path = path.to_owned();
+        let body = body.to_owned();
         async move {
             let reply = self.put(&path, &body).await;
             assert_eq!(reply.status, 200, "{place}: PUT {path}: {}", reply.body);

@@ -26,7 +26,8 @@ pub fn name(architecture: Architecture) -> String {
 /// Writes the archive into `output`. With `is_quick` it is compressed less.
 pub fn pack(program: &Path, components: &Components, output: &Path, is_quick: bool) -> Result<()> {
     let name = name(Architecture::of(program)?);
-    let (archive, staging) = (format!("{name}.tar.gz"), output.join(format!(".{name}")));
+    let archive = format!("{name}.tar.gz");
+    let staging = output.join(format!(".{name}"));
     shell::empty_directory(&staging)?;
     lay(program, components, &staging.join(&name))?;
     let mut tar = Command::new("tar");

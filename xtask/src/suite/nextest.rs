@@ -35,9 +35,12 @@ pub fn run(
 }
 
 fn read(report: &str) -> Result<Results> {
-    let (mut reader, mut results) = (Reader::from_str(report), Results::default());
+    let mut reader = Reader::from_str(report);
+    let mut results = Results::default();
     reader.config_mut().expand_empty_elements = true;
-    let (mut name, mut failure, mut has_run) = (String::new(), None, false);
+    let mut name = String::new();
+    let mut failure = None;
+    let mut has_run = false;
     loop {
         match reader.read_event()? {
             Event::Start(start) => {

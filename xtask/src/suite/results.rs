@@ -38,7 +38,8 @@ impl Results {
 impl fmt::Display for Results {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Results { passed, failures } = self;
-        let (failed, skipped) = (failures.failed().count(), failures.skipped().count());
+        let failed = failures.failed().count();
+        let skipped = failures.skipped().count();
         write!(f, "{failures}{passed} passed, {failed} failed, {skipped} skipped")
     }
 }

@@ -61,7 +61,8 @@ impl Checkout {
         for (path, text) in checkout.texts.iter().filter(|(path, _)| path.ends_with(".rs")) {
             match syn::parse_file(text) {
                 Ok(syntax) => {
-                    let (path, text) = (path.clone(), text.clone());
+                    let path = path.clone();
+                    let text = text.clone();
                     checkout.rust.push(RustFile { path, text, syntax, is_test: false });
                 }
                 Err(error) => complaints.push(Complaint {

@@ -135,7 +135,8 @@ fn count_allocations(config: Config) {
     world.lines("node n1 10.0.0.1 meta=rack:r1 meta=os:linux | consul consul n1:8300");
     for number in 0..200 {
         let node = format!("node m{number} 10.1.0.{number} meta=rack:r{number}");
-        let (tag, zone) = (number % 3, number % 2);
+        let tag = number % 3;
+        let zone = number % 2;
         world.lines(&format!("{node} | web w{number} m{number}:80 tags=v{tag} zone=z{zone}"));
     }
     world.lines(

@@ -63,7 +63,8 @@ async fn errors_have_the_format_of_the_dialect() {
         context.limits.body = 64 << 10;
         context.limits.bodies = 16 << 10;
     });
-    let (too_long, too_much) = ("x".repeat(65 << 10), "x".repeat(40 << 10));
+    let too_long = "x".repeat(65 << 10);
+    let too_much = "x".repeat(40 << 10);
     let rows = [
         ("GET", "/v1/hosts/none", "", 404, "NotFound"),
         ("GET", "/v1/catalog/nodes", "", 404, "NotFound"),

@@ -104,7 +104,8 @@ async fn put(mut call: Call) -> Result<Answer, Problem> {
         address: String::from_utf8_lossy(&address).into_owned().into(),
         ..Node::default()
     };
-    let (catalog, rights) = (call.here(), call.authorizer());
+    let catalog = call.here();
+    let rights = call.authorizer();
     Problem::unless(rights.node_write(node.name.as_str()), "node:write", node.name.as_str())?;
     call.write(catalog, &rights, vec![Command::PutNode(node)], "").await?;
     Ok(Answer { status: StatusCode::CREATED, ..Answer::json(&json!({})) })

@@ -93,8 +93,8 @@ async fn an_unsupported_parameter_is_rejected() {
 #[tokio::test]
 async fn a_namespace_or_partition_is_rejected_and_nothing_is_written() {
     let face = start();
-    let (namespace, partition) =
-        ("X-Consul-Namespace: team\r\n", "x-consul-partition: default\r\n");
+    let namespace = "X-Consul-Namespace: team\r\n";
+    let partition = "x-consul-partition: default\r\n";
     let both = format!("{partition}{namespace}");
     let rejects = |kind, name, what| {
         format!("Invalid {kind}: \"{name}\" - {what} are a Consul Enterprise feature")

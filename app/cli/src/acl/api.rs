@@ -127,7 +127,8 @@ impl Api {
         rest: &str,
         body: String,
     ) -> Result<Value, ClientError> {
-        let (path, query) = (path(PREFIX, rest), self.connection.write());
+        let path = path(PREFIX, rest);
+        let query = self.connection.write();
         let response = self.client.request(method, &path, &query, body).await?;
         response.print_warning();
         response.json()
@@ -212,7 +213,8 @@ impl Api {
 
     /// Creates an object and prints it.
     pub async fn create(&self, noun: Noun, object: &Value) -> Outcome {
-        let (created, word) = (self.put(&noun.path(), object).await, noun.word());
+        let created = self.put(&noun.path(), object).await;
+        let word = noun.word();
         self.style.one(noun, &created.map_err(|why| format!("Failed to create new {word}: {why}"))?)
     }
 

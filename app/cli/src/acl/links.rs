@@ -58,7 +58,8 @@ pub struct NewTemplated {
 impl NewTemplated {
     /// The templated policies; `noun` is what gets them.
     pub fn read(&self, noun: &str) -> Result<Vec<Value>, String> {
-        let (name, file) = (given(&self.templated_policy), given(&self.templated_policy_file));
+        let name = given(&self.templated_policy);
+        let file = given(&self.templated_policy_file);
         if name.is_some() && file.is_some() {
             return Err(format!(
                 "Cannot combine the use of templated-policy flag with templated-policy-file. \

@@ -69,7 +69,8 @@ pub struct Create {
 
 impl Create {
     async fn run(self) -> Outcome {
-        let (name, templated) = (required(&self.name, "name")?, self.templated.read("role")?);
+        let name = required(&self.name, "name")?;
+        let templated = self.templated.read("role")?;
         if self.links.is_empty() && templated.is_empty() {
             return Err("Cannot create a role without specifying -policy-name, -policy-id, \
                         -service-identity, -node-identity, -templated-policy-file or \

@@ -88,13 +88,15 @@ impl Command {
 
 /// The policy that a template results in, with `name` as its variable.
 pub async fn preview(api: &Api, template: &str, name: &str) -> Result<Value, String> {
-    let (rest, body) = (format!("templated-policy/preview/{template}"), json!({ "Name": name }));
+    let rest = format!("templated-policy/preview/{template}");
+    let body = json!({ "Name": name });
     let policy = api.send(Method::POST, &rest, body.to_string()).await;
     policy.map_err(|why| format!("Failed to generate the templated policy preview: {why}"))
 }
 
 fn describe(template: &Value, has_meta: bool) -> String {
-    let (name, schema) = (text(&template["TemplateName"]), text(&template["Schema"]));
+    let name = text(&template["TemplateName"]);
+    let schema = text(&template["Schema"]);
     let (variables, flag) = match (schema, name) {
         ("", _) => (" None", ""),
         (_, "builtin/node") => {

@@ -115,8 +115,8 @@ pub struct Create {
 
 impl Create {
     async fn run(self) -> Outcome {
-        let (templated, Roles { role_id, role_name }) =
-            (self.templated.read("token")?, &self.roles);
+        let templated = self.templated.read("token")?;
+        let Roles { role_id, role_name } = &self.roles;
         if self.links.is_empty()
             && templated.is_empty()
             && role_id.is_empty()

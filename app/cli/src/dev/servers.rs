@@ -44,7 +44,8 @@ pub fn run(flags: DevFlags) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut signals = signals::Stop::listen()?;
-        let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
+        let stop = CancellationToken::new();
+        let tasks = TaskTracker::new();
         let directory = Directory::new()?;
         let ended = tokio::select! {
             ended = run_cluster(&flags, &directory.0, &stop, &tasks) => ended,
@@ -139,7 +140,8 @@ async fn start_cluster(
         words.extend(first.map(|first| format!("-retry-join-wan={}", first.wan)));
         let child = Guarded::start(words, None).context("cannot start a server")?;
         let (ready, ports) = oneshot::channel();
-        let (lines, line) = (lines.clone(), Vec::new());
+        let lines = lines.clone();
+        let line = Vec::new();
         let output = Output { name: name.clone(), ready: Some(ready), lines, line };
         tasks.spawn(watch(child, output, ended.clone(), stop.clone()));
         let Ok(Ok(line)) = timeout(START_LIMIT, ports).await else {
@@ -166,7 +168,8 @@ async fn start_cluster(
 /// The name and the command line of the server with this number.
 fn command(flags: &DevFlags, directory: &Path, n: u8, join: Option<&str>) -> (String, Vec<String>) {
     let name = flags.node.as_ref().map_or(format!("n{n}"), |prefix| format!("{prefix}{n}"));
-    let (ip, own) = (Ipv4Addr::new(127, 0, 0, n), directory.join(&name));
+    let ip = Ipv4Addr::new(127, 0, 0, n);
+    let own = directory.join(&name);
     let program = std::env::current_exe().ok().filter(|program| program.exists());
     let program = program.map_or(OURSELVES.to_owned(), |program| program.display().to_string());
     let mut words = vec![
@@ -370,9 +373,11 @@ async fn register_sample(servers: &[Server]) -> anyhow::Result<()> {
 
 /// Commands to try, all with a server that survives when the leader is killed.
 fn instructions(servers: &[Server], leader: usize, has_sample: bool) -> String {
-    let (leader, program) = (&servers[leader], sample::program());
+    let leader = &servers[leader];
+    let program = sample::program();
     let other = servers.iter().find(|server| server.name != leader.name).unwrap_or(leader);
-    let (http, dns) = (other.http, other.dns);
+    let http = other.http;
+    let dns = other.dns;
     let list = servers.iter().map(|server| {
         let role = if server.name == leader.name { ", the leader" } else { "" };
         format!("  {} at http://{}, process {}{role}\n", server.name, server.http, server.pid)
@@ -399,7 +404,8 @@ fn instructions(servers: &[Server], leader: usize, has_sample: bool) -> String {
 
 /// Commands to try with several datacenters of this size, all at the first server.
 fn for_datacenters(servers: &[Server], size: usize, has_sample: bool) -> String {
-    let (program, Server { http, dns, .. }) = (sample::program(), &servers[0]);
+    let program = sample::program();
+    let Server { http, dns, .. } = &servers[0];
     let row = |(nth, it): (usize, &Server)| {
         format!("  {} in dc{} at http://{}, process {}\n", it.name, nth / size + 1, it.http, it.pid)
     };
@@ -444,7 +450,8 @@ mod tests {
     #[test]
     fn the_ports_of_a_server_are_read_from_its_output() {
         let (ready, mut ports) = oneshot::channel();
-        let (name, lines) = ("n2".to_owned(), Lines::default());
+        let name = "n2".to_owned();
+        let lines = Lines::default();
         let mut output = Output { name, ready: Some(ready), lines, line: Vec::new() };
         output.take(b"==> rutter agent running!\nports: http=127.0.0.2:8500 dns=127.0.0.2:8600 ");
         assert!(ports.try_recv().is_err());

@@ -165,7 +165,8 @@ mod tests {
 
     #[test]
     fn only_our_own_checks_have_their_times_converted() {
-        let (notes, zone) = (json!("since 2026-01-31T13:05:00Z"), TimeZone::fixed(offset(1)));
+        let notes = json!("since 2026-01-31T13:05:00Z");
+        let zone = TimeZone::fixed(offset(1));
         let of = |name: &str| value(&json!({"Kind": "check", "Name": name}), &notes, &zone);
         assert_eq!(of("_drain:web"), "since 2026-01-31 14:05:00 +01");
         assert_eq!(of("web"), "since 2026-01-31T13:05:00Z");

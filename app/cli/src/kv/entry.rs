@@ -51,7 +51,8 @@ mod tests {
     fn check(object: &str, expected: Result<(&str, u64, &str), &str>) {
         let read = Entry::read(object.as_bytes());
         let expected = expected.map(|(key, flags, value)| {
-            let (key, value) = (key.to_owned(), value.to_owned());
+            let key = key.to_owned();
+            let value = value.to_owned();
             Entry { key, flags, value, namespace: String::new() }
         });
         assert_eq!(read, expected.map_err(str::to_owned), "{object}");

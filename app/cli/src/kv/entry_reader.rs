@@ -65,7 +65,9 @@ impl EntryReader {
             Input::Stream(_) => Ok(0),
         };
         back.map_err(|error| error.to_string())?;
-        (self.decoder, self.list, self.bytes_read) = (None, ListSplitter::default(), 0);
+        self.decoder = None;
+        self.list = ListSplitter::default();
+        self.bytes_read = 0;
         Ok(())
     }
 

@@ -72,7 +72,8 @@ impl<W: Write> ArrayWriter<W> {
         let begin = if self.has_rows { ",\n" } else { "[\n" };
         self.has_rows = true;
         let key = serde_json::to_string(&row.key)?;
-        let (key, flags) = (escaped_json(&key), row.flags);
+        let key = escaped_json(&key);
+        let flags = row.flags;
         write!(
             self.out,
             "{begin}\t{{\n\t\t\"key\": {key},\n\t\t\"flags\": {flags},\n\t\t\"value\": "

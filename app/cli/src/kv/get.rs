@@ -153,7 +153,8 @@ mod tests {
 
     #[test]
     fn keys_are_escaped_and_values_are_not() {
-        let (key, value) = ("a\u{1b}[2J\n\u{202e}b".to_owned(), b"\x1b[2J\n".to_vec());
+        let key = "a\u{1b}[2J\n\u{202e}b".to_owned();
+        let value = b"\x1b[2J\n".to_vec();
         let pair = Pair { key, value, ..Pair::default() };
         assert_eq!(line(&pair, false), b"a\\x1b[2J\\n\\u202eb:\x1b[2J\n");
     }

@@ -299,7 +299,8 @@ mod tests {
     fn an_operation_is_at_most_as_long_as_calculated() {
         for (key, value, flags) in [("a", "", 0), ("\"\n日", "YWI=", u64::MAX), ("b/c", "YWJj", 7)]
         {
-            let (key, value) = (key.to_owned(), value.to_owned());
+            let key = key.to_owned();
+            let value = value.to_owned();
             let write =
                 PendingWrite::from_entry(Entry { key, flags, value, namespace: String::new() });
             let write = write.expect("valid Base64");

@@ -124,7 +124,8 @@ mod tests {
     use super::*;
 
     fn cut(text: &str, length: usize) -> Result<Vec<String>, String> {
-        let (mut list, mut found) = (ListSplitter::default(), Vec::new());
+        let mut list = ListSplitter::default();
+        let mut found = Vec::new();
         for chunk in text.as_bytes().chunks(length) {
             list.feed(chunk, &mut |object| {
                 found.push(String::from_utf8_lossy(object).into_owned());

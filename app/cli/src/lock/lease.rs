@@ -99,7 +99,8 @@ mod tests {
             [(100, 9, 5), (103, 6, 5), (109, 0, 5), (112, 0, 2), (114, 0, 0), (900, 0, 0)]
         {
             let now = seconds(now);
-            let (left, grace) = (time_left(renewed, now), grace(renewed, now));
+            let left = time_left(renewed, now);
+            let grace = grace(renewed, now);
             assert_eq!((left, grace), (seconds(until_sigterm), seconds(until_sigkill)), "{now:?}");
             let ends = now + left + grace;
             assert!(ends < renewed + TTL || grace.is_zero(), "{now:?}: {ends:?}");

@@ -105,9 +105,10 @@ fn pretty(found: &Value) -> String {
 impl ShutOut {
     /// Sends the request, and prints what is left to do.
     pub async fn run(self) -> Outcome {
-        let (client, node) = (self.client.client()?, &self.node);
-        let (path, query) =
-            (path("/v1/rutter/shut-out/", node), Query::new().with_flag("force", self.force));
+        let client = self.client.client()?;
+        let node = &self.node;
+        let path = path("/v1/rutter/shut-out/", node);
+        let query = Query::new().with_flag("force", self.force);
         let response = client
             .request(if self.undo { Method::DELETE } else { Method::PUT }, &path, &query, "")
             .await;

@@ -147,7 +147,8 @@ async fn next(client: &Client) -> Result<Option<String>, Failure> {
 }
 
 async fn take(session: &mut tokens::Session<'_>, name: &str) -> Result<(), String> {
-    let (path, query) = (format!("{PATH}/step/{name}"), Query::new().with_timeout(STEP_LIMIT));
+    let path = format!("{PATH}/step/{name}");
+    let query = Query::new().with_timeout(STEP_LIMIT);
     if name == "deny-by-default" {
         session.keep_clients_working().await?;
     }

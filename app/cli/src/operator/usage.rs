@@ -84,7 +84,8 @@ impl Usage {
 
 impl Instances {
     async fn read(&self, client: &Client) -> Result<BTreeMap<String, Value>, ClientError> {
-        let (mut queries, mut usage) = (vec![self.connection.query()], BTreeMap::new());
+        let mut queries = vec![self.connection.query()];
+        let mut usage = BTreeMap::new();
         if self.all_datacenters {
             let names = client.get_json("/v1/catalog/datacenters", &Query::new()).await?;
             queries = items(&names)

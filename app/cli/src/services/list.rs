@@ -25,7 +25,8 @@ pub struct List {
 impl List {
     /// Prints a row for each service, by name.
     pub async fn run(self) -> Outcome {
-        let (client, query) = (self.connection.client()?, self.connection.query());
+        let client = self.connection.client()?;
+        let query = self.connection.query();
         let found = client.get_json("/v1/rutter/overview/services", &query).await;
         let found =
             found.map_err(|why| format!("Error listing services: {}", status::reason(why)))?;

@@ -131,9 +131,11 @@ impl Explanation<'_> {
     }
 
     fn head(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let (kind, name) = (text(self.response, "Kind"), text(self.response, "Name"));
+        let kind = text(self.response, "Kind");
+        let name = text(self.response, "Name");
         write!(f, "{} {}", kind, self.colours.strong(name))?;
-        let (tag, node) = (text(self.response, "Tag"), text(self.response, "Node"));
+        let tag = text(self.response, "Tag");
+        let node = text(self.response, "Node");
         if !tag.is_empty() {
             write!(f, " with tag {tag}")?;
         }
@@ -180,7 +182,8 @@ impl Explanation<'_> {
     fn protocol(&self, f: &mut Formatter<'_>, protocol: &Value) -> fmt::Result {
         let label = if protocol["Door"] == "dns" { "DNS" } else { "HTTP" };
         write!(f, "  {label:<5} ")?;
-        let (served, all) = (protocol["Served"].as_u64(), protocol["Instances"].as_u64());
+        let served = protocol["Served"].as_u64();
+        let all = protocol["Instances"].as_u64();
         if text(self.response, "Kind") == "service" {
             let count = format!("serves {} of {}", served.unwrap_or(0), all.unwrap_or(0));
             let all_served = served == all && served > Some(0);
@@ -191,7 +194,8 @@ impl Explanation<'_> {
         } else {
             write!(f, "no response of its own")?;
         }
-        let (asked, reason) = (text(protocol, "Asked"), text(protocol, "Reason"));
+        let asked = text(protocol, "Asked");
+        let reason = text(protocol, "Reason");
         if !reason.is_empty() {
             write!(f, " ({reason})")?;
         }
@@ -206,7 +210,8 @@ impl Explanation<'_> {
     }
 
     fn instance(&self, f: &mut Formatter<'_>, instance: &Value) -> fmt::Result {
-        let (id, node) = (text(instance, "ID"), text(instance, "Node"));
+        let id = text(instance, "ID");
+        let node = text(instance, "Node");
         let served = is_served(instance);
         let name = format!("{id} on {node}");
         let name = if served { self.colours.good(name) } else { self.colours.bad(name) };
@@ -304,7 +309,8 @@ impl Explanation<'_> {
         if self.url.is_empty() || request["Node"].is_string() || body.len() > MAX_BODY_LENGTH {
             return Ok(());
         }
-        let (method, path) = (text(request, "Method"), text(request, "Path"));
+        let method = text(request, "Method");
+        let path = text(request, "Path");
         let body = escaped_json(&body).replace('\'', r"'\''");
         writeln!(f, "        curl -X {method} '{}{path}' -d '{body}'", self.url)
     }
@@ -325,7 +331,8 @@ impl Explanation<'_> {
         let ago = text(change, "Time").parse().map_or(String::new(), |then: jiff::Timestamp| {
             ago(self.now.as_second().saturating_sub(then.as_second()))
         });
-        let (mut trace, actor) = (ago, text(change, "Actor"));
+        let mut trace = ago;
+        let actor = text(change, "Actor");
         if !actor.is_empty() {
             trace += &format!(" by {actor}");
         }

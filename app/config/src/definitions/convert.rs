@@ -91,7 +91,8 @@ fn member(
         }
         List(name, shape) => {
             let all = blocks(tree).into_iter().map(|tree| {
-                let (scope, place) = (scope.of(&tree), tree.place);
+                let scope = scope.of(&tree);
+                let place = tree.place;
                 let before = complaints.len();
                 let json = object(&scope, tree, shape, complaints);
                 if name.starts_with("check") && complaints.len() == before {

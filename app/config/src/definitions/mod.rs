@@ -64,7 +64,8 @@ pub fn read(key: &str, tree: Tree, complaints: &mut Vec<Diagnostic>) -> Vec<Defi
     for block in blocks(tree) {
         let place = block.place;
         let scope = Scope { path: key.to_owned(), ..Scope::default() }.of(&block);
-        let (checks, keys) = (places_of_checks(&block), places(&block));
+        let checks = places_of_checks(&block);
+        let keys = places(&block);
         let before = complaints.len();
         let request = object(&scope, block, shape, complaints);
         if complaints.len() > before {

@@ -206,8 +206,8 @@ fn checks_are_numbered_before_check() {
         let checks = checks.iter().map(|check| format!("{} {}", check.id, check.details.kind));
         checks.collect::<Vec<_>>()
     };
-    let (one, list) =
-        (r#""check": {"ttl": "1m"}"#, r#""checks": [{"tcp": "a:1", "interval": "1s"}]"#);
+    let one = r#""check": {"ttl": "1m"}"#;
+    let list = r#""checks": [{"tcp": "a:1", "interval": "1s"}]"#;
     for both in [format!("{one}, {list}"), format!("{list}, {one}")] {
         let text = format!(r#"{{"service": {{"name": "web", {both}}}}}"#);
         assert_eq!(kinds(&text), ["service:web:1 tcp", "service:web:2 ttl"], "{text}");

@@ -46,14 +46,17 @@ fn marks(words: &str) -> Marks {
     let mark = |word: &str| {
         let (id, Row { digest, .. }) = row(word.trim_start_matches(['~', '^', '>']));
         let (agreed, pending) = if word.starts_with('>') { (0, digest) } else { (digest, 0) };
-        let (is_brought, is_held) = (!word.starts_with('~'), word.starts_with('^'));
+        let is_brought = !word.starts_with('~');
+        let is_held = word.starts_with('^');
         (id.digest(), Mark { is_brought, is_held, consul: agreed, rutter: agreed, pending })
     };
     words.split_whitespace().map(mark).collect()
 }
 
 fn plan(rules: Rules, source: &str, recorded: &str, target: &str) -> Plan {
-    let (source, marks, target) = (&inventory(source), &marks(recorded), &inventory(target));
+    let source = &inventory(source);
+    let marks = &marks(recorded);
+    let target = &inventory(target);
     Planner { source, left_out: &BTreeMap::new(), target, marks, rules }.plan()
 }
 
@@ -121,8 +124,8 @@ fn going_back_restores_only_what_rutter_changed_or_maintains() {
 
 #[test]
 fn a_source_that_may_have_lost_rows_removes_none() {
-    let (fallen, allowed) =
-        (Rules { has_index_fallen: true, ..IN }, Rules { allow_removals: true, ..IN });
+    let fallen = Rules { has_index_fallen: true, ..IN };
+    let allowed = Rules { allow_removals: true, ..IN };
     check(IN, ["? a=2", "a b", "a b"], "write key a, Held(Incomplete) key b");
     check(allowed, ["? a", "a b", "a b"], "Held(Incomplete) key b");
     check(fallen, ["a", "a b", "a b"], "Held(DataLost) key b");

@@ -59,7 +59,8 @@ impl RotatingFile {
         let text = |part: Option<&std::ffi::OsStr>, usual: &str| {
             part.map_or(usual.to_owned(), |part| part.to_string_lossy().into_owned())
         };
-        let (stem, ending) = (text(file.file_stem(), name), text(file.extension(), "log"));
+        let stem = text(file.file_stem(), name);
+        let ending = text(file.extension(), "log");
         let directory = match directory.as_os_str().is_empty() {
             true => PathBuf::from("."),
             false => directory.to_owned(),
@@ -89,8 +90,10 @@ impl RotatingFile {
             && let Ok((stamp, file)) =
                 begin(&self.directory, &self.stem, &self.ending, self.stamp, self.mode)
         {
-            (self.file, self.stamp) = (file, stamp);
-            (self.began, self.written) = (Instant::now(), 0);
+            self.file = file;
+            self.stamp = stamp;
+            self.began = Instant::now();
+            self.written = 0;
             self.remove_old();
         }
         if self.file.write_all(line).is_ok() {

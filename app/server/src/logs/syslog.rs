@@ -23,7 +23,8 @@ pub struct Syslog {
 impl Syslog {
     /// Starts the thread that sends.
     pub fn start(facility: usize, program: &'static str) -> io::Result<Syslog> {
-        let ((lines, waiting), socket) = (sync_channel(MAX_WAITING), UnixDatagram::unbound()?);
+        let (lines, waiting) = sync_channel(MAX_WAITING);
+        let socket = UnixDatagram::unbound()?;
         std::thread::Builder::new()
             .name("syslog".to_owned())
             .spawn(move || send_all(&socket, waiting))?;
@@ -39,7 +40,8 @@ impl Syslog {
             Level::DEBUG => 6,
             Level::TRACE => 7,
         };
-        let (priority, time) = (self.facility * 8 + severity, jiff::Zoned::now());
+        let priority = self.facility * 8 + severity;
+        let time = jiff::Zoned::now();
         let line = line[..line.floor_char_boundary(MAX_LINE)].trim_end();
         let _dropped = self.lines.try_send(format!(
             "<{priority}>{} {}[{}]: {line}\n",

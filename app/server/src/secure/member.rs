@@ -85,12 +85,10 @@ impl Member {
             .map_err(|error| error.to_string())?;
         let mut next = steps.clone();
         next.done.insert(step);
-        let (data, protection, keys, new) = (
-            self.config.data.clone(),
-            Arc::clone(&self.protection),
-            self.keys.clone(),
-            next.clone(),
-        );
+        let data = self.config.data.clone();
+        let protection = Arc::clone(&self.protection);
+        let keys = self.keys.clone();
+        let new = next.clone();
         blocking(move || {
             data.map_or(Ok(()), |data| new.store(&data))?;
             keys.set_plain(new.plain());
@@ -110,10 +108,8 @@ impl Member {
     }
 
     pub(super) fn report(&self, taken: &Steps) -> Report {
-        let (config, key) = (
-            self.protection.config(),
-            self.keys.keyring().keys.first().map(gossip::Key::fingerprint),
-        );
+        let config = self.protection.config();
+        let key = self.keys.keyring().keys.first().map(gossip::Key::fingerprint);
         let has_own_tls = config.verifies_outgoing || config.nodes.verifies_incoming;
         let has_whole_tls =
             config.verifies_outgoing && (config.nodes.verifies_incoming || !self.config.server);

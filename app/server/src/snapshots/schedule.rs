@@ -52,7 +52,8 @@ struct Saved {
 impl Scheduled {
     /// The backups of a node, with their metrics in a registry.
     pub fn new(schedule: Schedule, node: &str, registry: &mut Registry) -> Scheduled {
-        let (last_success, failures) = (Gauge::default(), Counter::default());
+        let last_success = Gauge::default();
+        let failures = Counter::default();
         registry.register(
             "snapshot_scheduled_last_success_timestamp_seconds",
             "When the last scheduled snapshot was saved and verified; 0 before the first",
@@ -68,7 +69,8 @@ impl Scheduled {
 
     /// Saves backups for ever. The first waits for `ready`, but not longer than a retry would.
     pub async fn run(self, backups: Arc<dyn Backups>, ready: impl Future<Output = ()>) {
-        let (interval, this) = (self.schedule.interval, self.clone());
+        let interval = self.schedule.interval;
+        let this = self.clone();
         let newest = spawn_blocking(move || this.saved().ok()?.pop()).await.ok().flatten();
         if let Some(Saved { time, .. }) = newest {
             self.last_success.set(time.as_second());
@@ -124,7 +126,8 @@ impl Scheduled {
 
     /// Writes and verifies a file, and then removes the oldest ones. Blocks.
     fn write(&self, mut backup: Backup) -> anyhow::Result<Archive> {
-        let (directory, now) = (&self.schedule.path, Timestamp::now());
+        let directory = &self.schedule.path;
+        let now = Timestamp::now();
         os::files::create_directory(directory)?;
         let mut file = Unverified::beside(&directory.join(format!(".{}", self.node)))?;
         while let Some(piece) = backup.pieces.blocking_recv() {

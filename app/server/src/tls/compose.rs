@@ -43,7 +43,8 @@ pub(super) fn settings(inputs: &Inputs, now: u64) -> [Settings; 4] {
         true if port.verifies_incoming => Settings { identity: None, ..of(port, files) },
         _ => Settings { authorities: files.authorities.clone(), ..of(port, files) },
     };
-    let (https, is_secured) = (for_clients(&config.https, https), steps.has(Step::Certificates));
+    let https = for_clients(&config.https, https);
+    let is_secured = steps.has(Step::Certificates);
     let http = if is_secured { https.clone() } else { Settings::default() };
     let mut between = of(&config.nodes, nodes);
     let own_certificate = match is_secured || nodes.identity.is_none() && config.auto.requests {

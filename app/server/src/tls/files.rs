@@ -37,7 +37,8 @@ pub(super) fn open_key(port: &Port) -> Option<&Path> {
 }
 
 fn text(file: &Path) -> Result<String, String> {
-    let (mut bytes, shown) = (Vec::new(), file.display());
+    let mut bytes = Vec::new();
+    let shown = file.display();
     let read = File::open(file).and_then(|it| it.take(MAX_BYTES + 1).read_to_end(&mut bytes));
     if read.map_err(|error| format!("cannot read {shown}: {error}"))? as u64 > MAX_BYTES {
         return Err(format!("{shown} is larger than {MAX_BYTES} bytes"));

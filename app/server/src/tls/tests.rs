@@ -29,7 +29,8 @@ fn root() -> Issuer {
 
 /// A node after so many steps, with a certificate for a name or a SPIFFE id.
 fn node(root: &Issuer, name: &str, seconds_left: i64, steps: usize) -> Inputs {
-    let (key, mut terms) = (Key::generate(Algorithm::P256).unwrap(), terms("node", seconds_left));
+    let key = Key::generate(Algorithm::P256).unwrap();
+    let mut terms = terms("node", seconds_left);
     match name.starts_with("spiffe:") {
         true => terms.uri = Some(name.to_owned()),
         false => terms.dns_names = vec![name.to_owned()],
@@ -59,7 +60,8 @@ async fn present(
     server: &Inputs,
 ) -> (Tls, Result<Presented, Refusal>) {
     let [client, server] = [(client, now() - behind), (server, now())].map(|(inputs, now)| {
-        let ([.., between], tls) = (settings(inputs, now), Tls::default());
+        let [.., between] = settings(inputs, now);
+        let tls = Tls::default();
         tls.set(between.prepare().unwrap());
         tls
     });
@@ -107,7 +109,8 @@ async fn the_certificate_decides_what_a_node_may_request() {
 async fn each_step_works_with_the_one_before() {
     let root = root();
     for steps in 1..Step::TLS.len() {
-        let (earlier, later) = (node(&root, SERVER, 60, steps), node(&root, SERVER, 60, steps + 1));
+        let earlier = node(&root, SERVER, 60, steps);
+        let later = node(&root, SERVER, 60, steps + 1);
         assert_eq!(role(&earlier, 0, &later).await, Ok(Role::Server), "{steps}");
         assert_eq!(role(&later, 0, &earlier).await, Ok(Role::Server), "{steps}");
     }

@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 /// How this node follows them.
 pub fn options(config: &Config, own: &Own, table: &Arc<dns::Table>) -> SiteOptions {
-    let (table, primary) = (Arc::clone(table), config.primary_datacenter.to_ascii_lowercase());
+    let table = Arc::clone(table);
+    let primary = config.primary_datacenter.to_ascii_lowercase();
     SiteOptions {
         primary: (primary != config.datacenter && config.access.acl != catalog::Acl::Off)
             .then_some(primary),

@@ -131,13 +131,16 @@ async fn start_server(
     (projections, sites): Derived,
 ) -> anyhow::Result<Role> {
     let Ports { gossip, wan, secrets: Secrets { keys, tls, switches }, connections, .. } = ports;
-    let (data, members, tls) = (config.data.clone(), &config.members, tls.ports.nodes.clone());
+    let data = config.data.clone();
+    let members = &config.members;
+    let tls = tls.ports.nodes.clone();
     let gossip_address = SocketAddr::new(config.advertise, identity.serf_lan_port);
     let mut tags = identity.tags();
     tags.extend(consul_api::mesh_tags(config.connect.guards));
     tags.insert("acls".to_owned(), u8::from(config.access.acl != catalog::Acl::Off).to_string());
     let address = SocketAddr::new(config.advertise_wan(), identity.serf_wan_port);
-    let (timing, join) = (config.wan.timing.clone(), config.wan.join.clone());
+    let timing = config.wan.timing.clone();
+    let join = config.wan.join.clone();
     let wan = wan.map(|sockets| cluster::WanOptions { sockets, address, timing, join, sites });
     let network = Network {
         listener,
@@ -157,8 +160,10 @@ async fn start_server(
     };
     let port = identity.server_address.port();
     let server = ServerRow { node: config.node.clone(), port, version: CONSUL_VERSION.into() };
-    let (limits, network) = (log_limits(config, own), Some(network));
-    let (acl, format) = (config.access.acl, own.format);
+    let limits = log_limits(config, own);
+    let network = Some(network);
+    let acl = config.access.acl;
+    let format = own.format;
     let (acl_setup, authority) = setups(config, switches);
     let options = cluster::Options {
         authority,

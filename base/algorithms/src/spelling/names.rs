@@ -83,7 +83,8 @@ impl Pattern {
             return false;
         }
         shorten(other, &mut self.other);
-        let (own_length, other_length) = (self.chars.len(), self.other.len());
+        let own_length = self.chars.len();
+        let other_length = self.other.len();
         if own_length.abs_diff(other_length) > self.max_distance {
             return false;
         }

@@ -49,7 +49,8 @@ impl View {
 
     /// The rights of a token.
     pub fn authorizer(&self, token: &Token) -> Authorizer {
-        let (tenant, checks_key_lists) = (Tenant::DEFAULT, false);
+        let tenant = Tenant::DEFAULT;
+        let checks_key_lists = false;
         let plain = |default| Authorizer { tenant, default, checks_key_lists, grants: None };
         let Some(settings) = self.acl_settings() else { return plain(Otherwise::Everything) };
         let default = if settings.default_allows { Otherwise::Allow } else { Otherwise::Deny };

@@ -38,7 +38,8 @@ impl Source {
     /// The rules of a policy. If this version cannot read them, they deny everything.
     pub fn of_policy(policy: &Policy) -> Source {
         let rules = Rules::parse(&policy.rules).unwrap_or_else(|_| {
-            let (name, access) = (Text::EMPTY, super::Access::Deny);
+            let name = Text::EMPTY;
+            let access = super::Access::Deny;
             let deny = |resource| Rule { resource, is_prefix: true, name: name.clone(), access };
             Rules::new(Resource::ALL.map(deny).into())
         });

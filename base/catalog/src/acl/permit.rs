@@ -123,7 +123,8 @@ struct Decision<'d> {
 
 impl Decision<'_> {
     fn command(self, command: &Command) -> Permitted {
-        let (Decision { view, rights, .. }, text) = (self, String::from_utf8_lossy);
+        let Decision { view, rights, .. } = self;
+        let text = String::from_utf8_lossy;
         match command {
             Command::PutNode(node) => self.node(node),
             Command::EnsureNode(name) if view.node(&self.on(name))?.value.is_some() => Ok(()),
@@ -218,7 +219,8 @@ impl Decision<'_> {
     }
 
     fn check(self, check: &Check) -> Permitted {
-        let (key, node) = (self.on(&check.node), check.node.as_str());
+        let key = self.on(&check.node);
+        let node = check.node.as_str();
         if let Some(old) = self.view.check(&key.check(&check.id))? {
             self.rights.require_for_check(node, old.service.as_str())?;
         }
@@ -265,7 +267,8 @@ impl Decision<'_> {
 
     /// The rows that an operation returns are filtered afterwards.
     fn operation(self, operation: &Operation) -> Permitted {
-        let (rights, text) = (self.rights, String::from_utf8_lossy);
+        let rights = self.rights;
+        let text = String::from_utf8_lossy;
         if let Some(Selection::KvTree(prefix)) = &operation.shows
             && !rights.key_list(&text(prefix.as_bytes()))
         {

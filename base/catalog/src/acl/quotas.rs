@@ -98,7 +98,8 @@ pub fn usage(view: &View, tenant: Tenant, quota: &Quota, wanted: [bool; 3]) -> H
 
 /// What commands add at most to the amounts that a quota limits. Removals count for nothing, because they may fail.
 pub fn growth(view: &View, tenant: Tenant, quota: &Quota, commands: &[Command]) -> Held<Amounts> {
-    let (mut values, mut instances) = (BTreeMap::new(), Vec::new());
+    let mut values = BTreeMap::new();
+    let mut instances = Vec::new();
     commands.iter().for_each(|command| collect(command, &mut values, &mut instances));
     let mut added = Amounts::default();
     let counts_keys = quota.keys.is_some() || quota.bytes.is_some();

@@ -251,7 +251,8 @@ impl Tracked {
     ) {
         let Flapping { row, check, suppression, .. } = *one;
         plan.withheld += 1;
-        (self.is_marked, self.is_spared) = (true, false);
+        self.is_marked = true;
+        self.is_spared = false;
         let mark = Mark { suppression, end: settings.end(&suppression), index };
         let is_current = |check: &Check| {
             check.service_tags == row.tags

@@ -45,14 +45,16 @@ pub(super) fn after(view: &View, index: Index, settings: &Settings) -> Vec<Obser
     if nodes.is_empty() {
         return Vec::new();
     }
-    let (mut state, mut events) = (view.state().clone(), Vec::new());
+    let mut state = view.state().clone();
+    let mut events = Vec::new();
     for ((&index, entry), keys) in entries().rev().zip(changed.iter().rev()) {
         let later: Vec<_> = keys.iter().map(|key| Condition::of(&state, key)).collect();
         undo(&mut state, entry, &nodes);
         for (key, later) in keys.iter().zip(later) {
             let Some((earlier, later)) = Condition::of(&state, key).zip(later) else { continue };
             for event in later.events_since(&earlier, entry.author.origin).into_iter().flatten() {
-                let (key, row) = (key.clone(), Arc::clone(&later.row));
+                let key = key.clone();
+                let row = Arc::clone(&later.row);
                 events.push(Observed { key, row, event, index, time: entry.time });
             }
         }

@@ -78,7 +78,8 @@ impl Flaps {
     fn count(&mut self, time: Timestamp, settings: &Settings) {
         self.recent.push_back(time);
         if self.recent.len() >= settings.failures as usize {
-            let (failures, first) = (settings.failures, self.recent[0]);
+            let failures = settings.failures;
+            let first = self.recent[0];
             let suppression = Suppression { failures, first, began: time, up_since: None };
             *self = Flaps::suppressed(Some(suppression));
         }
@@ -110,7 +111,8 @@ mod tests {
     /// With the default settings: the number of failures and the end of the suppression at `now`, all in seconds.
     #[track_caller]
     fn check(events: &[(u64, Event)], now: u64, expected: Option<(u32, u64)>) {
-        let (mut flaps, settings) = (Flaps::default(), Settings::OFF);
+        let mut flaps = Flaps::default();
+        let settings = Settings::OFF;
         for (second, event) in events {
             flaps.observe(*event, Timestamp(second * 1_000), &settings);
         }

@@ -34,7 +34,8 @@ pub(super) fn grant(
     let key = |row: &Instance| (row.node.fold(), row.id.fold());
     let unstable: BTreeSet<_> = flapping.iter().map(|row| key(row)).collect();
     let mut uncovered: BTreeSet<Part> = flapping.iter().flat_map(|row| parts(row)).collect();
-    let (percent, mut stable) = (max_percent.min(99) as usize, 0);
+    let percent = max_percent.min(99) as usize;
+    let mut stable = 0;
     let room = |stable: usize| stable * percent / (100 - percent);
     for row in view.state().instances_of_service(service) {
         // A large service is not read to its end.

@@ -22,7 +22,9 @@ struct World {
 }
 
 fn instance(id: &str, change: impl FnOnce(&mut Instance)) -> Command {
-    let (node, id, service) = ("n1".into(), id.into(), "web".into());
+    let node = "n1".into();
+    let id = id.into();
+    let service = "web".into();
     let mut row = Instance { node, id, service, ..Instance::default() };
     change(&mut row);
     Command::PutInstance(Box::new(row))
@@ -133,7 +135,8 @@ fn check_counts(setup: &[Command], down: &[Command], up: &[Command], expected: b
 
 #[test]
 fn only_failures_of_the_instance_itself_count() {
-    let (down, up) = ([status("a", "critical")], [status("a", "passing")]);
+    let down = [status("a", "critical")];
+    let up = [status("a", "passing")];
     check_counts(&[], &down, &up, true);
     check_counts(&[], &down, &[status("a", "warning")], true);
     check_counts(&[], &[status("a", "warning")], &up, false);
@@ -155,7 +158,8 @@ fn only_failures_of_the_instance_itself_count() {
 
 #[test]
 fn a_registration_is_no_failure() {
-    let (same, up) = (instance("a", |_| {}), [status("a", "passing")]);
+    let same = instance("a", |_| {});
+    let up = [status("a", "passing")];
     let critical = status("a", "critical");
     let gone = Command::RemoveInstance("n1".into(), "a".into());
     check_counts(&[], &[gone], &[same.clone(), status("a", "passing")], false);
@@ -359,7 +363,8 @@ fn a_new_leader_continues_counts_and_suppressions() {
     world.flap("a", 2);
     world.elect();
     world.flap("a", 2);
-    let (before, writes) = (world.why("a"), world.writes);
+    let before = world.why("a");
+    let writes = world.writes;
     assert!(before[0].starts_with("it flapped 4 times"), "{before:?}");
     world.elect();
     assert_eq!((world.why("a"), world.writes), (before.clone(), writes));

@@ -118,8 +118,10 @@ impl TryFrom<wire::Object> for Object {
     type Error = Fault;
 
     fn try_from(object: wire::Object) -> Result<Self, Fault> {
-        let (name, description) = (Text::from(object.name), Text::from(object.description));
-        let (id, links) = (uuid(&object.id), object.links.unwrap_or_default().try_into()?);
+        let name = Text::from(object.name);
+        let description = Text::from(object.description);
+        let id = uuid(&object.id);
+        let links = object.links.unwrap_or_default().try_into()?;
         let short = |_| Fault::Damaged("a digest of the wrong length".to_owned());
         Ok(match object.kind.ok_or(Fault::Unknown("object of ACLs"))? {
             Kind::Token(it) => Object::Token(Token {

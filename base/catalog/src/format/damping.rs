@@ -8,7 +8,9 @@ use model::{Index, Timestamp};
 
 pub(crate) fn notes(Mark { suppression, end: Timestamp(end), index }: &Mark) -> String {
     let Suppression { failures, first, began, up_since } = *suppression;
-    let (first, began, up) = (first.0, began.0, up_since.unwrap_or_default().0);
+    let first = first.0;
+    let began = began.0;
+    let up = up_since.unwrap_or_default().0;
     format!("failures={failures} first={first} began={began} up_since={up} end={end} index={index}")
 }
 

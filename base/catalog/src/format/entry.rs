@@ -403,7 +403,8 @@ impl TryFrom<wire::Outcome> for Outcome {
     fn try_from(outcome: wire::Outcome) -> Result<Self, Fault> {
         Ok(match outcome.kind.ok_or(Fault::Unknown("outcome"))? {
             OutcomeKind::Done(done) => {
-                let (mut results, mut ids) = (done.results.into_iter(), done.ids.into_iter());
+                let mut results = done.results.into_iter();
+                let mut ids = done.ids.into_iter();
                 let reply = |number: u32| match number {
                     0 => Ok(Reply::Done),
                     1 => Ok(Reply::ConditionFailed),

@@ -158,7 +158,8 @@ fn read_changes(mut bytes: &[u8]) -> Result<Changes, Fault> {
         Some(Interest::Kv(prefix)) => Some(prefix),
         _ => None,
     });
-    let (index, changed) = (Index(head.index), Index(head.changed));
+    let index = Index(head.index);
+    let changed = Index(head.changed);
     let mut changes = Changes {
         position: Position { index, changed, changed_at: Timestamp(head.changed_at) },
         time: Timestamp(head.time),
@@ -239,7 +240,8 @@ pub fn encode_interest(interest: &Interest) -> Vec<u8> {
 pub fn decode_interest(bytes: &[u8]) -> Option<Interest> {
     let (kind, rest) = bytes.split_first()?;
     let (tenant, name) = rest.split_first_chunk()?;
-    let (tenant, text) = (Tenant(u32::from_be_bytes(*tenant)), std::str::from_utf8(name).ok());
+    let tenant = Tenant(u32::from_be_bytes(*tenant));
+    let text = std::str::from_utf8(name).ok();
     Some(match kind {
         1 => Interest::Nodes(tenant),
         2 => Interest::Node(NodeKey { tenant, node: Folded::new(text?) }),

@@ -51,7 +51,8 @@ pub fn write_snapshot(view: &View, out: &mut dyn io::Write) -> io::Result<()> {
     write_history(state, &mut frames)?;
     if let Some(upload) = &state.restores.upload {
         for bytes in upload.pieces.iter().cloned() {
-            let (id, time) = (wire::uuid_bytes(&upload.id), upload.time.0);
+            let id = wire::uuid_bytes(&upload.id);
+            let time = upload.time.0;
             frames.record(Table::UPLOAD, &wire::restore::Piece { id, time, bytes })?;
         }
     }
@@ -216,7 +217,8 @@ impl Loader {
     }
 
     fn piece(&mut self, piece: wire::restore::Piece) -> Result<(), Fault> {
-        let (id, time) = (wire::uuid(&piece.id)?, Timestamp(piece.time));
+        let id = wire::uuid(&piece.id)?;
+        let time = Timestamp(piece.time);
         let first = || Arc::new(Upload { id, time, pieces: Vec::new() });
         Arc::make_mut(self.state.restores.upload.get_or_insert_with(first))
             .pieces
@@ -233,7 +235,8 @@ impl Loader {
 
     fn history(&mut self, entry: wire::HistoryEntry) -> Result<(), Fault> {
         self.close_past()?;
-        let (index, rows) = (Index(entry.index), entry.rows);
+        let index = Index(entry.index);
+        let rows = entry.rows;
         self.past = Some((index, entry_of(entry)?, rows));
         Ok(())
     }

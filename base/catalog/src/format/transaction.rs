@@ -197,12 +197,14 @@ impl TryFrom<wire::Shown> for Shown {
 }
 
 fn stamp<T>(row: &Row<T>) -> wire::Stamp {
-    let (created, modified) = (row.created.0, row.modified.0);
+    let created = row.created.0;
+    let modified = row.modified.0;
     wire::Stamp { owner: row.owner.to_string(), created, modified }
 }
 
 fn row<T>(claim: T, stamp: wire::Stamp) -> Arc<Row<T>> {
-    let (created, modified) = (Index(stamp.created), Index(stamp.modified));
+    let created = Index(stamp.created);
+    let modified = Index(stamp.modified);
     Arc::new(Row { claim, owner: Owner::new(&stamp.owner), created, modified })
 }
 

@@ -83,7 +83,8 @@ fn four_nodes() -> Rig {
 fn nodes(service: &ServiceQuery, near: &str, limit: usize, random: u64) -> String {
     let mut rig = four_nodes();
     create(&mut rig, "q", Some("^q-?(.*)$"), service.clone());
-    let (token, address) = (&Token::default(), "::ffff:10.0.0.2".parse().ok());
+    let token = &Token::default();
+    let address = "::ffff:10.0.0.2".parse().ok();
     let caller = Caller { token, agent: "C", address, near, connect: false, limit, random };
     let query = resolve(&rig.view, Tenant::DEFAULT, "q").expect(HELD).expect("found");
     query.execute(&caller).expect(HELD).served.iter().map(|(of, _)| of.node.name.as_str()).collect()

@@ -286,7 +286,8 @@ impl Collector<'_> {
 
     /// Adds an instance with the rows that may be needed because of it.
     fn instance(&mut self, tenant: Tenant, row: &Arc<Row<Instance>>) {
-        let (state, node) = (self.needs.state, NodeKey::new(tenant, &row.node));
+        let state = self.needs.state;
+        let node = NodeKey::new(tenant, &row.node);
         self.add(state.row_now(&Before::Node(node.clone(), None)));
         let other = state.other_row(tenant, row);
         let mut ids = vec![""];

@@ -87,7 +87,8 @@ impl View {
     ) -> Vec<Interest> {
         let mut interests = now.interests.service_names().map(Interest::ServiceNames).peekable();
         if interests.peek().is_some() && before.is_some_and(|before| !now.to.shows_as(before)) {
-            (changes.names, changes.has_all_names) = (self.all_names(now.interests), true);
+            changes.names = self.all_names(now.interests);
+            changes.has_all_names = true;
         }
         let has_changed = changes.has_all_names || !changes.names.is_empty();
         changes.names.retain(|(key, _)| now.service(key));
@@ -125,7 +126,8 @@ fn filter_changed(
     now: Readable,
     (before, index, sent): (Readable, Index, Option<&View>),
 ) -> BTreeSet<Interest> {
-    let (state, held) = (now.state, before.interests);
+    let state = now.state;
+    let held = before.interests;
     let past = LazyCell::new(|| match sent.filter(|view| view.index() == index) {
         Some(view) => Cow::Borrowed(view.state()),
         None => Cow::Owned(state.as_of(index).expect("the history continues there").state),
@@ -188,7 +190,9 @@ fn dependent_rows<'r>(
     then: impl Fn() -> Readable<'r>,
 ) -> Vec<Before> {
     let Readable { state, interests, .. } = now;
-    let (mut nodes, mut has_instances, mut has_services) = (BTreeSet::new(), false, false);
+    let mut nodes = BTreeSet::new();
+    let mut has_instances = false;
+    let mut has_services = false;
     for row in changed {
         has_services |= matches!(row, Before::CloudMapService(_, None));
         let Before::Instance(key, new) = row else { continue };
@@ -257,7 +261,8 @@ fn lacks_rows(readable: Readable, interest: &Interest) -> bool {
     fn in_table<T: Listed>(readable: Readable) -> bool {
         table::<T>(readable.state).any(|row| !readable.row(&row))
     }
-    let (state, tenant) = (readable.state, Tenant::DEFAULT);
+    let state = readable.state;
+    let tenant = Tenant::DEFAULT;
     match interest {
         Interest::Nodes(_) => in_table::<nodes::Nodes>(readable),
         Interest::Node(key) => {

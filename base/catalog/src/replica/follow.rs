@@ -111,7 +111,8 @@ impl Replica {
             writing.remove_where(|_, row| !sent.contains(&row.key()));
             writing.state.history = History::default();
         } else if changes.has_all_coordinates {
-            let (sent, held) = (sent(), writing.state.coordinates.clone());
+            let sent = sent();
+            let held = writing.state.coordinates.clone();
             let held = held.keys().map(|key| Before::Coordinate(key.clone(), None));
             held.filter(|row| !sent.contains(&row.key())).for_each(|row| writing.write(row));
         }
@@ -122,7 +123,9 @@ impl Replica {
         // The indexes of rows that do not exist have changed too.
         let is_restored = tables.restored != self.state.tables.restored;
         let touched = if is_restored || is_filtered_anew { Touched::everything() } else { touched };
-        (self.state.index, self.state.time, self.state.tables) = (position.index, time, tables);
+        self.state.index = position.index;
+        self.state.time = time;
+        self.state.tables = tables;
         self.position = position;
         let own = &mut self.state.history;
         history.into_iter().for_each(|(index, entry)| _ = own.entries.insert(index, entry));

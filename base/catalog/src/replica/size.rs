@@ -31,7 +31,8 @@ impl View {
     ///
     /// It is 0 for the interests whose rows are few or bounded anyway, such as one key or the history.
     pub fn size_of(&self, interest: &Interest, to: Option<&Visibility>, limit: u64) -> u64 {
-        let (state, interests) = (self.state(), &Interests::from_iter([interest.clone()]));
+        let state = self.state();
+        let interests = &Interests::from_iter([interest.clone()]);
         let is_sent = |row: &Before| to.is_none_or(|to| Readable { to, state, interests }.row(row));
         let mut size = 0;
         for row in main_rows(state, interest).filter(is_sent) {

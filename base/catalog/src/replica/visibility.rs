@@ -161,7 +161,8 @@ impl Visibility {
 
     /// Whether it was made for the view `then`, and may be another one `now`.
     pub fn is_outdated(&self, then: &View, now: &View) -> bool {
-        let (old, new) = (then.tables(), now.tables());
+        let old = then.tables();
+        let new = now.tables();
         let concerns = |(_, key): &ObjectKey, row: &Stored| {
             self.linked.contains(key)
                 || key.is_of(Kind::Exclusion)
@@ -185,7 +186,8 @@ impl Visibility {
     pub(super) fn difference(&self, other: &Visibility) -> Option<Visibility> {
         fn either<T: Clone + PartialEq>(one: &[T], other: &[T]) -> Arc<Vec<T>> {
             let common = one.iter().zip(other).take_while(|(one, other)| one == other).count();
-            let (one, other) = (&one[common..], &other[common..]);
+            let one = &one[common..];
+            let other = &other[common..];
             let only_one = one.iter().filter(|it| !other.contains(it));
             Arc::new(only_one.chain(other.iter().filter(|it| !one.contains(it))).cloned().collect())
         }
@@ -223,7 +225,8 @@ impl Visibility {
     }
 
     fn insert(&mut self, row: Stored) {
-        let (key, modified) = (row.key(), row.modified);
+        let key = row.key();
+        let modified = row.modified;
         if self.objects.insert((TENANT, key.clone()), row).is_none() {
             self.mix(&format!("{} {modified}", key.0));
         }

@@ -264,7 +264,8 @@ mod tests {
         let refusal = rig().refuses(put_check("n2", "c", "", "passing"));
         assert_eq!(refusal, Rejection::MissingNode("n2".into()));
         let refusal = rig().refuses(put_check("n1", "c", "none", "passing"));
-        let (instance, check) = ("none".into(), "c".into());
+        let instance = "none".into();
+        let check = "c".into();
         assert_eq!(refusal, Rejection::MissingInstance { instance, check });
     }
 

@@ -68,7 +68,8 @@ impl Rows for Namespaces {
     const NAME: Name<Self> = |(_, id)| Some(format!("cloud-map/{id}"));
 
     fn put(state: &mut State, key: &Key, row: Option<Self::Row>) {
-        let (tables, (tenant, id)) = (Arc::make_mut(&mut state.cloud_map), key);
+        let tables = Arc::make_mut(&mut state.cloud_map);
+        let (tenant, id) = key;
         for (row, is_added) in swap(&mut tables.namespaces, key, row) {
             set(
                 &mut tables.http_names,
@@ -102,7 +103,8 @@ impl Rows for Services {
     const NAME: Name<Self> = |(_, id)| Some(format!("cloud-map/{id}"));
 
     fn put(state: &mut State, key: &Key, row: Option<Self::Row>) {
-        let (tables, (tenant, id)) = (Arc::make_mut(&mut state.cloud_map), key);
+        let tables = Arc::make_mut(&mut state.cloud_map);
+        let (tenant, id) = key;
         for (row, is_added) in swap(&mut tables.services, key, row) {
             set(
                 &mut tables.namespace_services,
@@ -144,7 +146,8 @@ impl Rows for Operations {
     };
 
     fn put(state: &mut State, key: &Key, row: Option<Self::Row>) {
-        let (tables, (tenant, id)) = (Arc::make_mut(&mut state.cloud_map), key);
+        let tables = Arc::make_mut(&mut state.cloud_map);
+        let (tenant, id) = key;
         for (row, is_added) in swap(&mut tables.operations, key, row) {
             set(&mut tables.operation_order, (row.created, *tenant, id.clone()), is_added);
             if !row.token.is_empty() {

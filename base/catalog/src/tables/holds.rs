@@ -131,7 +131,8 @@ mod tests {
 
     #[test]
     fn writing_or_removing_an_instance_ends_its_hold() {
-        let (same, other) = (put_instance("n1", "a", "web"), put_instance("n1", "a", "cache"));
+        let same = put_instance("n1", "a", "web");
+        let other = put_instance("n1", "a", "cache");
         for command in [same, other, Command::RemoveInstance("n1".into(), "a".into())] {
             for is_source in [true, false] {
                 let mut rig = rig();

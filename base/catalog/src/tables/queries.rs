@@ -107,7 +107,8 @@ impl View {
 impl Tx<'_> {
     /// Writes a query. Its name must be free, and its session must exist.
     pub fn put_query(&mut self, query: PreparedQuery) -> Result<(), Rejection> {
-        let (state, tenant) = (&*self.state, self.tenant);
+        let state = &*self.state;
+        let tenant = self.tenant;
         let holder = state.query_names.get(&(tenant, Folded::new(&query.name)));
         if query.is_named() && holder.is_some_and(|holder| *holder != query.id) {
             return Err(Rejection::QueryNameTaken(query.name));

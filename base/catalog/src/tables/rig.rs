@@ -155,7 +155,8 @@ pub fn put_check(node: &str, id: &str, instance: &str, status: &str) -> Command 
 }
 
 pub fn put_kv(key: &str, value: &str, condition: KvCondition) -> Command {
-    let (key, value) = (KvKey::new(key.as_bytes()), value.as_bytes().into());
+    let key = KvKey::new(key.as_bytes());
+    let value = value.as_bytes().into();
     Command::KvPut(KvWrite { key, value, flags: 0, condition })
 }
 

@@ -264,7 +264,8 @@ mod tests {
 
     #[track_caller]
     fn check_mark(rig: &Rig, service: &str, instances: u64, health: u64, count: u64) {
-        let (instances, health) = (Index(instances), Index(health));
+        let instances = Index(instances);
+        let health = Index(health);
         let mark = rig.view.service_mark(&service_key(service)).expect(HELD);
         assert_eq!(mark, ServiceMark { instances, health, count }, "{service}");
     }

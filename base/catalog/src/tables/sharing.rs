@@ -89,8 +89,8 @@ mod tests {
 
     /// The number of allocations for the names of nodes, the names of services and the ids of checks.
     fn allocations(state: &State) -> [usize; 3] {
-        let (instances, checks) =
-            (|| state.instances.of(Tenant::DEFAULT), || state.checks.of(Tenant::DEFAULT));
+        let instances = || state.instances.of(Tenant::DEFAULT);
+        let checks = || state.checks.of(Tenant::DEFAULT);
         let nodes = instances().map(|it| it.node.text()).chain(checks().map(|it| it.node.text()));
         let services =
             instances().map(|it| it.service.text()).chain(checks().map(|it| it.service.text()));

@@ -96,7 +96,8 @@ impl<O: Order> Sorted<O> {
 impl SortKey<'_> {
     #[inline]
     fn order(self, other: SortKey<'_>) -> Ordering {
-        let ([a, b, c], [x, y, z]) = (self.0, other.0);
+        let [a, b, c] = self.0;
+        let [x, y, z] = other.0;
         Folded::order(a, x).then_with(|| Folded::order(b, y)).then_with(|| Folded::order(c, z))
     }
 }
@@ -252,7 +253,8 @@ mod tests {
             service: ServiceName::from(service),
             ..Instance::default()
         };
-        let (created, modified) = (Index(1), Index(1));
+        let created = Index(1);
+        let modified = Index(1);
         Arc::new(Row { claim, owner: Owner::http(), created, modified })
     }
 

@@ -68,10 +68,8 @@ impl Tx<'_> {
         });
         let tokens = self.rewrite::<Objects>(|row| {
             let token = row.token()?;
-            let (created, expires) = (
-                step.moved(token.created)?,
-                token.expires.map(|end| step.moved(end).unwrap_or(end)),
-            );
+            let created = step.moved(token.created)?;
+            let expires = token.expires.map(|end| step.moved(end).unwrap_or(end));
             let claim = Object::Token(Token { created, expires, ..token.clone() });
             Some(Some(Arc::new(Row { claim, owner: row.owner.clone(), modified, ..*row })))
         });

@@ -88,7 +88,8 @@ impl Rows for Addresses {
 
     fn put(state: &mut State, key: &NameKey, row: Option<Box<Assignment>>) {
         let row = row.map(|row| *row);
-        let (vips, (range, name)) = (Arc::make_mut(&mut state.vips), key);
+        let vips = Arc::make_mut(&mut state.vips);
+        let (range, name) = key;
         let unused = |row: Assignment| Some((*range, row.unused_since?, name.clone()));
         if let Some(old) = replace(&mut vips.names, key, row) {
             vips.taken.remove(&(*range, old.address, name.clone()));
@@ -172,7 +173,8 @@ impl View {
 
     /// Whether the ranges and addresses are certainly those of another view.
     pub fn has_vips_of(&self, other: &View) -> bool {
-        let (own, other) = (&self.state().vips, &other.state().vips);
+        let own = &self.state().vips;
+        let other = &other.state().vips;
         own.ranges.ptr_eq(&other.ranges) && own.names.ptr_eq(&other.names)
     }
 }
@@ -180,7 +182,8 @@ impl View {
 impl Tx<'_> {
     /// Adds a range and gives each name an address in it, older instances first; or changes its hold time.
     pub fn put_vip_range(&mut self, range: Range, hold: Nanos) -> Reply {
-        let (key, vips) = ((self.tenant, range), Arc::clone(&self.state.vips));
+        let key = (self.tenant, range);
+        let vips = Arc::clone(&self.state.vips);
         if !vips.ranges.contains_key(&key) && vips.ranges.len() >= MAX_RANGES {
             return Reply::ConditionFailed;
         }

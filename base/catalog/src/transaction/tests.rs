@@ -159,7 +159,8 @@ fn a_failed_operation_does_not_affect_those_after_it() {
 fn a_row_is_found_by_every_kind_of_name() {
     let mut rig = rig();
     rig.does(put_kv("k", "v", Acquire(session_id(1))));
-    let (node, n1) = (NodeId::from_u128(1), || "N1".into());
+    let node = NodeId::from_u128(1);
+    let n1 = || "N1".into();
     for name in [
         RowName::Node(n1()),
         RowName::NodeId(node),
@@ -205,7 +206,8 @@ fn locks_work_as_in_single_writes() {
 fn a_transaction_without_changes_changes_no_index_and_no_history() {
     let mut rig = rig();
     let set = rig.does(put_kv("a", "1", Always));
-    let (tables, history) = (rig.view.tables(), rig.view.state().history.clone());
+    let tables = rig.view.tables();
+    let history = rig.view.state().history.clone();
     let operations = vec![
         does(put_kv("a", "1", Always)).showing(Selection::Head(kv("a"))),
         does(put_node("n1", 1, "10.0.0.1")),

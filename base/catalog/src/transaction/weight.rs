@@ -98,7 +98,8 @@ mod tests {
     use std::sync::Arc;
 
     fn row<T>(claim: T) -> Arc<Row<T>> {
-        let (created, modified) = (Index(1), Index(1));
+        let created = Index(1);
+        let modified = Index(1);
         Arc::new(Row { claim, owner: Owner::nobody(), created, modified })
     }
 
@@ -123,7 +124,8 @@ mod tests {
             .into(),
             ..Instance::default()
         };
-        let (name, protocol) = (Text::new("http"), Text::new("tcp"));
+        let name = Text::new("http");
+        let protocol = Text::new("tcp");
         let port = NamedPort { name, protocol, ..NamedPort::default() };
         let several = Instance {
             details: InstanceDetails { ports: vec![port], ..InstanceDetails::default() }.into(),
@@ -135,7 +137,8 @@ mod tests {
             tcp: Text::new("is not counted"),
             ..CheckDefinition::default()
         };
-        let (output, notes) = (Text::new("four"), Text::new("two"));
+        let output = Text::new("four");
+        let notes = Text::new("two");
         let bare = Check {
             output,
             details: CheckDetails { notes, ..CheckDetails::default() }.into(),

@@ -36,7 +36,8 @@ impl Range {
 
     /// The addresses that a name may get, in the order in which they are tried.
     pub fn candidates(&self, name: &str) -> impl Iterator<Item = IpAddr> + use<> {
-        let (first, span) = (number(self.first), number(self.last) - number(self.first));
+        let first = number(self.first);
+        let span = number(self.last) - number(self.first);
         let offset = match self.first {
             IpAddr::V4(_) => u128::from(phash2(name.as_bytes())) % span,
             IpAddr::V6(_) => {

@@ -71,7 +71,8 @@ fn a_name_avoids_explicit_addresses_and_a_refused_entry_assigns_nothing() {
 
 #[test]
 fn an_agent_that_holds_the_registry_has_the_addresses() {
-    let (mut rig, mut replica) = (rig(), Replica::default());
+    let mut rig = rig();
+    let mut replica = Replica::default();
     rig.run([Command::PutVipRange(range(), HOLD), put("a", 1, "a:80")]);
     let wanted = [Interest::Registry(TENANT)];
     let changes = rig.view.changes(Position::default(), None, &Interests::default(), &wanted);

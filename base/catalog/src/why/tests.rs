@@ -127,7 +127,8 @@ fn the_remedy_depends_on_the_owner_of_the_check() {
             details: details.into(),
             ..Check::default()
         };
-        let (created, modified) = (model::Index(1), model::Index(1));
+        let created = model::Index(1);
+        let modified = model::Index(1);
         let row = Arc::new(Row { claim, owner: model::Owner::new(owner), created, modified });
         let cause = Cause::of(&row, is_maintenance(&row), true);
         (cause.remedy(), row)

@@ -127,7 +127,8 @@ fn identities_and_policies_apply_only_in_their_datacenters() {
     let rules = "operator = \"read\"".into();
     let far = Policy { id: id(0), rules, datacenters: vec!["dc2".into()], ..Policy::default() };
     let dns = Templated { template: "builtin/dns".into(), ..Templated::default() };
-    let (services, nodes) = (vec![of("web", "dc1"), of("db", "dc2")], vec![of("n1", "dc1")]);
+    let services = vec![of("web", "dc1"), of("db", "dc2")];
+    let nodes = vec![of("n1", "dc1")];
     let links = Links { services, nodes, templated: vec![dns], ..links(&[0], &[]) };
     let changes = [Change::Create(Object::Policy(far), None), token(0, links), enabled(false)];
     let rights = rights(&after(&View::default(), changes), 0);
@@ -171,7 +172,8 @@ fn everything() -> Vec<Change> {
     let identity = Identity { name: "web".into(), datacenters: vec!["dc1".into()] };
     let datacenters = vec!["dc1".into()];
     let templated = Templated { template: "builtin/node".into(), name: "n1".into(), datacenters };
-    let (services, nodes) = (vec![identity.clone()], vec![identity]);
+    let services = vec![identity.clone()];
+    let nodes = vec![identity];
     let links = Links { services, nodes, templated: vec![templated], ..links(&[0], &[1]) };
     let method = AuthMethod {
         name: "M".into(),
@@ -317,7 +319,8 @@ proptest! {
     fn rights_are_the_same_after_a_snapshot_and_on_an_agent_and_their_changes_wake(
         batches in proptest::collection::vec(proptest::collection::vec(changes(), 1..6), 1..12),
     ) {
-        let (mut view, mut replica) = (after(&View::default(), [enabled(false)]), Replica::default());
+        let mut view = after(&View::default(), [enabled(false)]);
+        let mut replica = Replica::default();
         for batch in batches {
             let next = apply(&view, [(Index(view.index().0 + 1), entry_of(batch))]);
             let changes = next.view.changes(replica.position(), None, &Interests::default(), &[]);
@@ -325,7 +328,8 @@ proptest! {
             prop_assert_eq!(&load(&save(&next.view)).expect("read"), next.view.state());
             let held = replica.view(Acl::Off, Interests::default());
             for number in 0..3 {
-                let (now, there) = (rights(&next.view, number), rights(&held, number));
+                let now = rights(&next.view, number);
+                let there = rights(&held, number);
                 prop_assert_eq!((&now, now.accessor()), (&there, there.accessor()));
                 let watch = catalog::Token::new(&format!("s{number}")).watch();
                 let is_woken = next.touched.concerns(&watch) && on_agent.concerns(&watch);

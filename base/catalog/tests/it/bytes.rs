@@ -21,7 +21,8 @@ pub fn load(mut bytes: &[u8]) -> Result<State, SnapshotError> {
 
 /// The payloads of all frames of one table.
 pub fn table(snapshot: &[u8], number: u8) -> Vec<u8> {
-    let (mut rest, mut payload) = (&snapshot[12..], Vec::new());
+    let mut rest = &snapshot[12..];
+    let mut payload = Vec::new();
     while let [table, a, b, c, d, _, _, _, _, ..] = *rest {
         let length = u32::from_le_bytes([a, b, c, d]) as usize;
         if table == number {

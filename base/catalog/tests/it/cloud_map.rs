@@ -18,12 +18,14 @@ fn changes() -> Vec<(&'static str, Change)> {
     let pairs = || vec![(Text::new("team"), Text::new("shop"))];
     let vpc = |id: &str| Vpc { id: id.into(), region: "eu-west-1".into() };
     let mut namespace = Namespace::new(NamespaceKind::Private, "Shop.local", "eu-west-1", [7; 32]);
-    (namespace.description, namespace.tags) = (Some("the shop".into()), pairs());
+    namespace.description = Some("the shop".into());
+    namespace.tags = pairs();
     namespace.zone.iter_mut().for_each(|zone| zone.vpcs.push(vpc("vpc-1")));
     let twin = Namespace { id: "ns-twin".into(), ..namespace.clone() };
     let records = vec![(RecordType::A, 60), (RecordType::Aaaa, 0), (RecordType::Srv, 5)];
     let dns = Some(DnsConfig { routing: Routing::Weighted, records });
-    let (ns, id) = (namespace.id.clone(), service_id(&namespace, "web"));
+    let ns = namespace.id.clone();
+    let id = service_id(&namespace, "web");
     let web = Service {
         id: id.clone(),
         namespace: ns.clone(),
@@ -37,8 +39,9 @@ fn changes() -> Vec<(&'static str, Change)> {
     let probe = Probe { protocol: ProbeProtocol::Https, path: "/up".into(), failure_threshold: 3 };
     let probed = Service { name: "db".into(), health: HealthConfig::Probed(probe), ..web.clone() };
     let instance = |id| Box::new(web.instance(&namespace, id, pairs().into_iter().collect()));
-    let (description, health, remove) =
-        (Some("new".into()), HealthConfig::Custom, vec!["old".into()]);
+    let description = Some("new".into());
+    let health = HealthConfig::Custom;
+    let remove = vec!["old".into()];
     let attributes = pairs().into_iter().collect();
     vec![
         ("create-namespace", Change::CreateNamespace(Box::new(namespace.clone()))),
@@ -111,7 +114,8 @@ fn changes_and_their_tables_keep_their_bytes() {
 
 #[test]
 fn outcomes_keep_their_bytes() {
-    let (id, kind) = (|| Text::new("id"), OperationKind::UpdateService);
+    let id = || Text::new("id");
+    let kind = OperationKind::UpdateService;
     let rejections = [
         CloudMapError::NoNamespace(id()),
         CloudMapError::NoService(id()),
@@ -147,12 +151,13 @@ fn after_changes_in_any_order_the_counts_are_right_and_a_snapshot_restores_the_s
     let changes = changes();
     let mut registered = 0;
     for seed in 0..40 {
-        let (mut dice, mut view) = (Dice::new(seed), View::default());
+        let mut dice = Dice::new(seed);
+        let mut view = View::default();
         for number in 1..=80 {
             let mut pick = || changes[dice.below(changes.len())].1.clone();
             let mut entry = entry_of(number, pick());
-            let (other, of) =
-                (pick(), view.cloud_map(Tenant::DEFAULT).expect("held").services().next());
+            let other = pick();
+            let of = view.cloud_map(Tenant::DEFAULT).expect("held").services().next();
             match (dice.below(12), of) {
                 (0..3, _) => entry.commands.push(other.into()),
                 (3, Some(service)) => entry.commands = vec![Command::RemoveNode(service.node())],

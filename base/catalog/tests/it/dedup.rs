@@ -209,7 +209,8 @@ fn a_new_entry_is_never_taken_for_a_forgotten_one() {
     // The maximum number is in flight, and the entry with the first timestamp is applied last.
     const IN_FLIGHT: usize = REQUESTS_KEPT / 2;
     let entries = (0..4 * IN_FLIGHT).map(|n| {
-        let (block, position) = (n / IN_FLIGHT, n % IN_FLIGHT);
+        let block = n / IN_FLIGHT;
+        let position = n % IN_FLIGHT;
         let time = 10 + ((block + 1) * IN_FLIGHT - position) as u64 / 100;
         let delete = Command::KvDelete(KvKey::new(b"absent"), None);
         (Index(100 + n as u64), entry(time, n as u64, delete))

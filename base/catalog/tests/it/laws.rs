@@ -26,7 +26,9 @@ fn the_same_log_gives_the_same_bytes_however_it_is_batched() {
         let (log, _) = log(seed, LENGTH);
         let at_once = apply(&View::default(), log.clone());
         let mut dice = Dice::new(seed);
-        let (mut view, mut outcomes, mut rest) = (View::default(), Vec::new(), log.as_slice());
+        let mut view = View::default();
+        let mut outcomes = Vec::new();
+        let mut rest = log.as_slice();
         while !rest.is_empty() {
             let (batch, later) = rest.split_at((1 + dice.below(40)).min(rest.len()));
             let applied = apply(&view, batch.to_vec());
@@ -102,7 +104,8 @@ fn check_past(now: &View, then: &View, seed: u64) -> bool {
     let shown = View::default().replaced_by(past.state);
     assert_eq!(shown.index(), then.index());
     assert_eq!(shown.tables(), then.tables(), "seed {seed} at {}", then.index());
-    let (was, is) = (save(then), save(&shown));
+    let was = save(then);
+    let is = save(&shown);
     // Of values in the past only a digest is known.
     for number in tables_of_rows().filter(|number| *number != VALUES) {
         assert!(table(&was, number) == table(&is, number), "seed {seed}: table {number}");
@@ -180,7 +183,8 @@ fn exactly_the_changed_keys_are_touched() {
     for seed in 0..SEEDS {
         each_step(seed, |entry, applied, answers| {
             for (watch, old, new) in answers {
-                let (changed, touched) = (!old.same(new), applied.touched.concerns(watch));
+                let changed = !old.same(new);
+                let touched = applied.touched.concerns(watch);
                 assert!(touched || !changed, "seed {seed}: {watch:?} not touched: {entry:?}");
                 // Several commands may undo each other, so this is only exact for a single one.
                 if steps(entry) <= 1 {
@@ -198,7 +202,8 @@ fn exactly_the_changed_keys_are_touched() {
 fn a_batch_touches_the_keys_of_all_its_entries() {
     for seed in 0..SEEDS {
         let (log, _) = log(seed, 60);
-        let (mut view, mut one_by_one) = (View::default(), BTreeSet::new());
+        let mut view = View::default();
+        let mut one_by_one = BTreeSet::new();
         for entry in log.clone() {
             let applied = apply(&view, [entry]);
             one_by_one.extend(applied.touched.keys().cloned());
@@ -225,7 +230,8 @@ fn a_refused_entry_changes_only_the_index() {
             refused += 1;
             assert!(applied.touched.is_empty());
             assert_eq!(before.tables(), applied.view.tables());
-            let (was, is) = (save(&before), save(&applied.view));
+            let was = save(&before);
+            let is = save(&applied.view);
             for number in tables_of_rows() {
                 assert!(table(&was, number) == table(&is, number), "seed {seed}: table {number}");
             }

@@ -43,7 +43,8 @@ fn check_row(output: &str) -> Command {
 }
 
 fn node(address: &str) -> Command {
-    let (name, address) = (NodeName::from("n1"), Text::new(address));
+    let name = NodeName::from("n1");
+    let address = Text::new(address);
     Command::PutNode(Node { name, address, ..Node::default() })
 }
 
@@ -208,13 +209,15 @@ fn execute(view: &mut View, owner: &Owner, found: &Difference) {
 
 #[test]
 fn reconciling_converges_in_one_pass_and_keeps_rows_of_others() {
-    let (mut converged, mut contested) = (0, 0);
+    let mut converged = 0;
+    let mut contested = 0;
     for seed in 0..200 {
         let mut writer = Writer::new(seed);
         for _ in 0..60 {
             writer.step();
         }
-        let (mut view, mut dice) = (writer.view, Dice::new(seed));
+        let mut view = writer.view;
+        let mut dice = Dice::new(seed);
         let owner = Owner::new(dice.pick(&[AGENT, SOURCE]));
         let nodes = if owner.is_source() { &NODES[..] } else { &["n1"] };
         let nodes = nodes.iter().map(|node| wanted(&mut dice, node)).collect();
@@ -253,7 +256,8 @@ fn a_reconciler_without_changes_proposes_nothing() {
         here = wanted(&mut dice, "n1");
     }
     let taken = Command::RemoveInstance(here.name.clone(), here.instances[0].id.clone());
-    let (owner, wanted) = (Owner::new(AGENT), Desired { nodes: vec![here] });
+    let owner = Owner::new(AGENT);
+    let wanted = Desired { nodes: vec![here] };
     let compare =
         |view: &View, wanted| reconcile(view, Tenant::DEFAULT, &owner, wanted).expect("held");
     let mut view = View::default();

@@ -90,8 +90,8 @@ fn the_objects_about_nodes_keep_their_bytes() {
         Object::Exclusion(Exclusion { node: "c".into(), lifted: Some(Timestamp(7)) }),
     ];
     let changes = objects.map(|object| Change::Create(object, None));
-    let (bytes, view) =
-        (encode_entry(&entry_of(changes.clone())), after(&View::default(), changes.clone()));
+    let bytes = encode_entry(&entry_of(changes.clone()));
+    let view = after(&View::default(), changes.clone());
     check_bytes(15, "entry-nodes.bin", &bytes);
     check_bytes(15, "snapshot.bin", &save(&view));
     assert_eq!((format_of(&bytes), decode_entry(&bytes)), (15, Ok(entry_of(changes))));

@@ -59,7 +59,8 @@ fn commands(tenant: Tenant) -> Vec<(&'static str, Command, Watch)> {
     let vec = [0.5, -0.0, 0.0, 1e-9, -3.0, 4.0, 5.0, 6.0];
     let coordinate = Coordinate { vec, error: 0.25, adjustment: -0.0, height: 1e-5 };
     let row = NodeCoordinate { node: "N1".into(), segment: "Alpha".into(), coordinate };
-    let (queries, entries) = (Watch::Queries(tenant), Watch::ConfigEntries(tenant));
+    let queries = Watch::Queries(tenant);
+    let entries = Watch::ConfigEntries(tenant);
     vec![
         ("create-query", Command::CreateQuery(query(1, "geo-")), queries.clone()),
         ("create-second-query", Command::CreateQuery(query(2, "")), queries.clone()),
@@ -109,8 +110,8 @@ fn refusals_keep_their_bytes() {
 
 #[test]
 fn a_view_that_does_not_hold_a_table_names_it() {
-    let (view, tenant) =
-        (View::default().restricted(Holdings::Only(Default::default())), Tenant::DEFAULT);
+    let view = View::default().restricted(Holdings::Only(Default::default()));
+    let tenant = Tenant::DEFAULT;
     assert_eq!(view.queries(tenant), Err(NotHeld(Interest::Queries(tenant))));
     assert_eq!(view.config_entries(tenant, ""), Err(NotHeld(Interest::ConfigEntries(tenant))));
     assert_eq!(view.coordinates(tenant), Err(NotHeld(Interest::Coordinates(tenant))));

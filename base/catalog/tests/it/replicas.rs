@@ -54,7 +54,8 @@ fn answer(view: &View, interest: &Interest) -> String {
     match interest {
         Interest::Nodes(_) => format!("{:?}", view.nodes(TENANT).expect(HELD).value),
         Interest::Node(key) => {
-            let (node, checks) = (view.node(key).expect(HELD), view.checks_on(key).expect(HELD));
+            let node = view.node(key).expect(HELD);
+            let checks = view.checks_on(key).expect(HELD);
             let mark = node.value.map(|_| node.index);
             format!("{:?}", (node.value, mark, view.instances_on(key), checks.value))
         }
@@ -123,10 +124,12 @@ fn fresh(server: &View, interests: &Interests) -> Replica {
 #[test]
 #[ignore = "full tier: slow"]
 fn an_agent_answers_as_its_server_and_holds_no_other_rows() {
-    let (mut continued, mut repeated) = (0, 0);
+    let mut continued = 0;
+    let mut repeated = 0;
     for seed in 0..SEEDS {
-        let (mut writer, mut dice, mut replica) =
-            (Writer::of_any_kind(seed), Dice::new(seed), Replica::default());
+        let mut writer = Writer::of_any_kind(seed);
+        let mut dice = Dice::new(seed);
+        let mut replica = Replica::default();
         for _ in 0..120 {
             let last = dice.one_in(2).then(|| writer.view.clone());
             (0..=dice.below([5, 40][seed as usize % 2])).for_each(|_| drop(writer.step()));
@@ -179,7 +182,8 @@ fn a_stored_replica_is_the_same_when_it_is_loaded() {
 fn a_log_that_continued_differently_is_sent_whole() {
     let mut writer = Writer::new(5);
     (0..50).for_each(|_| drop(writer.step()));
-    let (view, position) = (&writer.view, fresh(&writer.view, &Interests::default()).position());
+    let view = &writer.view;
+    let position = fresh(&writer.view, &Interests::default()).position();
     assert!(view.continues(position));
     let mut later = position;
     later.changed_at.0 += 1;

@@ -25,7 +25,8 @@ fn entry(command: Command) -> Entry {
 }
 
 fn put(key: &str) -> Entry {
-    let (key, value) = (KvKey::new(key.as_bytes()), b"1"[..].into());
+    let key = KvKey::new(key.as_bytes());
+    let value = b"1"[..].into();
     entry(Command::KvPut(KvWrite { key, value, flags: 0, condition: KvCondition::Always }))
 }
 
@@ -36,7 +37,8 @@ fn steps(id: u128, snapshot: &[u8]) -> Vec<Entry> {
     let stored = stored.finish().expect("memory takes every byte");
     let pieces =
         stored.chunks(stored.len().div_ceil(3)).map(|it| RestoreStep::Piece(it.to_vec().into()));
-    let (id, format) = (Uuid::from_u128(id), format_of(snapshot));
+    let id = Uuid::from_u128(id);
+    let format = format_of(snapshot);
     let steps = (0..).zip(pieces.chain([RestoreStep::Finish(ORIGIN)]));
     steps
         .map(|(number, step)| {
@@ -65,7 +67,8 @@ fn restore(view: &View, backup: &View) -> View {
 
 /// All indexes of nodes, instances, checks and keys, in the order of the rows.
 fn indexes(view: &View) -> Vec<Index> {
-    let (tenant, held) = (Tenant::DEFAULT, "a server holds everything");
+    let tenant = Tenant::DEFAULT;
+    let held = "a server holds everything";
     let mut all = Vec::new();
     all.extend(
         view.nodes(tenant).expect(held).value.iter().flat_map(|it| [it.created, it.modified]),
@@ -94,7 +97,8 @@ fn restored_rows_keep_the_order_of_their_indexes_above_all_earlier_ones() {
         let after = restore(&before, &backup);
         let rows = |view: &View| view.counts().filter(|it| it.0 != "leases").collect::<Vec<_>>();
         assert_eq!(rows(&after), rows(&backup));
-        let (old, new) = (indexes(&backup), indexes(&after));
+        let old = indexes(&backup);
+        let new = indexes(&after);
         assert!(old.len() > 4 && old.len() == new.len());
         for (old_one, new_one) in old.iter().zip(&new) {
             assert!(before.index() < *new_one && old_one <= new_one && *new_one < after.index());

@@ -43,7 +43,8 @@ fn text_map(pairs: &[(&str, &str)]) -> TextMap {
 }
 
 fn locality() -> Option<Box<Locality>> {
-    let (region, zone) = (Text::new("eu-west-1"), Text::new("eu-west-1b"));
+    let region = Text::new("eu-west-1");
+    let zone = Text::new("eu-west-1b");
     Some(Box::new(Locality { region, availability_zone: zone }))
 }
 
@@ -156,14 +157,16 @@ pub fn task_of_app() -> Instance {
         service_ports: vec![10_000, 0],
         checks: vec![check, AppCheck::default()],
     };
-    let (id, app) = (Text::new("shop_web.1"), Some(Arc::new(app)));
+    let id = Text::new("shop_web.1");
+    let app = Some(Arc::new(app));
     mesos(Mesos::Task(Box::new(MesosTask { id, app, ..MesosTask::default() })))
 }
 
 /// An instance that is nothing but a part of a Mesos cluster.
 pub fn mesos(mesos: Mesos) -> Instance {
     let details = InstanceDetails { mesos: Some(Arc::new(mesos)), ..InstanceDetails::default() };
-    let (node, id) = (NodeName::from("Node-1"), InstanceId::from("mesos:1"));
+    let node = NodeName::from("Node-1");
+    let id = InstanceId::from("mesos:1");
     Instance { node, id, details: details.into(), ..Instance::default() }
 }
 
@@ -306,7 +309,9 @@ pub fn take_lease(expected: Option<Index>) -> Command {
 
 /// Operations with every kind of row name, condition and selection, and with and without each part.
 fn operations() -> Vec<Operation> {
-    let (node, instance, check) = ("Node-1".into(), "web-1".into(), "Web-Http".into());
+    let node = "Node-1".into();
+    let instance = "web-1".into();
+    let check = "Web-Http".into();
     let expects = |row: RowName, is| Some(Expectation { row, is });
     let key = || RowName::Kv(KvKey::new(b"a/\xff"));
     let asks = |expects| Operation { expects, ..Operation::default() };
@@ -328,7 +333,8 @@ fn operations() -> Vec<Operation> {
 }
 
 fn row<T>(claim: T) -> Arc<Row<T>> {
-    let (created, modified) = (Index(3), Index(u64::MAX));
+    let created = Index(3);
+    let modified = Index(u64::MAX);
     Arc::new(Row { claim, owner: Owner::http(), created, modified })
 }
 

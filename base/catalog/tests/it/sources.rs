@@ -67,7 +67,8 @@ fn wants(rows: &[(&str, &str)]) -> Desired {
 
 #[test]
 fn instances_that_a_source_no_longer_lists_are_removed_with_the_nodes_it_created() {
-    let (mut world, main) = (World::default(), source("main"));
+    let mut world = World::default();
+    let main = source("main");
     world.reads(&main, &wants(&[("10.0.0.1", "a"), ("10.0.0.2", "b"), ("10.0.0.2", "c")]));
     let owned = world.0.owned(Tenant::DEFAULT, &main).unwrap();
     assert_eq!(owned, Owned { nodes: 2, instances: 3, checks: 0 });
@@ -84,8 +85,10 @@ fn instances_that_a_source_no_longer_lists_are_removed_with_the_nodes_it_created
 fn a_node_that_two_sources_share_is_removed_when_neither_uses_it() {
     for leaves_first in ["main", "other"] {
         let mut world = World::default();
-        let (main, other) = (source("main"), source("other"));
-        let (a, b) = (wants(&[(ADDRESS, "a")]), wants(&[(ADDRESS, "b")]));
+        let main = source("main");
+        let other = source("other");
+        let a = wants(&[(ADDRESS, "a")]);
+        let b = wants(&[(ADDRESS, "b")]);
         // Both compare before either writes.
         let planned = [(&main, world.compare(&main, &a)), (&other, world.compare(&other, &b))];
         for (owner, found) in planned {
@@ -108,7 +111,9 @@ fn a_node_that_two_sources_share_is_removed_when_neither_uses_it() {
 
 #[test]
 fn a_node_is_not_removed_if_an_instance_was_registered_after_the_comparison() {
-    let (mut world, main, other) = (World::default(), source("main"), source("other"));
+    let mut world = World::default();
+    let main = source("main");
+    let other = source("other");
     world.reads(&main, &wants(&[(ADDRESS, "a")]));
     let leaves = world.compare(&main, &Desired::default());
     world.reads(&other, &wants(&[(ADDRESS, "b")]));
@@ -155,7 +160,9 @@ fn a_source_does_not_change_a_node_of_another_owner() {
 
 #[test]
 fn conflicts_are_reported_for_rows_of_other_reconcilers_and_for_duplicates() {
-    let (mut world, main, other) = (World::default(), source("main"), source("other"));
+    let mut world = World::default();
+    let main = source("main");
+    let other = source("other");
     world.reads(&main, &wants(&[(ADDRESS, "a")]));
     let conflicts = world.reads(&other, &wants(&[(ADDRESS, "A"), (ADDRESS, "b"), (ADDRESS, "B")]));
     let node = NodeKey::new(Tenant::DEFAULT, &ADDRESS.into());

@@ -19,7 +19,8 @@ fn set_back() -> Entry {
 
 /// Fails if it is applied a second time.
 fn create(day: u64, number: u8) -> Entry {
-    let (key, condition) = (KvKey::new(&[b'a' + number][..]), KvCondition::Unchanged(Index(0)));
+    let key = KvKey::new(&[b'a' + number][..]);
+    let condition = KvCondition::Unchanged(Index(0));
     let write = KvWrite { key, value: [].into(), flags: 0, condition };
     entry(day, number.into(), Command::KvPut(write))
 }

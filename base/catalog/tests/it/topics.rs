@@ -31,7 +31,8 @@ fn concerns([then, now]: [&View; 2], interests: &Interests, rights: &Visibility)
 /// Returns how often an agent was not concerned.
 fn check(seed: u64) -> usize {
     let mut dice = Dice::new(seed);
-    let (mut writer, mut unconcerned) = (protected(seed, &mut dice), 0);
+    let mut writer = protected(seed, &mut dice);
+    let mut unconcerned = 0;
     let mut then = writer.view.with_service_names(&View::default());
     for step in 0..200 {
         match dice.below(10) {
@@ -48,7 +49,8 @@ fn check(seed: u64) -> usize {
             "seed {seed}, step {step}"
         );
         for _ in 0..12 {
-            let (tokens, kind) = ([Token::new(&format!("s{}", dice.below(3)))], dice.below(4));
+            let tokens = [Token::new(&format!("s{}", dice.below(3)))];
+            let kind = dice.below(4);
             let query = (kind == 0).then(|| Interest::Query(Tenant::DEFAULT, "q".into()));
             let interests =
                 Interests::from_iter(query.into_iter().chain([interest(&mut dice, &then)]));
@@ -89,7 +91,8 @@ fn that_holds_for_many_seeds() {
 fn the_size_of_an_interest_counts_only_what_an_agent_may_read_and_ends_at_the_limit() {
     let mut writer = protected(1, &mut Dice::new(1));
     (0..100).for_each(|_| drop(writer.step()));
-    let (view, all) = (&writer.view, Interest::Registry(Tenant::DEFAULT));
+    let view = &writer.view;
+    let all = Interest::Registry(Tenant::DEFAULT);
     let whole = view.size_of(&all, None, u64::MAX);
     assert!((1..whole).contains(&view.size_of(&all, None, 0)));
     assert!(view.size_of(&all, Some(&visibility(view, &[], false)), u64::MAX) < whole);

@@ -12,7 +12,9 @@ fn entries_and_snapshots_keep_their_bytes() {
     let entry = |commands| Entry { request: None, ..entry(commands) };
     let put = |name: &str| {
         let meta = Some([(Text::new("VIP_0"), format!("{name}:80").into())].into_iter().collect());
-        let (node, id, service) = ("n1".into(), name.into(), name.into());
+        let node = "n1".into();
+        let id = name.into();
+        let service = name.into();
         let instance = Instance { node, id, service, port: 1, meta, ..Instance::default() };
         Command::PutInstance(Box::new(instance))
     };

@@ -206,8 +206,12 @@ fn answer(view: &View, token: &Token, interest: &Interest) -> String {
 
 /// Returns how many rows the agent had, summed over all steps.
 fn check(seed: u64) -> usize {
-    let (mut dice, mut replica, mut compared) = (Dice::new(seed), Replica::default(), 0);
-    let (mut writer, mut before, mut tokens) = (protected(seed, &mut dice), None, Vec::new());
+    let mut dice = Dice::new(seed);
+    let mut replica = Replica::default();
+    let mut compared = 0;
+    let mut writer = protected(seed, &mut dice);
+    let mut before = None;
+    let mut tokens = Vec::new();
     let web = Interest::Service(ServiceKey::new(TENANT, &"web".into()));
     let of_query = [Interest::Query(TENANT, "q".into()), Interest::Queries(TENANT), web];
     for step in 0..80 {
@@ -229,12 +233,14 @@ fn check(seed: u64) -> usize {
         let released =
             replica.interests().iter().filter(|it| !of_query.contains(it) && dice.one_in(10));
         replica.release(&released.cloned().collect::<Vec<_>>());
-        let (server, executes) = (&writer.view, step >= 40);
+        let server = &writer.view;
+        let executes = step >= 40;
         let wanted = if step == 40 { of_query.to_vec() } else { vec![interest(&mut dice, server)] };
         let now = visibility(server, &tokens, executes);
         follow(&mut replica, (server, last.as_ref()), &wanted, (before.as_ref(), &now));
 
-        let (view, mut fresh) = (view_of(&replica), Replica::default());
+        let view = view_of(&replica);
+        let mut fresh = Replica::default();
         follow(
             &mut fresh,
             (server, None),
@@ -243,7 +249,8 @@ fn check(seed: u64) -> usize {
         );
         let all = tokens.iter().cloned().chain(executes.then(|| Token::new(OF_QUERY)));
         let rights: Vec<_> = all.map(|token| server.authorizer(&token)).collect();
-        let (held, expected) = (rows(&view, &rights), rows(&view_of(&fresh), &rights));
+        let held = rows(&view, &rights);
+        let expected = rows(&view_of(&fresh), &rights);
         assert_eq!(held.symmetric_difference(&expected).next(), None, "seed {seed}, step {step}");
         assert_eq!(held.iter().find(|(_, may_read)| !may_read), None, "seed {seed}, step {step}");
         assert_eq!(
@@ -265,7 +272,8 @@ fn check(seed: u64) -> usize {
                 "seed {seed}, step {step}: {interest}"
             );
         }
-        (before, compared) = (Some(now), compared + held.len());
+        before = Some(now);
+        compared = compared + held.len();
     }
     compared
 }

@@ -103,7 +103,9 @@ impl Published {
     }
 
     fn count_read(&mut self) {
-        (self.reads, self.read_at, self.failure) = (self.reads + 1, Some(Instant::now()), None);
+        self.reads = self.reads + 1;
+        self.read_at = Some(Instant::now());
+        self.failure = None;
     }
 }
 
@@ -129,7 +131,8 @@ impl Publisher {
             };
             published.reads += u64::from(read_at.iter().any(is_read));
             published.read_at = read_at.values().flatten().min().copied();
-            (published.parts_read_at, published.failure) = (read_at, failure);
+            published.parts_read_at = read_at;
+            published.failure = failure;
             published.replace(set);
         });
     }

@@ -257,7 +257,8 @@ impl Ends {
     /// Forgets the old ones. `now` is the time since the source started.
     pub fn expire(&mut self, now: Duration) {
         if now >= self.since + REMEMBERED || self.recent.len() > MAX_ENDS {
-            (self.older, self.since) = (std::mem::take(&mut self.recent), now);
+            self.older = std::mem::take(&mut self.recent);
+            self.since = now;
         }
     }
 

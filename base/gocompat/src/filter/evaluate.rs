@@ -73,7 +73,8 @@ impl Search<'_> {
             Node::All(parts) => Ok(!self.any_is(false, parts, row)?),
             Node::Not(part) => Ok(!self.holds(part, row)?),
             Node::Test(test) => {
-                let (value, kind) = (Value::One(row), Kind::One(self.filter.schema));
+                let value = Value::One(row);
+                let kind = Kind::One(self.filter.schema);
                 Comparison { test, search: self }.holds(&test.path, value, kind)
             }
         }
@@ -283,7 +284,8 @@ impl Comparison<'_, '_> {
         kind: Kind,
         below: Kind,
     ) -> Result<bool, Halt> {
-        let (name, rest) = (&path[0], &path[1..]);
+        let name = &path[0];
+        let rest = &path[1..];
         match (kind, json) {
             (Kind::List(_), Some(Json::Array(items))) => {
                 for item in items {

@@ -47,8 +47,10 @@ impl Groups {
 
     /// All matches that do not overlap, each as the ranges of the whole and of its groups.
     pub fn find_all(&self, text: &str) -> impl Iterator<Item = Vec<Option<Range<usize>>>> {
-        let (mut cache, mut found) = (self.0.create_cache(), self.0.create_captures());
-        let (mut start, mut last_end) = (0, None);
+        let mut cache = self.0.create_cache();
+        let mut found = self.0.create_captures();
+        let mut start = 0;
+        let mut last_end = None;
         std::iter::from_fn(move || {
             while start <= text.len() {
                 self.0.search(&mut cache, &Input::new(text).range(start..), &mut found);

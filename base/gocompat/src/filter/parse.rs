@@ -49,7 +49,8 @@ struct Parser<'t> {
 
 impl<'t> Parser<'t> {
     fn new(text: &'t str) -> Parser<'t> {
-        let (expected, complaints) = (Vec::new(), Vec::new());
+        let expected = Vec::new();
+        let complaints = Vec::new();
         Parser { text, at: 0, furthest: 0, expected, complaints, depth: 0, too_deep: false }
     }
 

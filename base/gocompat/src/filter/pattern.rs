@@ -51,7 +51,8 @@ struct Reader<'p> {
 impl<'p> Reader<'p> {
     fn read(&mut self) -> Result<(), String> {
         // Whether the previous item can be repeated, and its repetition operator, if any.
-        let (mut item, mut repeated) = (false, None::<&'p str>);
+        let mut item = false;
+        let mut repeated = None::<&'p str>;
         while let Some(c) = self.rest.chars().next() {
             let here = self.rest;
             let mut again = None;

@@ -170,7 +170,8 @@ impl<'t> Lexer<'t> {
     fn quoted(&mut self) -> Result<String, SyntaxError> {
         let begin = self.error("unterminated string");
         self.advance();
-        let (mut text, mut braces) = (String::new(), 0_usize);
+        let mut text = String::new();
+        let mut braces = 0_usize;
         loop {
             // Most characters need no special handling.
             text += self.while_it_is(|c| !matches!(c, '"' | '\n' | '\\' | '$' | '{' | '}'));

@@ -97,7 +97,8 @@ impl<'s> Lexer<'s> {
     }
 
     fn action(&mut self) -> Result<(), TemplateError> {
-        let (began, before) = (self.line, self.tokens.len());
+        let began = self.line;
+        let before = self.tokens.len();
         let error = |line, what: &str| Err(TemplateError { line, what: what.to_owned() });
         if let Some(comment) = self.rest.strip_prefix("/*") {
             let Some(length) = comment.find("*/") else { return error(began, "unclosed comment") };
@@ -125,7 +126,8 @@ impl<'s> Lexer<'s> {
 
     fn token(&mut self) -> Result<Token<'s>, String> {
         let mut letters = self.rest.chars();
-        let (first, second) = (letters.next().unwrap_or_default(), letters.next());
+        let first = letters.next().unwrap_or_default();
+        let second = letters.next();
         Ok(match first {
             ':' if second == Some('=') => {
                 self.take(2);

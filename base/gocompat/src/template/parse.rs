@@ -106,7 +106,8 @@ impl Template {
         };
         match parser.nodes()? {
             (body, Ending::Nothing) => {
-                let (dialect, is_strict) = (options.dialect, options.is_strict);
+                let dialect = options.dialect;
+                let is_strict = options.is_strict;
                 Ok(Template { body, defined: parser.defined, dialect, is_strict })
             }
             (_, Ending::End) => parser.error("unexpected `end`: no block is open"),
@@ -216,7 +217,8 @@ impl<'s> Parser<'s> {
     }
 
     fn branch(&mut self, word: &'s str) -> Parsed<Node> {
-        let (line, mut arms) = (self.line, Vec::new());
+        let line = self.line;
+        let mut arms = Vec::new();
         loop {
             let pipeline = self.pipeline(1, &Token::Close)?;
             let scope = self.variables.len();
@@ -253,7 +255,8 @@ impl<'s> Parser<'s> {
         let Some(Token::Quoted(name)) = self.next() else {
             return self.error(format!("`{word}` needs a name in double quotes"));
         };
-        let (name, line) = (String::from_utf8_lossy(&name).into_owned(), self.line);
+        let name = String::from_utf8_lossy(&name).into_owned();
+        let line = self.line;
         if word == "define" && self.nesting > 0 {
             return self.error("`define` is only allowed outside of all blocks");
         }
@@ -268,7 +271,8 @@ impl<'s> Parser<'s> {
             let variables = std::mem::replace(&mut self.variables, vec!["$"]);
             let was_in_range = std::mem::take(&mut self.is_in_range);
             let body = self.nested(|parser| parser.last_body(word, line))?;
-            (self.variables, self.is_in_range) = (variables, was_in_range);
+            self.variables = variables;
+            self.is_in_range = was_in_range;
             match self.defined.get(&name) {
                 Some(known) if !is_blank(known) && !is_blank(&body) => {
                     let what = format!("multiple definition of template {name:?}");
@@ -284,7 +288,9 @@ impl<'s> Parser<'s> {
     /// Parses a pipeline that sets at most this many variables, and the token that ends it.
     fn pipeline(&mut self, most: usize, end: &Token<'_>) -> Parsed<Pipeline> {
         let line = self.tokens.peek().map_or(self.line, |next| next.line);
-        let (mut names, mut first, mut declares) = (Vec::new(), None, false);
+        let mut names = Vec::new();
+        let mut first = None;
+        let mut declares = false;
         while let Some(&Token::Variable(name)) = self.peek() {
             self.next();
             declares = self.take(&Token::Declare);

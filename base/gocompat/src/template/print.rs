@@ -143,7 +143,9 @@ impl<'r> Reader<'r> {
         if let (Ok(index), Some(rest)) =
             (inside[..inside.len() - rest.len()].parse::<usize>(), rest.strip_prefix(']'))
         {
-            (self.rest, self.next, self.has_index) = (rest, index.wrapping_sub(1), true);
+            self.rest = rest;
+            self.next = index.wrapping_sub(1);
+            self.has_index = true;
         }
     }
 

@@ -99,10 +99,14 @@ pub fn format(nanos: i64, mut layout: &str) -> String {
 }
 
 fn element(element: &str, seconds: i64) -> String {
-    let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
+    let days = seconds.div_euclid(86_400);
+    let second = seconds.rem_euclid(86_400);
     let (year, month, day) = date(days);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
-    let (month_name, weekday) = (MONTHS[month as usize - 1], WEEKDAYS[days.rem_euclid(7) as usize]);
+    let hour = second / 3600;
+    let minute = second / 60 % 60;
+    let second = second % 60;
+    let month_name = MONTHS[month as usize - 1];
+    let weekday = WEEKDAYS[days.rem_euclid(7) as usize];
     let number = match element {
         "January" => return month_name.to_owned(),
         "Jan" => return month_name[..3].to_owned(),
@@ -129,8 +133,8 @@ fn element(element: &str, seconds: i64) -> String {
 
 /// The year, month and day of a day since 1970. Source: Hinnant, "chrono-Compatible Low-Level Date Algorithms".
 fn date(days: i64) -> (i64, i64, i64) {
-    let (era, of_era) =
-        ((days + 719_468).div_euclid(146_097), (days + 719_468).rem_euclid(146_097));
+    let era = (days + 719_468).div_euclid(146_097);
+    let of_era = (days + 719_468).rem_euclid(146_097);
     let year = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
     let of_year = of_era - (365 * year + year / 4 - year / 100);
     let from_march = (5 * of_year + 2) / 153;

@@ -119,7 +119,9 @@ mod tests {
 
     #[test]
     fn an_instance_has_the_records_for_which_it_has_attributes() {
-        let (v4, v6, port) = ((IPV4, "10.0.0.1"), (IPV6, "FD00:0::1"), (PORT, "80"));
+        let v4 = (IPV4, "10.0.0.1");
+        let v6 = (IPV6, "FD00:0::1");
+        let port = (PORT, "80");
         check(&[A], &[v4, v6, port], &["A 10 Address(10.0.0.1)"]);
         check(&[A, Aaaa], &[v6], &["Aaaa 11 Address(fd00::1)"]);
         check(&[A], &[(IPV4, "fd00::1")], &[]);
@@ -134,7 +136,8 @@ mod tests {
 
     #[test]
     fn every_instance_id_makes_a_domain_name() {
-        let (long, split) = ("a".repeat(64), format!("{}.a.web", "a".repeat(63)));
+        let long = "a".repeat(64);
+        let split = format!("{}.a.web", "a".repeat(63));
         for (service, instance, expected) in [
             ("Web", "Task-1", "task-1.web"),
             ("_http._tcp", "a/b:c@d.e", "a/b:c@d.e._http._tcp"),
@@ -142,7 +145,8 @@ mod tests {
             ("web", ".a..b", "_.a._.b.web"),
             ("web", &long, &split),
         ] {
-            let (service, instance) = (service.into(), instance.into());
+            let service = service.into();
+            let instance = instance.into();
             assert_eq!(
                 Membership { service, instance, ..Membership::default() }.target(),
                 expected

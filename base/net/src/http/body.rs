@@ -153,7 +153,8 @@ impl BodySpace {
         if !large.grow(self.length) {
             return Err(BodyError::Busy);
         }
-        (self.share, self.is_large) = (large, true);
+        self.share = large;
+        self.is_large = true;
         Ok(())
     }
 
@@ -198,7 +199,9 @@ impl Request {
     ///
     /// If the receiver is dropped, the rest is read but not kept, so that the client can read the error response.
     pub async fn stream(&mut self, most: usize, to: Sender<Bytes>) -> Result<(), BodyError> {
-        let (budget, began, mut length) = (&self.space.budget, Instant::now(), 0);
+        let budget = &self.space.budget;
+        let began = Instant::now();
+        let mut length = 0;
         let sending = async {
             while let Some(body) = &mut self.body {
                 // A fast beginning must not allow a long silence.

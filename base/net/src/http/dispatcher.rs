@@ -95,7 +95,8 @@ impl Dispatcher {
     /// Takes the current request out. Its engine must be dropped.
     pub fn park(&self) -> Option<Parked> {
         let mut current = self.lock();
-        let (answer, format) = (current.answer.take()?, current.format.take()?);
+        let answer = current.answer.take()?;
+        let format = current.format.take()?;
         Some(Parked { answer, format })
     }
 

@@ -78,7 +78,8 @@ impl Socket {
         let shared =
             Arc::new(SharedSocket { socket, is_behind: false.into(), has_body: false.into() });
         let watch = Watch(Arc::clone(&shared));
-        let (grace, rate) = (limits.write_timeout, limits.write_rate.max(1));
+        let grace = limits.write_timeout;
+        let rate = limits.write_rate.max(1);
         (Socket { shared, grace, rate, behind: None, traffic }, watch)
     }
 
@@ -126,7 +127,8 @@ impl Socket {
     }
 
     fn poll_slow_client(&mut self, context: &mut Context<'_>) -> Poll<Result<usize>> {
-        let (grace, rate) = (self.grace, self.rate);
+        let grace = self.grace;
+        let rate = self.rate;
         let shared = &self.shared;
         let behind = self.behind.get_or_insert_with(|| {
             shared.is_behind.store(true, Ordering::Relaxed);
@@ -150,7 +152,8 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<Result<()>> {
-        let (socket, most) = (&self.shared.socket, buffer.remaining().min(MAX_READ));
+        let socket = &self.shared.socket;
+        let most = buffer.remaining().min(MAX_READ);
         loop {
             ready!(socket.poll_read_ready(context))?;
             let mut read = Err(ErrorKind::WouldBlock.into());
@@ -293,7 +296,8 @@ mod tests {
 
     /// How often a future is polled in an hour in which it stays pending.
     async fn looks<F: Future>(waiting: F) -> usize {
-        let (mut looks, mut waiting) = (0, Box::pin(waiting));
+        let mut looks = 0;
+        let mut waiting = Box::pin(waiting);
         let looked = poll_fn(|context| {
             looks += 1;
             waiting.as_mut().poll(context)
@@ -324,7 +328,8 @@ mod tests {
         let (mut client, mut stream, _) = pair().await;
         let much = vec![b'x'; 8 * MAX_READ];
         let reading = async {
-            let (mut all, mut buffer) = (0, much.clone());
+            let mut all = 0;
+            let mut buffer = much.clone();
             while all < much.len() {
                 let read = stream.read(&mut buffer).await.unwrap();
                 assert!((1..=MAX_READ).contains(&read), "{read}");

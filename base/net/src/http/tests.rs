@@ -51,9 +51,12 @@ impl Service for Echo {
     }
 
     fn call(&self, mut request: Request) -> ResponseFuture {
-        let (ending, keep) = (self.ending.clone(), self.keep);
-        let (blocked, began) = (Arc::clone(&self.blocked), Arc::clone(&self.began));
-        let (news, large) = (Arc::clone(&self.news), self.large.clone());
+        let ending = self.ending.clone();
+        let keep = self.keep;
+        let blocked = Arc::clone(&self.blocked);
+        let began = Arc::clone(&self.began);
+        let news = Arc::clone(&self.news);
+        let large = self.large.clone();
         let polls = Arc::clone(&self.polls);
         Box::pin(async move {
             if request.head.uri.path() == "/news" {
@@ -160,8 +163,11 @@ fn start(limits: Limits, keep: usize) -> Running {
 
 fn start_with(limits: Limits, keep: usize, tls: Option<crate::tls::Tls>) -> Running {
     let listener = crate::listen(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
-    let (blocked, began, news) = (Arc::default(), Arc::default(), Arc::<Notify>::default());
-    let (ending, polls) = (CancellationToken::new(), Arc::default());
+    let blocked = Arc::default();
+    let began = Arc::default();
+    let news = Arc::<Notify>::default();
+    let ending = CancellationToken::new();
+    let polls = Arc::default();
     let echo = Echo {
         ending: ending.clone(),
         news: Arc::clone(&news),

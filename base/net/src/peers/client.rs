@@ -346,11 +346,12 @@ impl Task {
     }
 
     async fn dial(&mut self, first: &mut Option<Command>) -> Result<(Link, Proven), Rejection> {
-        let (shared, target) = (Arc::clone(&self.shared), self.target.clone());
+        let shared = Arc::clone(&self.shared);
+        let target = self.target.clone();
         let opening = dial::open(self.address);
         let stream = self.during(opening, first, (CONNECT_WAIT, dial::NO_ANSWER)).await?;
-        let (began, handshake) =
-            (Instant::now(), dial::handshake(stream, &shared.secrets, &target));
+        let began = Instant::now();
+        let handshake = dial::handshake(stream, &shared.secrets, &target);
         let connected = self.during(handshake, first, (HANDSHAKE_WAIT, dial::NO_HANDSHAKE)).await?;
         shared.connect_ms.store(began.elapsed().as_millis() as u64, Ordering::Relaxed);
         Ok(connected)
@@ -387,7 +388,8 @@ impl Task {
         first.into_iter().for_each(|first| begin(link, first, requests));
         // Over a slow link, the first sign of life would be late otherwise.
         link.outgoing.push(Frame::Ping);
-        let (mut used, secrets) = (Instant::now(), &self.shared.secrets);
+        let mut used = Instant::now();
+        let secrets = &self.shared.secrets;
         let idle_limit = if link.may_rest { AGENT_IDLE_LIMIT } else { IDLE_LIMIT };
         let is_outdated = || (secrets.primary(), secrets.tls.outgoing()) != proven;
         loop {

@@ -46,7 +46,8 @@ pub(super) async fn handshake(
     secrets: &Secrets,
     target: &Target,
 ) -> Result<(Link, Proven), Rejection> {
-    let (own, distant) = ((secrets.identity)(), secrets.distant.as_ref());
+    let own = (secrets.identity)();
+    let distant = secrets.distant.as_ref();
     let expected = match (distant, target.log) {
         (Some(distant), _) => Expected::Distant(&distant.server_name),
         (None, Some(_)) => Expected::ServerOfLog,

@@ -205,8 +205,10 @@ impl Incoming {
     /// The next frame; `None` if more bytes are needed. `budget` is the most bytes of incomplete messages.
     pub fn next(&mut self, budget: usize) -> Result<Option<Frame>, Violation> {
         while let Some(mut header) = self.bytes.get(..HEADER_BYTES) {
-            let (kind_of_frame, kind) = (header.get_u8(), header.get_u8());
-            let (request, total) = (header.get_u64(), header.get_u32() as usize);
+            let kind_of_frame = header.get_u8();
+            let kind = header.get_u8();
+            let request = header.get_u64();
+            let total = header.get_u32() as usize;
             let length = header.get_u32() as usize;
             let is_message = kind_of_frame == MESSAGE;
             if length > PIECE_BYTES || (!is_message && length > 0) || total > MAX_MESSAGE_BYTES {
@@ -316,7 +318,8 @@ mod tests {
 
     /// Reads bytes that arrive in parts of this length.
     fn decode(bytes: &[u8], part: usize) -> Result<Vec<Frame>, Violation> {
-        let (mut incoming, mut frames) = (Incoming::default(), Vec::new());
+        let mut incoming = Incoming::default();
+        let mut frames = Vec::new();
         for part in bytes.chunks(part) {
             incoming.bytes.extend_from_slice(part);
             while let Some(frame) = incoming.next(MAX_MESSAGE_BYTES)? {

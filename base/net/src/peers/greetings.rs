@@ -68,7 +68,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_crowd_is_greeted_only_while_greetings_succeed() {
         let files = Connections::new(0, 1000);
-        let (greetings, client) = (Greetings::new(files.clone()), IpAddr::from([10, 0, 0, 1]));
+        let greetings = Greetings::new(files.clone());
+        let client = IpAddr::from([10, 0, 0, 1]);
         let all = || std::iter::from_fn(|| greetings.begin(client)).collect::<Vec<_>>();
         let mut first = all();
         assert_eq!(first.len(), PER_CLIENT);

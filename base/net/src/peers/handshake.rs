@@ -209,7 +209,8 @@ mod tests {
 
     async fn greet(client: &[&str], server: &[&str]) -> [String; 2] {
         let secrets = |keys: &[&str]| Secrets::new(keys.iter().map(|key| key.as_bytes().to_vec()));
-        let (client, server) = (secrets(client), secrets(server));
+        let client = secrets(client);
+        let server = secrets(server);
         let (mut near, mut far) = duplex(1024);
         let text = |result: Result<Greeted, Rejection>| {
             result.map_or_else(|error| error.to_string(), |_| "ok".into())

@@ -100,8 +100,11 @@ pub(super) async fn as_server<S: AsyncRead + AsyncWrite + Unpin>(
 }
 
 fn decode_request(input: &mut &[u8]) -> Option<(Identity, String, Target)> {
-    let (client, datacenter) = (Identity::decode(input)?, text(input)?);
-    let (cluster, node, log) = (id(input)?, id(input)?, id(input)?);
+    let client = Identity::decode(input)?;
+    let datacenter = text(input)?;
+    let cluster = id(input)?;
+    let node = id(input)?;
+    let log = id(input)?;
     Some((client, datacenter, Target { address: String::new(), cluster, node, log }))
 }
 
@@ -115,7 +118,9 @@ impl Identity {
     }
 
     fn decode(input: &mut &[u8]) -> Option<Identity> {
-        let (cluster, node, log) = (id(input)?, id(input)??, id(input)?);
+        let cluster = id(input)?;
+        let node = id(input)??;
+        let log = id(input)?;
         Some(Identity { cluster, node, log, datacenter: text(input)?, address: text(input)? })
     }
 }

@@ -64,7 +64,8 @@ pub fn serve(
     listener.set_nonblocking(true)?;
     let listener = TcpListener::from_std(listener)?;
     let address = listener.local_addr()?;
-    let (ending, tasks) = (CancellationToken::new(), TaskTracker::new());
+    let ending = CancellationToken::new();
+    let tasks = TaskTracker::new();
     let shared = Arc::new(Shared {
         secrets,
         answer,
@@ -235,7 +236,8 @@ impl Handlers {
         if self.running.contains_key(&request) {
             return invalid("a repeated number of a request");
         }
-        let (answer, peer) = (Arc::clone(answer), Arc::clone(peer));
+        let answer = Arc::clone(answer);
+        let peer = Arc::clone(peer);
         let task =
             self.tasks.spawn(async move { (request, answer.answer(peer, kind, body).await) });
         self.running.insert(request, (task, cost));

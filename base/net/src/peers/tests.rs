@@ -88,7 +88,8 @@ async fn many_requests_of_all_sizes_share_a_connection() {
     let peers = Peers::new(secrets("key"));
     let mut calls = tokio::task::JoinSet::new();
     for number in 0..2000_usize {
-        let (peers, to) = (peers.clone(), server.address());
+        let peers = peers.clone();
+        let to = server.address();
         let length = if number % 100 == 0 { number << 9 } else { number };
         calls.spawn(async move { check(&peers, to, vec![number as u8; length]).await });
     }
@@ -104,7 +105,8 @@ async fn many_requests_of_all_sizes_share_a_connection() {
 #[tokio::test]
 async fn a_dropped_call_ends_the_work_for_it() {
     let (server, mut waiting) = start(any(), Secrets::default());
-    let (peers, to) = (Peers::new(Secrets::default()), server.address().to_string());
+    let peers = Peers::new(Secrets::default());
+    let to = server.address().to_string();
     let calls: Vec<_> =
         (0..3).map(|_| tokio::spawn(peers.call(at(&to), WAIT, Bytes::new()))).collect();
     reaches(&mut waiting, 3).await;
@@ -124,9 +126,11 @@ async fn a_connection_ends_when_its_key_is_removed_and_the_next_has_the_new_one(
         let (keys, now) = watch::channel(vec![first.as_bytes().to_vec()]);
         (keys, Secrets::changing(move || now.borrow().clone()))
     };
-    let ((accepted, of_server), (used, of_client)) = (changing("old"), changing("old"));
+    let (accepted, of_server) = changing("old");
+    let (used, of_client) = changing("old");
     let (server, mut waiting) = start(any(), of_server);
-    let (peers, to) = (Peers::new(of_client), server.address().to_string());
+    let peers = Peers::new(of_client);
+    let to = server.address().to_string();
     let call = tokio::spawn(peers.call(at(&to), WAIT, Bytes::new()));
     reaches(&mut waiting, 1).await;
     accepted.send_replace(vec![b"new".to_vec()]);
@@ -141,7 +145,8 @@ async fn a_connection_ends_when_its_key_is_removed_and_the_next_has_the_new_one(
 #[tokio::test]
 async fn a_restarted_server_is_reached_at_once() {
     let (server, _) = start(any(), Secrets::default());
-    let (address, peers) = (server.address(), Peers::new(Secrets::default()));
+    let address = server.address();
+    let peers = Peers::new(Secrets::default());
     check(&peers, address, vec![1, 2]).await;
     server.shutdown().await;
     let error = loop {
@@ -160,7 +165,8 @@ async fn a_restarted_server_is_reached_at_once() {
 #[tokio::test]
 async fn a_server_that_falls_silent_is_given_up() {
     let listener = TcpListener::bind(any()).await.unwrap();
-    let (peers, to) = (Peers::new(Secrets::default()), listener.local_addr().unwrap().to_string());
+    let peers = Peers::new(Secrets::default());
+    let to = listener.local_addr().unwrap().to_string();
     let call = tokio::spawn(peers.call(at(&to), ECHO, Bytes::from_static(b"request")));
     let (mut stream, _) = listener.accept().await.unwrap();
     handshake::as_server(&mut stream, &Secrets::default()).await.unwrap();
@@ -212,7 +218,8 @@ async fn is_closed_after(to: SocketAddr, bytes: &[u8]) -> bool {
 async fn invalid_and_silent_clients_do_not_disturb_servers() {
     let (server, _) = start(any(), Secrets::default());
     let of_server = || Identity { log: Some(1), ..Identity::default() };
-    let (to, peers) = (server.address(), Peers::new(Secrets::default().with_identity(of_server)));
+    let to = server.address();
+    let peers = Peers::new(Secrets::default().with_identity(of_server));
     check(&peers, to, vec![1]).await;
     let mut greeting = b"rutter\x01\x00".to_vec();
     greeting.resize(40, 7);
@@ -251,7 +258,8 @@ async fn an_invalid_address_is_an_error() {
 #[tokio::test]
 async fn a_handshake_that_outlasts_its_first_request_serves_the_next() {
     let (server, _) = start(any(), secrets("key"));
-    let (slow, peers) = (TcpListener::bind(any()).await.unwrap(), Peers::new(secrets("key")));
+    let slow = TcpListener::bind(any()).await.unwrap();
+    let peers = Peers::new(secrets("key"));
     let to = slow.local_addr().unwrap();
     let error = peers.call(at(to), ECHO, Bytes::new()).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::NotConnected);
@@ -289,7 +297,8 @@ async fn accept(listener: &TcpListener) -> TcpStream {
 /// one. Returns after how long the server is given up, and how many bytes it has read.
 async fn rest(has_urgent: bool) -> (Duration, usize) {
     let listener = TcpListener::bind(any()).await.unwrap();
-    let (peers, to) = (Peers::new(Secrets::default()), at(listener.local_addr().unwrap()));
+    let peers = Peers::new(Secrets::default());
+    let to = at(listener.local_addr().unwrap());
     let call = tokio::spawn(peers.call_patiently(to.clone(), WAIT, Bytes::new()));
     let mut stream = accept(&listener).await;
     // The request and the first ping. The response to a further request shows that the client has read the pong.
@@ -321,7 +330,8 @@ async fn a_connection_with_only_patient_requests_rests_and_then_gives_up_a_silen
 #[tokio::test]
 async fn an_agent_sends_nothing_more_to_a_server_that_it_has_left() {
     let listener = TcpListener::bind(any()).await.unwrap();
-    let (peers, to) = (Peers::new(Secrets::default()), at(listener.local_addr().unwrap()));
+    let peers = Peers::new(Secrets::default());
+    let to = at(listener.local_addr().unwrap());
     let echo = tokio::spawn(peers.call(to, ECHO, Bytes::new()));
     let mut stream = accept(&listener).await;
     let mut frames = [0; 36];

@@ -138,7 +138,8 @@ BuCy+arGzexxcIvEOlCVnDYyKy5prewJe6w=
             let verified = verifier.verify_server_cert(&read(SELF_SIGNED), &[], &name, &[], now);
             verified.map(drop)
         };
-        let (in_2033, in_2001) = (2_000_000_000, 1_000_000_000);
+        let in_2033 = 2_000_000_000;
+        let in_2001 = 1_000_000_000;
         assert_eq!(verify(SELF_SIGNED, "localhost", in_2033), Ok(()));
         let unknown = Err(CertificateError::UnknownIssuer.into());
         assert_eq!(verify(AUTHORITY, "localhost", in_2033), unknown);

@@ -7,13 +7,17 @@ use doubles::rig::{Rig, put_node};
 use model::{CheckDefinition, CheckId};
 
 fn instance(node: &str, id: &str, address: &str, port: i64) -> Command {
-    let (node, id, address) = (node.into(), id.into(), address.into());
+    let node = node.into();
+    let id = id.into();
+    let address = address.into();
     let row = Instance { node, id, service: "web".into(), address, port, ..Instance::default() };
     Command::PutInstance(Box::new(row))
 }
 
 fn check_of(id: &str, status: &str, output: &str) -> Check {
-    let (id, status, output) = (CheckId::from(id), Status::parse(status), output.into());
+    let id = CheckId::from(id);
+    let status = Status::parse(status);
+    let output = output.into();
     Check { node: "n1".into(), id, status, output, ..Check::default() }
 }
 

@@ -34,7 +34,8 @@ impl World {
     fn with(lines: &[Line]) -> World {
         let owner = Owner::source("file", "main");
         let guard = guard(&owner);
-        let (view, ended) = (View::default(), BTreeSet::new());
+        let view = View::default();
+        let ended = BTreeSet::new();
         let mut world = World { view, guard, owner, ended, reads: 0, seconds: 0 };
         assert_eq!(world.reads(0, lines), (lines.len(), 0));
         world
@@ -51,7 +52,8 @@ impl World {
     fn compare(&mut self, lines: &[Line], is_withdrawal: bool) -> (Difference, usize) {
         let node = |(node, id, service): &Line| {
             let name = NodeName::from(node.as_str());
-            let (id, service) = (id.as_str().into(), (*service).into());
+            let id = id.as_str().into();
+            let service = (*service).into();
             let instance = Instance { node: name.clone(), id, service, ..Instance::default() };
             DesiredNode {
                 address: node.as_str().into(),
@@ -190,7 +192,8 @@ fn instances_that_are_known_to_have_ended_are_never_held_nor_counted() {
 fn a_new_guard_continues_existing_holds() {
     let mut world = World::with(&web(0..30));
     assert_eq!(world.reads(60, &web(0..15)), (30, 15));
-    (world.guard, world.reads) = (guard(&world.owner), 0);
+    world.guard = guard(&world.owner);
+    world.reads = 0;
     assert_eq!(world.reads(1, &web(0..14)), (29, 15), "existing holds are not counted as losses");
     assert_eq!(world.reads(31, &web(0..14)), (29, 15));
     assert_eq!(world.reads(1, &web(0..14)), (14, 0));
@@ -199,7 +202,8 @@ fn a_new_guard_continues_existing_holds() {
 #[test]
 fn a_hold_that_was_not_written_is_proposed_again() {
     let mut world = World::with(&web(0..20));
-    (world.seconds, world.reads) = (60, 2);
+    world.seconds = 60;
+    world.reads = 2;
     assert_eq!(world.compare(&[], false).1, 20);
     assert_eq!(world.passes(120, &[]), (20, 20));
 }

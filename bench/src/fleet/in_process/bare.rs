@@ -26,8 +26,9 @@ impl Agents {
     pub fn start(servers: &Servers, count: u64) -> Result<Agents> {
         let (_, files) = getrlimit(Resource::RLIMIT_NOFILE)?;
         setrlimit(Resource::RLIMIT_NOFILE, files, files)?;
-        let (runtime, versions, servers) =
-            (Runtime::new()?, Versions::new(count), servers.addresses()?);
+        let runtime = Runtime::new()?;
+        let versions = Versions::new(count);
+        let servers = servers.addresses()?;
         let members = BareMembers::new(&servers, count.try_into()?);
         for agent in 0..count {
             let node = Node {
@@ -59,7 +60,9 @@ impl Agents {
 }
 
 async fn follow(options: BareOptions, agent: u64, versions: Versions) {
-    let (client, web, first) = (BareClient::start(options), service("web"), "host-0".into());
+    let client = BareClient::start(options);
+    let web = service("web");
+    let first = "host-0".into();
     let reader = &client.access.reader;
     let subscription = reader.subscribe(&[Watch::Service(web.clone())]);
     loop {

@@ -22,7 +22,8 @@ pub fn name(input: &ReadInput, subject: &Subject) -> Held<Option<String>> {
     Ok(match subject {
         Subject::Service(key, Some(node)) => {
             let [services, nodes] = registry(input)?;
-            let (service, node) = (key.service.as_str(), node.as_str());
+            let service = key.service.as_str();
+            let node = node.as_str();
             let found = corrected(service, &services).zip(corrected(node, &nodes));
             let found = found.filter(|found| *found != (service, node));
             found.map(|(service, node)| format!("{service}@{node}"))
@@ -64,7 +65,8 @@ fn corrected<'n>(typed: &'n str, names: &'n Names) -> Option<&'n str> {
 
 /// The folded names of services, and those of nodes.
 fn registry(input: &ReadInput) -> Held<[Names; 2]> {
-    let (view, tenant) = (input.view, input.tenant());
+    let view = input.view;
+    let tenant = input.tenant();
     let mut services: Names =
         view.service_keys(tenant)?.map(|it| it.service.as_str().into()).collect();
     let mut nodes: Names =
@@ -80,7 +82,8 @@ fn registry(input: &ReadInput) -> Held<[Names; 2]> {
         };
     }
     let blocked = |data| input.call.context.settings.blocked(data);
-    let (of_services, of_nodes) = (blocked(Data::Services), blocked(Data::Nodes));
+    let of_services = blocked(Data::Services);
+    let of_nodes = blocked(Data::Nodes);
     services.retain(|name| input.auth.service_read(name) && !of_services.has(name));
     nodes.retain(|name| input.auth.node_read(name) && !of_nodes.has(name));
     Ok([services, nodes])
@@ -88,7 +91,8 @@ fn registry(input: &ReadInput) -> Held<[Names; 2]> {
 
 /// The keys and folders that are as deep as `typed`.
 fn keys(input: &ReadInput, typed: &str) -> Held<Names> {
-    let (view, path) = (input.view, typed.trim_end_matches('/'));
+    let view = input.view;
+    let path = typed.trim_end_matches('/');
     let below = |prefix: &str| KvRowKey::new(input.tenant(), prefix.as_bytes());
     let mut scopes = vec![below(folder_of(path)), below("")];
     scopes.dedup();
@@ -96,7 +100,8 @@ fn keys(input: &ReadInput, typed: &str) -> Held<Names> {
     scopes.retain(|it| {
         !it.key.as_bytes().is_empty() || view.require(Interest::Kv(it.clone())).is_ok()
     });
-    let (depth, mut names) = (path.matches('/').count(), Names::new());
+    let depth = path.matches('/').count();
+    let mut names = Names::new();
     let blocked = input.call.context.settings.blocked(Data::Keys);
     for scope in scopes {
         let changes = view.changes_of(&Subject::Prefix(scope.clone()), Index(0))?;

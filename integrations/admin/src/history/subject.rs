@@ -11,7 +11,8 @@ use rutter_http::read::ReadInput;
 /// The subject in the parameters `service`, `node`, `key`, `prefix` or `sessions`, or else in the path; without any it
 /// is everything.
 pub fn of(input: &ReadInput) -> Result<Subject, Stop> {
-    let (query, tenant) = (&input.call.query, input.tenant());
+    let query = &input.call.query;
+    let tenant = input.tenant();
     let key = |key: &str| KvRowKey::new(tenant, key.as_bytes());
     let of_registry = match (query.given("service"), query.given("node")) {
         (Some(name), on) => Some(service(input, name, on)),
@@ -72,7 +73,8 @@ fn named(input: &ReadInput, name: &str) -> Result<Subject, Stop> {
 
 /// Whether a subject has changes or rows that the token may read.
 pub fn is_known(input: &ReadInput, subject: &Subject) -> Result<bool, Stop> {
-    let (view, is_readable) = (input.view, |version: &_| may_read(input, subject, version));
+    let view = input.view;
+    let is_readable = |version: &_| may_read(input, subject, version);
     Ok(view.changes_of(subject, Index(0))?.any(|change| is_readable(change.latest()))
         || view.rows_in(subject)?.iter().any(|(_, version)| is_readable(version)))
 }

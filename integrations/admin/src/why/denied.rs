@@ -28,7 +28,8 @@ pub fn of(input: &ReadInput, key: &ServiceKey) -> Held<Vec<DeniedShape>> {
     let Some(caller) = input.call.caller.as_deref().filter(|_| input.auth.is_enforced()) else {
         return Ok(Vec::new());
     };
-    let (may_inspect, offers) = (caller.may_inspect(input.view), input.view.service(key)?);
+    let may_inspect = caller.may_inspect(input.view);
+    let offers = input.view.service(key)?;
     let nodes = offers.iter().map(|offer| offer.node.name.as_str());
     let nodes = nodes.filter(|node| may_inspect || input.auth.node_read(node));
     let needed: BTreeSet<_> = nodes

@@ -26,8 +26,8 @@ pub fn of(
     let Some(sinks) = call.context.sinks.as_ref().filter(|_| !input.view.is_past()) else {
         return found;
     };
-    let (site, may_read) =
-        (call.site.as_ref().map(|site| site.name.as_str()), call.must_read_agent().is_ok());
+    let site = call.site.as_ref().map(|site| site.name.as_str());
+    let may_read = call.must_read_agent().is_ok();
     for report in sinks.reports() {
         for (key, edge) in
             sinks.find(report.kind, &report.name).iter().flat_map(|it| it.explain(instances, site))

@@ -93,9 +93,11 @@ pub fn render_instances(
         catalog::NodeKey::new(input.tenant(), &it.offer.node.name).instance(&it.offer.instance.id)
     };
     let mut edges = super::edges::of(input, &chosen.iter().map(key).collect());
-    let (mut rendered, mut bytes) = (Vec::new(), 0);
+    let mut rendered = Vec::new();
+    let mut bytes = 0;
     for instance in chosen {
-        let (key, mut shape) = (key(&instance), instance.shape(input));
+        let key = key(&instance);
+        let mut shape = instance.shape(input);
         shape.edges = edges.remove(&key).unwrap_or_default();
         let shape = to_raw_value(&shape).expect("shapes have text keys");
         bytes += shape.get().len();

@@ -14,7 +14,8 @@ pub fn text(remedy: &Remedy) -> String {
         Remedy::SameTask(id) => format!("see instance {id}, which is used for this task"),
         Remedy::Register(_) => "no agent runs it: register it again with Status passing".to_owned(),
         Remedy::Deregister(check) => {
-            let (id, node) = (check.id.as_str(), check.node.as_str());
+            let id = check.id.as_str();
+            let node = check.node.as_str();
             format!("no agent has it: deregister check {id:?} of node {node:?} from the catalog")
         }
         Remedy::Resume(check) => resume(check),
@@ -70,7 +71,8 @@ fn subject(check: &Check) -> String {
 
 /// The command that ends maintenance mode.
 fn resume(check: &Row<Check>) -> String {
-    let (id, node) = (check.instance.as_str(), &check.node);
+    let id = check.instance.as_str();
+    let node = &check.node;
     if id.is_empty() {
         return format!("`rutter maint -disable` on node {node}");
     }

@@ -38,7 +38,9 @@ pub enum Subject {
 pub fn of(input: &ReadInput, options: &Options) -> Result<Subject, Stop> {
     if input.call.query.given("service").is_some() {
         let Options { name, tag, node, .. } = options;
-        let (service, tag, node) = (name.clone(), tag.clone(), node.clone());
+        let service = name.clone();
+        let tag = tag.clone();
+        let node = node.clone();
         return Ok(Subject::Service(ServiceQuery { service, tag, node, name: None }));
     }
     let qtype = options.qtype("SRV").1;
@@ -88,7 +90,8 @@ fn hold_rows_of(input: &ReadInput, name: &str) -> Held<()> {
 /// Resolves a name that is not a DNS name.
 fn plain(input: &ReadInput, options: &Options) -> Result<Subject, Stop> {
     let service = |name: &str, node: Option<String>| {
-        let (service, tag) = (name.to_owned(), options.tag.clone());
+        let service = name.to_owned();
+        let tag = options.tag.clone();
         Subject::Service(ServiceQuery { service, tag, node, name: None })
     };
     let node = |name: &str| Subject::Node { node: name.to_owned(), name: None };
@@ -131,7 +134,8 @@ fn of_dns(
                 let text = format!("Invalid tag: the name contains the tag {own} already");
                 return Err(Problem::Bad(text));
             }
-            let (service, folded) = (service.clone(), tag.to_lowercase());
+            let service = service.clone();
+            let folded = tag.to_lowercase();
             let wanted = Meaning::Service { service, tag: folded, datacenter };
             (tag.to_owned(), tagged(names, options, tag, &wanted)?)
         }

@@ -191,7 +191,8 @@ impl ProtocolShape {
     /// The HTTP response; without a query if the name cannot be used in a path.
     pub fn http(asked: Option<String>, served: usize, instances: usize) -> ProtocolShape {
         let reason = if asked.is_none() { "this name cannot be used in a URL path" } else { "" };
-        let (asked, reason) = (asked.unwrap_or_default(), reason.to_owned());
+        let asked = asked.unwrap_or_default();
+        let reason = reason.to_owned();
         ProtocolShape { protocol: "http", asked, served, instances, reason, ..Default::default() }
     }
 
@@ -309,7 +310,8 @@ struct HoldShape {
 
 impl HoldShape {
     fn of(hold: &Hold) -> HoldShape {
-        let (since, until) = (time_text(hold.since), time_text(hold.until));
+        let since = time_text(hold.since);
+        let until = time_text(hold.until);
         let text = format!(
             "{} no longer lists it and many other instances; it is kept until {until}, or until two more \
              reads confirm the loss",
@@ -409,7 +411,8 @@ pub struct CauseShape {
 impl CauseShape {
     /// A reason that requests cannot remove.
     pub fn plain(name: &'static str, text: impl Into<String>, remedy: impl Into<String>) -> Self {
-        let (text, remedy) = (text.into(), remedy.into());
+        let text = text.into();
+        let remedy = remedy.into();
         CauseShape { name, text, remedy, requests: Vec::new(), output: None }
     }
 

@@ -37,7 +37,8 @@ fn catalog(random: &mut Random, service: &str) -> Vec<Command> {
     let statuses = ["passing", "passing", "passing", "warning", "critical"];
     let mut commands = Vec::new();
     for number in 0..2 {
-        let (name, address) = (format!("{service}-n{number}"), format!("10.0.0.{number}"));
+        let name = format!("{service}-n{number}");
+        let address = format!("10.0.0.{number}");
         let node = Node { name: name.as_str().into(), address: address.into(), ..Node::default() };
         commands.push(Command::PutNode(node));
         match random.below(6) {
@@ -50,7 +51,8 @@ fn catalog(random: &mut Random, service: &str) -> Vec<Command> {
         }
     }
     for number in 0..1 + random.below(5) {
-        let (node, id) = (format!("{service}-n{}", random.below(2)), format!("w{number}"));
+        let node = format!("{service}-n{}", random.below(2));
+        let id = format!("w{number}");
         let tags = [&[][..], &["v1"], &["V1", "blue"], &["v2"]][random.below(4) as usize];
         commands.push(Command::PutInstance(Box::new(Instance {
             node: node.as_str().into(),
@@ -99,7 +101,8 @@ async fn compare(
         .collect();
     let explanation = face.get(&format!("/v1/rutter/why/{service}?as=http&{query}")).await;
     let explanation = explanation.json();
-    let (mut served, mut out) = (BTreeSet::new(), BTreeMap::new());
+    let mut served = BTreeSet::new();
+    let mut out = BTreeMap::new();
     for instance in explanation["Instances"].as_array().expect("a list") {
         let verdict = &instance["Verdicts"][0];
         assert_eq!(verdict["Door"], "http");
@@ -467,7 +470,8 @@ impl Names for FixedNames {
             cause.iter().for_each(|cause| causes.push(cause.clone()));
             ("n7".into(), (*id).into(), causes)
         });
-        let (reason, instances) = (None, instances.collect());
+        let reason = None;
+        let instances = instances.collect();
         Some(NameAnswer {
             code: "NXDOMAIN",
             records: 0,
@@ -569,8 +573,8 @@ async fn invalid_parameters_are_rejected() {
 #[tokio::test]
 async fn held_instances_have_their_source_and_time_limit() {
     let face = start();
-    let (owner, hold) =
-        (Owner::source("file", "main"), Command::HoldInstance("n7".into(), "lost".into()));
+    let owner = Owner::source("file", "main");
+    let hold = Command::HoldInstance("n7".into(), "lost".into());
     let proposal = Proposal {
         credential: rutter_core::Credential::OWN,
         author: Author::default(),
@@ -586,9 +590,11 @@ async fn held_instances_have_their_source_and_time_limit() {
     let [lost, listed] = [&web["Instances"][0], &web["Instances"][1]];
     assert_eq!((&lost["ID"], &listed["Held"]), (&"lost".into(), &Value::Null), "{web}");
     assert_eq!(lost["Verdicts"][0]["Served"], true);
-    let (text, held) = (lost["Held"]["Text"].as_str().expect("text"), &lost["Held"]);
+    let text = lost["Held"]["Text"].as_str().expect("text");
+    let held = &lost["Held"];
     let time = |name: &str| held[name].as_str().expect("a time").parse::<jiff::Timestamp>();
-    let (since, until) = (time("Since").expect("a time"), time("Until").expect("a time"));
+    let since = time("Since").expect("a time");
+    let until = time("Until").expect("a time");
     assert_eq!(until.as_second() - since.as_second(), 600);
     assert!(text.starts_with("source/file/main no longer lists it"), "{text}");
 }

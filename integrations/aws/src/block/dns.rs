@@ -87,7 +87,8 @@ pub fn wanted(config: &Setup, before: Option<CloudMapDns>) -> Option<CloudMapDns
         Vec::from_iter(listeners.iter().map(or_advertised).collect::<BTreeSet<_>>())
     };
     let api = block.and_then(|block| block.addresses.as_ref()).unwrap_or(&config.http);
-    (names.listeners, names.api_addresses) = (reachable(&config.dns_addresses), reachable(api));
+    names.listeners = reachable(&config.dns_addresses);
+    names.api_addresses = reachable(api);
     let literals = names.api_addresses.iter().filter(|ip| ip.is_ipv4()).map(IpAddr::to_string);
     names
         .api_hosts
@@ -146,7 +147,8 @@ mod tests {
             ns_names = ["A.dns.test."]
             soa_rname = "ops@dns.test"
             api_hosts = ["api.test"]"#;
-        let (names, mailbox) = (vec!["a.dns.test".to_owned()], Some("ops.dns.test".to_owned()));
+        let names = vec!["a.dns.test".to_owned()];
+        let mailbox = Some("ops.dns.test".to_owned());
         let expected = CloudMapDns {
             multivalue_max: 0,
             vpcs: [("vpc-1".to_owned(), vec!["10.0.0.0/8".parse().unwrap()])].into(),
@@ -160,8 +162,8 @@ mod tests {
 
     #[test]
     fn a_wrong_value_is_reported_with_its_key() {
-        let (long, many) =
-            (format!("api_hosts = [{:?}]", "a".repeat(60)), format!("ns_names = {:?}", ["a"; 9]));
+        let long = format!("api_hosts = [{:?}]", "a".repeat(60));
+        let many = format!("ns_names = {:?}", ["a"; 9]);
         for (text, expected) in [
             (r#"vpcs = { v = ["10.0.0.1"] }"#, r#"vpcs: v: "10.0.0.1" is not a range"#),
             (r#"vpc_default = "some""#, r#"vpc_default: "some" must be"#),
@@ -186,7 +188,8 @@ mod tests {
         assert!(wanted(&config, None).is_some());
         config.dev = false;
         for factory in integration::each(|it| it.sources) {
-            let (name, settings) = ("main".to_owned(), Settings::default());
+            let name = "main".to_owned();
+            let settings = Settings::default();
             config.sources = vec![sources::Configured { factory, name, settings }];
             assert_eq!(wanted(&config, None).is_some(), factory.kind == "ecs", "{}", factory.kind);
         }

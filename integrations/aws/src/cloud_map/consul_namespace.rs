@@ -51,7 +51,8 @@ pub fn services<'s>(
 
 /// A service, if the settings show it. One that they name exists also while it has no instances.
 pub fn service(scope: &Scope<'_>, namespace: &Namespace, name: &str) -> Option<ServiceRow> {
-    let (name, named) = (Folded::new(name), &scope.settings.consul_services);
+    let name = Folded::new(name);
+    let named = &scope.settings.consul_services;
     let service = Service {
         id: service_id(namespace, name.as_str()),
         namespace: ID.into(),
@@ -85,7 +86,9 @@ fn offers<'s>(
     scope: &'s Scope<'_>,
     service: &Service,
 ) -> impl Iterator<Item = Offer<'s>> + use<'s> {
-    let (view, tenant, rights) = (scope.view, scope.tenant, scope.rights);
+    let view = scope.view;
+    let tenant = scope.tenant;
+    let rights = scope.rights;
     let all = view.service(&key(scope, service)).unwrap_or_default().into_iter();
     all.filter(move |Offer { instance, .. }| {
         rights.node_read(instance.node.as_str())

@@ -53,7 +53,8 @@ struct Encoded {
 pub fn instances(scope: &Scope<'_>) -> Result<Step, Error> {
     let rate = scope.settings.discover_rate;
     admit(scope.api.discover_rate.take(rate, rate.saturating_mul(2), Instant::now()))?;
-    let (input, (namespace, service)) = (scope.input, find(scope)?);
+    let input = scope.input;
+    let (namespace, service) = find(scope)?;
     let prepared = prepared(scope, &namespace, &service);
     let required: Vec<_> = input.entries("QueryParameters").collect();
     let mut selected: Vec<&Encoded> =

@@ -35,16 +35,16 @@ pub fn deregister(scope: &Scope<'_>) -> Result<Step, Error> {
 
 pub fn set_health(scope: &Scope<'_>) -> Result<Step, Error> {
     let (namespace, service) = scope.service(scope.input.text("ServiceId"))?;
-    let (id, is_healthy) =
-        (scope.input.text("InstanceId"), scope.input.text("Status") == "HEALTHY");
+    let id = scope.input.text("InstanceId");
+    let is_healthy = scope.input.text("Status") == "HEALTHY";
     let change = Change::SetHealth { service: service.id.clone(), instance: id.into(), is_healthy };
     scope.write(&namespace, id, change, Response::Empty)
 }
 
 pub fn get(scope: &Scope<'_>) -> Result<Step, Error> {
     let (_, service) = scope.service(scope.input.text("ServiceId"))?;
-    let (instance, account) =
-        (scope.instance(&service, scope.input.text("InstanceId"))?, &scope.settings.account);
+    let instance = scope.instance(&service, scope.input.text("InstanceId"))?;
+    let account = &scope.settings.account;
     Ok(Step::Respond(json!({ "ResourceOwner": account, "Instance": {
         "Id": instance.id,
         "CreatorRequestId": unless_empty(&instance.request),

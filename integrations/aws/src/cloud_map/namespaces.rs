@@ -26,10 +26,12 @@ pub fn create_public(scope: &Scope<'_>) -> Result<Step, Error> {
 }
 
 fn create(scope: &Scope<'_>, kind: NamespaceKind) -> Result<Step, Error> {
-    let (input, region) = (scope.input, scope.own_region());
+    let input = scope.input;
+    let region = scope.own_region();
     let name = input.text("Name");
     let mut namespace = Namespace::new(kind, name, region, random());
-    (namespace.description, namespace.tags) = (input.description(), input.tags());
+    namespace.description = input.description();
+    namespace.tags = input.tags();
     let is_of_consul = name.eq_ignore_ascii_case(&scope.settings.consul_namespace);
     Error::invalid_if(
         is_of_consul,
@@ -88,9 +90,11 @@ pub fn update_public(scope: &Scope<'_>) -> Result<Step, Error> {
 
 fn update(scope: &Scope<'_>, kind: NamespaceKind) -> Result<Step, Error> {
     let namespace = scope.namespace(scope.input.text("Id"))?;
-    let (id, new) = (namespace.id.clone(), scope.input.part("Namespace"));
+    let id = namespace.id.clone();
+    let new = scope.input.part("Namespace");
     if namespace.kind != kind {
-        let (is, expected) = (type_name(namespace.kind), type_name(kind));
+        let is = type_name(namespace.kind);
+        let expected = type_name(kind);
         return Err(Error::invalid(format!("Namespace {id} has the type {is}, not {expected}")));
     }
     let soa_ttl = soa_ttl(new).filter(|_| kind != NamespaceKind::Http);

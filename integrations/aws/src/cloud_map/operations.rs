@@ -72,7 +72,9 @@ pub fn list(scope: &Scope<'_>) -> Result<Step, Error> {
     let older = all.filter(|row| {
         after.as_ref().is_none_or(|(index, id)| (row.created, &row.id) < (*index, id))
     });
-    let (mut listed, mut last, mut next) = (Vec::new(), None, None);
+    let mut listed = Vec::new();
+    let mut last = None;
+    let mut next = None;
     for (examined, row) in older.enumerate() {
         let is_listed = is_listed(row);
         if examined == EXAMINED_MAX || is_listed && listed.len() == size {

@@ -72,7 +72,8 @@ impl<'i> Filter<'i> {
         conditions: fn(&str) -> &[&str],
     ) -> Result<Vec<Filter<'i>>, Error> {
         let read = |filter: Input<'i>| {
-            let (name, values) = (filter.text("Name"), filter.texts("Values").collect::<Vec<_>>());
+            let name = filter.text("Name");
+            let values = filter.texts("Values").collect::<Vec<_>>();
             let condition = filter.optional("Condition").unwrap_or("EQ");
             if !conditions(name).contains(&condition) {
                 let known = conditions(name).join(" or ");

@@ -30,7 +30,8 @@ mod tests {
 
     #[test]
     fn a_burst_is_followed_by_the_steady_rate() {
-        let (bucket, start) = (Bucket::default(), Instant::now());
+        let bucket = Bucket::default();
+        let start = Instant::now();
         let taken = |ms| {
             (0..100).filter(|_| bucket.take(10, 20, start + Duration::from_millis(ms))).count()
         };

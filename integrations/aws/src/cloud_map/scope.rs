@@ -238,7 +238,8 @@ impl Scope<'_> {
             Change::SetHealth { .. } => self.settings.custom_health_delay_ms,
             _ => self.settings.operation_delay_ms,
         };
-        let (namespace, resource) = (namespace.clone(), resource.to_owned());
+        let namespace = namespace.clone();
+        let resource = resource.to_owned();
         Ok(Step::Write(Box::new(Write { change, namespace, resource, delay_ms, response })))
     }
 

@@ -69,12 +69,14 @@ async fn respond(
     freshness: Freshness,
     evaluate: Evaluate,
 ) -> Result<Answer, Failure> {
-    let (protocol, settings) = (call.dialect_as::<CloudMap>().protocol, api.settings.load_full());
+    let protocol = call.dialect_as::<CloudMap>().protocol;
+    let settings = api.settings.load_full();
     let now = Timestamp::now();
     let region = crate::verify(&settings, "servicediscovery", &call.request.head, body, now);
     let region = region.map_err(Error::from)?.map(Text::new);
     call.act_as(crate::token_of(&settings, &call.request.head)).await?;
-    let (call, region) = (&*call, region.as_deref());
+    let call = &*call;
+    let region = region.as_deref();
     let authorizer = call.authorizer();
     let has_any =
         authorizer.allows_any(Resource::Service, Access::Read) || authorizer.operator_read();
@@ -138,7 +140,8 @@ async fn propose(
     write: Write,
 ) -> Result<serde_json::Value, Failure> {
     let Write { change, namespace, resource, delay_ms, response } = write;
-    let (token, quotas) = (input.token(), settings.quotas);
+    let token = input.token();
+    let quotas = settings.quotas;
     let digest = if token.is_empty() { 0 } else { input.digest(call.endpoint.pattern) };
     let own_token = match &change {
         Change::CreateService(service) => {
@@ -146,7 +149,8 @@ async fn propose(
         }
         _ => None,
     };
-    let (owner, authorizer) = (Owner::cloud_map(&namespace.name), call.authorizer());
+    let owner = Owner::cloud_map(&namespace.name);
+    let authorizer = call.authorizer();
     let submit = |change, token| {
         let command = Request { change, token, digest, delay_ms, quotas }.into();
         call.propose_as(owner.clone(), call.here(), &authorizer, vec![command])

@@ -19,7 +19,8 @@ const ROUTINGS: [(&str, Routing); 2] =
     [("MULTIVALUE", Routing::Multivalue), ("WEIGHTED", Routing::Weighted)];
 
 pub fn create(scope: &Scope<'_>) -> Result<Step, Error> {
-    let (input, dns) = (scope.input, scope.input.part("DnsConfig"));
+    let input = scope.input;
+    let dns = scope.input.part("DnsConfig");
     let namespace = match (input.optional("NamespaceId"), dns.optional("NamespaceId")) {
         (None, None) => return Err(Error::invalid("NamespaceId is required")),
         (Some(one), Some(other)) if id_in(one) != id_in(other) => {

@@ -98,7 +98,8 @@ pub fn validate(operation: &str, input: &Value) -> Result<(), Error> {
         1 => "",
         _ => "s",
     };
-    let (count, all) = (violations.count, violations.first.join("; "));
+    let count = violations.count;
+    let all = violations.first.join("; ");
     Err(Error::invalid(format!("{count} validation error{plural} detected: {all}")))
 }
 
@@ -139,7 +140,8 @@ impl Violations {
         whole: &Value,
         path: Path<'_>,
     ) -> Result<(), Error> {
-        let (of_keys, of_values) = (&SHAPES[&shape.key], &SHAPES[&shape.value]);
+        let of_keys = &SHAPES[&shape.key];
+        let of_values = &SHAPES[&shape.value];
         if entries.keys().any(|key| !of_keys.violated_by_text(key).is_empty()) {
             self.add(
                 whole,

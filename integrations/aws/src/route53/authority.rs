@@ -37,10 +37,13 @@ pub fn of(input: &Input, zone: Zone<'_>) -> ApexRecords {
             settings.names = of_aws(zone);
         }
         settings.mailbox.get_or_insert_with(|| "awsdns-hostmaster.amazon.com".to_owned());
-        (serial, soa_ttl, minimum) = (1, zone.hosted.soa_ttl.unwrap_or(AWS_SOA_TTL), AWS_MINIMUM);
+        serial = 1;
+        soa_ttl = zone.hosted.soa_ttl.unwrap_or(AWS_SOA_TTL);
+        minimum = AWS_MINIMUM;
     }
     let names = settings.of(&zone.namespace.domain());
-    let (primary, mailbox) = (printed(&names.primary), printed(&names.mailbox));
+    let primary = printed(&names.primary);
+    let mailbox = printed(&names.mailbox);
     let [refresh, retry, expire] = NameServers::SOA_TIMES;
     let soa = format!("{primary} {mailbox} {serial} {refresh} {retry} {expire} {minimum}");
     ApexRecords { name_servers: names.all, soa, soa_ttl }

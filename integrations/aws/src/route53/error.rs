@@ -13,7 +13,8 @@ use uuid::Uuid;
 
 /// The response to an error. Some SDKs take the id of the request from the body and others from a header.
 pub fn answer(problem: &Problem) -> Answer {
-    let ((status, code), id) = (status_and_code(problem), Uuid::new_v4().to_string());
+    let (status, code) = status_and_code(problem);
+    let id = Uuid::new_v4().to_string();
     let document = Document::write("ErrorResponse", |out| {
         out.element("Error", |out| {
             out.text("Type", if status.is_server_error() { "Receiver" } else { "Sender" });

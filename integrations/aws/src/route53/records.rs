@@ -85,7 +85,8 @@ pub fn list(input: &Input) -> Output {
 
 /// The number of a zone's record sets, with NS and SOA.
 pub fn count(input: &Input, zone: Zone<'_>) -> Result<usize, Problem> {
-    let (mut routed, mut targets) = (2, Vec::new());
+    let mut routed = 2;
+    let mut targets = Vec::new();
     for_each_record(input, zone, |(_, _, names), record| match record.data {
         RecordData::TargetAddress(_) => targets.push((names.target(), record.kind)),
         _ => routed += 1,
@@ -133,7 +134,8 @@ fn for_each_record<'v>(
 
 /// All record sets of a zone, in order.
 fn all<'v>(input: &'v Input, zone: Zone<'_>) -> Result<Vec<RecordSet<'v>>, Problem> {
-    let (domain, apex) = (zone.namespace.domain(), authority::of(input, zone));
+    let domain = zone.namespace.domain();
+    let apex = authority::of(input, zone);
     let servers = apex.name_servers.iter().map(|name| printed(name)).collect();
     let mut sets = vec![
         RecordSet::new(domain.clone(), "NS", Content::Values(NameServers::TTL, servers)),

@@ -21,14 +21,16 @@ const HEALTH_CHECK: &str = "healthcheck";
 
 /// ListTagsForResource.
 pub fn list(input: &Input) -> Output {
-    let (kind, id) = (input.in_path(0), input.in_path(1));
+    let kind = input.in_path(0);
+    let id = input.in_path(1);
     let tags = tags_of(input, kind, id)?;
     Ok(input.respond(|out| describe(out, kind, id, tags)))
 }
 
 /// ListTagsForResources.
 pub fn list_several(input: &Input) -> Output {
-    let (kind, request) = (input.in_path(0), input.document()?);
+    let kind = input.in_path(0);
+    let request = input.document()?;
     let ids = items(&request, "ResourceIds")?.iter().map(|id| paths::bare(&id.text));
     let sets = ids.map(|id| Ok((id, tags_of(input, kind, id)?)));
     let sets: Vec<_> = sets.collect::<Result<_, Problem>>()?;
@@ -42,7 +44,8 @@ pub fn list_several(input: &Input) -> Output {
 
 /// ChangeTagsForResource.
 pub async fn change(input: Input) -> Output {
-    let (kind, id) = (input.in_path(0), input.in_path(1));
+    let kind = input.in_path(0);
+    let id = input.in_path(1);
     let zone = match kind {
         ZONE => input.zone(id)?,
         HEALTH_CHECK => return Err(health::find(&input, id)?.managed(&input)),

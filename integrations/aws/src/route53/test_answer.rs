@@ -12,8 +12,10 @@ use std::net::IpAddr;
 /// TestDNSAnswer.
 pub async fn test(input: Input) -> Output {
     let zone = input.zone(input.required("hostedzoneid")?)?;
-    let (text, kind) = (input.required("recordname")?, input.required("recordtype")?);
-    let (name, qtype) = (&parse_name(text)?, type_number(kind)?);
+    let text = input.required("recordname")?;
+    let kind = input.required("recordtype")?;
+    let name = &parse_name(text)?;
+    let qtype = type_number(kind)?;
     let question =
         HostedQuestion { namespace: &zone.namespace.id, name, qtype, client: client(&input)? };
     let dns = input.call.context.names.as_ref();
@@ -56,7 +58,8 @@ fn client(input: &Input) -> Result<Option<IpAddr>, Problem> {
         let parsed = input.optional(name).map(str::parse::<IpAddr>).transpose();
         parsed.map_err(|_| invalid(format!("The parameter {name} must be an IP address")))
     };
-    let (subnet, resolver) = (address("edns0clientsubnetip")?, address("resolverip")?);
+    let subnet = address("edns0clientsubnetip")?;
+    let resolver = address("resolverip")?;
     let longest = if subnet.is_some_and(|ip| ip.is_ipv4()) { 32 } else { 128 };
     match input.optional("edns0clientsubnetmask").map(str::parse::<u8>) {
         Some(mask) if !mask.as_ref().is_ok_and(|mask| *mask <= longest) => {

@@ -30,7 +30,8 @@ pub fn list(input: &Input) -> Output {
         Some("PrivateHostedZone") => zones.retain(Zone::is_private),
         Some(_) => return Err(invalid("The parameter hostedzonetype must be PrivateHostedZone")),
     }
-    let (size, marker) = (input.page_size(PAGE)?, input.optional("marker"));
+    let size = input.page_size(PAGE)?;
+    let marker = input.optional("marker");
     zones.retain(|zone| zone.hosted.id.as_str() >= marker.map_or("", paths::bare));
     let page = Page::of(zones, size);
     let counted = counted(input, &page.items)?;
@@ -49,7 +50,8 @@ pub fn list_by_name(input: &Input) -> Output {
         let wrong = |_| bad_request("InvalidDomainName", format!("{text} is not a domain name"));
         names::parse(text).map_err(wrong)
     });
-    let (name, id) = (name.transpose()?, input.optional("hostedzoneid").map(paths::bare));
+    let name = name.transpose()?;
+    let id = input.optional("hostedzoneid").map(paths::bare);
     if id.is_some() && name.is_none() {
         return Err(invalid("The parameter hostedzoneid is allowed only together with dnsname"));
     }
@@ -70,7 +72,8 @@ pub fn list_by_name(input: &Input) -> Output {
 
 /// ListHostedZonesByVPC. The token is the position of the next zone, which may be deleted meanwhile.
 pub fn list_by_vpc(input: &Input) -> Output {
-    let (id, region) = (input.required("vpcid")?, input.required("vpcregion")?);
+    let id = input.required("vpcid")?;
+    let region = input.required("vpcregion")?;
     let size = input.page_size(PAGE)?;
     let (order, first) = match input.optional("nexttoken") {
         None => Default::default(),
@@ -133,7 +136,8 @@ pub fn count(input: &Input) -> Output {
 
 /// GetHostedZoneLimit.
 pub fn limit(input: &Input) -> Output {
-    let (zone, kind) = (input.zone(input.in_path(0))?, input.in_path(1));
+    let zone = input.zone(input.in_path(0))?;
+    let kind = input.in_path(1);
     let (limit, count) = match kind {
         "MAX_RRSETS_BY_ZONE" => (RECORD_SETS, records::count(input, zone)?),
         "MAX_VPCS_ASSOCIATED_BY_ZONE" if zone.is_private() => (MAX_VPCS, zone.hosted.vpcs.len()),

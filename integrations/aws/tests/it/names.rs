@@ -178,8 +178,9 @@ fn a_name_is_explained_by_its_instances_and_for_a_client() {
     );
     let live = Live::over(&world.config, &world.table).expect("a domain");
     let explain = |rtype: &str, client: Option<&str>| {
-        let (name, qtype, client) =
-            ("db.corp.test", qtype(rtype), client.map(|ip| ip.parse().unwrap()));
+        let name = "db.corp.test";
+        let qtype = qtype(rtype);
+        let client = client.map(|ip| ip.parse().unwrap());
         let question =
             NameQuestion { name, qtype, edns: None, tcp: false, passing: false, on: None, client };
         let explained = live.explain(&world.catalog.view(), &question).expect("a name");
@@ -234,8 +235,8 @@ async fn a_zone_is_queried_from_its_first_vpc_unless_the_client_is_in_one() {
         ("a", Some("127.0.2.1"), "NOERROR", &["1 1 2 b.db.corp.test."]),
         ("p", None, "NXDOMAIN", &[]),
     ] {
-        let (namespace, client) =
-            (&harness::dns::cloud_map::namespace_id(key), client.map(|ip| ip.parse().unwrap()));
+        let namespace = &harness::dns::cloud_map::namespace_id(key);
+        let client = client.map(|ip| ip.parse().unwrap());
         let question =
             HostedQuestion { namespace, name: "db.corp.test", qtype: qtype("SRV"), client };
         let answer = live.resolve(question).await.expect("a zone");

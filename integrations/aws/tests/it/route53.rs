@@ -23,7 +23,8 @@ fn start(settings: Settings) -> Api {
 
 /// The contents of all elements of a name.
 fn all<'x>(xml: &'x str, name: &str) -> Vec<&'x str> {
-    let (open, close) = (format!("<{name}>"), format!("</{name}>"));
+    let open = format!("<{name}>");
+    let close = format!("</{name}>");
     xml.split(&open).skip(1).map(|rest| rest.split(&close).next().expect("a part")).collect()
 }
 
@@ -128,7 +129,8 @@ async fn a_namespace_is_a_zone_that_is_linked_to_cloud_map() {
     api.change(Change::CreateNamespace(Box::new(http)));
     let view = api.0.catalog.view();
     let stored = view.cloud_map(Tenant::DEFAULT).unwrap().namespace(&private.id).unwrap();
-    let (id, reference) = (zone_id(&private), &stored.zone.as_ref().unwrap().caller_reference);
+    let id = zone_id(&private);
+    let reference = &stored.zone.as_ref().unwrap().caller_reference;
     let arn = format!("arn:aws:servicediscovery:us-east-1:123456789012:namespace/{}", private.id);
     let zone = format!(
         "<HostedZone><Id>/hostedzone/{id}</Id><Name>tutorial.</Name><CallerReference>{reference}</CallerReference>\
@@ -174,7 +176,8 @@ async fn zones_are_paged_by_id_by_name_and_by_vpc() {
             &[2, 4, 3, 1],
         ),
     ] {
-        let (mut found, mut position) = (Vec::new(), String::new());
+        let mut found = Vec::new();
+        let mut position = String::new();
         for _ in expected {
             let page = api.get(&format!("{path}maxitems=1{position}")).await;
             let list =
@@ -214,7 +217,8 @@ async fn each_instance_has_a_record_set_for_each_type() {
     api.register(&zone, &lb, "out", "ALIAS_DNS_NAME=elb.test");
     let db = api.service(&zone, "db", weighted(&[RecordType::Cname]), HealthConfig::None);
     api.register(&zone, &db, "one", "INSTANCE_CNAME=db.test");
-    let (id, serial) = (zone_id(&zone), api.0.catalog.view().index().0);
+    let id = zone_id(&zone);
+    let serial = api.0.catalog.view().index().0;
     let listed = api.get(&format!("hostedzone/{id}/rrset")).await;
     let words = |set: &&str| {
         let texts = set.split('<').filter_map(|part| part.split_once('>'));
@@ -236,7 +240,8 @@ Name=i\0571.web.t. Type=A TTL=60 Value=10.0.0.1 Value=10.0.0.2"
     );
     assert_eq!(sets.join("\n"), expected);
     assert_eq!(all(&api.get(&format!("hostedzone/{id}")).await, "ResourceRecordSetCount"), ["10"]);
-    let (mut paged, mut position) = (Vec::new(), String::new());
+    let mut paged = Vec::new();
+    let mut position = String::new();
     for _ in &sets {
         let page = api.get(&format!("hostedzone/{id}/rrset?maxitems=1{position}")).await;
         paged.extend(all(&page, "ResourceRecordSet").iter().map(words));
@@ -312,7 +317,8 @@ async fn instances_have_health_checks_that_only_cloud_map_changes() {
         let observed = api.get(&format!("healthcheck/{id}/status")).await;
         assert!(all(&observed, "Status")[0].starts_with(status), "{observed}");
     }
-    let (id, service) = (ids[2], &custom.id);
+    let id = ids[2];
+    let service = &custom.id;
     let refusal = format!(
         "403 AccessDenied The resource healthcheck/{id} can only be managed through AWS Cloud Map \
          (arn:aws:servicediscovery:us-east-1:123456789012:service/{service})"
@@ -349,7 +355,8 @@ async fn vpcs_are_associated_and_disassociated() {
         (&own, associate, "vpc-3", "vpc-1 vpc-3"),
         (&own, disassociate, "vpc-1", "vpc-3"),
     ] {
-        let (zone, body) = (format!("hostedzone/{}", zone_id(zone)), vpc_request(operation, vpc));
+        let zone = format!("hostedzone/{}", zone_id(zone));
+        let body = vpc_request(operation, vpc);
         if !expected.starts_with("vpc") {
             let error = api.error("POST", &format!("{zone}/{path}"), &body).await;
             assert!(error.starts_with(expected), "{error}");

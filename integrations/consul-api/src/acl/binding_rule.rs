@@ -42,7 +42,8 @@ enum Binding {
 /// A binding rule without its id, and the id as the body has it.
 pub(super) fn decode(json: &Json) -> Result<(BindingRule, Text), Problem> {
     let at = FieldPath::root("ACLBindingRule");
-    let (mut rule, mut id) = (BindingRule::default(), Text::default());
+    let mut rule = BindingRule::default();
+    let mut id = Text::default();
     body::members(json, "structs.ACLBindingRule", &mut |key, value| {
         match key {
             "id" => at.text("ID", value, &mut id)?,

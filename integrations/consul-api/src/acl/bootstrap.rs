@@ -20,7 +20,8 @@ use uuid::Uuid;
 const RESET_FILE: &str = "acl-bootstrap-reset";
 
 fn decode(json: &Json) -> Result<Text, Problem> {
-    let (at, mut secret) = (FieldPath::root("BootstrapRequest"), Text::default());
+    let at = FieldPath::root("BootstrapRequest");
+    let mut secret = Text::default();
     body::members(json, "api.BootstrapRequest", &mut |key, value| match key {
         "bootstrapsecret" => at.text("BootstrapSecret", value, &mut secret).map(|()| true),
         _ => Ok(false),

@@ -156,7 +156,8 @@ fn templated(it: &mut Templated, at: &FieldPath, key: &str, value: &Json) -> Rea
 
 /// The variable of a template, from an object such as `{"Name": "web"}`.
 pub fn variable(variables: &Json) -> Result<Text, Problem> {
-    let (at, mut name) = (FieldPath::root("ACLTemplatedPolicyVariables"), Text::default());
+    let at = FieldPath::root("ACLTemplatedPolicyVariables");
+    let mut name = Text::default();
     body::members(variables, "structs.ACLTemplatedPolicyVariables", &mut |key, value| match key {
         "name" => at.text("name", value, &mut name).map(|()| true),
         _ => Ok(false),
@@ -232,7 +233,8 @@ pub fn without_duplicates(links: Links) -> Links {
         service.datacenters.sort();
         service.datacenters.dedup();
     }
-    let (policies, roles) = (distinct(links.policies), distinct(links.roles));
+    let policies = distinct(links.policies);
+    let roles = distinct(links.roles);
     Links {
         policies,
         roles,

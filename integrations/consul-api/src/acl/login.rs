@@ -26,7 +26,8 @@ struct Given {
 }
 
 fn decode(json: &Json) -> Result<Given, Problem> {
-    let (at, mut given) = (FieldPath::root("ACLLoginParams"), Given::default());
+    let at = FieldPath::root("ACLLoginParams");
+    let mut given = Given::default();
     body::members(json, "structs.ACLLoginParams", &mut |key, value| {
         match key {
             "authmethod" => at.text("AuthMethod", value, &mut given.method)?,
@@ -64,7 +65,8 @@ pub async fn login(mut call: Call) -> Result<Answer, Problem> {
     let (method, now) =
         scope::evaluate(&call, |scope| Ok((given.method(scope)?, scope.now))).await?;
     if method.kind != JWT {
-        let (name, kind) = (quote(&method.name), quote(&method.kind));
+        let name = quote(&method.name);
+        let kind = quote(&method.kind);
         let text = format!(
             "auth method {name} has the type {kind}, but only the type \"jwt\" supports logins"
         );

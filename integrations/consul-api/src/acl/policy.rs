@@ -23,8 +23,9 @@ const MAX_NAMED: usize = 3;
 
 /// A policy without its id, and the id as the body has it.
 pub(super) fn decode(json: &Json) -> Result<(Policy, Text), Problem> {
-    let (at, mut policy, mut id) =
-        (FieldPath::root("ACLPolicy"), Policy::default(), Text::default());
+    let at = FieldPath::root("ACLPolicy");
+    let mut policy = Policy::default();
+    let mut id = Text::default();
     body::members(json, "structs.ACLPolicy", &mut |key, value| {
         match key {
             "id" => at.text("ID", value, &mut id)?,
@@ -116,7 +117,8 @@ fn plan(scope: &Scope, mut policy: Policy, id: &str) -> Result<Change, Stop> {
     }
     let rules = parse_rules(&policy.rules)?;
     if !rules.ignored().is_empty() {
-        let (policy, keys) = (policy.name.as_str(), rules.ignored().join(", "));
+        let policy = policy.name.as_str();
+        let keys = rules.ignored().join(", ");
         tracing::warn!(policy, keys, "policy has keys that are no rules and have no effect");
     }
     scope.put(Object::Policy(policy), old.is_none(), None)

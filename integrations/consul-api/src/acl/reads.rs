@@ -76,7 +76,8 @@ fn one(scope: &Scope, row: Option<&Stored>) -> ReadOutput {
 }
 
 fn by_id(input: &ReadInput, kind: Kind, what: &str) -> Result<ReadOutput, Stop> {
-    let (id, scope) = (input.call.required_name(what)?, readable(input)?);
+    let id = input.call.required_name(what)?;
+    let scope = readable(input)?;
     Ok(one(&scope, scope.find(kind, &id)?))
 }
 
@@ -102,7 +103,8 @@ fn list(input: &ReadInput, kind: Kind) -> Result<ReadOutput, Stop> {
     }
     let is_listed = |row: &&Stored| scope.is_valid(row) && is_selected(input.call, row);
     let rows: Vec<Stored> = scope.objects.all(kind).filter(is_listed).cloned().collect();
-    let (view, tenant) = (Arc::clone(input.view), input.tenant());
+    let view = Arc::clone(input.view);
+    let tenant = input.tenant();
     let render = move |row: &Stored, out: &mut Vec<u8>| {
         let token = row.token().filter(|_| shows_secrets);
         let secret = token.and_then(|token| view.secret_of(tenant, token.accessor).ok().flatten());
@@ -138,7 +140,8 @@ fn acts_as(links: &Links, service: &str) -> bool {
 }
 
 fn token(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let (id, scope) = (input.call.required_name("token AccessorID")?, readable(input)?);
+    let id = input.call.required_name("token AccessorID")?;
+    let scope = readable(input)?;
     let row = scope.find(Kind::Token, &id)?.ok_or_else(|| forbidden(NO_TOKEN))?;
     let token = row.token().expect("the key is that of a token");
     let secret = scope.auth.acl_write().then(|| scope.secret(token.accessor)).transpose()?;
@@ -189,7 +192,8 @@ fn expand(shape: &mut Value, scope: &Scope, own: &Links, call: &Call) {
 }
 
 fn own_token(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let (call, scope) = (input.call, Scope::of(input.view, input.call));
+    let call = input.call;
+    let scope = Scope::of(input.view, input.call);
     let secret = match call.token.is_anonymous() {
         false => call.token.secret().clone(),
         true if names_anonymous(call) => Secret(ANONYMOUS_SECRET.into()),

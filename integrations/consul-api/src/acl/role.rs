@@ -26,7 +26,8 @@ pub(super) struct Given {
 }
 
 pub(super) fn decode(json: &Json) -> Result<Given, Problem> {
-    let (at, mut given) = (FieldPath::root("ACLRole"), Given::default());
+    let at = FieldPath::root("ACLRole");
+    let mut given = Given::default();
     body::members(json, "structs.ACLRole", &mut |key, value| {
         match key {
             "id" => at.text("ID", value, &mut given.id)?,
@@ -65,7 +66,8 @@ fn plan(scope: &Scope, given: &Given, id: &str) -> Result<Change, Stop> {
     let old = scope.to_update(Kind::Role, "Role", id)?.and_then(links::id_of);
     let id = old.unwrap_or_else(Uuid::new_v4);
     scope.check_name(&Kind::Role.key(id), Kind::Role, &given.name, old.is_none())?;
-    let (name, description) = (given.name.clone(), given.description.clone());
+    let name = given.name.clone();
+    let description = given.description.clone();
     let role = Role { id, name, description, links: given.links.resolve(scope, Kind::Role)? };
     scope.put(Object::Role(role), old.is_none(), None)
 }

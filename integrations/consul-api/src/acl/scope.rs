@@ -64,7 +64,8 @@ impl<'v> Scope<'v> {
     /// The object with an id from a request, unless it has expired.
     pub fn find(&self, kind: Kind, id: &str) -> Result<Option<&'v Stored>, Problem> {
         if kind != Kind::AuthMethod && uuid(id).is_none() {
-            let (noun, why) = (noun(kind), invalid_uuid(id));
+            let noun = noun(kind);
+            let why = invalid_uuid(id);
             return Err(Problem::Invalid(format!("failed acl {noun} lookup: index error: {why}")));
         }
         Ok(self.objects.get(kind.key(id)).filter(|row| self.is_valid(row)))
@@ -98,8 +99,8 @@ impl<'v> Scope<'v> {
         if self.objects.named(kind, name).is_none_or(|holder| holder.key() == *key) {
             return Ok(());
         }
-        let (title, name) =
-            (if kind == Kind::Role { "Role" } else { "Policy" }, gocompat::quote(name));
+        let title = if kind == Kind::Role { "Role" } else { "Policy" };
+        let name = gocompat::quote(name);
         Err(Problem::Invalid(match is_new {
             true => format!("Invalid {title}: A {title} with Name {name} already exists"),
             false => format!("Invalid {title}: A {} with name {name} already exists", noun(kind)),
@@ -113,7 +114,8 @@ impl<'v> Scope<'v> {
         is_new: bool,
         secret: Option<Secret>,
     ) -> Result<Change, Stop> {
-        let (kind, noun) = (object.kind(), noun(object.kind()));
+        let kind = object.kind();
+        let noun = noun(object.kind());
         if description(&object).len() > MAX_DESCRIPTION_BYTES {
             let text = format!(
                 "the description of the {noun} is longer than {MAX_DESCRIPTION_BYTES} bytes"

@@ -38,7 +38,8 @@ pub(super) struct Given {
 }
 
 pub(super) fn decode(json: &Json) -> Result<Given, Problem> {
-    let (at, mut given) = (FieldPath::root("ACLToken"), Given::default());
+    let at = FieldPath::root("ACLToken");
+    let mut given = Given::default();
     body::members(json, "structs.ACLToken", &mut |key, value| {
         match key {
             "accessorid" => at.text("AccessorID", value, &mut given.accessor)?,
@@ -164,8 +165,8 @@ impl Given {
             Ok(()) => Ok(text.clone()),
             Err(why) => Err(Problem::Invalid(format!("Invalid Token: {field} {why}"))),
         };
-        let (accessor, secret) =
-            (new(&self.accessor, "AccessorID")?, new(&self.secret, "SecretID")?);
+        let accessor = new(&self.accessor, "AccessorID")?;
+        let secret = new(&self.secret, "SecretID")?;
         if accessor.eq_ignore_ascii_case(&secret) {
             return Err(Problem::invalid(
                 "Invalid Token: SecretID is the AccessorID, which is public",
@@ -207,7 +208,8 @@ impl Given {
             return Err("ExpirationTime cannot be before CreateTime".to_owned());
         }
         if end < now.after(MIN_TTL) {
-            let (least, was) = (duration::format(MIN_TTL.0), end.0 - now.0);
+            let least = duration::format(MIN_TTL.0);
+            let was = end.0 - now.0;
             return Err(format!(
                 "ExpirationTime cannot be less than {least} in the future (was {was}ms)"
             ));
@@ -227,7 +229,8 @@ impl Given {
         } else if self.ttl.0 != 0 || self.expires.is_some_and(|end| Some(end) != old.expires) {
             format!("Cannot change expiration time of {id}")
         } else {
-            let (description, links) = (self.description.clone(), self.links(scope)?);
+            let description = self.description.clone();
+            let links = self.links(scope)?;
             return scope.put(
                 Object::Token(Token { description, links, ..old.clone() }),
                 false,

@@ -46,7 +46,8 @@ pub async fn authorize(mut call: Call) -> Result<Answer, Problem> {
         }
         Some(it) => {
             let is_allowed = it["Action"] == "allow";
-            let (from, to) = (text(&it["SourceName"]), text(&it["DestinationName"]));
+            let from = text(&it["SourceName"]);
+            let to = text(&it["DestinationName"]);
             let (level, action) = match it["Permissions"].as_array().map_or(0, Vec::len) {
                 0 => ("L4", format!("Action: {}", if is_allowed { "ALLOW" } else { "DENY" })),
                 count => ("L7", format!("Permissions: {count}")),

@@ -110,15 +110,16 @@ fn service_defaults(fields: &Value) -> Checked {
     );
     mutual_tls(fields)?;
     let mut errors = meta(&fields["Meta"]);
-    let (balance, protocol) =
-        (text(&fields["BalanceInboundConnections"]), text(&fields["Protocol"]));
+    let balance = text(&fields["BalanceInboundConnections"]);
+    let protocol = text(&fields["Protocol"]);
     if !["", "exact_balance"].contains(&balance) {
         errors.push(format!("invalid value for balance_inbound_connections: {balance}"));
     }
     if !protocol.is_empty() && !PROTOCOLS.contains(&protocol) {
         errors.push(format!("invalid value for protocol: {protocol}"));
     }
-    let (upstreams, destination) = (&fields["UpstreamConfig"], &fields["Destination"]);
+    let upstreams = &fields["UpstreamConfig"];
+    let destination = &fields["Destination"];
     if !upstreams.is_null() && !destination.is_null() {
         errors.push(
             "UpstreamConfig and Destination are mutually exclusive for service defaults".into(),
@@ -281,7 +282,8 @@ fn resolver(fields: &Value) -> Checked {
 fn ingress(fields: &Value) -> Checked {
     let mut ports = BTreeSet::new();
     for listener in items(&fields["Listeners"]) {
-        let (port, protocol) = (&listener["Port"], text(&listener["Protocol"]));
+        let port = &listener["Port"];
+        let protocol = text(&listener["Protocol"]);
         let services = items(&listener["Services"]);
         ensure!(ports.insert(port.as_i64()), "port {port} declared on two listeners");
         ensure!(
@@ -333,7 +335,8 @@ fn api_gateway(fields: &Value) -> Checked {
     ensure!(is_set(&fields["Listeners"]), "api gateway must have at least one listener");
     let mut seen = BTreeSet::new();
     for listener in items(&fields["Listeners"]) {
-        let (name, protocol) = (text(&listener["Name"]), text(&listener["Protocol"]));
+        let name = text(&listener["Name"]);
+        let protocol = text(&listener["Protocol"]);
         let port = listener["Port"].as_i64().unwrap_or_default();
         ensure!(seen.insert(name), "found multiple listeners with the name {}", quote(name));
         ensure!(
@@ -375,8 +378,9 @@ fn intentions(fields: &Value, has_ids: bool) -> Checked {
     ensure!(is_set(&fields["Sources"]), "At least one source is required");
     let mut seen = BTreeSet::new();
     for (at, source) in items(&fields["Sources"]).iter().enumerate() {
-        let (part, name, peer) =
-            (format!("Sources[{at}]"), text(&source["Name"]), text(&source["Peer"]));
+        let part = format!("Sources[{at}]");
+        let name = text(&source["Name"]);
+        let peer = text(&source["Peer"]);
         ensure!(!name.is_empty(), "{part}.Name is required");
         ensure!(is_whole(name), "{part}.{PARTIAL}");
         ensure!(!peer.contains('*'), "{part}.Peer: cannot use wildcard '*' in peer");

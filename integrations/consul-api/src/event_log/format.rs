@@ -32,7 +32,10 @@ impl Event {
             Some(field.to_vec())
         };
         let mut text = || String::from_utf8(field()?).ok();
-        let (name, node, service, tag) = (text()?, text()?, text()?, text()?);
+        let name = text()?;
+        let node = text()?;
+        let service = text()?;
+        let tag = text()?;
         let payload = Bytes::from(field()?);
         Some(Event { id: Uuid::from_bytes(*id), name, payload, node, service, tag, time })
     }
@@ -49,7 +52,8 @@ mod tests {
             (id, time, payload) in any::<(u128, u64, Vec<u8>)>(),
             [name, node, service, tag] in any::<[String; 4]>(),
         ) {
-            let (id, payload) = (Uuid::from_u128(id), payload.into());
+            let id = Uuid::from_u128(id);
+            let payload = payload.into();
             let event = Event { id, name, payload, node, service, tag, time };
             let bytes = event.encode().unwrap();
             prop_assert!((0..bytes.len()).all(|cut| Event::decode(time, &bytes[..cut]).is_none()));

@@ -207,7 +207,8 @@ fn an_empty_instance_has_its_fields() {
 
 #[test]
 fn an_instance_on_its_node_has_the_fields_of_both() {
-    let (node, instance) = (node(), instance());
+    let node = node();
+    let instance = instance();
     let both =
         InstanceOnNode { node: NodeShape(&node, "dc1"), instance: InstanceRow::new(&instance) };
     let prefixed = |text: &&str| {
@@ -236,7 +237,8 @@ fn a_check_has_its_fields() {
 
 #[test]
 fn an_instance_with_its_checks_has_the_fields_of_all() {
-    let (node, instance) = (node(), instance());
+    let node = node();
+    let instance = instance();
     let passing = Check { status: Status::Passing, ..check_row() };
     let own = Own(vec![check_row(), passing]);
     let all = WithChecks(NodeShape(&node, "dc1"), InstanceRow::new(&instance), own);
@@ -311,7 +313,8 @@ fn parsing_a_row_is_counted_once() {
         assert_eq!(search.matches(&InstanceRow::new(&instance)), Ok(false), "{expression}");
         search.steps()
     };
-    let (none, once) = (steps("Port == 1"), steps("Proxy.Mode == x"));
+    let none = steps("Port == 1");
+    let once = steps("Proxy.Mode == x");
     assert!(none < 1 << 10 && once > 1 << 16, "{none}, {once}");
     let twice = steps("Proxy.Mode == x or Proxy.Mode == y");
     assert!(twice < once + (1 << 10), "{once}, {twice}");

@@ -52,7 +52,8 @@ async fn change(
     has_ids: bool,
     edit: impl Fn(&mut Vec<Value>, &Value) -> Result<(), Problem>,
 ) -> Result<(), Problem> {
-    let (access, auth) = (call.access()?, call.authorizer());
+    let access = call.access()?;
+    let auth = call.authorizer();
     must_write(&auth, INTENTIONS, destination)?;
     let key = ConfigEntryKey::new(auth.tenant(), INTENTIONS, destination);
     for _ in 0..MAX_ATTEMPTS {
@@ -96,7 +97,8 @@ pub async fn put_exact(mut call: Call) -> Result<Answer, Problem> {
     let given = read(&call.json().await?)?;
     let (from, to) = Named::pair(&call)?;
     let mut new = source(&given);
-    (new["Name"], new["Peer"]) = (from.name.into(), from.peer.into());
+    new["Name"] = from.name.into();
+    new["Peer"] = from.peer.into();
     change(&call, to.name, false, |sources, meta| {
         if is_set(&given["Meta"]) && given["Meta"] != *meta {
             let or =
@@ -136,10 +138,11 @@ fn with_id(intention: &Value, id: &str) -> Result<Value, Problem> {
         errors.push("Permissions must not be set when using the legacy APIs".to_owned());
     }
     validate::list(errors).map_err(Problem::Invalid)?;
-    let (mut source, now) = (source(intention), jiff::Timestamp::now().to_string());
+    let mut source = source(intention);
+    let now = jiff::Timestamp::now().to_string();
     source["LegacyID"] = id.into();
-    (source["LegacyCreateTime"], source["LegacyUpdateTime"]) =
-        (now.as_str().into(), now.as_str().into());
+    source["LegacyCreateTime"] = now.as_str().into();
+    source["LegacyUpdateTime"] = now.as_str().into();
     Ok(source)
 }
 
@@ -149,7 +152,8 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
     if is_set(&given["ID"]) {
         return Err(Problem::invalid("ID must be empty when creating a new intention"));
     }
-    let (id, destination) = (Uuid::new_v4().to_string(), text(&given["DestinationName"]));
+    let id = Uuid::new_v4().to_string();
+    let destination = text(&given["DestinationName"]);
     let new = with_id(&given, &id)?;
     change(&call, destination, true, |sources, _| {
         if sources.iter().any(|of| of["LegacyID"].is_null()) {
@@ -181,7 +185,8 @@ async fn destination_of(call: &Call, id: &str) -> Result<Option<String>, Problem
 
 /// `PUT :id`.
 pub async fn update(mut call: Call) -> Result<Answer, Problem> {
-    let (given, id) = (read(&call.json().await?)?, call.name().to_lowercase());
+    let given = read(&call.json().await?)?;
+    let id = call.name().to_lowercase();
     let absent = || Problem::Invalid(format!("Cannot modify non-existent intention: '{id}'"));
     let destination = destination_of(&call, &id).await?.ok_or_else(absent)?;
     if given["DestinationName"] != destination {

@@ -102,7 +102,8 @@ fn validate_times(config: &Config, claims: &Value, now_s: i64) -> Result<(), Str
         Value::Null => Ok(None),
         value => value.as_f64().map(|s| Some(s as i64)).ok_or(format!("{name} is not a number")),
     };
-    let (issued, not_before) = (time("iat")?, time("nbf")?);
+    let issued = time("iat")?;
+    let not_before = time("nbf")?;
     let implied =
         issued.max(not_before).map(|start| start.saturating_add(config.expiration_leeway_s));
     let Some(end) = time("exp")?.or(implied) else {

@@ -65,7 +65,8 @@ impl KeySets {
             return Ok(true);
         }
         // In a task of its own, so that a client cannot cause more fetches by closing its connection.
-        let (fetching, remote) = (Arc::clone(&set), remote.clone());
+        let fetching = Arc::clone(&set);
+        let remote = remote.clone();
         let fetched = tokio::spawn(async move { fetching.refresh(&remote).await }).await;
         fetched.map_err(|why| why.to_string())??;
         Ok(set.fresh().is_some_and(|keys| passes(&keys)))
@@ -124,7 +125,8 @@ impl Remote {
         let provider: Value = serde_json::from_slice(&get(client, &url).await?)
             .map_err(|why| format!("{url}: it is not JSON: {why}"))?;
         if provider["issuer"] != self.url {
-            let (issuer, expected) = (&provider["issuer"], quote(&self.url));
+            let issuer = &provider["issuer"];
+            let expected = quote(&self.url);
             return Err(format!("{url}: the issuer is {issuer} instead of {expected}"));
         }
         let keys = provider["jwks_uri"].as_str().ok_or(format!("{url}: it has no jwks_uri"))?;

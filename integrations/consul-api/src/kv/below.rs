@@ -37,7 +37,8 @@ pub struct Below {
 impl Below {
     /// The list, and whether keys were omitted because of the caller's rights.
     pub fn of(input: &ReadInput, prefix: KvRowKey, returns: Return) -> (Below, bool) {
-        let (view, auth) = (Arc::clone(input.view), input.auth.clone());
+        let view = Arc::clone(input.view);
+        let auth = input.auth.clone();
         let blocked = input.call.context.settings.blocked(Data::Keys);
         let mut below = Below { view, auth, blocked, prefix, returns, count: 0 };
 

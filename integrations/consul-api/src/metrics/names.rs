@@ -63,7 +63,8 @@ pub(super) fn host(settings: &Telemetry) -> String {
 
 /// The metrics with Consul's dotted names, in the format of `own`. Each gauge is there once for each of `hosts`.
 pub(super) fn translate(own: &str, settings: &Telemetry, hosts: &[String]) -> String {
-    let (families, mut text) = (Families::of(own), String::new());
+    let families = Families::of(own);
+    let mut text = String::new();
     let prefix = settings
         .prefix
         .as_deref()

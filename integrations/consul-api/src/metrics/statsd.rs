@@ -28,12 +28,13 @@ pub async fn push(metrics: Exposition) {
 
 async fn push_to(metrics: &Exposition, address: Option<&str>, host: String, tags: &str) {
     let Some(address) = address else { return };
-    let (mut last, mut has_failed) =
-        (SampleValues { at: Instant::now(), samples: Default::default() }, false);
+    let mut last = SampleValues { at: Instant::now(), samples: Default::default() };
+    let mut has_failed = false;
     loop {
         let text =
             names::translate(&metrics.text(), &metrics.telemetry, std::slice::from_ref(&host));
-        let (families, at) = (Families::of(&text), Instant::now());
+        let families = Families::of(&text);
+        let at = Instant::now();
         let datagrams = datagrams(&families.changes_since(&last, at), tags);
         last = SampleValues { at, samples: families.samples() };
         let sent = timeout(INTERVAL, send(address, &datagrams))

@@ -9,7 +9,8 @@ pub(super) fn text(own: &str, metrics: &Exposition, is_open_metrics: bool) -> St
     hosts.dedup();
     let translated = names::translate(own, &metrics.telemetry, &hosts);
     let families = Families::of(&translated);
-    let (recent, mut text) = (families.changes_in(&metrics.quantiles).samples, String::new());
+    let recent = families.changes_in(&metrics.quantiles).samples;
+    let mut text = String::new();
     for family in &families.0 {
         let name = valid(family.name);
         let kind = match family.kind {

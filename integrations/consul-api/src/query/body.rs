@@ -113,7 +113,8 @@ fn failover(given: &mut Given, path: &FieldPath, key: &str, value: &Json) -> Kno
 
 fn target(path: &FieldPath, value: &Json) -> Result<FailoverTarget, Problem> {
     let members = path.object("Targets", value, "structs.QueryFailoverTarget")?.unwrap_or_default();
-    let (path, mut to) = (path.inside("Targets", "QueryFailoverTarget"), FailoverTarget::default());
+    let path = path.inside("Targets", "QueryFailoverTarget");
+    let mut to = FailoverTarget::default();
     each_member(members, true, &mut |key, value| match key {
         "peer" => path.text("Peer", value, &mut to.peer).map(|()| true),
         "datacenter" => path.text("Datacenter", value, &mut to.datacenter).map(|()| true),
@@ -147,7 +148,8 @@ impl Given {
         self.check().map_err(|why| Problem::Invalid(format!("Invalid prepared query: {why}")))?;
         let Given { mut query, session, nearest, .. } = self;
         let failed = |why: String| Problem::Invalid(format!("{APPLY_FAILED}{why}"));
-        (query.id, query.session) = (id, PreparedQuery::parse_id(&session));
+        query.id = id;
+        query.session = PreparedQuery::parse_id(&session);
         if query.session.is_none() && !session.is_empty() {
             return Err(failed(format!("invalid session {}", quote(&session))));
         }
@@ -159,7 +161,8 @@ impl Given {
 
     fn check(&self) -> Result<(), String> {
         let Given { query, session, nearest, .. } = self;
-        let (service, ttl) = (&query.service, &query.dns_ttl);
+        let service = &query.service;
+        let ttl = &query.dns_ttl;
         if !query.is_named() && session.is_empty() {
             return Err("Must be bound to a session".to_owned());
         }

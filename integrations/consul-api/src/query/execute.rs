@@ -88,7 +88,8 @@ pub async fn fail_over(
     name: String,
     sites: Arc<Vec<Arc<rutter_core::Site>>>,
 ) -> Option<ReadOutput> {
-    let (view, datacenters) = (call.here().reader.view(), &call.context.datacenters);
+    let view = call.here().reader.view();
+    let datacenters = &call.context.datacenters;
     let found = query::resolve(&view, Tenant::DEFAULT, &name).ok()?.ok()?;
     let own = call.site.is_some().then(|| (datacenters.own(), &datacenters.here().reader));
     let others =
@@ -106,8 +107,8 @@ pub async fn fail_over(
     }
     let execute = |nth: usize, view: &View| {
         let there = found.elsewhere(view);
-        let (result, tried) =
-            (there.execute(&caller)?, order.iter().take_while(|it| **it != nth).count() + 1);
+        let result = there.execute(&caller)?;
+        let tried = order.iter().take_while(|it| **it != nth).count() + 1;
         Ok((!result.served.is_empty()).then(|| {
             shown(
                 view,

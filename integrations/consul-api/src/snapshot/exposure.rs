@@ -66,7 +66,9 @@ mod tests {
             settings: Some(Settings { default_allows, checks_key_lists }),
             is_bootstrapped: true,
         };
-        let (off, allow, deny) = (Protection::default(), with(true, false), with(false, false));
+        let off = Protection::default();
+        let allow = with(true, false);
+        let deny = with(false, false);
         for (saved, present, expected) in [
             (off, off, None),
             (deny, deny, None),

@@ -12,7 +12,8 @@ use rutter_http::problem::Problem;
 
 /// The members of a check, and its `ModifyIndex`.
 pub fn read(path: &FieldPath, given: &[(String, Json)]) -> Result<(Check, u64), Problem> {
-    let (mut check, mut modified) = (Check::default(), 0);
+    let mut check = Check::default();
+    let mut modified = 0;
     let (mut node, mut id, mut instance, mut status) = <(Text, Text, Text, Text)>::default();
     each_member(given, true, &mut |key, value| {
         match key {

@@ -87,7 +87,10 @@ fn parse(body: &[u8]) -> Result<(Vec<Op>, usize), Problem> {
 /// An operation. If it has several objects, the first in this order counts.
 fn op(json: &Json) -> Result<Option<Op>, Problem> {
     let path = FieldPath::root("TxnOp");
-    let (mut on_key, mut on_node, mut on_service, mut on_check) = (None, None, None, None);
+    let mut on_key = None;
+    let mut on_node = None;
+    let mut on_service = None;
+    let mut on_check = None;
     members(json, "api.TxnOp", true, &mut |key, value| {
         match key {
             "kv" => on_key = kv(&path, value)?,
@@ -104,7 +107,9 @@ fn op(json: &Json) -> Result<Option<Op>, Problem> {
 fn kv(path: &FieldPath, json: &Json) -> Result<Option<Op>, Problem> {
     let Some(given) = path.object("KV", json, "api.KVTxnOp")? else { return Ok(None) };
     let path = path.inside("KV", "KVTxnOp");
-    let (mut verb, mut index, mut kv) = (Text::default(), 0, Kv::default());
+    let mut verb = Text::default();
+    let mut index = 0;
+    let mut kv = Kv::default();
     each_member(given, true, &mut |key, value| {
         match key {
             "verb" => path.word("Verb", value, "api.KVOp", &mut verb)?,
@@ -125,7 +130,9 @@ fn kv(path: &FieldPath, json: &Json) -> Result<Option<Op>, Problem> {
 fn node(path: &FieldPath, json: &Json) -> Result<Option<Op>, Problem> {
     let Some(given) = path.object("Node", json, "api.NodeTxnOp")? else { return Ok(None) };
     let path = path.inside("Node", "NodeTxnOp");
-    let (mut verb, mut id, mut index) = (Text::default(), Text::default(), 0);
+    let mut verb = Text::default();
+    let mut id = Text::default();
+    let mut index = 0;
     let mut node = Node::default();
     each_member(given, true, &mut |key, value| {
         match key {
@@ -176,7 +183,9 @@ const AGENT_ONLY: [&str; 4] = ["contenthash", "datacenter", "namespace", "partit
 fn service(path: &FieldPath, json: &Json) -> Result<Option<Op>, Problem> {
     let Some(given) = path.object("Service", json, "api.ServiceTxnOp")? else { return Ok(None) };
     let path = path.inside("Service", "ServiceTxnOp");
-    let (mut verb, mut node, mut index) = (Text::default(), Text::default(), 0);
+    let mut verb = Text::default();
+    let mut node = Text::default();
+    let mut index = 0;
     let mut instance = Instance::default();
     each_member(given, true, &mut |key, value| {
         match key {

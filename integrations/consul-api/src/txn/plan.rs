@@ -217,13 +217,15 @@ pub fn operation(op: &Op) -> Operation {
             on_row(verb, name, index, put, || Command::RemoveNode(node.name.clone()))
         }
         Subject::Service(instance) => {
-            let (node, id) = (&instance.node, &instance.id);
+            let node = &instance.node;
+            let id = &instance.id;
             let put = || Command::PutInstance(instance.clone());
             let remove = || Command::RemoveInstance(node.clone(), id.clone());
             on_row(verb, RowName::Instance(node.clone(), id.clone()), index, put, remove)
         }
         Subject::Check(check) => {
-            let (node, id) = (&check.node, &check.id);
+            let node = &check.node;
+            let id = &check.id;
             let row = RowName::Check(node.clone(), id.clone());
             if is_nameless(check) {
                 let expects = Some(Expectation { row, is: Condition::Present });
@@ -274,7 +276,8 @@ fn on_key(verb: &str, kv: &Kv, index: Index) -> Operation {
         |is| Operation { expects: Some(Expectation { row: row(), is }), ..Operation::default() };
     let does = |command| Operation { does: Some(Box::new(command)), ..Operation::default() };
     let puts = |condition| {
-        let (key, value) = (key.clone(), kv.value.as_slice().into());
+        let key = key.clone();
+        let value = kv.value.as_slice().into();
         let write = KvWrite { key, value, flags: kv.flags, condition };
         Operation { shows: Some(Selection::Head(row())), ..does(Command::KvPut(write)) }
     };
@@ -317,7 +320,8 @@ pub fn what(op: &Op, cause: &Cause) -> String {
             what_of_row(verb, &format!("node {}", quote(node.name.as_str())), cause)
         }
         Subject::Service(instance) => {
-            let (id, node) = (quote(instance.id.as_str()), quote(instance.node.as_str()));
+            let id = quote(instance.id.as_str());
+            let node = quote(instance.node.as_str());
             what_of_row(verb, &format!("service {id} on node {node}"), cause)
         }
         Subject::Check(check) if is_nameless(check) => {
@@ -331,7 +335,8 @@ pub fn what(op: &Op, cause: &Cause) -> String {
             format!("{looking}: index error: object is missing a value for this index")
         }
         Subject::Check(check) => {
-            let (id, node) = (quote(check.id.as_str()), quote(check.node.as_str()));
+            let id = quote(check.id.as_str());
+            let node = quote(check.node.as_str());
             what_of_row(verb, &format!("check {id} on node {node}"), cause)
         }
     }
@@ -340,7 +345,8 @@ pub fn what(op: &Op, cause: &Cause) -> String {
 /// Consul's text for an invalid node id in a read.
 fn unreadable(id: &str) -> Option<String> {
     let digits = id.replace('-', "");
-    let (length, hyphens) = (id.len(), id.len() - digits.len());
+    let length = id.len();
+    let hyphens = id.len() - digits.len();
     if length > 36 {
         Some(format!("Invalid UUID length. UUID have 36 characters; got {length}"))
     } else if hyphens > 4 {
@@ -385,7 +391,8 @@ fn what_of_key(verb: &str, kv: &Kv, index: u64, cause: &Cause) -> String {
         }
         (Cause::HeldBy(now), _) => {
             let now = now.map(|id| id.to_string()).unwrap_or_default();
-            let (now, given) = (quote(&now), quote(&kv.session));
+            let now = quote(&now);
+            let given = quote(&kv.session);
             format!("failed session check for key {key}, current session {now} != {given}")
         }
         (Cause::ConditionFailed, "cas") => format!("failed to set key {key}, index is stale"),

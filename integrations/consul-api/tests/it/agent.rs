@@ -135,7 +135,8 @@ async fn hash(face: &TestServer) -> String {
 }
 
 fn wait(face: &TestServer, hash: &str, wait: &str) -> JoinHandle<(Reply, Duration)> {
-    let (at, began) = (face.address(), Instant::now());
+    let at = face.address();
+    let began = Instant::now();
     let path = format!("/v1/agent/service/web?hash={hash}&wait={wait}");
     tokio::spawn(async move { (ask(at, "GET", &path, "", "").await, began.elapsed()) })
 }

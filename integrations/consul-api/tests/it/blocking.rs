@@ -60,7 +60,8 @@ async fn run(readers: &[&'static str], writes: Vec<Command>) {
     for write in writes {
         let before = face.catalog.view();
         let lists = readers.iter().filter_map(|path| empty_list(&before, path));
-        let (all, lists) = (lists.clone().count(), lists.collect::<BTreeSet<_>>());
+        let all = lists.clone().count();
+        let lists = lists.collect::<BTreeSet<_>>();
         let watched = readers.len() - all + lists.len();
         let all_wait = || face.catalog.waiters().watched() == watched;
         until("all readers wait", all_wait).await;
@@ -236,7 +237,8 @@ async fn losing_the_leader_fails_a_query_at_its_next_wakeup_unless_it_is_stale()
     face.must("/v1/kv/a", "1").await;
     let index = face.get("/v1/kv/a").await.index();
     let task = |query: &str| face.begin(&format!("/v1/kv/a?index={index}&wait=60s{query}"));
-    let (fresh, stale) = (task(""), task("&stale"));
+    let fresh = task("");
+    let stale = task("&stale");
     let both = || face.catalog.waiters().waiting() == 2;
     until("both wait", both).await;
     face.catalog.set_leadership(rutter_core::Leadership::default());

@@ -14,7 +14,8 @@ async fn a_repeated_cached_read_is_a_hit_and_still_current() {
         "/v1/health/service/web?cached",
         "/v1/health/service/web?cached&passing",
     ] {
-        let (first, second) = (face.get(path).await, face.get(path).await);
+        let first = face.get(path).await;
+        let second = face.get(path).await;
         assert_eq!((first.header("x-cache"), first.header("age")), (Some("MISS"), None), "{path}");
         assert_eq!((second.header("x-cache"), second.header("age")), (Some("HIT"), Some("0")));
     }

@@ -137,7 +137,8 @@ async fn each_list_rejects_filters_with_unknown_fields() {
 #[tokio::test]
 async fn agent_checks_validate_fields_only_if_there_is_a_row() {
     let face = start();
-    let (unknown, broken) = ("/v1/agent/checks?filter=Nope==1", "/v1/agent/checks?filter=Nope");
+    let unknown = "/v1/agent/checks?filter=Nope==1";
+    let broken = "/v1/agent/checks?filter=Nope";
     let reply = face.get(unknown).await;
     assert_eq!(reply.said(), (200, "{}"));
     assert_eq!(face.get(broken).await.status, 500);
@@ -153,8 +154,8 @@ async fn endpoints_without_filters_ignore_the_parameter() {
     let face = start_with_services().await;
     face.must("/v1/kv/a", "1").await;
     for path in ["/v1/kv/a", "/v1/session/list", "/v1/catalog/datacenters", "/v1/status/leader"] {
-        let (plain, filtered) =
-            (face.get(path).await, face.get(&format!("{path}?filter=Nope")).await);
+        let plain = face.get(path).await;
+        let filtered = face.get(&format!("{path}?filter=Nope")).await;
         assert_eq!((filtered.status, filtered.body), (plain.status, plain.body), "{path}");
     }
 }

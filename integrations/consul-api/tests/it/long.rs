@@ -33,7 +33,8 @@ const LISTS: &[&str] = &[
 ];
 
 fn rows(n: usize) -> Vec<Command> {
-    let (node, id) = (format!("node-{n:04}"), format!("web-{n:04}"));
+    let node = format!("node-{n:04}");
+    let id = format!("web-{n:04}");
     let instance = |node: &str| {
         Command::PutInstance(Box::new(Instance {
             node: node.into(),
@@ -83,7 +84,8 @@ fn rows(n: usize) -> Vec<Command> {
 
 /// Renders lists of more than 500 bytes in pieces.
 fn in_pieces(settings: &mut Settings) {
-    (settings.whole_bytes, settings.piece_bytes) = (0, 500);
+    settings.whole_bytes = 0;
+    settings.piece_bytes = 500;
 }
 
 fn face() -> TestServer {

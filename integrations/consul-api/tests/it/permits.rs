@@ -89,7 +89,8 @@ fn many_instances(face: &TestServer) {
 }
 
 fn put_web(node: &str, port: i64) -> Command {
-    let (id, service) = ("web".into(), "web".into());
+    let id = "web".into();
+    let service = "web".into();
     let web = Instance { node: node.into(), id, service, port, ..Instance::default() };
     Command::PutInstance(Box::new(web))
 }

@@ -97,7 +97,8 @@ fn check(random: &mut Random, node: &str, service: &str) -> Command {
 }
 
 fn change(random: &mut Random) -> Vec<Command> {
-    let (on, service) = (random.of(&["a", "b", "c"]), random.of(&["web", "db"]));
+    let on = random.of(&["a", "b", "c"]);
+    let service = random.of(&["web", "db"]);
     match random.below(10) {
         0 => vec![Command::RemoveNode(on.into())],
         1 => vec![Command::RemoveInstance(on.into(), service.into())],
@@ -117,7 +118,8 @@ async fn a_cached_response_equals_a_new_one() {
         for step in 0..40 {
             cached.catalog.write(change(&mut random));
             for path in READS {
-                let (first, again) = (cached.get(path).await, cached.get(path).await);
+                let first = cached.get(path).await;
+                let again = cached.get(path).await;
                 let fresh = uncached.get(path).await;
                 let case = format!("seed {seed}, step {step}: {path}");
                 assert_eq!(first.body, fresh.body, "{case}");
@@ -177,7 +179,8 @@ const WEB: &str = "/v1/health/service/web";
 
 fn put_web(catalog: &FakeCatalog, port: i64) {
     let node = Node { name: "a".into(), address: "10.0.0.1".into(), ..Node::default() };
-    let (id, service) = ("web".into(), "web".into());
+    let id = "web".into();
+    let service = "web".into();
     let web = Instance { node: "a".into(), id, service, port, ..Instance::default() };
     catalog.write(vec![Command::PutNode(node), Command::PutInstance(Box::new(web))]);
 }

@@ -57,7 +57,8 @@ impl Limiter {
         bucket: Bucket,
         call: impl Future<Output = T>,
     ) -> Result<T, Duration> {
-        let (_permit, deadline) = (self.admit(bucket).await, &self.deadlines[bucket as usize]);
+        let _permit = self.admit(bucket).await;
+        let deadline = &self.deadlines[bucket as usize];
         let limit = deadline.limit();
         deadline.measure(tokio::time::timeout(limit, call)).await.map_err(|_| limit)
     }
@@ -85,7 +86,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     #[ignore = "full tier: the AWS SDK"]
     async fn after_a_burst_calls_wait_for_their_own_bucket() {
-        let (limiter, began) = (Limiter::new(10, BURST), Instant::now());
+        let limiter = Limiter::new(10, BURST);
+        let began = Instant::now();
         for (bucket, calls, seconds) in
             [(Bucket::Resources, 50, 0), (Bucket::Services, 50, 0), (Bucket::Resources, 50, 5)]
         {

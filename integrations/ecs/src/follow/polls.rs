@@ -22,8 +22,9 @@ const SOON: Duration = Duration::from_secs(1);
 impl Poller {
     /// Follows each cluster for as long as it is listed; never returns.
     pub(super) async fn polls(&self) {
-        let (listed, mut loops, mut names) =
-            (Notify::new(), FuturesUnordered::new(), BTreeSet::new());
+        let listed = Notify::new();
+        let mut loops = FuturesUnordered::new();
+        let mut names = BTreeSet::new();
         let mut lists = pin!(self.lists(&listed));
         loop {
             tokio::select! {
@@ -69,9 +70,11 @@ impl Poller {
     }
 
     async fn tasks(&self, name: &str, reference: &str) {
-        let (mut backoff, mut full_at) = (Backoff::default(), Duration::ZERO);
+        let mut backoff = Backoff::default();
+        let mut full_at = Duration::ZERO;
         loop {
-            let (began, tasks) = (self.shared.now(), self.shared.lock().known.tasks());
+            let began = self.shared.now();
+            let tasks = self.shared.lock().known.tasks();
             let is_full = self.shared.lock().schedule.is_full(full_at, began, tasks);
             let to_describe =
                 |listed: &[Text]| self.shared.lock().known.to_describe(name, listed, is_full);
@@ -116,7 +119,8 @@ impl Poller {
     /// Describes the tasks that wait, and has failed lookups repeated. A failure is left to the next poll.
     async fn waiting(&self, name: &str, reference: &str) {
         while self.shared.lock().known.clusters.contains_key(name) {
-            let (began, next) = (self.shared.now(), sleep(SOON));
+            let began = self.shared.now();
+            let next = sleep(SOON);
             let arns = self.shared.lock().known.waiting(name, TASKS_PER_CALL, began);
             if !self.shared.lock().known.due.is_empty() {
                 self.shared.changed.notify_one();

@@ -66,7 +66,8 @@ impl Case {
         let mut known = Known::new(read(block).0.rules, "r".into());
         known.set_clusters(&["Prod".into()], NOW);
         let described = Descriptions { tasks: vec![self.task.clone()], missing: Vec::new() };
-        let (services, listed) = (Ok(vec![self.service.clone()]), vec![self.task.task_arn.clone()]);
+        let services = Ok(vec![self.service.clone()]);
+        let listed = vec![self.task.task_arn.clone()];
         known.apply_services("Prod", services);
         known.apply_poll("Prod", Ok(Polled { listed, described }), [NOW; 2]);
         known
@@ -75,8 +76,8 @@ impl Case {
     /// The set after all lookups, of which those fail that `fails` selects.
     fn complete(&self, known: &mut Known, fails: fn(&Lookup) -> bool) -> Set {
         loop {
-            let (set, due) =
-                (known.set(&|id| id == "srv-local", NOW), std::mem::take(&mut known.due));
+            let set = known.set(&|id| id == "srv-local", NOW);
+            let due = std::mem::take(&mut known.due);
             if due.is_empty() {
                 return set;
             }
@@ -160,7 +161,8 @@ fn a_host_outside_of_ec2_needs_an_attribute_or_a_setting() {
 
 #[test]
 fn a_registry_is_found_in_the_table_or_in_the_catalog_or_the_next_mode_applies() {
-    let (awsvpc, bridge) = (|| case(Network::Awsvpc, &[80]), || case(Network::Bridge, &[80]));
+    let awsvpc = || case(Network::Awsvpc, &[80]);
+    let bridge = || case(Network::Bridge, &[80]);
     check("", awsvpc().registered("service/srv-local", 0, 0), "srv-local 10.0.0.1: Running");
     check("", awsvpc().registered("service/srv-local", 443, 0), "srv-local 10.0.0.1:443 Running");
     check("", bridge().registered("service/srv-local", 0, 80), "srv-local 10.9.0.1:30080 Running");
@@ -240,8 +242,9 @@ fn the_names_of_service_connect_are_added() {
 #[test]
 fn an_instance_has_the_attributes_of_ecs_and_the_registry_of_its_task_set() {
     let mut case = case(Network::Bridge, &[80]).registered("service/srv-local", 0, 80);
-    let (id, external_id, registry) =
-        ("ecs-svc/1".into(), "blue".into(), case.service.registry.take());
+    let id = "ecs-svc/1".into();
+    let external_id = "blue".into();
+    let registry = case.service.registry.take();
     case.service.deployments =
         vec![Deployment { id, external_id, registry, ..Deployment::default() }];
     case.task.availability_zone = "r-a".into();

@@ -46,7 +46,8 @@ impl Metadata {
 
     /// Reads all documents. The host's address is looked for only if the task has none of its own.
     pub async fn read(&self) -> Result<Documents, String> {
-        let (own, task) = (self.document("").await?, self.document("/task").await?);
+        let own = self.document("").await?;
+        let task = self.document("/task").await?;
         let mut documents = Documents { task, own, file: file().await, host: None };
         if documents.needs_host() {
             let given = variable("SD_HOST_IP")

@@ -70,8 +70,8 @@ pub fn instance(documents: &Documents, wanted: &Wanted<'_>) -> Result<Instance, 
     if let (Some(name), []) = (wanted.container, &serving[..]) {
         return Err(format!("The task has no other container {name}; correct -container"));
     }
-    let (port, network) =
-        (port(documents, &serving, wanted.port)?.map(|port| port.to_string()), documents.network());
+    let port = port(documents, &serving, wanted.port)?.map(|port| port.to_string());
+    let network = documents.network();
     let host =
         documents.host.map(|host| (if host.is_ipv4() { IPV4 } else { IPV6 }, host.to_string()));
     let own = [(IPV4, "IPv4Addresses"), (IPV6, "IPv6Addresses")]
@@ -213,11 +213,10 @@ mod tests {
 
     #[test]
     fn only_the_application_decides() {
-        let (plain, with_port) = (json!({}), json!({ "Ports": [{ "ContainerPort": 80 }] }));
-        let (killed, failing) = (
-            json!({ "KnownStatus": "STOPPED", "ExitCode": 137 }),
-            json!({ "Health": { "status": "UNHEALTHY" } }),
-        );
+        let plain = json!({});
+        let with_port = json!({ "Ports": [{ "ContainerPort": 80 }] });
+        let killed = json!({ "KnownStatus": "STOPPED", "ExitCode": 137 });
+        let failing = json!({ "Health": { "status": "UNHEALTHY" } });
         assert!(
             is_healthy(&[&plain, &killed], None) && is_healthy(&[&with_port, &failing], Some(80))
         );

@@ -49,7 +49,8 @@ impl Host {
             let address = address.escape_debug();
             format!("its address, {address}, is no IP address; register it with one")
         };
-        let (id, node) = (row.id.as_str().escape_debug(), row.node.as_str().escape_debug());
+        let id = row.id.as_str().escape_debug();
+        let node = row.node.as_str().escape_debug();
         let detail = format!("instance {id} on {node}: {why}");
         Some(Diagnostic { cause: "instance cannot be reached", detail })
     }

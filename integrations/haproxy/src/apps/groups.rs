@@ -60,7 +60,8 @@ pub fn join(members: Vec<Member<'_>>, complaints: &mut Vec<Diagnostic>) -> Vec<A
         let mut namesakes =
             apps[apps.partition_point(|app| app.id < id)..].iter().take_while(|app| app.id == id);
         if namesakes.any(|app| app.source == source) {
-            let (first, id) = (members[0].app.id.escape_debug(), id.escape_debug());
+            let first = members[0].app.id.escape_debug();
+            let id = id.escape_debug();
             let detail =
                 format!("app {first}: label {GROUP}: there is an app {id}; use another name");
             complaints.push(Diagnostic { cause: "label cannot be used", detail });

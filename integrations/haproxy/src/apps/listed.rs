@@ -40,7 +40,8 @@ fn member<'l>(
 }
 
 fn task(task: &BalancedTask) -> Task {
-    let (node, id) = (Folded::new(&task.host), Folded::new(&task.id));
+    let node = Folded::new(&task.host);
+    let id = Folded::new(&task.id);
     Task {
         weight: None,
         instance: InstanceKey { tenant: Tenant::DEFAULT, node, id },

@@ -70,7 +70,9 @@ fn phase_and_health_checks_decide_whether_a_task_gets_traffic() {
     const READY: Option<Condition> = Some(Condition::Ready);
     const LEAVING: Option<Condition> = Some(Condition::Leaving);
     const OUT: Option<Condition> = None;
-    let (good, bad, none) = (Some(true), Some(false), None);
+    let good = Some(true);
+    let bad = Some(false);
+    let none = None;
     // Expected with `health_check`, with `any_alive` too, and without both.
     for (phase, health, expected) in [
         (Phase::Staging, vec![], [OUT, OUT, OUT]),

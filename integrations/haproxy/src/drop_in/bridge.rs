@@ -158,7 +158,8 @@ fn install(own: &OwnFlags, servers: &[String], with_haproxy: bool) -> Result<(),
 
 /// The line for cron. Below another root it has the paths there, so that it can be run as it is.
 fn cron_job(own: &OwnFlags) -> Result<String, String> {
-    let (program, marathons) = (word(&own.path(PROGRAM))?, word(&own.path(MARATHONS))?);
+    let program = word(&own.path(PROGRAM))?;
+    let marathons = word(&own.path(MARATHONS))?;
     let root = own.root.as_ref().map(|_| word(&own.path("/"))).transpose()?;
     let root = root.map(|root| format!(" --root {root}")).unwrap_or_default();
     Ok(format!("* * * * * root {program} logged refresh_system_haproxy $(cat {marathons}){root}\n"))

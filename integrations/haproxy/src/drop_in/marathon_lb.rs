@@ -155,7 +155,8 @@ pub fn run(invocation: Invocation) -> Outcome {
 impl Flags {
     /// What is wrong with flags that depend on each other.
     fn check(&self) -> Result<(), String> {
-        let (first, last) = (self.min_serv_port_ip_per_task, self.max_serv_port_ip_per_task);
+        let first = self.min_serv_port_ip_per_task;
+        let last = self.max_serv_port_ip_per_task;
         let why = if (first == 0) != (last == 0) {
             "--min-serv-port-ip-per-task and --max-serv-port-ip-per-task must both be 0, or neither"
         } else if first > last {
@@ -255,7 +256,8 @@ impl Flags {
         let marathon = values::client(&self.marathon, account, self.marathon_ca_cert.clone())?;
         let is_polling = self.mode == Some(Mode::Poll) && !self.sse;
         let period = if is_polling { container::poll_interval()? } else { RESYNC };
-        let (config, mut setup) = (self.config(), self.setup()?);
+        let config = self.config();
+        let mut setup = self.setup()?;
         let validation = match (self.skip_validation, self.skip_config_cleanup) {
             (true, _) => Validation::None,
             (false, true) => Validation::Whole,

@@ -146,7 +146,8 @@ fn address(text: &str) -> Result<SocketAddr, String> {
 async fn listen(mut updates: Updates, url: &str, address: SocketAddr) -> Result<(), String> {
     let port = TcpListener::bind(address);
     let port = port.map_err(|error| format!("cannot listen at {address}: {error}"))?;
-    let (shared, events) = (updates.shared.clone(), updates.marathon.events());
+    let shared = updates.shared.clone();
+    let events = updates.marathon.events();
     ports::serve(port, ports::Callback(shared.clone()))?;
     let subscribed = updates.marathon.subscribe(url, true).await;
     match &subscribed {

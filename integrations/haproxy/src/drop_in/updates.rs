@@ -156,7 +156,8 @@ impl Updates {
     pub async fn update(&mut self) -> Result<(), String> {
         let began = Instant::now();
         let (apps, complaints) = self.marathon.apps(self.configured).await.map_err(unread)?;
-        let (shared, count) = (Arc::clone(&self.shared), apps.len());
+        let shared = Arc::clone(&self.shared);
+        let count = apps.len();
         let updated = self.with_router(move |router| {
             let outcome = router.update(&apps);
             shared.report(complaints.iter().chain(router.complaints()).cloned().collect());
@@ -204,7 +205,8 @@ impl Updates {
     }
 
     async fn serve(&mut self, period: Duration) {
-        let (mut due, mut wait) = (Instant::now(), FIRST_WAIT);
+        let mut due = Instant::now();
+        let mut wait = FIRST_WAIT;
         let mut last_failure = None;
         loop {
             let woken = due.min(Instant::now() + SUPERVISION);

@@ -82,7 +82,9 @@ pub fn client(
 
 /// Splits a command into words as Python's `shlex.split` does: by the quotes of a shell, and nothing else of it.
 pub fn words(command: &str) -> Result<Vec<String>, String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None;
     let mut chars = command.chars().peekable();
     while let Some(char) = chars.next() {
         let next = match (quote, char) {

@@ -40,8 +40,8 @@ fn each_label_of_a_port_sets_its_field() {
     sets("BIND_OPTIONS", "no-sslv3", |port| port.route.bind_options = Some("no-sslv3".into()));
     sets("SSL_CERT", "/a b.pem", |port| port.route.certificate = Some("/a b.pem".into()));
     sets("SSL_CERT", "/a.pem alpn h2", |port| {
-        (port.route.certificate, port.route.bind_options) =
-            (Some("/a.pem".into()), Some("alpn h2".into()));
+        port.route.certificate = Some("/a.pem".into());
+        port.route.bind_options = Some("alpn h2".into());
     });
     sets("MODE", "HTTP", |port| port.is_http = Some(true));
     sets("MODE", "tcp", |port| port.is_http = Some(false));

@@ -66,7 +66,8 @@ impl<'a> Attempts<'a> {
     /// Tries one, without the ports and certificates that cannot be used.
     pub fn run(&mut self, configuration: Configuration) -> Result<Verdict, String> {
         let Inner { launch, copies, .. } = self.inner;
-        let (program, directory) = (launch.program.as_str(), launch.directory());
+        let program = launch.program.as_str();
+        let directory = launch.directory();
         loop {
             self.last = Candidate::new(configuration.clone(), |binds| Unusable {
                 ports: ports::unusable(
@@ -94,8 +95,8 @@ impl<'a> Attempts<'a> {
                 )?;
                 return Ok(started.map_err(|rejection| last.fault(&rejection)));
             };
-            let (known, scratch) =
-                (self.rejected.len(), launch.run_directory.join("certificate.cfg"));
+            let known = self.rejected.len();
+            let scratch = launch.run_directory.join("certificate.cfg");
             let good =
                 last.certificates.iter().filter(|it| !last.unusable.certificates.contains_key(*it));
             self.rejected.extend(good.filter_map(|it| {

@@ -111,7 +111,8 @@ impl Copies {
 
     /// The files of a certificate: itself, or those of a directory. None if it does not exist.
     pub fn files(&self, certificate: &str) -> Vec<CertificateFile> {
-        let (path, copy) = (PathBuf::from(certificate), self.place(certificate));
+        let path = PathBuf::from(certificate);
+        let copy = self.place(certificate);
         if !path.is_dir() {
             let file = CertificateFile { path, copy };
             return if file.path.exists() { vec![file] } else { Vec::new() };
@@ -172,7 +173,9 @@ mod tests {
     fn a_certificate_that_cannot_be_used_has_a_private_copy_of_its_last_good_version() {
         let place = tempfile::tempdir().unwrap();
         let path = |name: &str| place.path().join(name).to_str().unwrap().to_owned();
-        let (file, directory, never) = (path("a.pem"), path("all"), path("never"));
+        let file = path("a.pem");
+        let directory = path("all");
+        let never = path("never");
         fs::write(&file, "a").unwrap();
         fs::create_dir(&directory).unwrap();
         fs::write(path("all/b.pem"), "b").unwrap();
@@ -209,7 +212,8 @@ mod tests {
         let place = tempfile::tempdir().unwrap();
         let file = place.path().join("a.pem").to_str().unwrap().to_owned();
         let copies = Copies::new(place.path().join("copies"));
-        let (used, none) = (BTreeSet::from([file.clone()]), BTreeMap::new());
+        let used = BTreeSet::from([file.clone()]);
+        let none = BTreeMap::new();
         for version in ["first", "not loaded"] {
             fs::write(&file, version).unwrap();
             copies.keep_new(&used, &none).unwrap();

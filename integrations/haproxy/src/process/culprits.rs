@@ -128,7 +128,8 @@ impl Search<'_> {
         }
         // An app may have failed only because one that it refers to was missing.
         loop {
-            let (count, mut causes) = (out.len(), BTreeMap::new());
+            let count = out.len();
+            let mut causes = BTreeMap::new();
             for app in out.clone() {
                 out.remove(&app);
                 if let Err(Fault { mut apps, text }) = self.verdict(&out)? {

@@ -136,7 +136,8 @@ impl Inner {
             // Otherwise the older versions would soon all be this one while HAProxy does not run.
             target.discard(&candidate.files);
         } else if let Some(kept) = target.install(true).map_err(not_written)? {
-            let (file, kept) = (self.launch.config.display(), kept.display());
+            let file = self.launch.config.display();
+            let kept = kept.display();
             warn!(%file, %kept, "a configuration file that rutter did not write was replaced");
         }
         let mut complaints = candidate.complaints();
@@ -175,7 +176,8 @@ impl Inner {
     /// A new worker takes over the sockets of the old one by their paths, and creates no file for those.
     pub fn new_socket(&self, loaded: &str) -> Option<(String, String)> {
         let path = self.socket();
-        let (directory, name) = (path.parent()?.to_str()?, path.file_name()?.to_str()?);
+        let directory = path.parent()?.to_str()?;
+        let name = path.file_name()?.to_str()?;
         let other = format!("{directory}/./{name}");
         (!loaded.contains(&other) && master::is_gone(&path, SOCKET_LIMIT))
             .then(|| (path.display().to_string(), other))

@@ -72,7 +72,8 @@ impl Trials {
         if self == Trials::Risky && !is_risky {
             return Ok(Ok(()));
         }
-        let (socket, name) = (path.with_extension("s"), path.to_string_lossy());
+        let socket = path.with_extension("s");
+        let name = path.to_string_lossy();
         let text = format!(
             "{text}global\n  stats socket {} mode 600\n",
             quote::join([&*socket.to_string_lossy()])
@@ -88,10 +89,12 @@ impl Trials {
 
 /// The text without what belongs to the HAProxy that runs, and whether it has a line that may fail. Lines keep their numbers.
 fn harmless(text: &str, loaded: &str) -> (String, bool) {
-    let (known, open) = (BTreeSet::from_iter(loaded.lines()), bind_lines(loaded));
+    let known = BTreeSet::from_iter(loaded.lines());
+    let open = bind_lines(loaded);
     let open: BTreeSet<&str> =
         open.iter().flat_map(|it| it.words()[1].split(',')).map(|it| split(it).1).collect();
-    let (mut out, mut is_risky) = (String::with_capacity(text.len()), false);
+    let mut out = String::with_capacity(text.len());
+    let mut is_risky = false;
     for line in text.lines() {
         match lines::first_word(line) {
             ("daemon" | "master-worker" | "pidfile", _) => {}

@@ -22,7 +22,8 @@ pub fn is_possible(pid: i32) -> bool {
 fn contains(ids: &str, id: u32) -> bool {
     let has = |line: &str| {
         let mut fields = line.split_ascii_whitespace().map(|field| field.parse::<u32>().ok());
-        let (first, count) = (fields.next()??, fields.nth(1)??);
+        let first = fields.next()??;
+        let count = fields.nth(1)??;
         Some(id.checked_sub(first)? < count)
     };
     ids.lines().any(|line| has(line).unwrap_or_default())

@@ -49,7 +49,8 @@ pub fn use_defaults_for_tcp(frontend: &mut String, templates: &Templates) {
 fn global(options: &Options, has_own_user: bool) -> String {
     let socket = quote::join([options.socket.to_str().unwrap_or_default()]);
     let name = options.name.escape_debug();
-    let (maxconn, hard_stop_after) = (options.maxconn, options.hard_stop_after.as_secs());
+    let maxconn = options.maxconn;
+    let hard_stop_after = options.hard_stop_after.as_secs();
     // No `chroot`: the socket of the system's log would be missing in it.
     let user =
         if has_own_user { format!("  user {0}\n  group {0}\n", user::NAME) } else { String::new() };

@@ -147,7 +147,8 @@ impl<'a> Port<'a> {
         values: &Values<'_>,
         out: &mut String,
     ) -> Result<(), String> {
-        let (own, begin) = (self.own.get(name), out.len());
+        let own = self.own.get(name);
+        let begin = out.len();
         let pattern = own.unwrap_or_else(|| self.templates.get(name));
         pattern.write(out, values).map_err(|error| format!("{}: {error}", self.origin(name)))?;
         self.written.borrow_mut().extend(own.map(|own| (name, own.missing(values))));

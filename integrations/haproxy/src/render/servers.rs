@@ -45,7 +45,8 @@ pub fn backend(
     has_cookies: bool,
     text: &mut String,
 ) -> Result<Backend, String> {
-    let (route, head) = (port.route, port.templates.replacement("HEAD").unwrap_or_default());
+    let route = port.route;
+    let head = port.templates.replacement("HEAD").unwrap_or_default();
     let check = check_words(port, values, None)?;
     let is_custom = port.is_custom(SERVER) || check.contains('\n');
     let mut servers =
@@ -139,7 +140,8 @@ impl Servers<'_> {
 
     /// The server of a task, with the other lines of its template; `None` unless there is one, with an IP address.
     fn line(&self, server: &BackendServer) -> Result<Option<(ServerLine, String)>, String> {
-        let (mut line, mut others) = (bare(server), String::new());
+        let mut line = bare(server);
+        let mut others = String::new();
         if self.is_custom {
             let text = self.text(server)?;
             let is_ordered = text.lines().any(|it| section(it).is_some())
@@ -188,7 +190,9 @@ impl Servers<'_> {
             self.port.route.servers.iter().filter(|it| it.condition != Condition::Leaving),
         );
         tasks.sort_by_key(|it| it.condition);
-        let (mut written, mut names, mut servers) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+        let mut written = BTreeSet::new();
+        let mut names = BTreeSet::new();
+        let mut servers = Vec::new();
         for task in tasks {
             let text = self.text(task)?;
             for (directive, rest) in lines::directives(&text) {
@@ -223,7 +227,8 @@ impl Servers<'_> {
             SocketAddr::V4(address) => address.ip().to_string(),
             SocketAddr::V6(address) => format!("[{}]", address.ip()),
         };
-        let (cookie, check) = (self.cookie(server), self.check(server)?);
+        let cookie = self.cookie(server);
+        let check = self.check(server)?;
         let (check, further) = check.split_once('\n').unwrap_or((&check, ""));
         let mut values = self.values.clone();
         values.set(Host, Value::Word(&server.host));
@@ -284,8 +289,8 @@ fn check_words(
             port.route.is_sticky && port.options.checks && !port.options.is_standalone();
         return Ok(if is_needed { " check".to_owned() } else { String::new() });
     };
-    let (http, tcp) =
-        ("BACKEND_SERVER_HTTP_HEALTHCHECK_OPTIONS", "BACKEND_SERVER_TCP_HEALTHCHECK_OPTIONS");
+    let http = "BACKEND_SERVER_HTTP_HEALTHCHECK_OPTIONS";
+    let tcp = "BACKEND_SERVER_TCP_HEALTHCHECK_OPTIONS";
     let name =
         if check.is_http() || port.route.is_http && !port.is_custom(tcp) { http } else { tcp };
     let mut out = String::with_capacity(40);

@@ -5,8 +5,10 @@ use rutter_core::Diagnostic;
 
 /// A complaint for each, once the port is rendered.
 pub fn labels(port: &Port<'_>) -> Vec<Diagnostic> {
-    let (route, written) = (port.route, port.written.borrow());
-    let (is_tcp, has_no_host) = (!route.is_http, route.hosts.is_empty());
+    let route = port.route;
+    let written = port.written.borrow();
+    let is_tcp = !route.is_http;
+    let has_no_host = route.hosts.is_empty();
     let is_open = has_no_host
         && !port.options.auth_on_all
         && !route.templates.values().any(|it| it.contains("http_auth"));

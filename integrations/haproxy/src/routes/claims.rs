@@ -40,8 +40,8 @@ impl Claim {
         }
         let claim = |bind: &str| {
             let (address, port) = bind.rsplit_once(':')?;
-            let ((first, last), address) =
-                (port.split_once('-').unwrap_or((port, port)), address.to_owned());
+            let (first, last) = port.split_once('-').unwrap_or((port, port));
+            let address = address.to_owned();
             Some(
                 (first.parse::<u16>().ok()?.max(1)..=last.parse().ok()?)
                     .map(move |port| Claim::Port(port, address.clone())),

@@ -133,7 +133,8 @@ fn an_app_with_a_wrong_label_keeps_its_last_good_definition() {
     let bad = [app("/a", "2", &[10000], &[("HAPROXY_0_PORT", "x")]), good[1].clone()];
     let why = "app /a: label HAPROXY_0_PORT: \"x\" is no port; use a number from 1 to 65535; \
                until this is fixed, ";
-    let (used, left) = ("its last good definition is used", "it is not published");
+    let used = "its last good definition is used";
+    let left = "it is not published";
     check(&bad, &Memory::default(), &["b_10001"], &[&format!("{why}{left}")]);
     check(&bad, &memory(&good), &["a_10000", "b_10001"], &[&format!("{why}{used}")]);
 }
@@ -247,13 +248,15 @@ fn no_app_is_lost_in_a_long_chain_of_apps_that_cannot_move() {
     let last = numbers.end - 1;
     let apps: Vec<App> = numbers.map(|number| at(number, last.min(number + 1))).collect();
     let known = memory(&before);
-    let (was, is) = (routes(&before, &options(), &known), routes(&apps, &options(), &known));
+    let was = routes(&before, &options(), &known);
+    let is = routes(&apps, &options(), &known);
     assert_eq!(backends(&is), backends(&was));
 }
 
 #[test]
 fn an_app_keeps_its_new_host_once_another_has_moved_to_its_old_one() {
-    let (host, path) = (("HAPROXY_0_VHOST", "x.example"), ("HAPROXY_0_PATH", "/b"));
+    let host = ("HAPROXY_0_VHOST", "x.example");
+    let path = ("HAPROXY_0_PATH", "/b");
     let port = ("HAPROXY_0_PORT", "10001");
     let generation = |labels: [&[(&str, &str)]; 3]| -> Vec<App> {
         let apps = ["a", "b", "/c"].into_iter().zip(labels);

@@ -43,7 +43,8 @@ impl Command {
                 format!("set server {backend}/{server} state {state}")
             }
             Command::Move { backend, server, address } => {
-                let (ip, port) = (address.ip(), address.port());
+                let ip = address.ip();
+                let port = address.port();
                 format!("set server {backend}/{server} addr {ip} port {port}")
             }
             Command::Delete { backend, server } => format!("del server {backend}/{server}"),
@@ -113,9 +114,12 @@ mod tests {
     #[test]
     fn the_commands_are_those_of_haproxy() {
         let name = || ("web_80".to_owned(), "a".to_owned());
-        let ((backend, server), (other, same)) = (name(), name());
+        let (backend, server) = name();
+        let (other, same) = name();
         let address = "[2001:db8::1]:80".parse().unwrap();
-        let (map, key, value) = ("/etc/m.map".to_owned(), "a.example".to_owned(), "b".to_owned());
+        let map = "/etc/m.map".to_owned();
+        let key = "a.example".to_owned();
+        let value = "b".to_owned();
         for (command, text) in [
             (add("check inter 2s"), "add server web_80/a 10.0.0.1:80 id 7 check inter 2s"),
             (
@@ -156,7 +160,8 @@ mod tests {
 
     #[test]
     fn every_other_reply_is_a_failure() {
-        let (backend, server) = ("b".to_owned(), "s".to_owned());
+        let backend = "b".to_owned();
+        let server = "s".to_owned();
         let delete = Command::Delete { backend: backend.clone(), server: server.clone() };
         let set = Command::Set { backend, server, mode: Mode::Ready };
         for (command, reply, expected) in [

@@ -166,7 +166,8 @@ impl Live {
         let mut changed: BTreeSet<String> = waiting.map(str::to_owned).collect();
         for (old, new) in before.sections.iter().zip(&wanted.sections) {
             if !Arc::ptr_eq(old, new) {
-                let (old, new) = (old.backend.as_ref()?, new.backend.as_ref()?);
+                let old = old.backend.as_ref()?;
+                let new = new.backend.as_ref()?;
                 if old.name != new.name {
                     return None;
                 }

@@ -139,7 +139,8 @@ impl Plan {
             }
         }
         for (name, server) in servers.iter().filter(|(name, _)| !known.contains(name)) {
-            let (backend, server_name) = (wanted.name.clone(), name.clone());
+            let backend = wanted.name.clone();
+            let server_name = name.clone();
             if server.mode != Mode::Maintenance {
                 if has_successor || pairs.is_empty() {
                     let mode = Mode::Maintenance;
@@ -308,7 +309,8 @@ impl<'a> Free<'a> {
                 let at = spare.iter().position(|(_, it)| fits(it)).ok_or_else(|| {
                     format!("no spare server in backend {} for {}", wanted.name, line.name)
                 })?;
-                let (backend, server) = (wanted.name.clone(), spare.remove(at).0.clone());
+                let backend = wanted.name.clone();
+                let server = spare.remove(at).0.clone();
                 Ok(Command::Move { backend, server, address: line.address })
             }
         }

@@ -94,7 +94,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_server_is_deleted_when_nothing_can_belong_to_it() {
-        let (backend, server) = ("b".to_owned(), "s".to_owned());
+        let backend = "b".to_owned();
+        let server = "s".to_owned();
         let cut = Command::Cut { backend: backend.clone(), server: server.clone() };
         let delete = Command::Delete { backend, server };
         let mut removals = Removals::new(Duration::from_secs(125));

@@ -106,7 +106,8 @@ impl Load {
             clients: JoinSet::new(),
         };
         for _ in 0..clients {
-            let (ends, requests) = (Arc::clone(&load.ends), Arc::clone(&load.requests));
+            let ends = Arc::clone(&load.ends);
+            let requests = Arc::clone(&load.requests);
             let failures = Arc::clone(&load.failures);
             load.clients.spawn(async move {
                 let mut connection = None;

@@ -55,8 +55,8 @@ pub fn check(settings: &Settings) -> Vec<String> {
     if certificates.len() > MAX_CERTIFICATES {
         wrong.push(format!("ssl_certs: at most {MAX_CERTIFICATES} files are possible; put them into a directory and name that"));
     }
-    let (first, last) =
-        (settings.whole(&MIN_SERV_PORT_IP_PER_TASK), settings.whole(&MAX_SERV_PORT_IP_PER_TASK));
+    let first = settings.whole(&MIN_SERV_PORT_IP_PER_TASK);
+    let last = settings.whole(&MAX_SERV_PORT_IP_PER_TASK);
     if first > last {
         wrong.push(format!(
             "min_serv_port_ip_per_task: {first} is more than max_serv_port_ip_per_task, {last}"

@@ -55,7 +55,8 @@ impl Inputs {
     pub fn update(&self, before: &Built) -> Option<Built> {
         let Inputs { apps, options, memory } = &before.inputs;
         let is_same = Arc::ptr_eq(options, &self.options) && Arc::ptr_eq(memory, &self.memory);
-        let (old, new) = (&apps.apps, &self.apps.apps);
+        let old = &apps.apps;
+        let new = &self.apps.apps;
         if !is_same || before.has_refused || old.len() != new.len() {
             return None;
         }

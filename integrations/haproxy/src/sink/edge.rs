@@ -156,7 +156,8 @@ impl Edge {
         let Requests { read_again, reload } = self.access.take_requests();
         if read_again || reload {
             let (options, unread) = self.block.options(&self.process);
-            (self.options, self.unread_templates) = (Arc::new(options), unread);
+            self.options = Arc::new(options);
+            self.unread_templates = unread;
             self.try_refused_again();
         }
         if reload {
@@ -187,7 +188,8 @@ impl Edge {
         {
             return Ok(built.clone());
         }
-        let (options, memory) = (Arc::clone(&self.options), Arc::clone(&self.memory));
+        let options = Arc::clone(&self.options);
+        let memory = Arc::clone(&self.memory);
         let views = self.datacenters.views(view).await?;
         let before = self.built.as_ref().map(|(_, built)| built.clone());
         let build = move || {

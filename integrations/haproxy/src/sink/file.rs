@@ -92,7 +92,8 @@ impl Files {
             sleep_until(due.max(self.earliest)).await;
             self.due = None;
             self.earliest = Instant::now() + INTERVAL;
-            let (process, contents) = (self.process.clone(), self.newest.clone());
+            let process = self.process.clone();
+            let contents = self.newest.clone();
             let before = self.written.clone();
             self.writing = Some(tokio::spawn(async move {
                 let result = write(&process, &contents, &before).await;

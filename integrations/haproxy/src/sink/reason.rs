@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 /// What differs between two configurations apart from servers; `before` is unknown after a start.
 pub fn difference(before: Option<&Configuration>, now: &Configuration) -> String {
     let Some(before) = before else { return "HAProxy has loaded another configuration".to_owned() };
-    let (old, new) = (by_name(before), by_name(now));
+    let old = by_name(before);
+    let new = by_name(now);
     let mut changes = Vec::new();
     for (name, section) in &new {
         match old.get(name) {

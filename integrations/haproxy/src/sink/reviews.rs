@@ -19,7 +19,8 @@ impl Reviews {
     pub async fn cleared(&mut self, built: Option<&Built>, process: &Process) -> Apps {
         while let Some(built) = built.filter(|it| !it.inputs.memory.refused_apps().is_empty()) {
             tokio::time::sleep_until((*self.due.get_or_insert_with(Instant::now)).into()).await;
-            let (built, process) = (built.clone(), process.clone());
+            let built = built.clone();
+            let process = process.clone();
             let start = || {
                 tokio::task::spawn_blocking(move || review(&built, &mut |it| process.accepts(it)))
             };

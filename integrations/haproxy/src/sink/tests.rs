@@ -126,7 +126,8 @@ fn view(services: &[(&str, u16, &[&Origin])]) -> Arc<View> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn an_agent_that_starts_again_reloads_nothing() {
-    let (one, two) = (Origin::start().await, Origin::start().await);
+    let one = Origin::start().await;
+    let two = Origin::start().await;
     let mut router = Router::new();
     let port = testkit::reserve_port();
     router.apply(&view(&[("web", port, &[&one])])).await;
@@ -246,7 +247,8 @@ async fn a_worker_that_hangs_is_replaced_and_gets_no_connections() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn the_file_follows_changes_at_run_time() {
-    let (one, two) = (Origin::start().await, Origin::start().await);
+    let one = Origin::start().await;
+    let two = Origin::start().await;
     let mut router = Router::new();
     let port = testkit::reserve_port();
     router.apply(&view(&[("web", port, &[&one])])).await;

@@ -92,8 +92,8 @@ impl<'d> Attempts<'d> {
             // A port that HAProxy has opened is not closed because its certificate is being replaced.
             let present = bind_lines(&self.destination.text().unwrap_or_default());
             let used: BTreeSet<&str> = present.iter().flat_map(BindLine::certificates).collect();
-            let (program, scratch) =
-                (destination::program()?, destination::temporary_path("certificate.cfg"));
+            let program = destination::program()?;
+            let scratch = destination::temporary_path("certificate.cfg");
             let bad = &mut self.last.unusable.certificates;
             let known = bad.len();
             for path in self.last.certificates.iter().filter(|it| !used.contains(it.as_str())) {

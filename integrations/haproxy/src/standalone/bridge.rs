@@ -50,7 +50,9 @@ listen stats
 ///
 /// An error means that the text is something else, such as the page of a proxy.
 pub fn sections(tasks: &str) -> Result<(String, Vec<Diagnostic>), String> {
-    let (mut text, mut left_out, mut names) = (String::new(), Vec::new(), BTreeSet::new());
+    let mut text = String::new();
+    let mut left_out = Vec::new();
+    let mut names = BTreeSet::new();
     for line in tasks.lines() {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         // An app without ports has a line too.

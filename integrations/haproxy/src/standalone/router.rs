@@ -59,7 +59,8 @@ impl Router {
         let (built, has_default_head) = self.build(apps)?;
         let mut selection = Selection::new(built, Arc::default());
         let mut attempts = Attempts::new(&mut self.destination, has_default_head);
-        let (outcome, built) = (attempts.deploy(&mut selection), selection.built);
+        let outcome = attempts.deploy(&mut selection);
+        let built = selection.built;
         self.complaints = complaints(&built, &attempts.last);
         let unchanged = self.last.take().filter(|last| last.built.structure == built.structure);
         let outcome = outcome?;

@@ -51,8 +51,8 @@ fn successor(words: &[&str]) -> Option<(usize, String)> {
             (1, line(&[&[rule, "del-header", header_name(header)?], flags, condition]))
         }
         ("reqrep" | "reqirep" | "rsprep" | "rspirep", [pattern, new, condition @ ..]) => {
-            let (pattern, new) =
-                (pattern.strip_prefix('^').unwrap_or(pattern), new.replace('%', "%%"));
+            let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
+            let new = new.replace('%', "%%");
             let (action, pattern, new) = of_header(pattern, &new)
                 .or_else(|| of_path(pattern, &new).filter(|_| name.starts_with("req")))?;
             let pattern = format!("{}^{pattern}", if name.contains('i') { "(?i)" } else { "" });
@@ -91,8 +91,8 @@ fn of_header<'t>(pattern: &'t str, new: &'t str) -> Option<Replacement<'t>> {
 
 /// `METHOD OLD` becomes `METHOD NEW`, with or without the version. An empty group keeps the numbers of the others.
 fn of_path<'t>(pattern: &'t str, new: &'t str) -> Option<Replacement<'t>> {
-    let (path, new) =
-        (ANY_METHOD.iter().find_map(|it| pattern.strip_prefix(it))?, new.strip_prefix(r"\1 ")?);
+    let path = ANY_METHOD.iter().find_map(|it| pattern.strip_prefix(it))?;
+    let new = new.strip_prefix(r"\1 ")?;
     Some(match new.rsplit_once(' ') {
         Some((new, _)) => (vec!["replace-pathq"], format!("(){}$", path.rsplit_once(' ')?.0), new),
         None => (vec!["replace-pathq"], format!("(){path}"), new),
@@ -103,7 +103,8 @@ fn of_path<'t>(pattern: &'t str, new: &'t str) -> Option<Replacement<'t>> {
 fn check(method: &str, path: &str, version: &str) -> Option<String> {
     let (version, rest) = version.split_once("\r\n")?;
     let (headers, body) = rest.split_once("\r\n\r\n").unwrap_or((rest, ""));
-    let (headers, mut send) = (headers.replace('%', "%%"), vec!["http-check", "send"]);
+    let headers = headers.replace('%', "%%");
+    let mut send = vec!["http-check", "send"];
     for header in headers.lines() {
         let (name, value) = header.split_once(':')?;
         send.extend(["hdr", name, value.trim()]);

@@ -92,7 +92,8 @@ impl Selection {
             if self.converted.get(service).is_some_and(|(known, _)| *known == mark) {
                 continue;
             }
-            let (name, (mut export, mut complaint)) = (name(service), export(view, &key, rules));
+            let name = name(service);
+            let (mut export, mut complaint) = export(view, &key, rules);
             if !is_service_name(&name) && export.take().is_some() {
                 let rule = "a Service's name has at most 63 letters, digits and `-`, and begins with a letter";
                 complaint = Some(Diagnostic {
@@ -121,7 +122,8 @@ fn export(
     key: &ServiceKey,
     rules: &Rules<'_>,
 ) -> (Option<Export>, Option<Diagnostic>) {
-    let (config, mut offers) = (rules.config, view.service(key).unwrap_or_default());
+    let config = rules.config;
+    let mut offers = view.service(key).unwrap_or_default();
     offers.retain(|it| {
         !rules.skipped.contains(&it.instance.owner)
             && view.served_instead(key.tenant, it.instance).is_none()

@@ -78,8 +78,8 @@ impl Running {
     /// The sources with the sink's URL, and those that its block names. `None` if its own files cannot be read.
     fn configured_sources(&mut self) -> Option<Vec<Owner>> {
         let url = |connection: &Connection| connection.config().ok().map(|it| it.cluster_url);
-        let (own, surroundings) =
-            (url(&self.config.connection)?, self.surroundings.borrow_and_update());
+        let own = url(&self.config.connection)?;
+        let surroundings = self.surroundings.borrow_and_update();
         let same = surroundings
             .sources
             .iter()

@@ -51,7 +51,8 @@ mod tests {
     proptest! {
         #[test]
         fn each_endpoint_is_in_one_slice_and_stays_there(old in btree_set(0..400_u32, 0..300), new in btree_set(0..400_u32, 0..300)) {
-            let (old, new) = (addresses(old), addresses(new));
+            let old = addresses(old);
+            let new = addresses(new);
             let before = distribute(&old, &[]);
             // A response was lost, and all slices were created twice.
             let after = distribute(&new, &[before.clone(), before.clone()].concat());

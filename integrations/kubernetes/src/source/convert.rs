@@ -33,7 +33,8 @@ pub fn service(given: core::Service) -> Service {
     let annotations = given.annotations().iter();
     let annotations = annotations
         .filter_map(|(key, value)| Some((key.strip_prefix(ANNOTATIONS)?.into(), Text::new(value))));
-    let (annotations, spec) = (annotations.collect(), given.spec.unwrap_or_default());
+    let annotations = annotations.collect();
+    let spec = given.spec.unwrap_or_default();
     let kind = match spec.type_.as_deref() {
         Some("NodePort") => Kind::NodePort,
         Some("ExternalName") => Kind::ExternalName(text(&spec.external_name)),

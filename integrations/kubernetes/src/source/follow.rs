@@ -44,9 +44,10 @@ impl Source for Follower {
 }
 
 async fn follow(config: Arc<Config>, publisher: Publisher) {
-    let (mut known, began) =
-        (Known::new(Config::clone(&config), publisher.take_earlier().instances), Instant::now());
-    let ((sender, mut received), mut updates) = (mpsc::channel(MAX_UPDATES), Vec::new());
+    let mut known = Known::new(Config::clone(&config), publisher.take_earlier().instances);
+    let began = Instant::now();
+    let (sender, mut received) = mpsc::channel(MAX_UPDATES);
+    let mut updates = Vec::new();
     let mut readers = BTreeMap::new();
     publisher.reads_every(config.interval);
     loop {
@@ -160,7 +161,8 @@ impl Reader {
     }
 
     async fn read_nodes(&self, client: Client) -> Result<Infallible, Failure> {
-        let (api, mut all) = (Api::<Node>::all(client), BTreeMap::new());
+        let api = Api::<Node>::all(client);
+        let mut all = BTreeMap::new();
         let mut nodes = Watched::list(api.clone(), None, |it| {
             drop(all.insert(key(&it).name, convert::node(&it)))
         })
@@ -185,8 +187,10 @@ impl Reader {
     where
         K: Clone + serde::de::DeserializeOwned + std::fmt::Debug,
     {
-        let (deadline, one) = (Deadline::new(self.config.interval), ListParams::default().limit(1));
-        let (mut wait, mut newest) = (self.config.interval, 0);
+        let deadline = Deadline::new(self.config.interval);
+        let one = ListParams::default().limit(1);
+        let mut wait = self.config.interval;
+        let mut newest = 0;
         loop {
             sleep(wait).await;
             match deadline.measure(within(deadline.limit(), api.list(&one))).await {

@@ -95,7 +95,8 @@ impl Known {
         match &update {
             Update::Failed(error) => return progress.error = Some(error.clone()),
             Update::Listed(_) | Update::ListedNodes(_) | Update::Confirmed => {
-                (progress.read_at, progress.error) = (Some(now), None);
+                progress.read_at = Some(now);
+                progress.error = None;
             }
             _ => {}
         }
@@ -231,11 +232,13 @@ impl Known {
 
     fn convert(&mut self, key: &Key, is_deleted: bool) {
         let is_read = |part: &Part| self.parts.get(part).is_some_and(|it| it.read_at.is_some());
-        let (part, name) = (self.config.part_of(&key.namespace), Text::from(key.to_string()));
+        let part = self.config.part_of(&key.namespace);
+        let name = Text::from(key.to_string());
         let before = self.set.item(&name).map(Item::whole);
         let shown = before.iter().flat_map(|it| &it.instances).map(|it| &it.registration.instance);
         let earlier = self.earlier.get(key).into_iter().flatten().map(|row| &row.claim);
-        let (old, service) = (Vec::from_iter(shown.chain(earlier)), self.services.get(key));
+        let old = Vec::from_iter(shown.chain(earlier));
+        let service = self.services.get(key);
         let convert =
             service.map(|it| self.converter(key, it, old.first().map(|it| it.service.clone())));
         let converted = convert.as_ref().map(|it| it(is_read(&Part::Nodes).then_some(&self.nodes)));
@@ -300,9 +303,12 @@ impl Known {
             self.slices_of.range((key.clone(), Text::EMPTY)..).take_while(|(of, _)| of == key);
         let slices: Box<[_]> =
             names.map(|(_, name)| Arc::clone(&self.slices[&key.beside(name)])).collect();
-        let (key, service, config) = (key.clone(), Arc::clone(service), Arc::clone(&self.config));
+        let key = key.clone();
+        let service = Arc::clone(service);
+        let config = Arc::clone(&self.config);
         move |nodes| {
-            let (slices, last_name) = (slices.iter().map(Arc::as_ref).collect(), last_name.clone());
+            let slices = slices.iter().map(Arc::as_ref).collect();
+            let last_name = last_name.clone();
             instances::convert(
                 &Input { key: &key, service: &service, slices, nodes, last_name },
                 &config,

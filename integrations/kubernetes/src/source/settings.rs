@@ -212,7 +212,8 @@ fn service_names(settings: &Settings, wrong: &mut Vec<String>) -> BTreeMap<Strin
 }
 
 fn parts(settings: &Settings, wrong: &mut Vec<String>) -> BTreeSet<Part> {
-    let (named, denied) = (settings.texts(&NAMESPACES), settings.texts(&DENY_NAMESPACES));
+    let named = settings.texts(&NAMESPACES);
+    let denied = settings.texts(&DENY_NAMESPACES);
     let invalid =
         named.iter().filter(|it| *it != "*").chain(denied).filter(|it| !crate::is_label(it));
     wrong.extend(invalid.map(|it| {

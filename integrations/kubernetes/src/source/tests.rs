@@ -87,7 +87,8 @@ fn rows(set: &Set) -> Vec<Arc<Row<Instance>>> {
 fn lines(set: &Set) -> Vec<String> {
     let set = set.whole();
     let instances = set.instances().map(|it| &it.registration).map(|it| {
-        let (is, status) = (&it.instance, it.checks.first().map_or("-", |it| it.status.as_str()));
+        let is = &it.instance;
+        let status = it.checks.first().map_or("-", |it| it.status.as_str());
         format!(
             "{} {} {}:{} {status}",
             is.service,
@@ -221,10 +222,9 @@ fn an_endpoint_without_the_default_port_is_not_served_at_another() {
 
 #[test]
 fn only_a_service_that_a_list_lacks_is_left_to_the_loss_guard() {
-    let (earlier, id) = (
-        rows(&check("", service(&[]), vec![one_pod()], &["web-shop a 10.0.0.1:8080 passing"])),
-        "k:shop:web:a".into(),
-    );
+    let earlier =
+        rows(&check("", service(&[]), vec![one_pod()], &["web-shop a 10.0.0.1:8080 passing"]));
+    let id = "k:shop:web:a".into();
     let started = || Known::new(read("").0, earlier.clone());
     assert!(after(&mut started(), ALL, listed(service(&[]), vec![])).ended.contains(&id));
     assert!(!after(&mut started(), ALL, Update::Listed(Objects::default())).ended.contains(&id));
@@ -272,12 +272,11 @@ fn a_node_port_waits_for_the_nodes_and_keeps_its_rows_without_them() {
 
 #[test]
 fn instances_are_critical_while_their_part_is_stale_also_if_it_was_never_read() {
-    let (passing, critical) =
-        (["web-shop a 10.0.0.1:8080 passing"], ["web-shop a 10.0.0.1:8080 critical"]);
+    let passing = ["web-shop a 10.0.0.1:8080 passing"];
+    let critical = ["web-shop a 10.0.0.1:8080 critical"];
     let earlier = rows(&check("", service(&[]), vec![one_pod()], &passing));
-    let (mut known, minutes) = (Known::new(read("stale_after = \"1m\"").0, earlier), |it: u64| {
-        Duration::from_secs(60 * it)
-    });
+    let mut known = Known::new(read("stale_after = \"1m\"").0, earlier);
+    let minutes = |it: u64| Duration::from_secs(60 * it);
     assert_eq!(lines(&known.set(minutes(1)).unwrap()), critical);
     known.update(ALL, listed(service(&[]), vec![one_pod()]), minutes(2));
     assert_eq!(lines(&known.set(minutes(2)).unwrap()), passing);
@@ -353,10 +352,12 @@ fn a_namespace_may_take_only_the_names_that_it_is_given() {
 proptest! {
     #[test]
     fn events_in_any_order_give_the_set_of_a_list(steps in prop::collection::vec((0..5_usize, 0..2_usize, prop::option::of(0..8_u8)), 0..30)) {
-        let (mut known, mut all) = (Known::new(read("add_namespace = false").0, Vec::new()), Objects::default());
+        let mut known = Known::new(read("add_namespace = false").0, Vec::new());
+        let mut all = Objects::default();
         let mut set = after(&mut known, ALL, Update::Listed(Objects::default()));
         for (version, (which, of, content)) in (0..).zip(steps) {
-            let (name, own) = (["web", "api"][of], key(&format!("s{which}")));
+            let name = ["web", "api"][of];
+            let own = key(&format!("s{which}"));
             let update = if which == 0 {
                 let new = content.map(|it| service(&[("service-name", "web")][..usize::from(it % 2)]));
                 all.services.remove(&key(name));

@@ -10,7 +10,8 @@ use std::net::{IpAddr, SocketAddr};
 impl MesosDns {
     /// The settings under Mesos-DNS's names. What an agent does not have is reported with its default there.
     pub fn report(&self, config: &Setup) -> api::Config {
-        let (zone, recursors) = (&self.zone, &config.dns.recursors);
+        let zone = &self.zone;
+        let recursors = &config.dns.recursors;
         let absolute = |name: &str| format!("{}.", name.replace('@', ".").trim_end_matches('.'));
         let zone_resolvers = self.zone_resolvers.iter();
         api::Config {
@@ -50,7 +51,8 @@ fn master(sources: &[Configured]) -> api::Config {
     };
     let text = |name| key(name).map_or("", |(source, key)| source.settings.text(key)).to_owned();
     let urls = key("masters").map_or(&[][..], |(source, key)| source.settings.texts(key));
-    let (user, service_account) = (text("user"), text("dcos_credentials_file"));
+    let user = text("user");
+    let service_account = text("dcos_credentials_file");
     let authentication = match (user.is_empty(), service_account.is_empty()) {
         (_, false) => "iam",
         (false, true) => "basic",

@@ -32,8 +32,10 @@ pub fn read(bytes: Vec<u8>, shown: &str) -> Result<Typed, String> {
     let Value::Object(members) = tree.value else {
         return Err(format!("{shown} must have one JSON object"));
     };
-    let (mut values, mut places) = (defaults(), BTreeMap::new());
-    let (mut unknown, mut errors) = (Vec::new(), Vec::new());
+    let mut values = defaults();
+    let mut places = BTreeMap::new();
+    let mut unknown = Vec::new();
+    let mut errors = Vec::new();
     for Member { key, place, tree } in members {
         let Some((name, value)) = find(&mut values, &key) else {
             unknown.push(key);

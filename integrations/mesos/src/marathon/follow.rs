@@ -119,7 +119,8 @@ impl Watcher {
     fn begin(&mut self, scope: Scope) -> BoxFuture<'static, Reading> {
         self.known.begin_read(&scope);
         self.plan.is_busy[scope.lane()] = true;
-        let (began, deadline) = (Instant::now(), self.deadlines[scope.lane()].clone());
+        let began = Instant::now();
+        let deadline = self.deadlines[scope.lane()].clone();
         let result =
             read(self.upstream.clone(), scope.clone(), self.known.expected(&scope), deadline);
         Box::pin(async move { Reading { scope, began, result: result.await } })
@@ -202,7 +203,8 @@ impl Watcher {
         let mut set = self.known.set();
         let patient_until = self.began + TIMEOUT;
         if !self.is_published && self.known.is_resolving() && began < patient_until {
-            (self.is_changed, self.rests_until) = (true, patient_until);
+            self.is_changed = true;
+            self.rests_until = patient_until;
             return;
         }
         set.notes.extend(self.silence.iter().chain(self.failures.values()).cloned());

@@ -249,7 +249,8 @@ impl Known {
     fn replace_app(&mut self, read: App, is_pod: bool, now: Instant) -> usize {
         let read_id = read.id;
         let known = self.apps.entry(read_id.clone()).or_default();
-        (known.is_pod, known.is_partial) = (is_pod, read.is_partial);
+        known.is_pod = is_pod;
+        known.is_partial = read.is_partial;
         self.outdated.insert(read_id.clone());
         let earlier = self.earlier.remove(&read_id).unwrap_or_default();
         if !self.changed.contains(&read_id) {

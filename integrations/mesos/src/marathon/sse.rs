@@ -94,7 +94,8 @@ mod tests {
 
     /// The events of a stream that arrives in these parts, as `type=data`.
     fn read<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> Vec<String> {
-        let (mut parser, mut all) = (Parser::default(), Vec::new());
+        let mut parser = Parser::default();
+        let mut all = Vec::new();
         for part in parts {
             let mut note = |event: Event| all.push(format!("{}={}", event.kind, event.data));
             parser.read(part, &mut note).unwrap();

@@ -129,12 +129,16 @@ impl Cluster {
             || frameworks != self.frameworks
             || snapshot.is_recovering != self.is_recovering
             || snapshot.unreadable != self.unreadable;
-        (self.tasks, self.agents, self.frameworks) = (tasks, agents, frameworks);
-        (self.is_recovering, self.unreadable) = (snapshot.is_recovering, snapshot.unreadable);
+        self.tasks = tasks;
+        self.agents = agents;
+        self.frameworks = frameworks;
+        self.is_recovering = snapshot.is_recovering;
+        self.unreadable = snapshot.unreadable;
         if let Some(StateOnly { leader, marks, .. }) = snapshot.state {
             let leader = HostPort::of_pid(&leader);
             is_changed |= self.leader != leader;
-            (self.leader, self.marks) = (leader, Arc::new(marks));
+            self.leader = leader;
+            self.marks = Arc::new(marks);
         }
         Effect { is_changed, needs_read: is_less }
     }
@@ -234,7 +238,8 @@ impl Cluster {
     }
 
     fn update_task(&mut self, update: &Update<'_>) -> Effect {
-        let (id, framework) = (Text::new(&update.status.task.0), Text::new(&update.framework.0));
+        let id = Text::new(&update.status.task.0);
+        let framework = Text::new(&update.framework.0);
         self.changed.insert(id.clone());
         let named = if update.state.0.is_empty() { &update.status.state } else { &update.state };
         let state = match State::parse(&named.0) {

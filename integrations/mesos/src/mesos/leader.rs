@@ -219,7 +219,8 @@ impl Leader {
         request.headers.insert(CONTENT_TYPE, json.clone());
         request.headers.insert(ACCEPT, json);
         request.limits = Limits { silence: SILENCE, total: None, ..Limits::default() };
-        let (url, limit) = (request.url.to_string(), resync.min(SILENCE));
+        let url = request.url.to_string();
+        let limit = resync.min(SILENCE);
         let late = |_| ClientError::Failed { url, why: format!("no response within {limit:?}") };
         match timeout(limit, self.upstream.send_to(request)).await.map_err(late)? {
             Ok(response) => Ok(Some(response.body)),
@@ -242,7 +243,9 @@ async fn read(
     marks: &Arc<Marks>,
     deadline: &Deadline,
 ) -> Result<(Leader, Snapshot), Diagnostic> {
-    let (mut failures, mut elsewhere, limits) = (Vec::<Diagnostic>::new(), None, deadline.limits());
+    let mut failures = Vec::<Diagnostic>::new();
+    let mut elsewhere = None;
+    let limits = deadline.limits();
     let leader = |upstream, (url, snapshot)| {
         (Leader { upstream, deadline: deadline.clone(), url }, snapshot)
     };

@@ -121,7 +121,8 @@ impl Listing {
     }
 
     fn list_members(&mut self, cluster: &Cluster, hosts: &mut Hosts) {
-        let (mut instances, mut complaints) = (Vec::new(), Vec::new());
+        let mut instances = Vec::new();
+        let mut complaints = Vec::new();
         // A node has the address of the first instance on it: that of its agent, if it has one.
         let agents = cluster.agents.values().filter(|agent| !agent.is_gone);
         instances.extend(agents.map(|is| agent(is, hosts.addresses(&is.reached_at))));
@@ -175,7 +176,8 @@ impl Listing {
 
     /// The tasks with an id whose agent and framework are known.
     fn item(&mut self, cluster: &Cluster, id: &Text) -> Item {
-        let (mut item, mut is_second) = (Item::default(), false);
+        let mut item = Item::default();
+        let mut is_second = false;
         self.waiting.remove(id);
         for task in cluster.tasks.with_id(id) {
             let Some((place, framework)) =
@@ -285,7 +287,8 @@ fn agent(is: &Agent, addresses: Vec<IpAddr>) -> Listed {
 
 fn master(host: &Text, is: model::MesosMaster) -> Listed {
     let id = ids::of_master(host, is.port);
-    let (port, is_leader) = (is.port, is.is_leader);
+    let port = is.port;
+    let is_leader = is.is_leader;
     let mut listed = member(id, "mesos-master", host, port, Mesos::Master(is));
     if is_leader {
         listed.registration.instance.tags = ["leader".into()].into();

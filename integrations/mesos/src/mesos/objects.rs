@@ -294,7 +294,8 @@ pub struct Range {
 impl Range {
     /// The ports in it, as the first and the last one.
     fn ports(&self) -> Option<(u16, u16)> {
-        let (begin, end) = (self.begin.0?.max(1.0), self.end.0?.min(f64::from(u16::MAX)));
+        let begin = self.begin.0?.max(1.0);
+        let end = self.end.0?.min(f64::from(u16::MAX));
         (begin <= end).then_some((begin as u16, end as u16))
     }
 }

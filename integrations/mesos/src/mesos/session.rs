@@ -50,7 +50,8 @@ async fn session(
     resync: Duration,
     backoff: &mut Backoff,
 ) -> Result<(), Diagnostic> {
-    let (marks, began) = (tracker.marks(), Instant::now());
+    let marks = tracker.marks();
+    let began = Instant::now();
     let (leader, snapshot) = tracker.during(leaders.read(marks)).await?;
     tracker.masters.leader_read_at = leader.at();
     tracker.masters.found = leaders.found();
@@ -165,7 +166,8 @@ impl Following {
 
     /// Takes over the records that end in a part of the stream.
     fn receive(&mut self, part: &[u8], tracker: &mut Tracker) -> Result<(), Diagnostic> {
-        let (mut all, mut unreadable) = (Effect::default(), None);
+        let mut all = Effect::default();
+        let mut unreadable = None;
         for received in self.records.push(part).map_err(|error| ended(&error.to_string()))? {
             let effect = match received {
                 // This publishes its change itself.

@@ -188,7 +188,8 @@ impl Reader {
             }
         }
         let marks = mem::take(&mut parts.marks);
-        let (master, leader) = (Text::new(&state.pid.0), Text::new(&state.leader.0));
+        let master = Text::new(&state.pid.0);
+        let leader = Text::new(&state.leader.0);
         let state_only = Some(StateOnly { master, leader, marks });
         let is_recovering = !state.recovered_agents.is_empty();
         Ok(Snapshot { state: state_only, ..parts.snapshot(is_recovering) })

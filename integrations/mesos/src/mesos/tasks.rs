@@ -73,7 +73,8 @@ impl Tasks {
     /// Takes over the tasks of `former` that are equal, so that nothing that was made of them is made again. Returns
     /// the tasks that are new or changed, and those of `former` that are missing.
     pub fn share(&mut self, former: &Tasks) -> (Vec<Arc<Task>>, Vec<Arc<Task>>) {
-        let (mut changed, mut missing) = (Vec::new(), Vec::new());
+        let mut changed = Vec::new();
+        let mut missing = Vec::new();
         let mut former = former.iter().peekable();
         for task in &mut self.0 {
             missing.extend(
@@ -106,7 +107,9 @@ mod tests {
     use super::*;
 
     fn task(id: &str, framework: &str, name: &str) -> Arc<Task> {
-        let (id, framework, name) = (id.into(), framework.into(), name.into());
+        let id = id.into();
+        let framework = framework.into();
+        let name = name.into();
         Arc::new(Task { id, framework, name, ..Task::default() })
     }
 

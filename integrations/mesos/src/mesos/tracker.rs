@@ -97,7 +97,8 @@ impl Tracker {
         let masters = Masters { leader: self.cluster.leader.clone(), ..self.masters.clone() };
         effect.is_changed |= masters != self.masters;
         self.masters = masters;
-        (self.is_known, self.is_read) = (true, true);
+        self.is_known = true;
+        self.is_read = true;
         if effect.is_changed || !self.is_published {
             self.changed();
         } else if self.due.is_none() {
@@ -183,7 +184,8 @@ impl Tracker {
             true => self.publisher.publish(set),
             false => self.publisher.change(set),
         }
-        (self.is_published, self.due) = (true, None);
+        self.is_published = true;
+        self.due = None;
         self.rests_until = Instant::now() + began.elapsed() * REST;
     }
 

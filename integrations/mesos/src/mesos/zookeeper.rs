@@ -124,7 +124,8 @@ impl Directory {
                 Err(error) => return Err(error),
             };
             let children = Body::new(&children).names()?;
-            let (mut masters, mut names) = (Vec::new(), BTreeMap::new());
+            let mut masters = Vec::new();
+            let mut names = BTreeMap::new();
             for name in contenders::contenders(children).into_iter().take(MAX_MASTERS) {
                 let path = format!("{}/{name}", self.path);
                 match session.read(Operation::Data, &path).await {
@@ -252,7 +253,8 @@ impl Session {
                     return Err(ProtocolError::Invalid.into());
                 }
                 if self.received.len() >= 4 + length {
-                    (self.heard, self.is_pinged) = (Instant::now(), false);
+                    self.heard = Instant::now();
+                    self.is_pinged = false;
                     let message = self.received[4..4 + length].to_vec();
                     self.received.drain(..4 + length);
                     return Ok(message);

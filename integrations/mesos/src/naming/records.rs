@@ -68,7 +68,8 @@ impl Records {
 
     fn service(&mut self, owner: String, port: u16, target: &Target<'_>, is_shared: bool) {
         let Target { name, addresses } = target;
-        let (target, addresses) = ((*name).to_owned(), addresses.to_vec());
+        let target = (*name).to_owned();
+        let addresses = addresses.to_vec();
         self.put(owner, Data::Service { port, target, addresses }, is_shared);
     }
 }
@@ -114,7 +115,8 @@ fn of_task(settings: &MesosDns, task: &MesosTask, records: &mut Records) {
 
 /// The names that a task has records under: the discovery name as it is, and as a label; or else its own.
 fn names(settings: &MesosDns, task: &MesosTask) -> Vec<String> {
-    let (rules, keeps_raw) = (settings.rules(), settings.keeps(Quirk::RawNames));
+    let rules = settings.rules();
+    let keeps_raw = settings.keeps(Quirk::RawNames);
     if task.discovery_name.is_empty() {
         return [rules.label(&task.name)]
             .into_iter()
@@ -210,10 +212,12 @@ impl Named<'_> {
     /// The records of a port that the task announces.
     fn port(&self, port: &TaskPort, target: &Target<'_>, records: &mut Records) {
         let Named { settings, framework, name, .. } = self;
-        let (rules, given) = (settings.rules(), [settings.rules().label(&port.protocol)]);
+        let rules = settings.rules();
+        let given = [settings.rules().label(&port.protocol)];
         let both = ["tcp", "udp"].map(str::to_owned);
         let protocols = if port.protocol.is_empty() { &both[..] } else { &given };
-        let (service, port_name) = (underscored(settings, name), rules.label(&port.name));
+        let service = underscored(settings, name);
+        let port_name = rules.label(&port.name);
         for protocol in protocols {
             let protocol = underscored(settings, protocol);
             let owner = format!("{service}.{protocol}.{framework}");

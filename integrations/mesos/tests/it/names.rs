@@ -200,7 +200,8 @@ fn names_that_dns_cannot_carry_are_shortened_or_have_no_records() {
         own.collect::<BTreeSet<String>>()
     };
     let set = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<_>>();
-    let (cut, shorter) = (&long[..54], &long[..52]);
+    let cut = &long[..54];
+    let shorter = &long[..52];
     let ours = [
         &format!("{cut}-giib1"),
         &format!("x.{cut}-5jf3r"),

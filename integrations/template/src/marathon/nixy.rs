@@ -89,7 +89,8 @@ pub fn is_host_name(name: &str) -> bool {
 
 fn named(reading: &Reading) -> Vec<Named> {
     let realm = reading.options.realm.as_str();
-    let (mut named, mut taken) = (Vec::new(), BTreeSet::new());
+    let mut named = Vec::new();
+    let mut taken = BTreeSet::new();
     for mut app in super::apps(reading) {
         app.tasks.retain(|task| task.is_running() && task.is_alive && !task.ports().is_empty());
         if app.tasks.is_empty()

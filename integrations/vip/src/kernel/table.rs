@@ -59,8 +59,10 @@ pub(super) fn create(batch: &mut Batch<'_>) {
         let front = family.address.then(Type::PROTOCOL).then(Type::PORT);
         batch.add_set(addresses, family.address, None);
         batch.add_set(fronts, front, Some(Type::VERDICT));
-        let (addresses, fronts) = (Set::Named(addresses), Set::Named(fronts));
-        let (is_family, is_ours) = (IsFamily(family), DestinationIn(family, addresses));
+        let addresses = Set::Named(addresses);
+        let fronts = Set::Named(fronts);
+        let is_family = IsFamily(family);
+        let is_ours = DestinationIn(family, addresses);
         for chain in ["prerouting", "output"] {
             batch.add_rule(chain, &[is_family, Dispatch(family, fronts)]);
             batch.add_rule(chain, &[is_family, is_ours, KeepDestination(family)]);
@@ -149,7 +151,8 @@ fn round(front: Front, targets: &[Target]) -> Vec<SocketAddr> {
 
 fn fill_chain(batch: &mut Batch<'_>, front: Front, round: &[SocketAddr]) {
     use Expression::{Count, IsProtocol, Translate, TranslateTo};
-    let (name, protocol) = (name_of(front), front.protocol);
+    let name = name_of(front);
+    let protocol = front.protocol;
     let Some(first) = round.first() else { return };
     let family = &sets_of(front.address.ip()).family;
     let value = |target: &SocketAddr| [&octets(target.ip()), &padded_port(*target)[..]].concat();

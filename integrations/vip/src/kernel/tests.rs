@@ -92,7 +92,8 @@ fn connections_follow_the_order_the_weights_and_the_near_targets() {
 fn a_connection_survives_draining_and_a_restart_but_not_the_removal_of_its_target() {
     isolated(|| {
         for (front, loopback) in FRONTS.map(tcp_front).into_iter().zip(LOOPBACKS) {
-            let (mut kernel, endpoints) = (start(), [loopback; 2].map(Endpoint::on));
+            let mut kernel = start();
+            let endpoints = [loopback; 2].map(Endpoint::on);
             apply(&mut kernel, front, weighted(&endpoints, &[1, 1]));
             let [mut kept, mut cut] = [(); 2].map(|()| Connection::open(front.address, &endpoints));
             assert_eq!(apply(&mut kernel, front, weighted(&endpoints, &[0, 1])), 0);
@@ -119,7 +120,8 @@ fn a_connection_survives_draining_and_a_restart_but_not_the_removal_of_its_targe
 #[ignore = "full tier: other programs"]
 fn a_restart_deletes_the_flows_of_a_front_that_is_gone_and_no_others() {
     isolated(|| {
-        let (front, endpoints) = (tcp_front(FRONTS[0]), [Endpoint::on("127.0.0.1")]);
+        let front = tcp_front(FRONTS[0]);
+        let endpoints = [Endpoint::on("127.0.0.1")];
         apply(&mut start(), front, weighted(&endpoints, &[1]));
         let mut cut = Connection::open(front.address, &endpoints);
         let mut direct = Connection::open(endpoints[0].address, &endpoints);
@@ -159,7 +161,9 @@ fn without_an_eligible_target_a_client_is_refused_and_reaches_no_local_listener(
     isolated(|| {
         let mut kernel = start();
         for (address, any) in addresses().into_iter().zip(["0.0.0.0", "::"]) {
-            let (listener, server, client) = ([Endpoint::on(any)], udp(any), udp(any));
+            let listener = [Endpoint::on(any)];
+            let server = udp(any);
+            let client = udp(any);
             let address = SocketAddr::new(address, listener[0].address.port());
             let front = Front { address, protocol: Protocol::Tcp };
             apply(&mut kernel, front, weighted(&listener, &[0]));
@@ -234,7 +238,8 @@ fn only_a_foreign_change_of_the_table_is_reported_and_then_repaired() {
         let mut is_changed_within = |limit| {
             runtime.block_on(async { tokio::time::timeout(limit, monitor.changed()).await.is_ok() })
         };
-        let (front, endpoints) = (tcp_front(FRONTS[0]), ["127.0.0.1"; 2].map(Endpoint::on));
+        let front = tcp_front(FRONTS[0]);
+        let endpoints = ["127.0.0.1"; 2].map(Endpoint::on);
         apply(&mut kernel, front, weighted(&endpoints, &[1]));
         shell("nft 'add table inet other; add table ip vips'");
         assert!(!is_changed_within(Duration::from_millis(20)));

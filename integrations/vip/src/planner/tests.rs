@@ -17,7 +17,8 @@ struct Rig {
 
 /// Nodes `n1` and `n2` are in one zone, `n3` in another; this one is `n1`.
 fn rig(block: &str) -> Rig {
-    let (catalog, options) = (FakeCatalog::new(Acl::Off), read(block).0);
+    let catalog = FakeCatalog::new(Acl::Off);
+    let options = read(block).0;
     for (number, zone) in [(1, "a"), (2, "a"), (3, "b")] {
         catalog.write(vec![Command::PutNode(Node {
             name: format!("n{number}").as_str().into(),

@@ -182,7 +182,8 @@ impl Balancer {
     }
 
     fn contest(&mut self, one: usize, other: usize) -> usize {
-        let (first, second) = (&self.members[one], &self.members[other]);
+        let first = &self.members[one];
+        let second = &self.members[other];
         let heavier = first.target.weight.max(second.target.weight);
         // One connection is much load at a low weight, so a difference must hold before and after it.
         let [before, after] =

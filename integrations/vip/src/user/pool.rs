@@ -78,7 +78,8 @@ impl Lease {
 
     pub(super) fn note_failure(&self, cause: &dyn std::fmt::Display) {
         if self.note(|balancer| balancer.note_failure(self.address, Instant::now())) == Some(true) {
-            let (front, endpoint) = (self.pool.front, self.address);
+            let front = self.pool.front;
+            let endpoint = self.address;
             tracing::warn!(%front, %endpoint, %cause, "an endpoint is left out after failures");
         }
     }

@@ -159,7 +159,8 @@ impl Relay<'_> {
         let removed = self.upstream.lease.removed.clone();
         let mut removed = pin!(removed.cancelled());
         let mut timer = pin!(sleep(idle.min(KEEPALIVE_FROM)));
-        let (mut is_first_poll, mut has_keepalive) = (true, false);
+        let mut is_first_poll = true;
+        let mut has_keepalive = false;
         poll_fn(|cx| {
             if removed.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(Err(ErrorKind::ConnectionAborted.into()));

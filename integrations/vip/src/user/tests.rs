@@ -213,7 +213,8 @@ fn weight_zero_keeps_connections_and_removal_resets_them() {
 
 #[test]
 fn clients_do_not_notice_a_target_that_refuses() {
-    let ((endpoint, address), dead) = (tcp_endpoint(), vacant(Protocol::Tcp));
+    let (endpoint, address) = tcp_endpoint();
+    let dead = vacant(Protocol::Tcp);
     let rig = Rig::start(options(), Protocol::Tcp, &[address, dead.address]);
     wait_until(|| {
         rig.pair(&endpoint);
@@ -246,7 +247,8 @@ fn connections_beyond_the_limit_are_reset_and_counted() {
 
 #[tokio::test]
 async fn a_port_in_use_is_reported_and_tried_again() {
-    let (proxy, place) = (Proxy::start(options()).unwrap(), vacant(Protocol::Tcp));
+    let proxy = Proxy::start(options()).unwrap();
+    let place = vacant(Protocol::Tcp);
     let occupant = TcpListener::bind(place.address).unwrap();
     let front = Front { address: place.address, protocol: Protocol::Tcp };
     let failed = proxy.apply(&plan(front, &[], 1));
@@ -271,9 +273,12 @@ fn connections_outlive_the_proxy() {
 
 #[test]
 fn a_udp_flow_stays_with_its_target_until_that_is_removed() {
-    let ((old, old_address), (new, new_address)) = (udp_socket(), udp_socket());
+    let (old, old_address) = udp_socket();
+    let (new, new_address) = udp_socket();
     let rig = Rig::start(options(), Protocol::Udp, &[old_address]);
-    let (client, other, front) = (udp_socket().0, udp_socket().0, rig.front.address);
+    let client = udp_socket().0;
+    let other = udp_socket().0;
+    let front = rig.front.address;
     let source = exchange(&client, front, &old, 0);
     assert_ne!(exchange(&other, front, &old, 1), source);
     rig.lead_to(&[old_address, new_address], 0);
@@ -285,7 +290,8 @@ fn a_udp_flow_stays_with_its_target_until_that_is_removed() {
 
 #[test]
 fn a_udp_flow_ends_when_it_is_idle_or_refused() {
-    let ((_endpoint, silent), dead) = (udp_socket(), vacant(Protocol::Udp));
+    let (_endpoint, silent) = udp_socket();
+    let dead = vacant(Protocol::Udp);
     let brief = Options { udp_idle: Duration::from_millis(20), ..options() };
     for (options, target, failures) in [(brief, silent, 0), (options(), dead.address, 1)] {
         let rig = Rig::start(options, Protocol::Udp, &[target]);
@@ -297,7 +303,8 @@ fn a_udp_flow_ends_when_it_is_idle_or_refused() {
 
 #[test]
 fn a_udp_wildcard_replies_from_the_address_that_the_client_used() {
-    let (proxy, (endpoint, target)) = (Proxy::start(options()).unwrap(), udp_socket());
+    let proxy = Proxy::start(options()).unwrap();
+    let (endpoint, target) = udp_socket();
     let mut port = 0;
     wait_until(|| {
         port = udp_socket().1.port();

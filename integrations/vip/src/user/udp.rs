@@ -115,7 +115,8 @@ impl Flows {
 
     fn open(&self) -> Option<Arc<Flow>> {
         let permit = self.shared.admit()?;
-        let (now, mut tried) = (Instant::now(), Vec::new());
+        let now = Instant::now();
+        let mut tried = Vec::new();
         while tried.len() < MAX_ATTEMPTS {
             let lease = self.pool.lease(&tried, now)?;
             let socket = socket_for(lease.address, Type::DGRAM).ok()?;
@@ -125,7 +126,8 @@ impl Flows {
                 continue;
             }
             let socket = UdpSocket::from_std(socket.into()).ok()?;
-            let (active_at, ended) = (Mutex::new(now), lease.removed.child_token());
+            let active_at = Mutex::new(now);
+            let ended = lease.removed.child_token();
             let has_replied = AtomicBool::new(false);
             let flow = Flow { socket, lease, active_at, has_replied, ended, _permit: permit };
             return Some(Arc::new(flow));
@@ -210,7 +212,8 @@ impl Flow {
 fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, Client)> {
     let mut parts = [IoSliceMut::new(buffer)];
     let mut control = nix::cmsg_space!(in6_pktinfo);
-    let (fd, flags) = (socket.as_raw_fd(), MsgFlags::empty());
+    let fd = socket.as_raw_fd();
+    let flags = MsgFlags::empty();
     let message = recvmsg::<SockaddrStorage>(fd, &mut parts, Some(&mut control), flags)?;
     let destination = message.cmsgs()?.find_map(|control| match control {
         ControlMessageOwned::Ipv4PacketInfo(info) => {
@@ -228,7 +231,8 @@ fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, Client)>
 
 fn reply(socket: &UdpSocket, client: Client, datagram: &[u8]) {
     let send = |control: &[ControlMessage<'_>]| {
-        let (parts, to) = ([IoSlice::new(datagram)], SockaddrStorage::from(client.address));
+        let parts = [IoSlice::new(datagram)];
+        let to = SockaddrStorage::from(client.address);
         let _ = sendmsg(socket.as_raw_fd(), &parts, control, MsgFlags::empty(), Some(&to));
     };
     match client.destination {

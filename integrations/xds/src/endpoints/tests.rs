@@ -34,8 +34,8 @@ fn assert_valid(assignment: &ClusterLoadAssignment) {
     let (mut seen, mut localities, mut sums) =
         (BTreeSet::new(), BTreeSet::new(), BTreeMap::<u32, u32>::new());
     for group in &assignment.endpoints {
-        let (locality, weight) =
-            (group.locality.as_ref().unwrap(), group.load_balancing_weight.unwrap().value);
+        let locality = group.locality.as_ref().unwrap();
+        let weight = group.load_balancing_weight.unwrap().value;
         assert!(localities.insert((group.priority, &locality.zone, &locality.sub_zone)));
         assert!(group.lb_endpoints.iter().flat_map(sockets).all(|it| seen.insert(it)));
         let weights = Vec::from_iter(
@@ -56,7 +56,8 @@ fn localities_carry_zones_and_weights_and_far_ones_wait_while_enough_are_near() 
         instance(&["::ffff:10.0.0.2"], 80, 1, "a"),
         instance(&["10.0.0.3"], 80, 1, ""),
     ];
-    let (a, none) = ("a/9 18 [[10.0.0.1:80, [fd00::1]:80], [10.0.0.2:80]]", "/1 1 [[10.0.0.3:80]]");
+    let a = "a/9 18 [[10.0.0.1:80, [fd00::1]:80], [10.0.0.2:80]]";
+    let none = "/1 1 [[10.0.0.3:80]]";
     let equal = [format!("0 {none}"), format!("0 {a}")];
     let cases = [
         (None, &equal),
@@ -66,8 +67,8 @@ fn localities_carry_zones_and_weights_and_far_ones_wait_while_enough_are_near() 
     ];
     for (near, expected) in cases {
         let show = |it: &LocalityLbEndpoints| {
-            let (Locality { zone, sub_zone }, weight) =
-                (it.locality.clone().unwrap(), it.load_balancing_weight.unwrap().value);
+            let Locality { zone, sub_zone } = it.locality.clone().unwrap();
+            let weight = it.load_balancing_weight.unwrap().value;
             format!(
                 "{} {zone}/{sub_zone} {weight} {:?}",
                 it.priority,

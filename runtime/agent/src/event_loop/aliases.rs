@@ -46,7 +46,8 @@ impl EventLoop {
         }
         let Some(round) = self.aliases.start_round(now) else { return };
         self.subscribe_to_targets();
-        let (access, here) = (self.access.clone(), self.config.node.clone());
+        let access = self.access.clone();
+        let here = self.config.node.clone();
         let task = async move { Task::AliasRound(evaluate_round(access, here, round).await) };
         self.alias_round = Some(self.tasks.spawn(task).id());
     }
@@ -87,8 +88,10 @@ impl EventLoop {
     }
 
     fn evaluate_local(&self, id: &Folded) -> Option<Observation> {
-        let (target, alias) = (self.aliases.target(id)?, self.local.check(id)?);
-        let (instance, node) = (target.instance.fold(), Folded::default());
+        let target = self.aliases.target(id)?;
+        let alias = self.local.check(id)?;
+        let instance = target.instance.fold();
+        let node = Folded::default();
         let checks = self.local.checks_of(&instance).chain(self.local.checks_of(&node));
         let target_checks = checks.map(|(_, held)| target_check(held));
         let found = self.local.instance(&instance).is_some();

@@ -88,15 +88,16 @@ impl EventLoop {
     }
 
     fn fits(&self, payload: &[u8]) -> Result<(), RegisterError> {
-        let (size, limit) = (payload.len(), self.config.registration_max_size);
+        let size = payload.len();
+        let limit = self.config.registration_max_size;
         if size > limit { Err(RegisterError::TooLarge { size, limit }) } else { Ok(()) }
     }
 
     /// Scripts are rejected here and not when the store is read: a check that was accepted while
     /// they were enabled is kept, and its output says why it does not run.
     fn permits(&self, operation: &Operation) -> Result<(), RegisterError> {
-        let (by_files, by_api) =
-            (self.config.scripts != Scripts::Off, self.config.scripts == Scripts::On);
+        let by_files = self.config.scripts != Scripts::Off;
+        let by_api = self.config.scripts == Scripts::On;
         let (checks, permitted) = match operation {
             Operation::Register(registration, _) => (registration.checks.as_slice(), by_api),
             Operation::RegisterCheck(check, _) => (std::slice::from_ref(&**check), by_api),

@@ -21,7 +21,8 @@ impl Local {
         tokens: &BTreeMap<Folded, Secret>,
     ) -> Vec<Operation> {
         let mut operations = Vec::new();
-        let (mut instances, mut wanted) = (BTreeSet::new(), BTreeSet::new());
+        let mut instances = BTreeSet::new();
+        let mut wanted = BTreeSet::new();
         // The same file may be read twice.
         let services: BTreeMap<Folded, &Registration> =
             services.iter().map(|service| (service.instance.id.fold(), service)).collect();

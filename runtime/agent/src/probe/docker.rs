@@ -117,7 +117,8 @@ impl Frames {
             if self.left > 0 {
                 let (content, rest) = bytes.split_at(self.left.min(bytes.len()));
                 output.push(content);
-                (self.left, bytes) = (self.left - content.len(), rest);
+                self.left = self.left - content.len();
+                bytes = rest;
                 continue;
             }
             self.header.push(*first);
@@ -138,7 +139,8 @@ mod tests {
     fn frames_are_joined_wherever_they_are_cut() {
         let stream = b"\x01\0\0\0\0\0\0\x04out \x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\x03err";
         for size in 1..=stream.len() {
-            let (mut frames, mut output) = (Frames::default(), Tail::new(100));
+            let mut frames = Frames::default();
+            let mut output = Tail::new(100);
             stream.chunks(size).for_each(|part| frames.push(part, &mut output));
             assert_eq!(output.text(), "out err", "parts of {size}");
         }

@@ -55,10 +55,8 @@ pub async fn open(
     alpn: Alpn,
 ) -> Result<TlsStream<TcpStream>, String> {
     let given = definition.tls_server_name.as_str();
-    let (own, verify) = (
-        OF_AGENT.read().unwrap_or_else(PoisonError::into_inner).clone(),
-        !definition.tls_skip_verify,
-    );
+    let own = OF_AGENT.read().unwrap_or_else(PoisonError::into_inner).clone();
+    let verify = !definition.tls_skip_verify;
     let (usual, config) = match &own {
         Some(own) => {
             (own.name.as_str(), Arc::new(offering(own.configs[usize::from(verify)].clone(), alpn)))

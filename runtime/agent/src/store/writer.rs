@@ -433,7 +433,9 @@ impl Writer {
         match self.write_compacted(payloads) {
             Ok((handle, length, directory)) => {
                 self.handle = Ok(handle);
-                (self.length, self.synced, self.data) = (length, length, length);
+                self.length = length;
+                self.synced = length;
+                self.data = length;
                 self.lazy_until = None;
                 self.limit(length);
                 if let Err(failure) = (self.location.disk.sync_names)(&directory) {

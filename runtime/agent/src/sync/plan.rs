@@ -66,7 +66,8 @@ pub fn plan(view: &View, local: &Local, owner: &Owner, scope: &Scope) -> Held<Pl
 
     let has_failed = failed_at.is_some();
     let mut planner = Planner { view, local, owner, scope, node, has_failed, tags: Vec::new() };
-    let (instances, checks) = (planner.instances()?, planner.checks()?);
+    let instances = planner.instances()?;
+    let checks = planner.checks()?;
     let here = DesiredNode { name: local.node().clone(), address: Text::EMPTY, instances, checks };
     let wanted = Desired { nodes: vec![here] };
     let found = if scope.everything {
@@ -113,7 +114,8 @@ impl Planner<'_> {
                 let overridden = before.enable_tag_override && before.tags != row.tags;
                 if overridden && !self.scope.instances.contains(&id) {
                     instance.tags = row.tags.clone();
-                    let (before, tags) = (Arc::clone(before), row.tags.clone());
+                    let before = Arc::clone(before);
+                    let tags = row.tags.clone();
                     self.tags.push(CatalogTags { id, before, tags });
                 }
             }

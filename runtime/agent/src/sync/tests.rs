@@ -458,7 +458,8 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 /// A syncer after its first full pass.
 fn settled() -> (Syncer, Jitter) {
-    let (mut syncer, mut jitter) = (Syncer::new(at(0), MINUTE), Jitter::new(3));
+    let mut syncer = Syncer::new(at(0), MINUTE);
+    let mut jitter = Jitter::new(3);
     assert!(syncer.begin(at(0)).unwrap().scope.everything);
     assert_eq!(syncer.succeeded(at(0), &mut jitter), 0);
     (syncer, jitter)
@@ -580,7 +581,8 @@ fn next_full_pass(syncer: &mut Syncer, now: Moment) -> Duration {
 
 #[test]
 fn the_interval_grows_each_time_the_cluster_doubles() {
-    let (minute, now) = (Duration::from_secs(60), Moment::default());
+    let minute = Duration::from_secs(60);
+    let now = Moment::default();
     for (members, minutes) in [(0, 1), (128, 1), (129, 2), (256, 2), (257, 3), (5000, 7)] {
         let mut syncer = Syncer::new(now, minute);
         syncer.surrounded(Surroundings { members, ..Surroundings::default() }, now);
@@ -592,7 +594,8 @@ fn the_interval_grows_each_time_the_cluster_doubles() {
 
 #[test]
 fn a_node_that_is_registered_anew_compares_everything_also_during_a_pass() {
-    let (minute, now) = (Duration::from_secs(60), Moment::default());
+    let minute = Duration::from_secs(60);
+    let now = Moment::default();
     let registered = |index| Surroundings {
         members: 2,
         registered: Some(Index(index)),

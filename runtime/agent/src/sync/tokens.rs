@@ -144,8 +144,8 @@ impl<'t> Tokens<'t> {
 
     /// The registrations in a scope that must not be in the catalog.
     pub fn left_out(self, view: &View, owner: &Owner, scope: &Scope) -> Held<Vec<LeftOut>> {
-        let (node, (instances, checks)) =
-            (NodeKey::new(Tenant::DEFAULT, self.local.node()), self.ids(scope));
+        let node = NodeKey::new(Tenant::DEFAULT, self.local.node());
+        let (instances, checks) = self.ids(scope);
         let mut found = Vec::new();
         for id in &instances {
             let Some((new, (is_defined, token))) =

@@ -202,7 +202,8 @@ async fn a_rejected_row_does_not_block_others() {
     world.catalog.set_leadership(Leadership::default());
     let checks = || vec![ttl("unwanted", 60), ttl("c", 60)];
     let others = (0..300).map(|number| format!("i{number}"));
-    let (web, others) = (world.register("web", checks()), others.collect::<Vec<_>>());
+    let web = world.register("web", checks());
+    let others = others.collect::<Vec<_>>();
     web.await.unwrap();
     for id in &others {
         world.register(id, vec![]).await.unwrap();

@@ -120,7 +120,8 @@ async fn a_store_with_repeated_reports_has_a_limited_size() {
     let checks: Vec<Check> = (0..100).map(|number| ttl(&number.to_string(), 600)).collect();
     world.register("web", checks).await.unwrap();
     let length = || fs::metadata(&file).unwrap().len();
-    let (mut last, mut largest) = (length(), 0);
+    let mut last = length();
+    let mut largest = 0;
     for round in 0..30 {
         for number in 0..100 {
             let output = format!("{round}{}", "x".repeat(4000));

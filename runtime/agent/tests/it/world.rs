@@ -92,7 +92,8 @@ impl World {
 
     /// The value of a metric without labels, as a scrape has it.
     pub fn metric(&self, name: &str) -> u64 {
-        let (mut registry, mut text) = (Registry::default(), String::new());
+        let mut registry = Registry::default();
+        let mut text = String::new();
         self.agent.register(&mut registry);
         prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
         let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));

@@ -57,7 +57,8 @@ impl Dispatcher {
 
     /// A subscription without topics.
     pub fn subscribe(self: &Arc<Self>) -> Subscription {
-        let (mut index, signal) = (self.lock(), Arc::new(Notify::new()));
+        let mut index = self.lock();
+        let signal = Arc::new(Notify::new());
         if index.view.is_none() {
             index.view = Some(self.reader.view());
             self.has_work.notify_one();
@@ -315,8 +316,8 @@ mod tests {
     #[test]
     fn a_topic_ends_with_its_last_reason_and_misses_nothing_at_its_beginning() {
         let (catalog, dispatcher) = start();
-        let (mut subscription, topic) =
-            (dispatcher.subscribe(), Topic::Rows(Interest::Kv(row("a"))));
+        let mut subscription = dispatcher.subscribe();
+        let topic = Topic::Rows(Interest::Kv(row("a")));
         let [_, seen] = subscription.look();
         put(&catalog, "a");
         subscription.update(vec![(topic.clone(), true); 2], Some(&seen));

@@ -26,7 +26,8 @@ struct Generations {
 impl Encoded {
     /// Encodes changes, unless their items were encoded recently.
     pub fn encode(&self, changes: Changes) -> Parts {
-        let (head, hash) = (Bytes::from(format::encode_head(&changes)), changes.items_hash());
+        let head = Bytes::from(format::encode_head(&changes));
+        let hash = changes.items_hash();
         let known = {
             let all = self.lock();
             all.young.get(&hash).or_else(|| all.old.get(&hash)).cloned()
@@ -61,7 +62,8 @@ impl Generations {
     }
 
     fn age(&mut self) {
-        (self.old, self.bytes) = (std::mem::take(&mut self.young), 0);
+        self.old = std::mem::take(&mut self.young);
+        self.bytes = 0;
     }
 }
 
@@ -75,7 +77,8 @@ mod tests {
 
     #[test]
     fn the_same_rows_share_their_bytes_and_another_version_does_not() {
-        let (catalog, encoded) = (FakeCatalog::new(Acl::Off), Encoded::default());
+        let catalog = FakeCatalog::new(Acl::Off);
+        let encoded = Encoded::default();
         let wanted = [Interest::Key(KvRowKey::new(Tenant::DEFAULT, b"k"))];
         let changes =
             || catalog.view().changes(Position::default(), None, &Interests::default(), &wanted);

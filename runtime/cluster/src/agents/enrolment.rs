@@ -29,7 +29,8 @@ pub(super) fn admit(
     sender: &Sender,
     signing: &Signing,
 ) -> Result<Option<Change>, Denied> {
-    let (name, objects) = (signing.node.as_str(), view.acl(Tenant::DEFAULT));
+    let name = signing.node.as_str();
+    let objects = view.acl(Tenant::DEFAULT);
     let refused = |why: &str| Err(Denied::Agent(format!("no certificate for {name}: {why}")));
     if sender.is_relayed || !sender.is_older && !Folded::same(name, &sender.name) {
         return refused("another node requests it");

@@ -58,7 +58,8 @@ impl Agents {
             }
             Operation::NextSaved(id) => {
                 let piece = self.backups.pages.next(id).await?;
-                let (has_more, bytes) = (piece.is_some(), piece.unwrap_or_default());
+                let has_more = piece.is_some();
+                let bytes = piece.unwrap_or_default();
                 Ok(Response { has_more, bytes, ..Response::default() })
             }
             Operation::AdmitBackup(origin) => {
@@ -100,8 +101,8 @@ impl Agents {
     ) -> Result<Response, Failure> {
         let changes = self.feeds.follow(sender, follow, failovers).await?;
         let clock = &self.members.clock;
-        let (clock_ms, log_clock_ms) =
-            (Some(clock.time_of_day().0), clock.is_known().then(|| clock.now().0));
+        let clock_ms = Some(clock.time_of_day().0);
+        let log_clock_ms = clock.is_known().then(|| clock.now().0);
         Ok(Response { pool: self.wan.version.load(Relaxed), clock_ms, log_clock_ms, ..changes })
     }
 
@@ -170,11 +171,13 @@ impl Agents {
         let id = request.id;
         let ApiResponse { status, headers, body: bytes, rest } =
             api.send(request.read(sender.peer.address)).await?;
-        let (index, has_more) = (self.access.reader.view().index(), rest.is_some());
+        let index = self.access.reader.view().index();
+        let has_more = rest.is_some();
         if let Some(pieces) = rest {
             self.backups.pages.keep(id, Backup { index, pieces });
         }
-        let (status, headers) = (status.into(), Header::all(headers));
+        let status = status.into();
+        let headers = Header::all(headers);
         Ok(Response { index: index.0, bytes, has_more, status, headers, ..Response::default() })
     }
 

@@ -135,8 +135,8 @@ impl Feed {
         if request.sequence <= self.sequence || self.sequence == 0 && !request.is_first {
             return Err(no_feed());
         }
-        let (added, mut released) =
-            (decode_interests(&request.added)?, decode_interests(&request.released)?);
+        let added = decode_interests(&request.added)?;
+        let mut released = decode_interests(&request.released)?;
         let kept = if request.is_first { 0 } else { self.interests.len() };
         if kept + added.len() + request.wanted.len() > MAX_INTERESTS + released.len() {
             let text = format!("the agent has more than {MAX_INTERESTS} interests");
@@ -156,7 +156,8 @@ impl Feed {
             rows.stated.0 == from.index && (sender.is_older || rows.stated.1 == request.visibility)
         };
         self.applied = [self.sent.take(), self.applied.take()].into_iter().flatten().find(is_it);
-        (self.sequence, self.used) = (request.sequence, Instant::now());
+        self.sequence = request.sequence;
+        self.used = Instant::now();
         (self.unsent, self.permit) = Default::default();
         Ok(())
     }

@@ -185,8 +185,8 @@ impl Feeds {
             || request.configured.is_some()
             || ![&request.wanted, &request.added, &request.released].iter().all(|it| it.is_empty())
         {
-            let (interests, tokens) =
-                (feed.interests.clone(), Arc::clone(&feed.presented.configured));
+            let interests = feed.interests.clone();
+            let tokens = Arc::clone(&feed.presented.configured);
             self.subscribers().insert(
                 request.agent,
                 Subscriber { sender: sender.clone(), interests, tokens, noted: Instant::now() },

@@ -85,7 +85,8 @@ impl Findings {
     pub(super) fn refused(&self, sender: &Sender, topic: Topic, cause: &str) {
         let [node, cause] =
             [sender.name.as_str(), cause].map(|it| it.chars().take(MAX_TEXT).collect::<String>());
-        let (mut refusals, peer) = (self.refusals(), sender.peer.address);
+        let mut refusals = self.refusals();
+        let peer = sender.peer.address;
         if refusals.len() < MAX_REFUSALS
             && refusals
                 .insert((peer, topic, node.clone()), (cause.clone(), Instant::now()))
@@ -121,11 +122,9 @@ impl Findings {
         };
         let mut conditions = Vec::new();
         for ((address, topic, node), (cause, _)) in self.refusals().iter() {
-            let (node, what) = (
-                name(node, *address),
-                ["is not served", "gets no certificate", "cannot write", "gets no snapshot"]
-                    [*topic as usize],
-            );
+            let node = name(node, *address);
+            let what = ["is not served", "gets no certificate", "cannot write", "gets no snapshot"]
+                [*topic as usize];
             conditions
                 .push(ConditionKind::AgentRefused.about(&node, format!("{node} {what}: {cause}")));
         }
@@ -173,7 +172,8 @@ impl Findings {
 impl Subscriber {
     /// What it does beyond the rights of its tokens.
     fn needs(&self, view: &View) -> Vec<(ConditionKind, String)> {
-        let (sender, rules) = (&self.sender, self.sender.rules(view));
+        let sender = &self.sender;
+        let rules = self.sender.rules(view);
         if sender.is_older {
             return Vec::from_iter(rules.are_trusted.then(|| {
                 (ConditionKind::AgentTrusted, "runs a version that sends no tokens".to_owned())

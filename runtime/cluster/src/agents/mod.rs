@@ -73,7 +73,8 @@ impl Agents {
         let mut request = Request::decode(request).unwrap_or_default();
         let is_server = request.relayed.is_none()
             && self.wan.is_server(&peer, request.sender.as_ref().map(|it| it.is_server));
-        let (cluster, now) = (self.members.identity.load().cluster, self.access.reader.now());
+        let cluster = self.members.identity.load().cluster;
+        let now = self.access.reader.now();
         let sender = Sender { is_server, ..Sender::new(peer, &mut request, cluster, now) };
         let topic =
             request.operation.as_ref().and_then(topic).filter(|topic| {

@@ -31,7 +31,8 @@ mod tests {
 
     #[test]
     fn a_few_agents_do_not_wait_and_very_many_are_refused() {
-        let (pace, now) = (Pace::default(), Instant::now() + MAX_WAIT);
+        let pace = Pace::default();
+        let now = Instant::now() + MAX_WAIT;
         let turns: Vec<_> = std::iter::from_fn(|| pace.turn(now)).collect();
         assert_eq!(turns.iter().filter(|turn| **turn <= now).count(), 100);
         assert_eq!(

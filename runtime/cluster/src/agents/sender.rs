@@ -56,7 +56,8 @@ impl Sender {
         cluster: Option<u128>,
         now: Timestamp,
     ) -> Sender {
-        let (is_older, is_relayed) = (request.sender.is_none(), request.relayed.is_some());
+        let is_older = request.sender.is_none();
+        let is_relayed = request.relayed.is_some();
         let Statement { node, tokens, own, .. } = request.sender.take().unwrap_or_default();
         let present = |mut token: Token| {
             token.present_at(now);

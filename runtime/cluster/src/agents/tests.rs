@@ -16,7 +16,8 @@ use std::collections::BTreeSet;
 
 /// Each row as a text, with the teams that may change it.
 fn rows(view: &View) -> BTreeSet<(String, Vec<String>)> {
-    let (tenant, mut all) = (Tenant::DEFAULT, BTreeSet::new());
+    let tenant = Tenant::DEFAULT;
+    let mut all = BTreeSet::new();
     let mut add = |row: &dyn std::fmt::Debug, of: &[&str]| {
         _ = all.insert((format!("{row:?}"), of.iter().map(|it| it.to_string()).collect()))
     };
@@ -61,8 +62,9 @@ fn rows(view: &View) -> BTreeSet<(String, Vec<String>)> {
 
 /// Returns how many requests changed rows, and how many responses showed rows of a team.
 async fn check(seed: u64, need_tokens: bool) -> (usize, usize) {
-    let (server, mut dice, mut counts) =
-        (Server::start().await, fastrand::Rng::with_seed(seed), (0, 0));
+    let server = Server::start().await;
+    let mut dice = fastrand::Rng::with_seed(seed);
+    let mut counts = (0, 0);
     server.put(Object::AgentRules(AgentRules { are_trusted: false, need_tokens })).await;
     for step in 0..600 {
         let teams: Vec<_> = TEAMS.into_iter().filter(|_| dice.u8(..3) == 0).collect();
@@ -84,7 +86,8 @@ async fn check(seed: u64, need_tokens: bool) -> (usize, usize) {
         let before = server.view();
         let response =
             server.send(operation.clone(), Some(stated).filter(|_| dice.u8(..20) > 0)).await;
-        let (text, after) = (String::from_utf8_lossy(&response.bytes), server.view());
+        let text = String::from_utf8_lossy(&response.bytes);
+        let after = server.view();
         assert!(!text.contains("secret-of") && !text.contains("method-settings"), "{case}");
         for team in TEAMS.into_iter().filter(|it| text.contains(&format!("private-{it}"))) {
             assert!(teams.contains(&team), "{team} is shown: {case}");
@@ -102,7 +105,8 @@ async fn check(seed: u64, need_tokens: bool) -> (usize, usize) {
             assert!(teams.iter().any(|it| server::id(it).as_bytes() == &id[..]), "{case}");
         }
 
-        let (old, new) = (rows(&before), rows(&after));
+        let old = rows(&before);
+        let new = rows(&after);
         let has = |name: &String| teams.contains(&name.as_str());
         // Who writes a node may remove what is on it, but adds only instances of its own services.
         for ((row, of), deciding) in

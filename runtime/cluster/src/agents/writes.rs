@@ -30,7 +30,8 @@ pub(super) fn authorize(view: &View, sender: &Sender, entry: &mut Entry) -> Resu
     }
     let rights: Vec<_> = sender.tokens.iter().map(|token| view.authorizer(token)).collect();
     // The commands of one registration follow each other, so the last token is tried first.
-    let (mut last, mut used) = (0, Vec::new());
+    let mut last = 0;
+    let mut used = Vec::new();
     for (at, command) in entry.commands.iter().enumerate() {
         let permit = |rights| permit(view, rights, &entry.commands[..at], command);
         match (last..rights.len()).chain(0..last).find(|it| permit(&rights[*it]).is_ok()) {
@@ -111,7 +112,8 @@ fn is_own_right(
     command: &Command,
 ) -> bool {
     let Some(node) = node.filter(|_| entry.claim == Claim::Reconcile) else { return false };
-    let (rules, is_of_node) = (sender.rules(view), node_of(&entry.owner).is_some());
+    let rules = sender.rules(view);
+    let is_of_node = node_of(&entry.owner).is_some();
     if is_of_node && maintains(view, &entry.owner, command) {
         return true;
     }

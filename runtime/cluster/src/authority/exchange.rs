@@ -64,7 +64,8 @@ impl Exchange {
         let status = self.consensus.status();
         let others = status.voters.iter().filter(|server| server.id != status.node_id);
         let mut calls: FuturesUnordered<_> = others.map(|to| self.call(to, &request)).collect();
-        let (voters, mut holders) = (status.voters.len(), status.voters.len() - calls.len());
+        let voters = status.voters.len();
+        let mut holders = status.voters.len() - calls.len();
         while holders <= voters / 2 {
             let Some(response) = calls.next().await else {
                 return Err(format!(

@@ -62,7 +62,8 @@ impl Keys {
 
     /// Adds a key; it is synced when this returns.
     pub fn add(&self, key: &Key) -> io::Result<()> {
-        let (name, pem) = (name_of(key), key.pem());
+        let name = name_of(key);
+        let pem = key.pem();
         if self.known().len() >= MAX_KEYS {
             return Err(io::Error::other(format!("this server has {MAX_KEYS} keys already")));
         }

@@ -30,7 +30,8 @@ impl fmt::Debug for Ends {
 
 impl Collector for Ends {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let (view, now) = (self.0.reader.view(), self.0.now());
+        let view = self.0.reader.view();
+        let now = self.0.now();
         let root = view.authority().ok().flatten().and_then(|row| row.active());
         let leaves = self.0.leaves();
         let ends = leaves.values().filter_map(|it| it.issued.as_ref()).map(|it| it.not_after);

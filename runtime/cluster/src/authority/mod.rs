@@ -137,7 +137,8 @@ impl Local {
                 self.server.execute(credential, Operation::Sign(signing)).await?;
             let certificate = Certificate::from_pem(chain.as_bytes()).map_err(unavailable)?;
             let time = |second: i64| UNIX_EPOCH + Duration::from_secs(second.unsigned_abs());
-            let (begin, not_after) = (self.now(), time(certificate.not_after));
+            let begin = self.now();
+            let not_after = time(certificate.not_after);
             // The serial number is random, so the nodes of a cluster renew at different times.
             let share =
                 0.6 + 0.3 * f64::from(certificate.serial.last().copied().unwrap_or(0)) / 255.0;

@@ -139,7 +139,8 @@ pub(super) fn terms(
 }
 
 fn describe(issuer: &Issuer, longest_leaf: i64) -> Root {
-    let (certificate, (is_rsa, bits)) = (issuer.certificate(), issuer.key().public().size());
+    let certificate = issuer.certificate();
+    let (is_rsa, bits) = issuer.key().public().size();
     Root {
         id: certificate.fingerprint().into(),
         certificate: certificate.pem().into(),

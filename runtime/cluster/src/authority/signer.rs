@@ -184,8 +184,8 @@ impl Signer {
                 self.setup.cluster_id.clone().unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
             let empty = || Authority { cluster_id: cluster_id.into(), ..Authority::default() };
             let before = old.map_or_else(empty, |row| row.claim.clone());
-            let (active, old_root) =
-                (self.issuer(&before).await, before.active().map(|it| it.id.clone()));
+            let active = self.issuer(&before).await;
+            let old_root = before.active().map(|it| it.id.clone());
             let now = self.now().await;
             // An RSA key takes seconds.
             let compute =

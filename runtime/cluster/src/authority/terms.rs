@@ -50,7 +50,8 @@ pub(super) fn names(
     setup: &AuthoritySetup,
     trust_domain: &str,
 ) -> Result<Terms, CertificateError> {
-    let (datacenter, domain) = (&setup.datacenter, setup.domain.trim_matches('.'));
+    let datacenter = &setup.datacenter;
+    let domain = setup.domain.trim_matches('.');
     let uri = |path: String| Some(format!("spiffe://{trust_domain}/{path}"));
     if !signing.service.is_empty() {
         check_name("service", &signing.service)?;
@@ -121,7 +122,9 @@ mod tests {
             domain: "consul.".into(),
             ..Default::default()
         };
-        let (service, node, dns_names) = (service.into(), "n 1".into(), vec![name.into()]);
+        let service = service.into();
+        let node = "n 1".into();
+        let dns_names = vec![name.into()];
         names(
             &Signing { service, node, dns_names, ..Signing::default() },
             requester,

@@ -106,7 +106,9 @@ pub(super) fn write(
     let Provenance { cluster, term, time_ms } = provenance;
     let mut counted = Counted(0);
     format::write_snapshot(view, &mut counted)?;
-    let (Counted(size), index, seconds) = (counted, view.index().0, time_ms / 1000);
+    let Counted(size) = counted;
+    let index = view.index().0;
+    let seconds = time_ms / 1000;
     if size > tar::MAX_FILE_BYTES {
         return Err(io::Error::other("the catalog is larger than the 8 GiB of an archive"));
     }
@@ -151,7 +153,9 @@ pub fn inspect_archive(source: &mut dyn Read) -> Result<Archive, ArchiveError> {
 /// The same, and copies the state.
 pub(super) fn read(source: &mut dyn Read, copy: &mut dyn Write) -> Result<Archive, ArchiveError> {
     let mut source = decompress(source)?;
-    let (mut meta, mut sums, mut state) = (None, None, None);
+    let mut meta = None;
+    let mut sums = None;
+    let mut state = None;
     for _ in 0..MAX_ENTRIES {
         let Some(header) = tar::read_header(&mut source)? else { break };
         match (header.is_file, header.name.as_str()) {

@@ -116,7 +116,8 @@ impl ServerBackups {
         let term = self.consensus.status().term;
         let provenance = Provenance { cluster: self.cluster()?, term, time_ms };
         let (sender, pieces) = mpsc::channel(2);
-        let (index, view) = (view.index(), view.for_backup());
+        let index = view.index();
+        let view = view.for_backup();
         tokio::task::spawn_blocking(move || {
             let mut out = BufWriter::with_capacity(PIECE_BYTES, Sending(&sender));
             if let Err(error) = archive::write(&view, provenance, sealed_key, &mut out) {

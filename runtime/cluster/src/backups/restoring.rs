@@ -140,8 +140,8 @@ impl Restorer {
         author: &Author,
         credential: &Credential,
     ) -> Result<Index, BackupError> {
-        let (is_first, is_last) =
-            (restore.number == 0, matches!(restore.step, RestoreStep::Finish(_)));
+        let is_first = restore.number == 0;
+        let is_last = matches!(restore.step, RestoreStep::Finish(_));
         let proposal = Proposal {
             author: author.clone(),
             credential: credential.clone(),

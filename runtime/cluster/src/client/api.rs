@@ -25,7 +25,8 @@ pub(super) struct Api(pub Arc<Shared>);
 impl ServerApi for Api {
     fn send(&self, request: ApiRequest) -> BoxFuture<'_, Result<ApiResponse, WriteError>> {
         Box::pin(async move {
-            let (id, is_read) = (super::replicator::random(), request.method == "GET");
+            let id = super::replicator::random();
+            let is_read = request.method == "GET";
             let response = self.0.pass_on(Forwarded::new(id, request), is_read).await?;
             let rest = response.has_more.then(|| {
                 let (pages, rest) = mpsc::channel(1);
@@ -48,7 +49,8 @@ impl Shared {
     /// Requests the rest of a long response as fast as the client reads it.
     async fn pass_pages(self: Arc<Self>, id: u64, pages: mpsc::Sender<Result<Bytes, BackupError>>) {
         while let Ok(room) = pages.reserve().await {
-            let (request, deadline) = (Operation::NextSaved(id).own(), Instant::now() + TIMEOUT);
+            let request = Operation::NextSaved(id).own();
+            let deadline = Instant::now() + TIMEOUT;
             match self.link.call_within(request, deadline, WRITE_LIMIT).await {
                 Ok(page) if page.has_more => room.send(Ok(page.bytes)),
                 Ok(_) => return,
@@ -60,7 +62,8 @@ impl Shared {
     /// Repeats a request at the next server, unless it may have changed something.
     async fn pass_on(&self, request: Forwarded, is_read: bool) -> Result<Response, Failure> {
         let request = (Operation::Forward(request), Credential::of(&Token::default()));
-        let (limit, mut deadline) = (if is_read { READ_LIMIT } else { WRITE_LIMIT }, None);
+        let limit = if is_read { READ_LIMIT } else { WRITE_LIMIT };
+        let mut deadline = None;
         loop {
             let sent = Instant::now();
             let failure = match self.link.call_within(request.clone(), sent + TIMEOUT, limit).await

@@ -168,8 +168,8 @@ impl Cache {
         let mut sizes: Vec<_> =
             free.map(|it| (view.size_of(it, None, u64::MAX), it.clone())).collect();
         sizes.sort_by_key(|(size, _)| Reverse(*size));
-        let (mut bytes, mut released) =
-            (sizes.iter().map(|(size, _)| size).sum::<u64>(), Vec::new());
+        let mut bytes = sizes.iter().map(|(size, _)| size).sum::<u64>();
+        let mut released = Vec::new();
         for (size, interest) in sizes {
             if bytes > self.max_bytes / 4 * 3 {
                 bytes -= size;
@@ -264,7 +264,9 @@ mod tests {
         let catalog = FakeCatalog::new(Acl::Off);
         let node = model::Node { name: "n2".into(), ..model::Node::default() };
         let instance = |name: &str| {
-            let (node, id, service) = ("n2".into(), name.into(), name.into());
+            let node = "n2".into();
+            let id = name.into();
+            let service = name.into();
             Box::new(model::Instance { node, id, service, ..model::Instance::default() })
         };
         let instances = ["web", "db"].map(instance).map(catalog::Command::PutInstance);
@@ -292,7 +294,8 @@ mod tests {
 
     #[test]
     fn what_nobody_asks_for_between_two_sweeps_is_released() {
-        let (web, db) = (service("web"), service("db"));
+        let web = service("web");
+        let db = service("db");
         let mut cache = cache(&[web.clone(), db.clone()]);
         assert_eq!(cache.sweep(), []);
         assert!(!is_shown(&cache, &web) && is_shown(&cache, &own()));
@@ -307,7 +310,8 @@ mod tests {
     fn above_the_limit_the_largest_interests_are_released_and_pinned_rows_do_not_count() {
         let catalog = FakeCatalog::new(Acl::Off);
         let put = |key: &str, kib: usize| {
-            let (key, value) = (model::KvKey::new(key.as_bytes()), vec![0; kib << 10].into());
+            let key = model::KvKey::new(key.as_bytes());
+            let value = vec![0; kib << 10].into();
             let write =
                 catalog::KvWrite { key, value, flags: 0, condition: catalog::KvCondition::Always };
             catalog.write_as(model::Owner::http(), vec![catalog::Command::KvPut(write)]);

@@ -194,7 +194,8 @@ impl Link {
             }
         };
         let mut attempts = std::pin::pin!(attempts);
-        let (mut deadline, mut pages) = (deadline, self.pages.load(Relaxed));
+        let mut deadline = deadline;
+        let mut pages = self.pages.load(Relaxed);
         loop {
             match timeout_at(deadline, &mut attempts).await {
                 Ok(is_reached) => return is_reached,

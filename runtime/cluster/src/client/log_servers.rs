@@ -61,7 +61,8 @@ impl Membership for LogServers {
     }
 
     fn servers(&self) -> Vec<LogServer> {
-        let (members, contact) = (self.now(), self.shared.link.contact.borrow().clone());
+        let members = self.now();
+        let contact = self.shared.link.contact.borrow().clone();
         let servers = members.iter().filter_map(|member| Some((member, ServerTags::of(member)?)));
         let servers: Vec<_> = servers.collect();
         let listed = contact.servers.into_iter().map(|server| {

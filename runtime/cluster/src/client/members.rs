@@ -49,7 +49,8 @@ impl ClientMembers {
             shared: Arc::clone(shared),
             members: gossip.members(),
         };
-        let (shared, search) = (Arc::clone(shared), SearchState::default());
+        let shared = Arc::clone(shared);
+        let search = SearchState::default();
         let members = ClientMembers { gossip, shared, kept, identity, search, log };
         members.affiliate();
         members.gossip.open();
@@ -63,7 +64,8 @@ impl ClientMembers {
 
     /// Remembers the cluster and the members for the next run, and publishes what anti-entropy depends on.
     pub async fn follow(self: Arc<Self>, surroundings: watch::Sender<Surroundings>) {
-        let (mut members, mut own) = (self.gossip.members(), self.shared.own.subscribe());
+        let mut members = self.gossip.members();
+        let mut own = self.shared.own.subscribe();
         let mut cluster = self.shared.cluster.subscribe();
         let mut histories = self.shared.histories.subscribe();
         let mut remembered = Remembered::default();
@@ -91,7 +93,8 @@ impl ClientMembers {
                 _ = histories.changed() => {}
                 _ = cluster.changed() => {
                     self.affiliate();
-                    let (kept, id) = (Arc::clone(&self.kept), self.shared.cluster());
+                    let kept = Arc::clone(&self.kept);
+                    let id = self.shared.cluster();
                     let _ending = tokio::task::spawn_blocking(move || id.map(|id| kept.set_cluster(id))).await;
                 }
             }
@@ -153,8 +156,8 @@ impl Membership for ClientMembers {
 
     fn conditions(&self, credential: Credential) -> BoxFuture<'_, Vec<Condition>> {
         Box::pin(async move {
-            let (own, contact) =
-                (self.shared.node.name.as_str(), self.shared.link.contact.borrow().clone());
+            let own = self.shared.node.name.as_str();
+            let contact = self.shared.link.contact.borrow().clone();
             let mut conditions = crate::conditions::of_gossip(&self.gossip, own);
             conditions.extend(self.shared.published.clock.conditions(own, false));
             conditions.extend(crate::conditions::of_disks(&self.now()));

@@ -61,7 +61,8 @@ impl fmt::Debug for Sizes {
 
 impl Collector for Sizes {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let (view, contact) = (self.0.published.view.load(), self.0.link.contact.borrow().clone());
+        let view = self.0.published.view.load();
+        let contact = self.0.link.contact.borrow().clone();
         let interests = match view.holdings() {
             Holdings::Only(interests) => interests.len(),
             Holdings::Everything => 0,

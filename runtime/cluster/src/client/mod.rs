@@ -148,7 +148,9 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let (changed, surroundings) = watch::channel(Surroundings::default());
     let replicator =
         Replicator::new(Arc::clone(&shared), members.gossip.members(), options.idle_time);
-    let (this, of_node, configured) = (Arc::clone(&shared), access.clone(), options.join.clone());
+    let this = Arc::clone(&shared);
+    let of_node = access.clone();
+    let configured = options.join.clone();
     let gossip = members.gossip.clone();
     let (own_node, wanted) = watch::channel(shared.node.clone());
     let mut tasks = vec![
@@ -165,7 +167,8 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
         }),
     ];
     tasks.extend(saved.clone().map(|saved| tokio::spawn(saved.keep(Arc::clone(&shared)))));
-    let (tasks, _lock) = (Arc::new(tasks), lock.map(Arc::new));
+    let tasks = Arc::new(tasks);
+    let _lock = lock.map(Arc::new);
     let restorer = Restorer::new(Arc::clone(&access.writer));
     let backups = Arc::new(backups::ClientBackups { shared: Arc::clone(&shared), restorer });
     let remote = Arc::new(authority::Remote {
@@ -197,7 +200,8 @@ fn connect(
     network: gossip::Options,
     sockets: gossip::Sockets,
 ) -> Result<(Gossip, Peers, OwnIdentity), StartError> {
-    let (datacenter, node) = (network.datacenter.clone(), network.id);
+    let datacenter = network.datacenter.clone();
+    let node = network.id;
     let identity = OwnIdentity::default();
     identity.store(Arc::new(Identity { datacenter, node, ..Identity::default() }));
     let peers = Peers::new(secrets(&network.keys, &network.tls, &identity));

@@ -45,7 +45,8 @@ impl Shared {
         limit: Duration,
         may_be_large: bool,
     ) -> Result<Arc<View>, ReadError> {
-        let (mut deadline, mut transfers) = (Instant::now() + limit, 0);
+        let mut deadline = Instant::now() + limit;
+        let mut transfers = 0;
         loop {
             let view = self.published.view.load_full();
             if view.require(asked.clone()).is_ok() {
@@ -64,7 +65,8 @@ impl Shared {
                 Some(Size::Large | Size::Wanted) if may_be_large && transfers < MAX_TRANSFERS => {
                     self.fetch_large(&interest);
                     self.large.ended(&interest).await;
-                    (deadline, transfers) = (Instant::now() + limit, transfers + 1);
+                    deadline = Instant::now() + limit;
+                    transfers = transfers + 1;
                 }
                 Some(Size::Large | Size::Wanted) if may_be_large => {
                     return Err(ReadError::NotHeld(asked));

@@ -84,7 +84,8 @@ impl Saved {
     pub async fn save(&self, shared: &Shared) {
         let mut state = self.state.lock().await;
         let cache = shared.cache.lock().await;
-        let (version, cluster) = (cache.version, cache.cluster.clone());
+        let version = cache.version;
+        let cluster = cache.cluster.clone();
         let changed = (version != state.0).then(|| cache.replica.clone());
         drop(cache);
         if cluster.is_empty() {

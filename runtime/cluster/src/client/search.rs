@@ -35,9 +35,11 @@ impl ClientMembers {
     /// Gossip itself tries failed members only now and then, and not at all after it has forgotten them.
     pub async fn search(self: Arc<Self>, configured: Join, remembered: Vec<SocketAddr>) {
         let mut contact = self.shared.link.contact.subscribe();
-        let (mut changes, mut own) = (self.gossip.members(), self.shared.own.subscribe());
-        let (mut pause, mut lost_at, mut warned_at) =
-            (pauses(&configured), Instant::now(), Instant::now());
+        let mut changes = self.gossip.members();
+        let mut own = self.shared.own.subscribe();
+        let mut pause = pauses(&configured);
+        let mut lost_at = Instant::now();
+        let mut warned_at = Instant::now();
         // At the start, the configured nodes are being joined anyway.
         let mut given = None;
         loop {
@@ -49,7 +51,9 @@ impl ClientMembers {
                     _ = own.changed() => {}
                     _ = contact.changed() => {}
                 }
-                (pause, lost_at, warned_at) = (pauses(&configured), Instant::now(), Instant::now());
+                pause = pauses(&configured);
+                lost_at = Instant::now();
+                warned_at = Instant::now();
                 // Not all agents join at once.
                 sleep(self.spread(FIRST_PAUSE)).await;
                 continue;
@@ -137,7 +141,8 @@ impl ClientMembers {
 
     /// The other cluster of a member at this address: one that had none when it was joined, or of an older version.
     fn other_cluster_at(&self, address: SocketAddr) -> Option<u128> {
-        let (own, members) = (self.shared.cluster()?, self.now());
+        let own = self.shared.cluster()?;
+        let members = self.now();
         let (_, tags) = servers(&members)
             .find(|(it, _)| it.address == address && it.status == Status::Alive)?;
         tags.cluster.filter(|id| *id != own)

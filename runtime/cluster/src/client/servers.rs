@@ -45,7 +45,8 @@ pub(super) fn has_living(members: &[Member], cluster: Option<u128>) -> bool {
 
 /// The server that a member is. If it has published no cluster yet, it must turn out to be in `cluster`.
 pub(super) fn target(member: &Member, tags: &ServerTags, cluster: Option<u128>) -> Target {
-    let (address, cluster) = (server_address(member, tags), tags.cluster.or(cluster));
+    let address = server_address(member, tags);
+    let cluster = tags.cluster.or(cluster);
     Target { address, cluster, node: Some(member.id), log: None }
 }
 

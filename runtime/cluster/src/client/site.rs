@@ -113,7 +113,8 @@ impl Followed {
         let replicator = tokio::spawn(
             Replicator::new(Arc::clone(&shared), members.clone(), options.idle_time).run(),
         );
-        let (access, of) = (access(&shared), || Arc::clone(&shared));
+        let access = access(&shared);
+        let of = || Arc::clone(&shared);
         let signer = authority::Remote {
             shared: of(),
             members: members.clone(),

@@ -161,7 +161,8 @@ impl Lists {
     }
 
     fn make_room(&mut self, view: &View) {
-        let (before, recent) = (self.used.len(), self.added.saturating_sub(MANY_UNKNOWN / 2));
+        let before = self.used.len();
+        let recent = self.added.saturating_sub(MANY_UNKNOWN / 2);
         self.used.retain(|_, (token, used)| *used > recent || !view.authorizer(token).is_unknown());
         if self.used.len() + MANY_UNKNOWN > MAX_TOKENS {
             let mut by_use: Vec<_> =

@@ -34,10 +34,13 @@ impl Transfer {
         interest: Interest,
     ) -> Result<Option<Transfer>, Failure> {
         let cache = shared.cache.lock().await;
-        let (replica, cluster) = (cache.replica.clone(), cache.cluster.clone());
-        let (room, translates) = (cache.room_for(&interest), cache.translates);
+        let replica = cache.replica.clone();
+        let cluster = cache.cluster.clone();
+        let room = cache.room_for(&interest);
+        let translates = cache.translates;
         drop(cache);
-        let (feed, wanted) = (Feed::new(), vec![interest.clone()]);
+        let feed = Feed::new();
+        let wanted = vec![interest.clone()];
         let mut this = Transfer { shared, interest, server, feed, replica, cluster, translates };
         let request = this.feed.request((&this.replica, &this.cluster), true, &wanted);
         let has_room =
@@ -50,7 +53,8 @@ impl Transfer {
     pub async fn finish(mut self, server: &Target) -> Result<Feed, Failure> {
         let shared = Arc::clone(&self.shared);
         let cache = shared.cache.lock().await;
-        let (held, at_least) = (cache.replica.interests().clone(), cache.replica.position().index);
+        let held = cache.replica.interests().clone();
+        let at_least = cache.replica.position().index;
         let is_same_cluster = cache.cluster == self.cluster;
         drop(cache);
         let is_needed = |it: &&Interest| held.contains(it) || **it == self.interest;
@@ -87,7 +91,8 @@ impl Transfer {
         wanted: Vec<Interest>,
         limit: Duration,
     ) -> Result<bool, Failure> {
-        let (shared, is_last) = (Arc::clone(&self.shared), request.at_least > 0);
+        let shared = Arc::clone(&self.shared);
+        let is_last = request.at_least > 0;
         shared.link.tokens.add_all_to(&mut request);
         shared.add_queries(&mut request, self.replica.interests(), &wanted);
         let mut response =
@@ -101,7 +106,8 @@ impl Transfer {
         // Rounds wait only for the last request.
         let arrived = || _ = is_last.then(|| shared.link.count_page());
         let bytes = self.feed.read((&shared, &self.server), &mut response, arrived).await?;
-        let (mut replica, translates) = (std::mem::take(&mut self.replica), self.translates);
+        let mut replica = std::mem::take(&mut self.replica);
+        let translates = self.translates;
         self.replica = exchange::apply(bytes, move |mut changes| async move {
             if !replica.accepts(&changes) {
                 return Err(Failure::new(Cause::Unsupported, "the server must send all rows"));

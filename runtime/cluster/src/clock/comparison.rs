@@ -55,7 +55,8 @@ impl Comparison {
 
     /// Compares until the log stops.
     pub async fn run(mut self) {
-        let (mut leadership, mut was_wrong) = (self.consensus.leadership(), false);
+        let mut leadership = self.consensus.leadership();
+        let mut was_wrong = false;
         while !planted::is(Bug::TrustedClock) {
             self.compare().await;
             let error = describe(self.clock.wall(), self.clock.time_of_day(), super::TOLERANCE_MS);
@@ -88,9 +89,11 @@ impl Comparison {
     }
 
     fn read(&self, server: Server) -> BoxFuture<'static, Option<(u64, Option<Sample>)>> {
-        let (id, clock, sent) = (server.id, Arc::clone(&self.clock), self.clock.monotonic());
-        let (call, end) =
-            (self.messenger.call(server, Kind::Clock, Bytes::new()), self.consensus.sleep(TIMEOUT));
+        let id = server.id;
+        let clock = Arc::clone(&self.clock);
+        let sent = self.clock.monotonic();
+        let call = self.messenger.call(server, Kind::Clock, Bytes::new());
+        let end = self.consensus.sleep(TIMEOUT);
         Box::pin(async move {
             // After a stall, both are ready, and the response is old.
             let mut response = tokio::select! {
@@ -103,7 +106,8 @@ impl Comparison {
             };
             let age = super::milliseconds(clock.monotonic().saturating_sub(sent) / 2);
             let offset = |time| clock.offset(Timestamp(time)).saturating_add(age);
-            let (wall, settled) = (response.try_get_u64().ok()?, response.try_get_u64().ok()?);
+            let wall = response.try_get_u64().ok()?;
+            let settled = response.try_get_u64().ok()?;
             Some((
                 id,
                 Some(Sample {
@@ -116,12 +120,14 @@ impl Comparison {
 
     /// Applies the samples if they are of a majority; a result that is not certain only if no more are coming.
     fn conclude(&self, is_complete: bool) {
-        let (clock, status) = (&self.clock, self.consensus.status());
+        let clock = &self.clock;
+        let status = self.consensus.status();
         let is_read = |it: &&Server| it.id == status.node_id || self.samples.contains_key(&it.id);
         if status.voters.iter().filter(is_read).count() <= status.voters.len() / 2 {
             return;
         }
-        let (wall, log) = (clock.offset(clock.wall()), clock.offset(clock.now()));
+        let wall = clock.offset(clock.wall());
+        let log = clock.offset(clock.now());
         let samples = self.samples.values().map(|it| it.unwrap_or(Sample { wall, settled: None }));
         let agreement =
             agree(Own { wall, log, is_settled: clock.is_settled() }, &samples.collect::<Vec<_>>());
@@ -161,6 +167,7 @@ impl Clock {
 
 /// How a time differs from the right one; `None` if by less than the tolerance.
 fn describe(time: Timestamp, right: Timestamp, tolerance_ms: u64) -> Option<String> {
-    let (apart, side) = (time.0.abs_diff(right.0), if time > right { "ahead" } else { "behind" });
+    let apart = time.0.abs_diff(right.0);
+    let side = if time > right { "ahead" } else { "behind" };
     (apart >= tolerance_ms).then(|| format!("{} s {side}", apart.saturating_add(500) / 1000))
 }

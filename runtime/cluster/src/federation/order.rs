@@ -114,7 +114,8 @@ mod tests {
             ("near", 0.02),
             ("gone", 0.0),
         ];
-        let (mut members, mut coordinates) = (Vec::new(), BTreeMap::new());
+        let mut members = Vec::new();
+        let mut coordinates = BTreeMap::new();
         for (id, (name, height)) in (0..).zip(placed) {
             members.push(server(
                 id,
@@ -135,8 +136,9 @@ mod tests {
 
     #[test]
     fn of_two_clusters_with_one_name_the_first_stays_in_use() {
-        let (first, second, mut chosen) =
-            (server(1, "dc2", 7, Status::Alive), server(2, "dc2", 3, Status::Alive), None);
+        let first = server(1, "dc2", 7, Status::Alive);
+        let second = server(2, "dc2", 3, Status::Alive);
+        let mut chosen = None;
         let mut used = |members: &[Member]| {
             servers_of(members, "dc2", &mut chosen)
                 .into_iter()

@@ -67,7 +67,8 @@ impl ServerWan {
             return Vec::new();
         };
         wan.enable_coordinates();
-        let (kept, this) = (&self.members.kept, Arc::clone(self));
+        let kept = &self.members.kept;
+        let this = Arc::clone(self);
         let known = kept.wan_members();
         let addresses =
             (configured.clone(), if known.is_empty() { kept.wan_addresses() } else { Vec::new() });
@@ -117,7 +118,8 @@ impl ServerWan {
     }
 
     async fn follow(self: Arc<Self>, wan: Gossip) {
-        let (mut changes, mut has_joined) = (wan.members(), false);
+        let mut changes = wan.members();
+        let mut has_joined = false;
         loop {
             changes.mark_unchanged();
             let others = self.look(&wan);
@@ -246,10 +248,11 @@ impl ServerWan {
 
 /// For ever: gives this server the same tags in the pool as in its datacenter, and joins that datacenter's other servers.
 async fn join_own_servers(lan: Gossip, wan: Gossip, own: u128) {
-    let (mut changes, mut pauses) = (lan.members(), Backoff::new(PAUSES.0, PAUSES.1));
+    let mut changes = lan.members();
+    let mut pauses = Backoff::new(PAUSES.0, PAUSES.1);
     loop {
-        let (local, pool) =
-            (Arc::clone(&changes.borrow_and_update()), Arc::clone(&wan.members().borrow()));
+        let local = Arc::clone(&changes.borrow_and_update());
+        let pool = Arc::clone(&wan.members().borrow());
         let in_pool = |member: &Member| {
             pool.iter().find(|it| it.id == member.id && it.status == Status::Alive)
         };

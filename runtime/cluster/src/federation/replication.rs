@@ -41,7 +41,8 @@ pub(super) async fn run(
     state: &std::sync::Mutex<Replication>,
     primary: String,
 ) {
-    let (here, mut failure) = (&access.reader, None);
+    let here = &access.reader;
+    let mut failure = None;
     let own_changes = here.subscribe(&[Watch::Acl(TENANT)]);
     loop {
         if !here.leadership().is_leader || here.view().acl_settings().is_none() {
@@ -101,9 +102,11 @@ async fn round(access: &CatalogAccess, primary: &Site) -> Result<Index, String> 
         .await
         .map_err(|error| error.to_string())?;
     drop(own);
-    let (mut changes, mut is_whole) = (changes.into_iter().peekable(), true);
+    let mut changes = changes.into_iter().peekable();
+    let mut is_whole = true;
     while changes.peek().is_some() {
-        let (mut commands, mut bytes) = (Vec::new(), 0);
+        let mut commands = Vec::new();
+        let mut bytes = 0;
         while let Some(change) =
             changes.next_if(|_| commands.len() < AT_ONCE && bytes < AT_ONCE_BYTES)
         {
@@ -159,8 +162,10 @@ fn name(object: &Object) -> &str {
 
 /// The changes that make the copies equal. Removals come first, so that their names and secrets are free.
 fn differences(primary: &View, own: &View, now: Timestamp) -> Held<Vec<Change>> {
-    let (there, here) = (primary.acl(TENANT), own.acl(TENANT));
-    let (mut removals, mut others) = (Vec::new(), Vec::new());
+    let there = primary.acl(TENANT);
+    let here = own.acl(TENANT);
+    let mut removals = Vec::new();
+    let mut others = Vec::new();
     let is_own = |object: &Object| {
         object.token().is_some_and(|it| it.is_local || !it.auth_method.is_empty())
     };
@@ -238,8 +243,10 @@ mod tests {
 
     #[tokio::test]
     async fn one_round_makes_the_copies_equal_and_leaves_local_tokens_alone() {
-        let (primary, own) = (FakeCatalog::new(Acl::DENY), FakeCatalog::new(Acl::DENY));
-        let (global, local) = (Token::default, || Token { is_local: true, ..Token::default() });
+        let primary = FakeCatalog::new(Acl::DENY);
+        let own = FakeCatalog::new(Acl::DENY);
+        let global = Token::default;
+        let local = || Token { is_local: true, ..Token::default() };
         let expired = Token { expires: Some(Timestamp(5)), ..global() };
         let there = [
             policy(11, "a"),

@@ -20,8 +20,9 @@ pub(super) async fn run(
     (configured, remembered): (Join, Vec<SocketAddr>),
     state: &SearchState,
 ) {
-    let (mut changes, mut reached, mut pause) =
-        (wan.members(), BTreeSet::new(), pauses(&configured));
+    let mut changes = wan.members();
+    let mut reached = BTreeSet::new();
+    let mut pause = pauses(&configured);
     // At the start, the configured servers are being joined anyway.
     let mut given = None;
     loop {

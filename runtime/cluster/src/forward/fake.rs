@@ -107,7 +107,8 @@ impl TestServer {
             ..Published::new(Acl::Off, Vec::new(), Waiters::default())
         });
         published.end_replay();
-        let (in_flight, metrics) = (Arc::<InFlight>::default(), Metrics::default());
+        let in_flight = Arc::<InFlight>::default();
+        let metrics = Metrics::default();
         let machine = Machine {
             published: Arc::clone(&published),
             in_flight: Arc::clone(&in_flight),

@@ -74,7 +74,8 @@ impl Leading {
         } else {
             now.max(entry.first_tried.unwrap_or(now))
         };
-        let (bytes, priority) = (format::encode_entry(&entry), priority(&entry.commands));
+        let bytes = format::encode_entry(&entry);
+        let priority = priority(&entry.commands);
         if let Err(why) = self.format.admit(format::format_of(&bytes)) {
             return (bytes, Err(Failure::Unreadable(why)));
         }

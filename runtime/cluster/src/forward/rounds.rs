@@ -38,7 +38,8 @@ impl Rounds {
         log: Arc<dyn Log>,
         confirm: impl Fn() -> BoxFuture<'static, Result<u64, ReadError>> + Send + Sync + 'static,
     ) -> Rounds {
-        let (confirm, waiting) = (Box::new(confirm), Mutex::default());
+        let confirm = Box::new(confirm);
+        let waiting = Mutex::default();
         Rounds(Arc::new(Inner { log, confirm, waiting }))
     }
 
@@ -141,9 +142,11 @@ mod tests {
     #[tokio::test]
     async fn reads_that_arrive_during_a_round_share_the_next() {
         // A round ends when the test adds a permit.
-        let (began, permits) = (Arc::new(AtomicUsize::new(0)), Arc::new(Semaphore::new(0)));
+        let began = Arc::new(AtomicUsize::new(0));
+        let permits = Arc::new(Semaphore::new(0));
         let network = Network::of(1);
-        let (counted, awaited) = (Arc::clone(&began), Arc::clone(&permits));
+        let counted = Arc::clone(&began);
+        let awaited = Arc::clone(&permits);
         let rounds = Rounds::new(Arc::clone(network.server(0)) as Arc<dyn Log>, move || {
             counted.fetch_add(1, Ordering::SeqCst);
             let permits = Arc::clone(&awaited);

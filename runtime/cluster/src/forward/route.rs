@@ -47,7 +47,8 @@ impl Route {
     /// `seed` must differ between servers.
     pub fn new(log: Arc<dyn Log>, messenger: Option<Arc<dyn Messenger>>, seed: u64) -> Route {
         let leadership = log.leadership();
-        let (newest_time, jitter) = (AtomicU64::new(0), AtomicU64::new(seed));
+        let newest_time = AtomicU64::new(0);
+        let jitter = AtomicU64::new(seed);
         Route { log, leadership, messenger, newest_time, jitter }
     }
 
@@ -86,7 +87,8 @@ impl Route {
     /// If the request was certainly not delivered, the error is `NoLeader`; if it may have been, `Unknown`.
     pub async fn call(&self, to: Server, kind: Kind, body: &[u8]) -> Result<Done, Failure> {
         let Some(messenger) = &self.messenger else { return Err(ProposeError::NoLeader.into()) };
-        let (id, mut leadership) = (to.id, self.leadership.clone());
+        let id = to.id;
+        let mut leadership = self.leadership.clone();
         let is_other = |now: &Leadership| now.leader.as_ref().is_none_or(|leader| leader.id != id);
         let response = tokio::select! {
             biased;
@@ -111,8 +113,8 @@ impl Route {
 
     /// The attempts to execute one request; their time begins now.
     pub fn attempts(&self) -> Attempts<'_> {
-        let (end, tried) =
-            (Some(self.log.sleep(TIMEOUT)), leader_in_term(&self.leadership.borrow()));
+        let end = Some(self.log.sleep(TIMEOUT));
+        let tried = leader_in_term(&self.leadership.borrow());
         Attempts { route: self, end, tried, pause: PAUSES }
     }
 }
@@ -148,7 +150,8 @@ impl Attempts<'_> {
     /// Waits before the next attempt: for another leader or, if the last one stays, for a growing time.
     /// Returns false if the time is over first, or if this server stops.
     pub async fn pause(&mut self) -> bool {
-        let (route, tried) = (self.route, self.tried);
+        let route = self.route;
+        let tried = self.tried;
         let seed = route.jitter.fetch_add(1, Ordering::Relaxed);
         let pause = route.log.sleep(self.pause.seeded_wait(seed));
         let mut leadership = route.leadership.clone();

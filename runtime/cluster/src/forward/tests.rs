@@ -14,7 +14,8 @@ const DONE: Reply = Reply::Done;
 
 /// Creates a key. Applied a second time, it would fail.
 fn create(key: &str) -> Command {
-    let (key, value) = (KvKey::new(key.as_bytes()), Arc::from(*b"v"));
+    let key = KvKey::new(key.as_bytes());
+    let value = Arc::from(*b"v");
     Command::KvPut(KvWrite { key, value, flags: 0, condition: KvCondition::Unchanged(Index(0)) })
 }
 
@@ -138,7 +139,8 @@ async fn concurrent_writes_after_a_long_pause_are_not_taken_for_repeated_ones() 
     network.elect(Some(0));
     assert!(network.server(0).propose(vec![create("k")]).await.is_ok());
     *lock(&network.skipped) = Duration::from_secs(86_400);
-    let (one, other) = (network.server(1), network.server(2));
+    let one = network.server(1);
+    let other = network.server(2);
     let written = tokio::join!(
         one.propose(vec![create("a")]),
         one.propose(vec![create("b")]),

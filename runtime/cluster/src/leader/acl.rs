@@ -50,7 +50,8 @@ impl Runner {
             is_new_leader = false;
             let wait = {
                 let view = self.access.reader.view();
-                let (next, now) = (view.acl(Tenant::DEFAULT).expiries().next(), self.clock.now());
+                let next = view.acl(Tenant::DEFAULT).expiries().next();
+                let now = self.clock.now();
                 next.map(|(end, _)| Duration::from_millis(end.0.saturating_sub(now.0)))
             };
             tokio::select! {

@@ -58,7 +58,8 @@ impl Critical {
             let from = self.since.get(&key).copied().unwrap_or(now);
             since.insert(key, from);
             if now.saturating_duration_since(from) >= limit {
-                let (node, instance) = (row.node.clone(), row.instance.clone());
+                let node = row.node.clone();
+                let instance = row.instance.clone();
                 overdue.insert(Overdue { owner, node, instance });
             }
         }
@@ -210,7 +211,8 @@ mod tests {
 
     #[test]
     fn instances_of_an_agent_are_deregistered_when_its_node_has_failed_for_their_limit() {
-        let (mut rows, mut critical) = (Rows::new(), Critical::default());
+        let mut rows = Rows::new();
+        let mut critical = Critical::default();
         let node = |rows: &mut Rows, status| {
             let check = super::super::members::liveness(&"n".into(), status);
             rows.write(Owner::leader().as_str(), Command::PutCheck(Box::new(check)));

@@ -68,7 +68,9 @@ impl Damping {
     }
 
     fn report(&self, Change { instance: row, action, .. }: &Change) {
-        let (service, node, instance) = (&row.service, &row.node, &row.id);
+        let service = &row.service;
+        let node = &row.node;
+        let instance = &row.id;
         match action {
             Action::Withhold(failures) => {
                 self.suppressions.inc();
@@ -111,7 +113,8 @@ impl Runner {
         let mut damper = Damper::new(settings, &self.access.reader.view());
         let mut has_failed = false;
         loop {
-            let (began, view) = (Instant::now(), self.access.reader.view());
+            let began = Instant::now();
+            let view = self.access.reader.view();
             let now = self.clock.now();
             let plan = damper.step(&view, now);
             drop(view);

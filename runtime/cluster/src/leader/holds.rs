@@ -30,7 +30,8 @@ mod tests {
     #[test]
     fn a_hold_expires_after_its_maximum_duration() {
         let catalog = FakeCatalog::new(Acl::Off);
-        let (node, id) = ("n1".into(), "a".into());
+        let node = "n1".into();
+        let id = "a".into();
         let instance = Instance { node, id, service: "web".into(), ..Instance::default() };
         catalog.write(vec![
             Command::PutNode(Node { name: "n1".into(), ..Node::default() }),

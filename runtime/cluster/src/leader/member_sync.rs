@@ -133,7 +133,8 @@ impl Unknown {
     fn changed<'m>(&mut self, members: &'m [Member], now: Instant) -> Option<Vec<&'m Member>> {
         let before =
             std::mem::replace(&mut self.compared, members.iter().map(Digest::of).collect());
-        let (mut before, mut changed) = (before.into_iter().peekable(), Vec::new());
+        let mut before = before.into_iter().peekable();
+        let mut changed = Vec::new();
         for (member, digest) in members.iter().zip(&self.compared) {
             if before.next_if(|it| it.name == digest.name) != Some(*digest) || !is_client(member) {
                 changed.push(member);
@@ -257,7 +258,8 @@ fn compare<'m>(
         let name = NodeName::from(member.name.as_str());
         match (member.status, tags) {
             (Status::Alive | Status::Leaving, Some(tags)) => {
-                let (node, version) = (node_of(member, view)?, tags.version.as_str().into());
+                let node = node_of(member, view)?;
+                let version = tags.version.as_str().into();
                 expected.alive.push(ServerRow { node, port: tags.port, version });
             }
             (Status::Alive, None) => expected.agents.extend(agent(member, knowledge, view)?),
@@ -362,8 +364,8 @@ fn add_unknown(
 /// The node of another member. What it does not publish by gossip stays as it is: it writes that itself.
 fn node_of(member: &Member, view: &View) -> Held<Node> {
     let name = NodeName::from(member.name.as_str());
-    let (id, address) =
-        (member.tags.get("id").and_then(|id| id.parse().ok()), member.address.ip().to_string());
+    let id = member.tags.get("id").and_then(|id| id.parse().ok());
+    let address = member.address.ip().to_string();
     let known = view.node(&NodeKey::new(Tenant::DEFAULT, &name))?.value;
     let is_same = |row: &&Arc<Row<Node>>| row.id == id && row.address == address.as_str();
     Ok(match known.filter(is_same) {
@@ -522,7 +524,8 @@ mod tests {
 
     #[test]
     fn only_changed_agents_are_compared_until_one_is_gone_or_the_period_ends() {
-        let (began, mut unknown) = (Instant::now(), Unknown::default());
+        let began = Instant::now();
+        let mut unknown = Unknown::default();
         unknown.valid_until = Some(began + PERIOD);
         let mut changed = |names: &str, after: Duration| {
             // A capital letter is a failed agent, and `s` a server.
@@ -563,7 +566,8 @@ mod tests {
     #[test]
     fn nodes_that_gossip_has_forgotten_are_removed_and_unknown_ones_much_later() {
         let catalog = catalog(&["a", "b", "c"]);
-        let (began, mut unknown) = (Instant::now(), Unknown::default());
+        let began = Instant::now();
+        let mut unknown = Unknown::default();
         let mut compare = |known: &[&str], after: Duration| {
             let known = known.iter().map(|name| Folded::new(name)).collect();
             let mut found = Expected::default();
@@ -575,7 +579,8 @@ mod tests {
             };
             (names(found.failed), names(found.gone))
         };
-        let (none, c) = (String::new(), "c".to_owned());
+        let none = String::new();
+        let c = "c".to_owned();
         assert_eq!(compare(&["a", "b"], Duration::ZERO), (none.clone(), none.clone()));
         assert_eq!(compare(&["a", "b"], UNKNOWN_FOR), (c.clone(), none.clone()));
         assert_eq!(compare(&["a"], HOUR), (c.clone(), "b".to_owned()), "b was a member");

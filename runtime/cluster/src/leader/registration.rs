@@ -127,7 +127,8 @@ impl Runner {
 
     /// Removes a node that has left, with everything that its agent registered.
     async fn remove(&self, node: NodeName) -> Result<(), ()> {
-        let (name, view) = (FormerName(node), self.access.reader.view());
+        let name = FormerName(node);
+        let view = self.access.reader.view();
         self.remove_registrations(&name, &view).await?;
         let mut commands = Vec::from(name.own_rows());
         commands.extend(name.node(None, &view).unwrap_or_default());

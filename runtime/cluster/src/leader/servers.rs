@@ -129,9 +129,11 @@ impl fmt::Display for Rejection {
 impl LogServers {
     /// A leader without memory of the members; `None` if this server is always alone.
     pub fn new(member_sync: &MemberSync) -> Option<LogServers> {
-        let (log, autopilot) = (member_sync.log.clone()?, member_sync.autopilot.clone()?);
+        let log = member_sync.log.clone()?;
+        let autopilot = member_sync.autopilot.clone()?;
         *autopilot.stability() = Stability::default();
-        let (members, changing) = (member_sync.members.clone(), Arc::clone(&member_sync.changing));
+        let members = member_sync.members.clone();
+        let changing = Arc::clone(&member_sync.changing);
         let (names, failed, refused, compared) = Default::default();
         Some(LogServers { log, members, changing, names, failed, refused, autopilot, compared })
     }
@@ -166,7 +168,8 @@ impl LogServers {
 
     /// What the leader knows now; `None` if it is in no cluster.
     fn situation(&mut self, members: &[Member]) -> Option<Situation> {
-        let (status, now) = (self.log.status(), Instant::now());
+        let status = self.log.status();
+        let now = Instant::now();
         let mut failed = BTreeMap::new();
         for member in members {
             let Some(tags) = ServerTags::of(member) else { continue };
@@ -181,7 +184,8 @@ impl LogServers {
         self.names.retain(|id, _| servers().any(|server| server.id == *id));
         let is_old = |since: &Instant| now.saturating_duration_since(*since) >= FAILED_FOR;
         let failed = self.failed.iter().filter(|(_, since)| is_old(since)).map(|(id, _)| *id);
-        let (failed, autopilot) = (failed.collect(), self.autopilot.now().0);
+        let failed = failed.collect();
+        let autopilot = self.autopilot.now().0;
         let stable = self.stable(members, &status, &autopilot);
         Some(Situation {
             stable,
@@ -210,7 +214,8 @@ impl LogServers {
                 && may_catch_up(members, server.id, status.cluster_id)
         });
         let healthy = others.map(|server| server.id).chain([status.node_id]).collect();
-        let (mut stability, now) = (self.autopilot.stability(), Instant::now());
+        let mut stability = self.autopilot.stability();
+        let now = Instant::now();
         stability.observe(&healthy, now);
         stability
             .stable_for(autopilot.server_stabilization_time.positive().unwrap_or_default(), now)
@@ -314,7 +319,8 @@ impl Situation {
     }
 
     fn refusal(&self, server: &Seen<'_>) -> Option<Rejection> {
-        let (name, tags) = (server.member.name.clone(), &server.tags);
+        let name = server.member.name.clone();
+        let tags = &server.tags;
         if tags.cluster.is_some_and(|cluster| cluster != self.cluster) {
             return Some(Rejection::OtherCluster(name));
         }
@@ -399,7 +405,8 @@ impl Situation {
                 return None;
             }
             let former = self.voters.iter().find(|old| !is_alive(old) && self.replaces(new, old));
-            let (name, replaced) = (new.member.name.clone(), former.map(|old| old.id));
+            let name = new.member.name.clone();
+            let replaced = former.map(|old| old.id);
             let has_vote = self.voters.iter().any(|voter| voter.id == server.id);
             if !waits || has_vote || replaced.is_some() || self.stable.contains(&server.id) {
                 return Some(Change::Add { name, server, replaced });

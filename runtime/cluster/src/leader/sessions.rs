@@ -185,8 +185,10 @@ mod tests {
 
     #[test]
     fn a_session_ends_after_twice_its_ttl_unless_it_is_renewed() {
-        let (start, second) = (Instant::now(), Duration::from_secs(1));
-        let (short, endless) = (session(1, 10), session(2, 0));
+        let start = Instant::now();
+        let second = Duration::from_secs(1);
+        let short = session(1, 10);
+        let endless = session(2, 0);
         let mut timers = Timers::default();
         timers.update(&[&short, &endless], start);
         assert_eq!(timers.next(), Some(start + 20 * second));
@@ -205,7 +207,8 @@ mod tests {
 
     #[test]
     fn a_deadline_is_extended_once_for_each_renewal() {
-        let (start, second) = (Instant::now(), Duration::from_secs(1));
+        let start = Instant::now();
+        let second = Duration::from_secs(1);
         let short = session(1, 10);
         let mut timers = Timers::default();
         timers.update(&[&short], start);

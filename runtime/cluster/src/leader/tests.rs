@@ -40,7 +40,8 @@ fn put_check(id: &str, status: Status) -> Command {
 }
 
 fn put_instance(id: &str) -> Command {
-    let (node, id) = ("away".into(), id.into());
+    let node = "away".into();
+    let id = id.into();
     Command::PutInstance(Box::new(Instance {
         node,
         id,

@@ -123,7 +123,8 @@ impl World {
 
     fn set_alive(&self, node: &str, is_alive: bool) {
         let status = if is_alive { Status::Passing } else { Status::Critical };
-        let (node, id) = (node.into(), LIVENESS.into());
+        let node = node.into();
+        let id = LIVENESS.into();
         let check = Check { node, id, status, ..Check::default() };
         self.catalog.write_as(Owner::leader(), vec![Command::PutCheck(Box::new(check))]);
     }

@@ -23,7 +23,8 @@ pub(crate) const LARGE_BYTES: u64 = 1 << 20;
 
 /// The bytes of a request.
 pub(crate) fn encode(operation: Operation, sender: Statement) -> Bytes {
-    let (operation, sender) = (Some(operation), Some(sender));
+    let operation = Some(operation);
+    let sender = Some(sender);
     Request { operation, sender, enforces_acls: true, ..Request::default() }.encode_to_vec().into()
 }
 

@@ -92,8 +92,8 @@ impl From<AuthorityChange> for Change {
     fn from(
         AuthorityChange { settings, key, root, rotates, unchanged }: AuthorityChange,
     ) -> Change {
-        let (settings, key) =
-            (encode_authority_settings(&settings), key.map(|key| key.0.to_string()));
+        let settings = encode_authority_settings(&settings);
+        let key = key.map(|key| key.0.to_string());
         Change { settings, key, root, rotates, unchanged: unchanged.map(|index| index.0) }
     }
 }
@@ -102,8 +102,8 @@ impl Change {
     /// `None` if the settings are unreadable.
     pub fn read(self) -> Option<AuthorityChange> {
         let Change { settings, key, root, rotates, unchanged } = self;
-        let (settings, key) =
-            (decode_authority_settings(&settings)?, key.map(|key| Secret(key.into())));
+        let settings = decode_authority_settings(&settings)?;
+        let key = key.map(|key| Secret(key.into()));
         Some(AuthorityChange { settings, key, root, rotates, unchanged: unchanged.map(Index) })
     }
 }

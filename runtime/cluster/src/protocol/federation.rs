@@ -101,7 +101,8 @@ impl Listed {
 
     /// The member, without its id.
     pub fn member(&self) -> Option<Member> {
-        let (address, status) = (self.address.parse().ok()?, *STATUSES.get(self.status as usize)?);
+        let address = self.address.parse().ok()?;
+        let status = *STATUSES.get(self.status as usize)?;
         Some(Member { name: self.name.clone(), id: 0, address, tags: self.tags.clone(), status })
     }
 

@@ -56,8 +56,8 @@ impl Forwarded {
 
     /// The request of the agent at this address.
     pub fn read(self, agent: IpAddr) -> ApiRequest {
-        let (Forwarded { method, target, headers, body, client, .. }, agent) =
-            (self, SocketAddr::new(agent, 0));
+        let Forwarded { method, target, headers, body, client, .. } = self;
+        let agent = SocketAddr::new(agent, 0);
         ApiRequest {
             method,
             target,

@@ -105,7 +105,9 @@ pub(crate) fn result(mut response: Bytes) -> Result<Done, Failure> {
     if response.len() < 1 + 2 * 8 {
         return Err(ProposeError::Unknown.into());
     }
-    let (tag, first, second) = (response.get_u8(), response.get_u64(), response.get_u64());
+    let tag = response.get_u8();
+    let first = response.get_u64();
+    let second = response.get_u64();
     let size = |field| usize::try_from(field).unwrap_or(usize::MAX);
     Err(match tag {
         0 => return Ok(Done { index: first, time: Timestamp(second), rest: response }),

@@ -36,7 +36,8 @@ impl Request {
     pub fn decode(bytes: &[u8]) -> Option<(u128, Request)> {
         let mut words = std::str::from_utf8(bytes).ok()?.split(' ');
         let cluster = u128::from_str_radix(words.next()?, 16).ok()?;
-        let (verb, id) = (words.next()?, words.next());
+        let verb = words.next()?;
+        let id = words.next();
         let id = id.map(|id| u64::from_str_radix(id, 16)).transpose().ok()?;
         let request = match (verb, id) {
             ("remove", Some(id)) => Request::Remove(id),
@@ -101,8 +102,9 @@ impl State {
     pub fn decode(response: &[u8]) -> Option<State> {
         let mut words = std::str::from_utf8(response).ok()?.split(' ');
         let mut next = || words.next()?.parse().ok();
-        let (last_index, last_term, last_contact) =
-            (next()?, next()?, Duration::from_millis(next()?));
+        let last_index = next()?;
+        let last_term = next()?;
+        let last_contact = Duration::from_millis(next()?);
         let mut state = State { last_index, last_term, last_contact, ..State::default() };
         for (name, one, other) in words.filter_map(pair) {
             match name {

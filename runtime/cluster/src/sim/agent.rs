@@ -79,7 +79,8 @@ pub(super) struct AgentPort {
 
 impl AgentHandler for AgentPort {
     fn answer(self: Arc<Self>, _: Arc<Peer>, mut request: Bytes) -> BoxFuture<'static, Bytes> {
-        let (cluster, node) = (Some(request.get_u128()), Some(request.get_u128()));
+        let cluster = Some(request.get_u128());
+        let node = Some(request.get_u128());
         let own = Identity {
             cluster: self.consensus.status().cluster_id,
             node: self.nth as u128,

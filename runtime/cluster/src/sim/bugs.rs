@@ -43,7 +43,8 @@ fn violation(bug: Bug, seed: u64) -> Option<String> {
 #[ignore = "full tier: slow"]
 fn the_simulation_finds_each_planted_fault() {
     let is_missed = |bug: &Bug| {
-        let (seed, found) = (recorded(*bug), Mutex::new(BTreeMap::new()));
+        let seed = recorded(*bug);
+        let found = Mutex::new(BTreeMap::new());
         let seeds = if number("RUTTER_SEARCH").is_some() { 0..SEARCHED } else { seed..seed + 1 };
         in_parallel(seeds, |seed| {
             let Some(problem) = violation(*bug, seed) else { return true };

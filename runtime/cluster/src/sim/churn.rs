@@ -85,7 +85,8 @@ async fn churn(size: Size, mut random: Random, violations: Violations) -> [Peaks
     let empty = Peaks::of(&fleet);
     let mut load = Load::new(random.split(), size.nodes);
     load.write(&server(&fleet, 0), vec![Command::SetHistoryLimits(size.history)]).await;
-    let (began, mut quarters) = (now(), [Peaks::default(); 4]);
+    let began = now();
+    let mut quarters = [Peaks::default(); 4];
     for minute in 0..size.minutes {
         fleet.heal();
         let cut = fleet.leading().filter(|_| minute % 30 == 29);
@@ -106,7 +107,8 @@ async fn churn(size: Size, mut random: Random, violations: Violations) -> [Peaks
     fleet.settle().await;
     let digests = [0, 1, 2].map(|nth| server(&fleet, nth).access.reader.view().digest());
     assert_eq!(digests, [digests[0]; 3]);
-    let (counts, terms) = (load.counts, fleet.events().terms);
+    let counts = load.counts;
+    let terms = fleet.events().terms;
     let snapshots = server(&fleet, 0).snapshots();
     println!("{} minutes: {counts:?}, {terms} leaders, {snapshots} snapshots", size.minutes);
     let planned = size.minutes * u64::from(size.writes_a_minute);
@@ -139,8 +141,8 @@ fn memory_and_disk_stay_flat_under_churn() {
             tolerance: 15,
         },
     };
-    let (mut random, violations) =
-        (Random(number("RUTTER_CHURN_SEED").unwrap_or(0)), Violations::default());
+    let mut random = Random(number("RUTTER_CHURN_SEED").unwrap_or(0));
+    let violations = Violations::default();
     let world = churn(size, random.split(), violations.clone());
     let quarters = run(&mut random, MINUTE * 2 * size.minutes as u32, world).expect("it ends");
     assert_eq!(violations.first(), None);

@@ -96,7 +96,8 @@ impl Client {
 
     /// Writes a common key, mostly under the condition that it did not change.
     async fn write(&mut self, server: &Server) {
-        let (key, new) = (self.invariants.linearizable.key(), self.value());
+        let key = self.invariants.linearizable.key();
+        let new = self.value();
         let (old, index) = self.seen.get(&key).copied().unwrap_or_default();
         let (op, condition) = match self.random.one_in(3) {
             true => (Op::Write(new), KvCondition::Always),
@@ -179,7 +180,8 @@ impl Client {
 }
 
 pub(super) fn put(key: &str, value: u64, condition: KvCondition) -> Proposal {
-    let (key, value) = (KvKey::new(key.as_bytes()), Arc::from(value.to_be_bytes()));
+    let key = KvKey::new(key.as_bytes());
+    let value = Arc::from(value.to_be_bytes());
     let commands = vec![Command::KvPut(KvWrite { key, value, flags: 0, condition })];
     Proposal::explicit(Author::default(), Owner::http(), commands)
 }

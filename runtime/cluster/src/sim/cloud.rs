@@ -104,8 +104,11 @@ impl Cloud<'_> {
 
     /// Any matrix can occur. Those in which the leader has lost links are the most frequent.
     fn matrix(&mut self) -> Matrix {
-        let (size, leader, mut cut) = (self.fleet.size(), self.fleet.leading(), BTreeSet::new());
-        let (one_in, is_mutual) = (3 + self.random.below(6), self.random.one_in(2));
+        let size = self.fleet.size();
+        let leader = self.fleet.leading();
+        let mut cut = BTreeSet::new();
+        let one_in = 3 + self.random.below(6);
+        let is_mutual = self.random.one_in(2);
         for (from, to) in (0..size).flat_map(|from| (0..size).map(move |to| (from, to))) {
             let one_in = if leader == Some(from) || leader == Some(to) { 2 } else { one_in };
             if from != to && self.random.one_in(one_in) {
@@ -117,7 +120,8 @@ impl Cloud<'_> {
     }
 
     async fn reuse_address(&mut self) {
-        let (nth, agent) = (self.any(), Agent::of(&self.servers(), &self.fleet.network));
+        let nth = self.any();
+        let agent = Agent::of(&self.servers(), &self.fleet.network);
         self.fleet.crash(nth, false);
         self.set_clocks();
         let disk = SimDisk::new(self.random.split());
@@ -188,7 +192,8 @@ impl Cloud<'_> {
             return self
                 .check(false, format!("a connected majority commits nothing after {after}"));
         };
-        let (reader, right) = (&leader.access.reader, (EPOCH + now()).as_millis() as u64);
+        let reader = &leader.access.reader;
+        let right = (EPOCH + now()).as_millis() as u64;
         let errors = [reader.view().time(), reader.now()].map(|time| time.0.abs_diff(right));
         let is_right = errors.iter().all(|error| *error < TIME_TOLERANCE_MS);
         self.check(is_right, format!("the times are wrong by {errors:?} ms after {after}"));

@@ -185,7 +185,8 @@ pub(super) async fn start(machine: Machine, setup: Setup) -> Result<Server, Star
         Box::pin(async move { response.await.unwrap_or_default() })
     }));
     let is_ready = Arc::<AtomicBool>::default();
-    let (caught_up, ready) = (consensus.caught_up(), Arc::clone(&is_ready));
+    let caught_up = consensus.caught_up();
+    let ready = Arc::clone(&is_ready);
     let reader = connected.access.reader.clone();
     let is_running = Arc::clone(&is_on);
     sim::spawn(async move {

@@ -76,7 +76,8 @@ fn start_clients(
 }
 
 async fn one_world(seed: u64, mut random: Random, violations: Violations) -> Counts {
-    let (invariants, stop) = (Invariants::new(violations.clone()), Arc::<AtomicBool>::default());
+    let invariants = Invariants::new(violations.clone());
+    let stop = Arc::<AtomicBool>::default();
     let shared = invariants.clone();
     let mut fleet: Fleet<Server> = Fleet::of(
         if seed % 6 == 5 { 5 } else { SERVERS },
@@ -126,7 +127,8 @@ async fn end(fleet: &Fleet<Server>, invariants: &Invariants) {
         invariants.nothing_lost.check(server.nth, &view);
     }
     for server in servers {
-        let (nth, violations) = (server.nth, &invariants.violations);
+        let nth = server.nth;
+        let violations = &invariants.violations;
         let ready = within(Duration::from_secs(5), server.ready()).await;
         violations.check(ready.is_some(), || format!("server {nth} is not ready"));
         let written = write_last(&server).await;
@@ -167,7 +169,8 @@ fn whole_servers_keep_all_invariants() {
         return;
     }
     let seeds = number("RUTTER_CLUSTER_SEEDS").unwrap_or(SEEDS);
-    let (total, failed) = (Mutex::new(Counts::default()), Mutex::new(BTreeMap::new()));
+    let total = Mutex::new(Counts::default());
+    let failed = Mutex::new(BTreeMap::new());
     in_parallel(0..seeds, |seed| {
         match run_seed(seed, None) {
             Ok(counts) => {
@@ -185,7 +188,8 @@ fn whole_servers_keep_all_invariants() {
         }
         failed.lock().unwrap().len() < 10
     });
-    let (total, failed) = (total.into_inner().unwrap(), failed.into_inner().unwrap());
+    let total = total.into_inner().unwrap();
+    let failed = failed.into_inner().unwrap();
     println!("{total:#?}");
     assert!(failed.is_empty(), "seeds that failed: {failed:#?}");
     if seeds < SEEDS {

@@ -233,12 +233,14 @@ async fn three_servers_create_a_cluster_and_go_on_without_one() {
         write(&server.cluster, vec![put(server.name, "1")]).await;
     }
     let leads = |server: &Server| server.cluster.status().is_leader;
-    let (mut rest, mut leader) = (Vec::new(), None);
+    let mut rest = Vec::new();
+    let mut leader = None;
     for server in [a, b, c] {
         if leads(&server) { leader = Some(server) } else { rest.push(server) }
     }
     let leader = leader.expect("one leads");
-    let (name, join) = (leader.name, rest[0].gossip);
+    let name = leader.name;
+    let join = rest[0].gossip;
     let (data, expect) = leader.stop().await;
     write(&rest[0].cluster, vec![put("without", "2")]).await;
     let without = ALL.replace(&format!("{name} passing"), &format!("{name} critical"));

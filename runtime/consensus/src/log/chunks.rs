@@ -179,7 +179,8 @@ impl Chunks {
     /// tail.
     pub(crate) fn open(directory: &Path, limits: &Limits, mark: Arc<Mark>) -> io::Result<Chunks> {
         let log = Some(RaftLog::open(config(directory, limits))?);
-        let (directory, chunk_bytes) = (directory.to_owned(), limits.chunk_bytes as u64);
+        let directory = directory.to_owned();
+        let chunk_bytes = limits.chunk_bytes as u64;
         let mut chunks =
             Chunks { log, mark, end: 0, sent: 0, directory, chunk_bytes, next_chunk: 0 };
         chunks.restrict_new_files()?;
@@ -206,7 +207,8 @@ impl Chunks {
 
     /// Requests a sync of all records so far, after which the mark is advanced.
     fn flush(&mut self, done: Done) -> io::Result<()> {
-        let (end, mark) = (self.end, self.mark.clone());
+        let end = self.end;
+        let mark = self.mark.clone();
         self.sent = end;
         let after = AfterSync(Some(Box::new(move |result| {
             if result.is_ok() {

@@ -59,7 +59,8 @@ pub(crate) fn inspect(
         && !scan.is_cut_off
         && scan.end >= mark
     {
-        let (file, from) = (path(*chunk), scan.end.saturating_sub(*chunk));
+        let file = path(*chunk);
+        let from = scan.end.saturating_sub(*chunk);
         match tail(&file, from).map_err(|source| fail("read the log in", source))? {
             Tail::Zero => {}
             Tail::Torn => torn = Some((file, from)),
@@ -201,7 +202,9 @@ impl Scan {
             let gap = Gap { chunk: self.chunk, end: self.end, next: chunk };
             *self = Scan { gap: Some(gap), ..Scan::default() };
         }
-        (self.started, self.chunk, self.end) = (true, chunk, chunk + length);
+        self.started = true;
+        self.chunk = chunk;
+        self.end = chunk + length;
         self.ends.insert(chunk, self.end);
         if let Err(problem) = self.track_entries(record) {
             self.damage = Some((chunk, problem));

@@ -73,7 +73,8 @@ impl Mark {
         let mut writer = self.writer();
         let written = self.bring_up(&mut writer, sync);
         if written.is_err() {
-            (writer.open, writer.torn) = (None, true);
+            writer.open = None;
+            writer.torn = true;
         }
         written
     }
@@ -85,7 +86,9 @@ impl Mark {
             if writer.torn || writer.length + RECORD > LONG {
                 writer.open = None;
                 disk::replace(self.disk.as_ref(), FILE, &record)?;
-                (writer.length, writer.torn, writer.unsynced) = (RECORD, false, false);
+                writer.length = RECORD;
+                writer.torn = false;
+                writer.unsynced = false;
             } else {
                 self.file(writer)?.write_all(&record)?;
                 writer.length += RECORD;
@@ -233,7 +236,8 @@ mod tests {
     #[test]
     fn after_a_short_write_or_a_failed_sync_the_file_is_replaced() {
         let directory = tempfile::tempdir().unwrap();
-        let (room, failing) = (Arc::new(AtomicU64::new(1 << 20)), Arc::<AtomicU64>::default());
+        let room = Arc::new(AtomicU64::new(1 << 20));
+        let failing = Arc::<AtomicU64>::default();
         let disk = RealDisk::new(directory.path().to_owned());
         let narrow = Narrow { disk, room: room.clone(), failing: failing.clone() };
         let disk: Arc<dyn Disk> = Arc::new(narrow);

@@ -266,7 +266,8 @@ impl<Rt: AsyncRuntime> RaftLogStorage<Types<Rt>> for LogStore<Rt> {
         let last = entries.last().map(|entry| entry.log_id.index);
         let raised = self.formats.raise_for(&entries);
         raised.inspect_err(|error| self.shared.fail_log("write", error))?;
-        let (shared, began) = (self.shared.clone(), Rt::Instant::now());
+        let shared = self.shared.clone();
+        let began = Rt::Instant::now();
         let turn = self.appends.clone().acquire_owned().await.expect("it is never closed");
         let done: Done = Box::new(move |result| {
             drop(turn);

@@ -117,7 +117,8 @@ fn every_flipped_bit_of_a_synced_log_is_detected_or_harmless() {
     drop(log);
     let names = files(good.path());
     assert!(names.len() > 5, "{names:?}");
-    let (mut refused, mut harmless) = (0, 0);
+    let mut refused = 0;
+    let mut harmless = 0;
     for name in names {
         let bytes = fs::read(good.path().join(&name)).unwrap();
         for bit in 0..bytes.len() * 8 {
@@ -146,7 +147,8 @@ fn a_torn_tail_after_the_mark_is_truncated() {
     let expected = contents(&log);
     drop(log);
     let names = files(good.path());
-    let (first, tail) = (&names[0], &names[names.len() - 2]);
+    let first = &names[0];
+    let tail = &names[names.len() - 2];
     // The vote, which follows the checkpoint at the start of the file.
     let vote = &fs::read(good.path().join(first)).unwrap()[18..40];
     for torn in [&vote[..1], &vote[..20], &[0; 40], &[0; 3]] {
@@ -245,7 +247,8 @@ fn the_error_for_a_log_that_lost_data_names_the_solution() {
     let good = tempfile::tempdir().unwrap();
     written(good.path());
     let names = files(good.path());
-    let (middle, tail) = (&names[2], &names[names.len() - 2]);
+    let middle = &names[2];
+    let tail = &names[names.len() - 2];
 
     let bad = copy(good.path());
     let bytes = fs::read(bad.path().join(tail)).unwrap();
@@ -355,7 +358,8 @@ fn a_copy_of_a_live_log_with_a_torn_tail_has_all_acknowledged_entries() {
     synced(|done| log.save_vote(&Vote::new_committed(1, 7), done));
     let acknowledged = Arc::new(AtomicU64::new(0));
     let stop = Arc::new(AtomicBool::new(false));
-    let (count, stopped) = (acknowledged.clone(), stop.clone());
+    let count = acknowledged.clone();
+    let stopped = stop.clone();
     let marks = mark.clone();
     let writer = std::thread::spawn(move || {
         let mut index = 0;

@@ -64,7 +64,8 @@ fn fleet(random: Random, received: Received) -> Fleet<Log> {
     let same = SameState::new(violations.clone());
     let start_log = move |machine: Machine| {
         let recorder = Recorder::new(same.clone());
-        let (state, restored) = (recorder.shown.clone(), recorder.restored.clone());
+        let state = recorder.shown.clone();
+        let restored = recorder.restored.clone();
         let received = received.clone();
         let Machine { address, disk, port, origin, .. } = machine;
         let limits = Limits { leader_wait: Duration::from_secs(1), ..small_limits() };

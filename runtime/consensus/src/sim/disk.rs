@@ -217,7 +217,8 @@ impl SimDisk {
     /// Lets the disk have free space, and cancels a failure that has not occurred yet.
     pub fn heal(&self) {
         let mut held = self.held();
-        (held.free, held.at) = (u64::MAX, None);
+        held.free = u64::MAX;
+        held.at = None;
     }
 
     /// The operation in which the failure occurred, if any.

@@ -163,7 +163,8 @@ impl<S: Simulated> Fleet<S> {
 
     /// A machine outside of the fleet, on the same network.
     pub fn other_machine(&self, address: String, disk: SimDisk, origin: Origin) -> Machine {
-        let (port, is_on) = (self.network.port(&address), Arc::new(AtomicBool::new(true)));
+        let port = self.network.port(&address);
+        let is_on = Arc::new(AtomicBool::new(true));
         Machine {
             nth: self.size(),
             address,
@@ -235,7 +236,8 @@ impl<S: Simulated> Fleet<S> {
 
     /// Reports a second leader of a term, and a failure that no fault of the disk explains.
     fn watch(&self, nth: usize, disk: SimDisk, server: &Consensus) {
-        let (leaders, mut leadership) = (self.leaders.clone(), server.leadership());
+        let leaders = self.leaders.clone();
+        let mut leadership = server.leadership();
         let id = server.status().node_id;
         note(|| format!("server {nth} runs, id {id:x}"));
         spawn(async move {
@@ -248,7 +250,8 @@ impl<S: Simulated> Fleet<S> {
                 }
             }
         });
-        let (fatal, violations) = (server.fatal(), self.violations.clone());
+        let fatal = server.fatal();
+        let violations = self.violations.clone();
         let stopped = self.stopped_when_full.clone();
         spawn(async move {
             let message = fatal.await;
@@ -428,7 +431,8 @@ impl<S: Simulated> Fleet<S> {
         self.wipe(nth);
         self.start(nth, Origin::Wait).await;
         let Some(new) = self.server(nth) else { return };
-        let (what, lost) = ("replacing a lost server", old.node_id);
+        let what = "replacing a lost server";
+        let lost = old.node_id;
         self.change(what, |leader| leader.replace_server(lost, new.clone())).await;
         self.events.wipes += 1;
     }

@@ -225,7 +225,8 @@ async fn one_life(
             let identity = parts.identity.clone();
             let started = run::<Sim>(parts).await;
             if started.is_ok() {
-                let (mut model, identity) = (model.lock().unwrap(), identity.get());
+                let mut model = model.lock().unwrap();
+                let identity = identity.get();
                 assert_eq!(*model.identity.get_or_insert(identity), identity);
             }
             started

@@ -105,7 +105,8 @@ impl SimNetwork {
     /// [`heal`](Self::heal).
     pub fn disturb(&self, lossy: u64, longest_delay: Duration) {
         let mut held = self.held();
-        (held.lossy, held.longest_delay) = (lossy, longest_delay);
+        held.lossy = lossy;
+        held.longest_delay = longest_delay;
     }
 
     /// Ends all faults.
@@ -123,7 +124,8 @@ impl SimNetwork {
     async fn carry(&self, from: &str, connection: u64, to: &str) -> Fate {
         let (delay, is_repeated, is_lost) = {
             let mut held = self.held();
-            let (lossy, longest) = (held.lossy, held.longest_delay.as_micros() as u64);
+            let lossy = held.lossy;
+            let longest = held.longest_delay.as_micros() as u64;
             let delay = held.random.below(longest);
             let is_lost = lossy > 0 && held.random.one_in(lossy);
             let is_repeated = lossy > 0 && held.random.one_in(lossy);

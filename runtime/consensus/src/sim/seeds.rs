@@ -54,7 +54,8 @@ pub fn number(name: &str) -> Option<u64> {
 ///
 /// A world runs on a single thread, so a seed has the same result whatever else runs.
 pub fn in_parallel(seeds: Range<u64>, one: impl Fn(u64) -> bool + Sync) {
-    let (next, stop) = (AtomicU64::new(seeds.start), AtomicBool::new(false));
+    let next = AtomicU64::new(seeds.start);
+    let stop = AtomicBool::new(false);
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         for _ in 0..processors {

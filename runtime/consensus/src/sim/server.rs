@@ -65,7 +65,8 @@ pub(super) fn open(
     let wal = SimWal::open(disk, mark.clone()).map_err(fail("log"))?;
     let snapshots = Snapshots::in_files(disk_here, identity.clone());
     let state = wal.state();
-    let (purged, last) = (state.purged.as_ref(), state.last.as_ref());
+    let purged = state.purged.as_ref();
+    let last = state.last.as_ref();
     let recovered = snapshots.recover(fsm.as_mut(), purged, last, identity.get().node)?;
     Ok(Parts {
         identity,

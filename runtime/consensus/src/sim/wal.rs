@@ -73,7 +73,8 @@ fn frame(body: &[u8]) -> Vec<u8> {
 
 /// The body of the next record, or an error if it is incomplete.
 fn next<'a>(input: &mut Input<'a>) -> io::Result<&'a [u8]> {
-    let (length, sum) = (input.u32()? as usize, input.u32()?);
+    let length = input.u32()? as usize;
+    let sum = input.u32()?;
     let body = input.take(length)?;
     if length == 0 || crc32fast::hash(body) != sum {
         return Err(io::ErrorKind::InvalidData.into());
@@ -89,7 +90,9 @@ fn put_vote(body: &mut Vec<u8>, vote: Option<&Vote>) {
 }
 
 fn take_vote(input: &mut Input<'_>) -> io::Result<Option<Vote>> {
-    let (term, node, kind) = (input.u64()?, input.u64()?, input.u64()?);
+    let term = input.u64()?;
+    let node = input.u64()?;
+    let kind = input.u64()?;
     Ok(match kind {
         0 => None,
         1 => Some(Vote::new(term, node)),
@@ -103,7 +106,8 @@ impl Known {
         match input.u8()? {
             CHECKPOINT => {
                 let vote = take_vote(&mut input)?;
-                let (committed, purged) = (input.position()?, input.position()?);
+                let committed = input.position()?;
+                let purged = input.position()?;
                 let last = input.position()?;
                 self.state = WalState { vote, committed, purged, last };
             }

@@ -214,7 +214,8 @@ fn read_content(
     sink(&mut content)?;
     io::copy(&mut content, &mut io::sink())?;
     let mut sum = content.sum;
-    let (read, mut trailer) = (content.length, [0; TRAILER as usize]);
+    let read = content.length;
+    let mut trailer = [0; TRAILER as usize];
     file.read_exact(&mut trailer)?;
     sum.update(&trailer[..8]);
     let mut input = Input(&trailer);

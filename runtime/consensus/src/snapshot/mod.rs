@@ -130,7 +130,8 @@ impl Snapshots {
     /// The snapshots on disk up to the latest valid one, and the problems of the others.
     fn readable(&self) -> Result<(VecDeque<Kept>, Vec<String>), StartError> {
         let disk = &self.disk;
-        let (mut good, mut problems) = (VecDeque::new(), Vec::new());
+        let mut good = VecDeque::new();
+        let mut problems = Vec::new();
         let mut damaged = |name: &str, problem: String| {
             warn!(file = name, problem, "a snapshot is damaged");
             problems.push(format!("{name}: {problem}"));
@@ -203,7 +204,8 @@ impl Snapshots {
     ) -> io::Result<u64> {
         let header = Header { meta: meta.clone(), format: snapshot.format(), bytes: 0 };
         self.raise_format(&header)?;
-        let (disk, name) = (self.disk.as_ref(), file_name(meta));
+        let disk = self.disk.as_ref();
+        let name = file_name(meta);
         file::write(disk, &name, &header, &self.identity, snapshot, may_continue)
     }
 

@@ -91,7 +91,8 @@ impl Snapshots {
 
     /// Makes a complete received snapshot the only one, and restores the state machine from it.
     pub(crate) fn install(&self, meta: &SnapshotMeta, fsm: &mut dyn Fsm) -> Result<(), StartError> {
-        let (disk, name) = (self.disk.as_ref(), file_name(meta));
+        let disk = self.disk.as_ref();
+        let name = file_name(meta);
         let fail = |source| StartError::Io { doing: "install", path: name.clone().into(), source };
         let bytes = self.keep(&name).map_err(fail)?;
         file::restore(disk, &name, fsm)?;
@@ -104,7 +105,8 @@ impl Snapshots {
 
     /// Gives a received snapshot its own name durably, and returns its size.
     fn keep(&self, name: &str) -> io::Result<u64> {
-        let (disk, received) = (self.disk.as_ref(), complete_name(name));
+        let disk = self.disk.as_ref();
+        let received = complete_name(name);
         let header = file::read_header(disk, &received, &self.identity).map_err(unusable)?;
         self.raise_format(&header)?;
         disk.rename(&path(&received), &path(name))?;

@@ -17,13 +17,16 @@ fn small() -> Limits {
 /// latest last.
 async fn with_snapshots(directory: &Path) -> (State, Vec<PathBuf>) {
     let (server, view) = start(Some(directory), small()).await.unwrap();
-    let (mut number, mut taken, mut newest) = (0, 0, 0);
+    let mut number = 0;
+    let mut taken = 0;
+    let mut newest = 0;
     while taken < 3 {
         set(&server, &format!("k{}", number % 7), &number.to_string()).await;
         number += 1;
         let now = server.status().last_snapshot_index;
         if now != newest {
-            (newest, taken) = (now, taken + 1);
+            newest = now;
+            taken = taken + 1;
         }
     }
     eventually("the log was purged", || server.status().first_log_index > 0).await;

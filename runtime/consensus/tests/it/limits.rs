@@ -32,7 +32,8 @@ async fn a_full_queue_rejects_proposals_which_change_nothing() {
             tokio::spawn(async move { server.propose(Bytes::from(format!("k{number}=1"))).await })
         })
         .collect();
-    let (mut taken, mut refused) = (0, 0);
+    let mut taken = 0;
+    let mut refused = 0;
     for task in tasks {
         match task.await.unwrap() {
             Ok(_) => taken += 1,

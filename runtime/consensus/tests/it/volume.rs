@@ -15,7 +15,8 @@ async fn load(server: &Consensus, writers: usize, total: u64) {
     let next = Arc::new(AtomicU64::new(0));
     let tasks: Vec<_> = (0..writers)
         .map(|_| {
-            let (server, next) = (server.clone(), next.clone());
+            let server = server.clone();
+            let next = next.clone();
             tokio::spawn(async move {
                 loop {
                     let number = next.fetch_add(1, Relaxed);
@@ -49,7 +50,8 @@ async fn with_64_writers_at_least_eight_writes_share_a_sync() {
     let (server, view) = start(Some(directory.path()), limits()).await.unwrap();
     let begun = Instant::now();
     load(&server, 64, 10_000).await;
-    let (took, syncs) = (begun.elapsed(), server.status().log_syncs);
+    let took = begun.elapsed();
+    let syncs = server.status().log_syncs;
     println!("{:.0} writes/s, {syncs} syncs for 10,000", 10_000.0 / took.as_secs_f64());
     assert!(syncs * 8 <= 10_000, "{syncs} syncs");
     assert_eq!(view.lock().unwrap().count, 10_000);
@@ -119,7 +121,8 @@ async fn memory_use_is_limited_at_full_size() {
     eventually("the log was purged", || server.status().first_log_index > total / 4).await;
     let small = || bytes_in(directory.path()) < disk_bytes;
     eventually("the disk holds little", small).await;
-    let (added, bytes) = (peak_memory() - before, bytes_in(directory.path()));
+    let added = peak_memory() - before;
+    let bytes = bytes_in(directory.path());
     println!("{total} overwrites, {rate:.0}/s: {added} KiB more memory, {bytes} bytes on disk");
     println!("{:?}", server.status());
     assert!(memory_kib.is_none_or(|most| added < most), "{added} KiB");

@@ -64,7 +64,8 @@ impl<'a> Answer<'a, '_, '_> {
             None => [NS, domain, b"\x0ahostmaster", domain, &numbers],
             Some(server) => [&server.primary.name, &[], &server.mailbox, &[], &numbers],
         };
-        let (owner, ttl) = (self.apex_owner(), self.apex.min_ttl);
+        let owner = self.apex_owner();
+        let ttl = self.apex.min_ttl;
         // With compression and as the first record it always fits: the question has at most 271 bytes, the
         // record 70, and 512 are allowed. A long domain without compression, as in reverse zones, may not fit;
         // then a negative response has no SOA.
@@ -210,7 +211,8 @@ impl<'a> Answer<'a, '_, '_> {
         if servers.wanted(Want::Ip) == 0 {
             return;
         }
-        let (at, ttl) = (self.domain_at(), self.context.options.node_ttl);
+        let at = self.domain_at();
+        let ttl = self.context.options.node_ttl;
         let mut pointer = [0; 2];
         let parts: [&[u8]; 2] = [NS, self.domain_tail(&mut pointer)];
         let written = self.writer.record(section, Owner::Suffix(at), rtype::NS, ttl, &parts);

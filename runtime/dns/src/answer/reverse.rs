@@ -78,7 +78,8 @@ impl<'a> Answer<'a, '_, '_> {
 
     fn put_service_pointer(&mut self, service: &str) -> bool {
         let datacenter = &self.context.encoded.datacenter;
-        let (length, dc_length) = ([service.len() as u8], [datacenter.len() as u8]);
+        let length = [service.len() as u8];
+        let dc_length = [datacenter.len() as u8];
         self.put_pointer(&[&length, service.as_bytes(), b"\x07service", &dc_length, datacenter])
     }
 

@@ -167,7 +167,8 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// Writes each different address once, in random order, up to the limits.
     fn put_addresses(&mut self, service: &ServiceRow, want: Want) {
-        let (most, ttl) = (self.most_addresses(), service.ttl());
+        let most = self.most_addresses();
+        let ttl = service.ttl();
         let mut marks: [Option<Mark>; 8] = [None; 8];
         let mut written = 0;
         if self.scratch.obey_weights(service) {
@@ -219,7 +220,8 @@ impl<'a> Answer<'a, '_, '_> {
     /// Writes SRV records in random order, as many as fit with their glue, then the glue.
     pub(super) fn put_targets(&mut self, service: &'a ServiceRow) {
         self.scratch.accepted.clear();
-        let (ttl, selection) = (service.ttl().srv, service.selection());
+        let ttl = service.ttl().srv;
+        let selection = service.selection();
         let mut glue_size = 0;
         let mut plain = self.writer.uncompressed_length();
         let whole = self.question.name.wire_length();
@@ -392,7 +394,9 @@ impl<'a> Answer<'a, '_, '_> {
     fn put_glue(&mut self, service: &'a ServiceRow, nth: usize) {
         let accepted = self.scratch.accepted[nth];
         let (chunk, row) = accepted.at.find(service);
-        let (at, domain, ttl) = (accepted.target_at, self.domain_at(), service.ttl().srv);
+        let at = accepted.target_at;
+        let domain = self.domain_at();
+        let ttl = service.ttl().srv;
         if let Some(host) = chunk.host_name(row) {
             let was_short = self.is_short();
             self.put_host_glue(host, at, ttl);

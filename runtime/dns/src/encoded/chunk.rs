@@ -95,7 +95,8 @@ impl Row {
 
     /// The key of its instance; `None` for a node and for rows from other tables.
     pub fn instance(&self) -> Option<InstanceKey> {
-        let (node, id) = (self.node.key.clone(), self.id.clone());
+        let node = self.node.key.clone();
+        let id = self.id.clone();
         (!id.is_empty()).then_some(InstanceKey { tenant: TENANT, node, id })
     }
 
@@ -163,7 +164,8 @@ impl Draft {
             id: Folded::default(),
             srv: (0, 0),
         };
-        let (tags, ports) = (Vec::new(), BTreeMap::new());
+        let tags = Vec::new();
+        let ports = BTreeMap::new();
         Draft { row, srv, tags, is_served: true, missing: None, ports }
     }
 
@@ -195,7 +197,9 @@ impl Draft {
 
     /// Marks the row as withheld and stores the reason in place of its SRV data.
     pub fn withhold(&mut self, reason: &[u8]) {
-        (self.srv, self.row.identity, self.is_served) = (reason.to_vec(), 0, false);
+        self.srv = reason.to_vec();
+        self.row.identity = 0;
+        self.is_served = false;
         self.ports.values_mut().for_each(|port| port.withhold(reason));
     }
 }
@@ -265,7 +269,8 @@ impl Chunk {
             rows.push(row);
             tags.extend(hashes.into_iter().map(|hash| (hash, bit)));
         }
-        (chunk.rows, chunk.bytes) = (rows.into(), bytes.into());
+        chunk.rows = rows.into();
+        chunk.bytes = bytes.into();
         chunk.settle(tags);
         chunk
     }
@@ -275,7 +280,8 @@ impl Chunk {
     /// Most changes of a service affect one row, so this does not rebuild the others.
     pub fn with_row(&self, at: usize, draft: Draft) -> Chunk {
         let Draft { mut row, srv, tags: hashes, is_served, .. } = draft.without_node_labels();
-        let (bit, (start, length)) = (1 << at, self.rows[at].srv);
+        let bit = 1 << at;
+        let (start, length) = self.rows[at].srv;
         let (before, rest) = self.bytes.split_at(usize::from(start));
         let bytes = [before, &srv, &rest[usize::from(length)..]].concat();
         row.srv = (start, srv.len() as u16);
@@ -283,7 +289,8 @@ impl Chunk {
         for later in &mut rows[at + 1..] {
             later.srv.0 = later.srv.0 - length + row.srv.1;
         }
-        let (bytes, withheld) = (bytes.into(), self.withheld.clone());
+        let bytes = bytes.into();
+        let withheld = self.withheld.clone();
         let mut chunk =
             Chunk { rows, bytes, withheld, tags: Box::default(), different: None, ..*self };
         chunk.clear(bit);

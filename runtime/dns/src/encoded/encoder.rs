@@ -172,8 +172,8 @@ impl Encoder {
 
     /// What responses need of a node.
     pub fn facts(&self, node: &Node) -> Arc<NodeFacts> {
-        let (key, domain) =
-            (NodeKey::new(TENANT, &node.name), consul::longest_domain(&self.config));
+        let key = NodeKey::new(TENANT, &node.name);
+        let domain = consul::longest_domain(&self.config);
         Arc::new(NodeFacts::new(&key, node, &self.datacenter, domain, self.config.is_translated))
     }
 
@@ -337,7 +337,8 @@ impl Encoder {
         facts: &'s Arc<NodeFacts>,
         entity: Entity<'s>,
     ) -> Option<RowInput<'s>> {
-        let (authorizer, instance) = (&readable.authorizer, entity.instance);
+        let authorizer = &readable.authorizer;
+        let instance = entity.instance;
         let is_seen = entity.node.is_none_or(|node| authorizer.node_read(node.name.as_str()))
             && instance.is_none_or(|row| authorizer.service_read(row.service.as_str()));
         if !is_seen {

@@ -407,7 +407,8 @@ fn cut(drafts: Vec<Draft>) -> Vec<Arc<Chunk>> {
         1..=ROWS => 1,
         many => many.div_ceil(ROWS * 3 / 4),
     };
-    let (each, mut more) = (drafts.len() / count, drafts.len() % count);
+    let each = drafts.len() / count;
+    let mut more = drafts.len() % count;
     let mut drafts = drafts.into_iter();
     let mut chunks = Vec::with_capacity(count);
     for _ in 0..count {

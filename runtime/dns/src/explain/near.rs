@@ -44,8 +44,8 @@ pub(super) fn omit_far(
     let zone = &preference.availability_zone;
     let is_far = |node: &NodeName, id: &InstanceId| {
         let key = NodeKey::new(Tenant::DEFAULT, node);
-        let (node, instance) =
-            (view.node_row(&key).ok()??, view.instance(&key.instance(id)).ok()??);
+        let node = view.node_row(&key).ok()??;
+        let instance = view.instance(&key.instance(id)).ok()??;
         Some(instance.availability_zone(node) != Some(zone))
     };
     for (node, id, causes) in instances {

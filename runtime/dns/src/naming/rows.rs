@@ -205,7 +205,8 @@ impl<'e> Entry<'e> {
     }
 
     fn new(addresses: Addresses, kinds: RecordKinds, target: Target, srv: Vec<u8>) -> Entry<'e> {
-        let (served, missing) = (Served::Healthy, None);
+        let served = Served::Healthy;
+        let missing = None;
         Entry {
             addresses,
             kinds,
@@ -233,7 +234,8 @@ impl<'e> Entry<'e> {
         };
         let own = identity(&self.srv);
         let mut draft = Draft::new(input.node, &self.addresses, self.target, self.srv);
-        (draft.row.kinds, draft.row.identity) = (self.kinds, own);
+        draft.row.kinds = self.kinds;
+        draft.row.identity = own;
         draft.row.is_near = self.is_near;
         draft.tags = tag_hashes(input.hasher, self.tags, !self.ports.is_empty());
         let Some((instance, verdict)) = &input.judged else { return draft };

@@ -108,7 +108,8 @@ impl Query {
         let section = [name, &qtype.to_be_bytes(), &IN.to_be_bytes()].concat();
         let mut lower = section.clone();
         lower[..name.len()].make_ascii_lowercase();
-        let (dnssec, options) = (Some(false), Box::default());
+        let dnssec = Some(false);
+        let options = Box::default();
         let key = Key { question: lower.into(), flags: RD, dnssec, options };
         Query { key, section: section.into(), id: 0, udp_size: Some(MAX_OVER_UDP) }
     }
@@ -131,7 +132,8 @@ impl Query {
 
     /// The message without an OPT record.
     pub fn message(&self) -> Vec<u8> {
-        let (rd, ad_cd) = (self.key.flags & RD, self.key.flags & AD_CD);
+        let rd = self.key.flags & RD;
+        let ad_cd = self.key.flags & AD_CD;
         let header = [0, 0, rd, ad_cd, 0, 1, 0, 0, 0, 0, 0, 0];
         [&header[..], &self.section].concat()
     }
@@ -225,9 +227,13 @@ impl Response {
             return None;
         }
         let count = |at: usize| usize::from(u16::from_be_bytes([message[at], message[at + 1]]));
-        let (answers, others) = (count(6), count(8) + count(10));
-        let (mut at, mut ttls, mut opt) = (question, Vec::new(), None);
-        let (mut shortest, mut negative) = (None::<u32>, None::<u32>);
+        let answers = count(6);
+        let others = count(8) + count(10);
+        let mut at = question;
+        let mut ttls = Vec::new();
+        let mut opt = None;
+        let mut shortest = None::<u32>;
+        let mut negative = None::<u32>;
         for nth in 0..answers + others {
             let record = Record::read(&message, at)?;
             at = record.range.end;
@@ -327,8 +333,8 @@ impl Response {
 /// Whether two questions are the same but for the case of their names.
 fn same_question(one: &[u8], other: &[u8]) -> bool {
     let split = |question: &'_ [u8]| question.len() - 4;
-    let ((name, rest), (other_name, other_rest)) =
-        (one.split_at(split(one)), other.split_at(split(other)));
+    let (name, rest) = one.split_at(split(one));
+    let (other_name, other_rest) = other.split_at(split(other));
     name.eq_ignore_ascii_case(other_name) && rest == other_rest
 }
 

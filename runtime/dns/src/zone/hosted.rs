@@ -80,7 +80,8 @@ impl HostedZones {
             all.extend(groups.map(|clients| Access { zone, clients }));
         }
         all.sort_by_key(|access| access.clients.rank());
-        let (mut by_apex, mut by_parent) = (ByName::new(), ByName::new());
+        let mut by_apex = ByName::new();
+        let mut by_parent = ByName::new();
         let add = |to: &mut ByName, (labels, name), access| {
             to.entry(labels).or_default().entry(name).or_default().push(access);
         };

@@ -21,8 +21,10 @@ struct Member {
 
 impl Member {
     fn new(port: u64, hosts: u64, random: &mut Random) -> Member {
-        let (host, is_near) = (random.below(hosts), random.below(3) == 0);
-        let (is_healthy, is_tagged) = (random.below(4) > 0, random.below(2) == 0);
+        let host = random.below(hosts);
+        let is_near = random.below(3) == 0;
+        let is_healthy = random.below(4) > 0;
+        let is_tagged = random.below(2) == 0;
         Member { port, host, is_near, is_healthy, is_tagged }
     }
 

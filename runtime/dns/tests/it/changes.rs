@@ -224,7 +224,8 @@ fn all_instances_of_a_large_service_are_returned_as_it_grows_and_shrinks() {
         answer(responder, "web.service.consul", "A")["answer"].as_array().expect("a list").len()
     };
     for number in 0..200 {
-        let (high, low) = (number / 100, number % 100);
+        let high = number / 100;
+        let low = number % 100;
         // Not in order, so that chunks also grow in the middle.
         let node = (number * 7) % 200;
         world.lines(&format!("node n{node} 10.0.{high}.{low} | web w n{node}:80"));
@@ -284,7 +285,8 @@ fn a_renamed_node_keeps_its_services() {
     let mut fresh = Responder::new(&world.config, &fresh).expect("a domain");
     let mut followed = Responder::new(&world.config, &world.table).expect("a domain");
     for name in ["old.node.consul", "new.node.consul", "web.service.consul"] {
-        let (got, wanted) = (answer(&mut followed, name, "SRV"), answer(&mut fresh, name, "SRV"));
+        let got = answer(&mut followed, name, "SRV");
+        let wanted = answer(&mut fresh, name, "SRV");
         assert_eq!(got, wanted, "{name}");
     }
 }

@@ -125,7 +125,8 @@ fn catalog(random: &mut Random) -> Vec<Command> {
     }
     commands.push(check(on, "c5", "of-c5", random.of(&STATUSES)));
     for number in 0..random.below(4) {
-        let (id, address) = (format!("few{number}"), format!("10.6.0.{number}"));
+        let id = format!("few{number}");
+        let address = format!("10.6.0.{number}");
         commands.push(Command::PutInstance(Box::new(put(on, &id, "few", &address, 1))));
     }
     for name in names.iter().take(random.below(7) as usize) {
@@ -273,7 +274,8 @@ impl Fixture {
     /// Whether a response is empty or lacks existing records, and so must have a reason.
     fn needs_reason(&mut self, query: &Query, answer: &Value) -> bool {
         let all = self.all(&query.name, query.qtype);
-        let (returned, there) = (records(answer, "answer"), records(&all, "answer"));
+        let returned = records(answer, "answer");
+        let there = records(&all, "answer");
         let is_foreign = answer["rcode"] == "REFUSED";
         if returned.is_empty() && !is_foreign {
             return true;
@@ -365,7 +367,8 @@ impl Fixture {
         if query.name.ends_with("arpa") || answer["answer"][0]["type"] == "CNAME" {
             return false;
         }
-        let (named, beside) = (records(answer, section), records(answer, "additional"));
+        let named = records(answer, section);
+        let beside = records(answer, "additional");
         let named: Vec<_> = named.iter().filter(|(_, rtype, _)| rtype == "ns").collect();
         let has_address = |name: &str| beside.iter().any(|(owner, ..)| owner == name);
         named.len() < servers.iter().filter(safe).count().min(most)
@@ -580,13 +583,15 @@ fn a_response_that_fits_loses_no_record_to_the_extended_error() {
 #[test]
 fn a_response_that_does_not_fit_always_has_an_extended_error() {
     for (size, returned, _, text, _) in of_forty(Config::default(), "A", 513..FRAME as u16 + 640) {
-        let (most, left) = ((size - FRAME) / ADDRESS, (size - FRAME) % ADDRESS);
+        let most = (size - FRAME) / ADDRESS;
+        let left = (size - FRAME) % ADDRESS;
         assert_eq!(returned, most - usize::from(left < 6), "{size}");
         assert!(text.is_some(), "{size}");
     }
     let each = TARGET + ADDRESS;
     for (size, returned, beside, text, _) in of_forty(Config::default(), "SRV", 513..2247) {
-        let (most, left) = ((size - FRAME) / each, (size - FRAME) % each);
+        let most = (size - FRAME) / each;
+        let left = (size - FRAME) % each;
         // An additional record is removed for the error, but no answer record.
         assert_eq!(returned, most, "{size}");
         assert_eq!(beside, most - usize::from(left < 6), "{size}");

@@ -129,7 +129,8 @@ fn a_recursor_where_nothing_listens_costs_no_time() {
 
 #[test]
 fn a_silent_recursor_is_queried_after_the_others() {
-    let (silent, good) = (Upstream::new(|_, _| Vec::new()), Upstream::good());
+    let silent = Upstream::new(|_, _| Vec::new());
+    let good = Upstream::good();
     let running = serve_with(config(&[&silent, &good]));
     for name in ["a.test", "b.test", "c.test"] {
         let response = running.udp(&query(name, "A")).expect("a response");
@@ -314,7 +315,8 @@ fn with_only_a_loop_every_client_gets_that_reason() {
 
 #[test]
 fn the_server_is_not_its_own_recursor_and_new_recursors_apply_at_once() {
-    let (first, second) = (Upstream::good(), Upstream::good());
+    let first = Upstream::good();
+    let second = Upstream::good();
     let running = serve_with(Config::default());
     let refused = running.udp(&query("a.test", "A")).expect("a response");
     assert_eq!((&refused["rcode"], &refused["flags"]), (&json!("REFUSED"), &json!(["qr", "rd"])));
@@ -335,7 +337,8 @@ fn the_server_is_not_its_own_recursor_and_new_recursors_apply_at_once() {
 
 #[test]
 fn names_whose_recursors_stay_keep_their_responses_and_these_their_health() {
-    let (first, second) = (Upstream::good(), Upstream::good());
+    let first = Upstream::good();
+    let second = Upstream::good();
     let silent = Upstream::new(|_, _| Vec::new());
     let mut config = config(&[&silent, &first]);
     config.recursors.zones = BTreeMap::from([("corp.test".to_owned(), vec![first.address])]);
@@ -409,7 +412,8 @@ fn one_client_cannot_use_up_the_recursors() {
 fn host_names_of_instances_are_resolved() {
     let upstream = Upstream::new(|query, _| {
         let asked = read(query);
-        let (name, qtype) = (&asked["question"][0][0], &asked["question"][0][1]);
+        let name = &asked["question"][0][0];
+        let qtype = &asked["question"][0][1];
         let addresses: &[(&str, u32)] = match (name.as_str(), qtype.as_str()) {
             (Some("both.test."), Some("A")) => &[("192.0.2.1", 60), ("192.0.2.2", 60)],
             (Some("both.test." | "six.test."), Some("AAAA")) => &[("2001:db8::1", 60)],

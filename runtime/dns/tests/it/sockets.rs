@@ -34,7 +34,8 @@ fn udp_and_tcp_share_a_port_and_a_write_is_visible_at_once() {
     }
     let counts = running.server().counters();
     assert_eq!(counts.answered(Transport::Tcp, Path::Hot), 1);
-    let (qtype, rcode) = ("A", "NOERROR");
+    let qtype = "A";
+    let rcode = "NOERROR";
 
     // The first query of each service has its rows encoded.
     let over_udp =

@@ -247,7 +247,8 @@ fn section_fits(step: &Value, key: &str, wanted: &Value, got: &Value) -> bool {
         let records = records.as_array().expect("a list");
         records.iter().map(|record| plain(record).to_string()).collect()
     };
-    let (mut wanted, mut got) = (texts(wanted), texts(got));
+    let mut wanted = texts(wanted);
+    let mut got = texts(got);
     if let Some(pool) = step["sampled"].get(key) {
         let pool = texts(pool);
         let mut left = pool.clone();

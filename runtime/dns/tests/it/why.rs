@@ -50,7 +50,8 @@ fn catalog(random: &mut Random) -> Vec<Command> {
         }
     }
     for number in 0..random.below(7) {
-        let (node, id) = (format!("n{}", random.below(3)), format!("w{number}"));
+        let node = format!("n{}", random.below(3));
+        let id = format!("w{number}");
         let address = match random.below(5) {
             0 => format!("10.1.0.{number}"),
             1 => format!("fd01::{}", number + 1),
@@ -115,7 +116,8 @@ impl Fixture {
             "_WEB._v2.service.dc1.consul",
             "hTTp.port.web.service.consul",
         ];
-        let (name, qtype) = (random.of(&names), random.of(&["A", "AAAA", "SRV", "ANY", "CNAME"]));
+        let name = random.of(&names);
+        let qtype = random.of(&["A", "AAAA", "SRV", "ANY", "CNAME"]);
         Fixture { world, live, responder, name, qtype }
     }
 
@@ -188,7 +190,8 @@ impl Fixture {
             each_node.extend(self.explain_on(Some(&node.as_str().to_uppercase())).instances);
         }
         assert_eq!(each_node, explained.instances, "{} {}", self.name, self.qtype);
-        let (mut served, mut out) = (BTreeSet::new(), Vec::new());
+        let mut served = BTreeSet::new();
+        let mut out = Vec::new();
         for (node, id, causes) in explained.instances {
             let instance = self.instance(node.as_str(), id.as_str());
             match causes.is_empty() {
@@ -234,7 +237,8 @@ pub fn undo(cause: &Cause, instance: &mut Instance, commands: &mut Vec<Command>)
             instance.tags = instance.tags.iter().chain([asked]).cloned().collect();
         }
         Cause::Port(asked) => {
-            let (name, number) = (asked.clone(), instance.port);
+            let name = asked.clone();
+            let number = instance.port;
             let port = NamedPort { name, number, is_default: true, ..NamedPort::default() };
             instance.name_ports(vec![port]).expect("one port");
         }
@@ -264,7 +268,8 @@ pub fn undo(cause: &Cause, instance: &mut Instance, commands: &mut Vec<Command>)
 #[test]
 fn explanations_match_responses_and_an_instance_is_served_once_its_causes_are_undone() {
     let mut reached: BTreeMap<&str, usize> = BTreeMap::new();
-    let (mut served, mut mended) = (0, 0);
+    let mut served = 0;
+    let mut mended = 0;
     for seed in 1..=600u64 {
         let mut random = Random(0x9E37_79B9_7F4A_7C15 ^ (seed << 20 | seed));
         let mut fixture = Fixture::new(&mut random);
@@ -277,7 +282,8 @@ fn explanations_match_responses_and_an_instance_is_served_once_its_causes_are_un
         else {
             continue;
         };
-        let (mut instance, mut commands) = (instance.clone(), Vec::new());
+        let mut instance = instance.clone();
+        let mut commands = Vec::new();
         let wants_v6 = fixture.qtype == "AAAA";
         for cause in causes {
             undo(cause, &mut instance, &mut commands);

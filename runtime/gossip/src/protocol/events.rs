@@ -116,7 +116,8 @@ impl Protocol {
 
     /// Learns an event of another node. News is repeated to others; what an exchange of the state has is not.
     pub(super) fn learn_event(&mut self, event: Event, age: Duration, is_news: bool) {
-        let (events, now) = (&mut self.events, self.clock.last_real());
+        let events = &mut self.events;
+        let now = self.clock.last_real();
         if !events.remember(&event, Age { at: now, was: age }) {
             return;
         }

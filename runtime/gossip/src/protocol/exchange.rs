@@ -241,7 +241,8 @@ impl Protocol {
         if merge.admitted_by != self.first_generation {
             return true;
         }
-        let (before, mut is_done) = (self.arrivals, false);
+        let before = self.arrivals;
+        let mut is_done = false;
         let last_search = self.searches + self.searches_in_step();
         for _ in 0..STEP {
             // The offer was checked, so there is no error.
@@ -273,7 +274,8 @@ impl Protocol {
         let sender = merge.state.sender;
         let about = match &record {
             Record::Member { member, .. } => {
-                let (run, peer) = (member.run, self.peers.get(member.run.id));
+                let run = member.run;
+                let peer = self.peers.get(member.run.id);
                 let is_up = run == self.identity() || peer.is_some_and(Peer::is_up);
                 if !member.is_up() && is_up && merge.is_sender_alone {
                     return;
@@ -292,7 +294,8 @@ impl Protocol {
 
     /// Whether the sender may join. Its name and its ID must not belong to another living node, as in Consul.
     fn admit(&self, offer: &Offer<'_>) -> Result<(), Conflict> {
-        let (State { sender, datacenter, .. }, own) = (offer.state, self.identity());
+        let State { sender, datacenter, .. } = offer.state;
+        let own = self.identity();
         if datacenter != self.datacenter {
             return Err(other_datacenter(datacenter, &self.datacenter).into());
         }
@@ -320,7 +323,8 @@ impl Protocol {
     }
 
     fn id_conflict(&self, newcomer: &Profile, name: &str, run: Identity) -> String {
-        let (id, address) = (uuid(newcomer.id), run.address);
+        let id = uuid(newcomer.id);
+        let address = run.address;
         format!(
             "node {:?} has the ID {id}, which belongs to node {name:?} at {address}; if its data directory is a copy, \
              stop it, move that directory away, and start it without -bootstrap and -node-id",
@@ -331,7 +335,9 @@ impl Protocol {
     fn admit_name(&self, profile: &Profile, sender: Identity) -> Result<(), Conflict> {
         let own = self.identity();
         let conflict = |holder: Identity| {
-            let (name, id, address) = (&profile.name, uuid(holder.id), holder.address);
+            let name = &profile.name;
+            let id = uuid(holder.id);
+            let address = holder.address;
             format!(
                 "the name {name:?} belongs to the node at {address} with the ID {id}; choose another one (-node), \
                  or if this node replaces that one, join again when that one has failed"

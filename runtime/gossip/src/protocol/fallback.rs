@@ -74,7 +74,8 @@ impl Protocol {
 
     /// Probes a member over UDP once more, or reports it if none of these probes is `left`.
     pub(super) fn confirm_lack_of_udp(&mut self, id: u128, left: u8) {
-        let (now, living) = (self.clock.now(), self.living(id));
+        let now = self.clock.now();
+        let living = self.living(id);
         let Some(Contact { udp, .. }) = self.peers.contact(id) else { return };
         if !udp.is_confirming {
             return;
@@ -96,7 +97,8 @@ impl Protocol {
         let living = self.peers.iter().filter(|peer| peer.is_up());
         let reported = living.filter(|peer| peer.contact.as_deref().is_some_and(is_reported));
         let notices = reported.filter_map(|peer| {
-            let (node, address) = (peer.name()?.to_owned(), peer.run()?.address);
+            let node = peer.name()?.to_owned();
+            let address = peer.run()?.address;
             Some(Notice { kind: NoticeKind::NoUdp, node, address })
         });
         notices.collect()

@@ -91,7 +91,8 @@ mod tests {
         fn exactly_the_added_slots_are_found(toggled in prop::collection::vec(0..60u32, 0..200)) {
             // Few hashes, at both ends of the table.
             let hash_of = |slot: Slot| u64::from(slot % 7).wrapping_sub(3);
-            let (mut index, mut added) = (Index::default(), BTreeSet::new());
+            let mut index = Index::default();
+            let mut added = BTreeSet::new();
             for slot in toggled {
                 if added.insert(slot) {
                     index.insert(hash_of(slot), slot, hash_of);

@@ -73,7 +73,8 @@ impl Protocol {
     }
 
     fn learn_profile(&mut self, profile: Profile, is_news: bool) {
-        let (id, is_large) = (profile.id, self.is_large());
+        let id = profile.id;
+        let is_large = self.is_large();
         if id == self.own.id {
             // An earlier run has published it; the clock was set back since.
             if profile.version >= self.own.version && profile != self.own && !self.is_leaving {
@@ -112,7 +113,8 @@ impl Protocol {
             return;
         }
         let Some(peer) = self.peer(id) else { return };
-        let (known, was_up) = (peer.absence(), peer.is_up());
+        let known = peer.absence();
+        let was_up = peer.is_up();
         if Some(generation) <= if is_pruned { known.pruned } else { known.departed } {
             return;
         }
@@ -151,7 +153,8 @@ impl Protocol {
         if member.is_up() {
             return self.apply(Claim::alive(run, member.incarnation), is_news);
         }
-        let (now, remember) = (self.clock.now(), self.timing.remember);
+        let now = self.clock.now();
+        let remember = self.timing.remember;
         let Some(peer) = self.peer(run.id) else { return };
         if peer.is_up() && peer.run() == Some(run) {
             // It may have been cut off from the sender only. If it lives, it begins a new generation, which the sender
@@ -171,10 +174,13 @@ impl Protocol {
 
     /// Notes foca's entry of a member. If it has gone up or down, foca reports that next.
     pub(super) fn copy_claim(&mut self, claim: Claim) {
-        let (run, now) = (claim.run, self.clock.now());
+        let run = claim.run;
+        let now = self.clock.now();
         let doubted = now + self.timing.gossip_period * RETURN_PERIODS;
         let Some(peer) = self.peer(run.id) else { return };
-        let (known, was_up, has_profile) = (peer.run(), peer.is_up(), peer.profile.is_some());
+        let known = peer.run();
+        let was_up = peer.is_up();
+        let has_profile = peer.profile.is_some();
         self.peers.update(run.id, |peer| {
             peer.set_claim(claim, now);
             if known != Some(run) {
@@ -293,8 +299,8 @@ impl Protocol {
         if suspicion.about != about || suspicion.incarnation != incarnation {
             return;
         }
-        let (left, period) =
-            (suspicion.deadline().saturating_sub(self.clock.now()), self.timing.probe_period);
+        let left = suspicion.deadline().saturating_sub(self.clock.now());
+        let period = self.timing.probe_period;
         // Thousands of nodes learn of a suspicion, and nearly all of its refutation long before the limit.
         let is_reminded = !self.is_large()
             || suspicion.is_shared_by(self.own.id)

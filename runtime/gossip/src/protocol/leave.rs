@@ -33,7 +33,9 @@ impl Protocol {
         let options = Options { tags: self.own.tags(), ..options.clone() };
         let new = Protocol::new(&options, generation, self.rng.random());
         let old = std::mem::replace(self, new);
-        (self.clock, self.vivaldi, self.outputs) = (old.clock, old.vivaldi, old.outputs);
+        self.clock = old.clock;
+        self.vivaldi = old.vivaldi;
+        self.outputs = old.outputs;
     }
 
     /// Declares that a failed member has left. With `is_pruned`, it is forgotten. Returns false if no member has this

@@ -68,13 +68,15 @@ impl Protocol {
     fn listed(&self, name: &str) -> Option<Listed> {
         if name == self.own.name.to_lowercase() {
             let status = if self.is_leaving { Status::Leaving } else { Status::Alive };
-            let (profile, address) = (Arc::new(self.own.clone()), self.identity().address);
+            let profile = Arc::new(self.own.clone());
+            let address = self.identity().address;
             return Some(Listed { profile, address, status });
         }
         // Of several nodes of one name, one is a member: the living one, and if two live, the one that did so first.
         let shown = self.peers.named(name).filter(|peer| peer.status().is_some());
         let peer = shown.min_by_key(|peer| (!peer.is_up(), peer.changed(), peer.id))?;
-        let (profile, address) = (peer.profile.clone()?, peer.run()?.address);
+        let profile = peer.profile.clone()?;
+        let address = peer.run()?.address;
         Some(Listed { profile, address, status: peer.status()? })
     }
 
@@ -153,7 +155,8 @@ impl Protocol {
         counts.failed = self.peers.count(Status::Failed);
         counts.left = self.peers.count(Status::Left);
         counts.health_score = self.health.score();
-        (counts.event_time, counts.unsent_events) = (self.events.clock(), self.events.unsent());
+        counts.event_time = self.events.clock();
+        counts.unsent_events = self.events.unsent();
         counts.coordinate_resets = self.vivaldi.as_ref().map_or(0, |vivaldi| vivaldi.resets);
     }
 

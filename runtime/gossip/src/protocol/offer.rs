@@ -46,7 +46,8 @@ impl<'a> Offer<'a> {
 
     /// Checks some more records. Returns whether that was all.
     pub(crate) fn check_step(&mut self) -> Result<bool, Malformed> {
-        let (sender, own) = (self.state.sender, self.own);
+        let sender = self.state.sender;
+        let own = self.own;
         for _ in 0..STEP {
             match self.unchecked.next_record()? {
                 None => return Ok(true),

@@ -89,8 +89,10 @@ impl Peer {
             IpAddr::V4(ip) => (ip.to_ipv6_mapped(), true),
             IpAddr::V6(ip) => (ip, false),
         };
-        (self.generation, self.port) = (claim.run.generation, claim.run.address.port());
-        (self.incarnation, self.state) = (claim.incarnation, Some(claim.state));
+        self.generation = claim.run.generation;
+        self.port = claim.run.address.port();
+        self.incarnation = claim.incarnation;
+        self.state = Some(claim.state);
     }
 
     pub(super) fn run(&self) -> Option<Identity> {
@@ -121,7 +123,8 @@ impl Peer {
     }
 
     pub(super) fn status(&self) -> Option<Status> {
-        let (generation, absence) = (self.state.map(|_| self.generation)?, self.absence());
+        let generation = self.state.map(|_| self.generation)?;
+        let absence = self.absence();
         if absence.pruned >= Some(generation) {
             return None;
         }

@@ -135,9 +135,11 @@ impl Peers {
     pub(super) fn update<T>(&mut self, id: u128, change: impl FnOnce(&mut Peer) -> T) -> Option<T> {
         let slot = self.slot(id)?;
         let peer = self.slots[slot as usize].as_mut()?;
-        let (before, old) = (Summary::of(peer), peer.profile.clone());
+        let before = Summary::of(peer);
+        let old = peer.profile.clone();
         let result = change(peer);
-        let (after, new) = (Summary::of(peer), peer.profile.clone());
+        let after = Summary::of(peer);
+        let new = peer.profile.clone();
         let is_same_profile = match (&old, &new) {
             (Some(old), Some(new)) => Arc::ptr_eq(old, new) || old.has_content_of(new),
             (old, new) => old.is_none() && new.is_none(),
@@ -214,7 +216,8 @@ impl Peers {
             self.changed.insert(name);
         }
         if let Some(profile) = new {
-            let (name, (key, value)) = (profile.name.to_lowercase(), crate::SERVER_TAG);
+            let name = profile.name.to_lowercase();
+            let (key, value) = crate::SERVER_TAG;
             self.by_name.insert(self.hasher.hash_one(&name), slot, hash_of);
             self.servers.extend((profile.tag(key) == Some(value)).then_some(slot));
             self.changed.insert(name);

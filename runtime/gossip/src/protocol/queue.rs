@@ -58,7 +58,8 @@ impl Queue {
     /// Takes what fits into `room` bytes, each piece after its length, those first that were sent least often. What
     /// was sent `limit` times is removed.
     pub(super) fn take(&mut self, mut room: usize, limit: u32) -> Vec<Vec<u8>> {
-        let (mut chosen, mut skipped) = (Vec::new(), 0);
+        let mut chosen = Vec::new();
+        let mut skipped = 0;
         for (rank, (_, bytes)) in self.news.iter().take(CONSIDERED_MAX) {
             match room.checked_sub(bytes.len() + 2) {
                 Some(left) => {

@@ -347,7 +347,8 @@ impl World {
             }
         };
         let Some(index) = node else { return };
-        let (is_running, stalled) = (self.nodes[index].is_running, self.nodes[index].stalled);
+        let is_running = self.nodes[index].is_running;
+        let stalled = self.nodes[index].stalled;
         if !is_running {
             return;
         }
@@ -452,7 +453,8 @@ impl World {
     fn describe(&self) -> String {
         let mut text = String::new();
         for node in self.nodes.iter().take(12) {
-            let (name, is_running) = (&node.options.name, node.is_running);
+            let name = &node.options.name;
+            let is_running = node.is_running;
             text += &format!("{name} (runs: {is_running}):");
             for member in node.protocol.members().iter().take(12) {
                 text += &format!(" {}={:?}", member.name, member.status);

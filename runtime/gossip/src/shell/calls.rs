@@ -126,8 +126,10 @@ impl Shell {
     }
 
     fn meeting<'m>(&self, request: &'m RequestHead, response: &'m ResponseHead) -> Meeting<'m> {
-        let (RequestHead { caller, expected }, callee) = (request, &response.callee);
-        let (is_known, is_wan) = (response.knows_caller, self.options.is_wan);
+        let RequestHead { caller, expected } = request;
+        let callee = &response.callee;
+        let is_known = response.knows_caller;
+        let is_wan = self.options.is_wan;
         Meeting { caller, callee, expected, is_known, is_wan }
     }
 

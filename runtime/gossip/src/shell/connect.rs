@@ -10,7 +10,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 async fn open(to: SocketAddr) -> io::Result<(TcpStream, Challenge)> {
-    let (mut stream, mut challenge) = (TcpStream::connect(to).await?, Challenge::default());
+    let mut stream = TcpStream::connect(to).await?;
+    let mut challenge = Challenge::default();
     stream.set_nodelay(true)?;
     stream.read_exact(&mut challenge).await?;
     Ok((stream, challenge))

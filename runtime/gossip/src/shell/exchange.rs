@@ -250,7 +250,8 @@ impl Shell {
     ) -> io::Result<(Vec<u8>, Arc<Ring>)> {
         let (head, request) = RequestHead::split(message).map_err(io::Error::other)?;
         let Some(head) = head else { return self.answer_request(request, allowance).await };
-        let ((mut own, refusal), caller) = (self.greet(&head, from), &head.caller);
+        let (mut own, refusal) = self.greet(&head, from);
+        let caller = &head.caller;
         if let Some(reason) = refusal {
             return Ok((own.wrap(&rejection(&reason)), self.keys.ring()));
         }

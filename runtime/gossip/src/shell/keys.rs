@@ -104,10 +104,11 @@ impl Shell {
         members: Vec<Member>,
         request: impl Fn(Arc<Shell>, Member) -> F,
     ) -> Vec<(Member, Result<T, String>)> {
-        let (permits, end) = (Arc::new(Semaphore::new(AT_ONCE)), Instant::now() + ROUND_TIME);
+        let permits = Arc::new(Semaphore::new(AT_ONCE));
+        let end = Instant::now() + ROUND_TIME;
         let start = |member: &Member| {
-            let (permits, request) =
-                (Arc::clone(&permits), request(Arc::clone(self), member.clone()));
+            let permits = Arc::clone(&permits);
+            let request = request(Arc::clone(self), member.clone());
             self.runtime.spawn(async move {
                 let limited = async {
                     let _permit = permits.acquire().await;

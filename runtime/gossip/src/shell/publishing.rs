@@ -18,11 +18,13 @@ impl Shell {
     pub(crate) fn publish(&self) {
         // Held throughout, so that the latest members are published last.
         let mut publisher = self.publisher.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut changes, mut is_new) = (Changes::new(), false);
+        let mut changes = Changes::new();
+        let mut is_new = false;
         loop {
             let mut protocol = self.lock();
             if protocol.take_is_new() {
-                (changes, is_new) = (Changes::new(), true);
+                changes = Changes::new();
+                is_new = true;
             }
             if protocol.take_changes(&mut changes) {
                 break;

@@ -125,7 +125,8 @@ mod tests {
     #[test]
     fn a_reason_is_logged_once_until_it_changes() {
         let rejections = Rejections::default();
-        let (one, other) = (([127, 0, 0, 1], 1).into(), ([127, 0, 0, 1], 2).into());
+        let one = ([127, 0, 0, 1], 1).into();
+        let other = ([127, 0, 0, 1], 2).into();
         let logged = [(one, "a"), (one, "a"), (other, "a"), (one, "b"), (one, "b"), (one, "a")]
             .map(|(address, reason)| rejections.is_new(address, reason));
         assert_eq!(logged, [true, false, true, true, false, true]);

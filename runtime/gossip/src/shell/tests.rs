@@ -25,9 +25,11 @@ fn start(index: usize) -> (Arc<Shell>, Stopped) {
 
 /// The longest time that a node takes to read a datagram, until the end.
 fn longest_delay(node: &Shell, has_ended: &AtomicBool) -> Duration {
-    let (socket, mut longest) = (sockets().udp, Duration::ZERO);
+    let socket = sockets().udp;
+    let mut longest = Duration::ZERO;
     while !has_ended.load(Ordering::Relaxed) {
-        let (before, sent) = (node.counters.read().dropped_unreadable, Instant::now());
+        let before = node.counters.read().dropped_unreadable;
+        let sent = Instant::now();
         socket.send_to(b"foreign", node.options.advertise).unwrap();
         while node.counters.read().dropped_unreadable == before
             && !has_ended.load(Ordering::Relaxed)
@@ -42,16 +44,19 @@ fn longest_delay(node: &Shell, has_ended: &AtomicBool) -> Duration {
 #[tokio::test]
 #[ignore = "full tier: slow"]
 async fn nodes_join_one_with_a_large_state_and_exchange_it() {
-    let (members, silent) = (setting("RUTTER_GOSSIP_MEMBERS", 5000) as usize - 2, sockets());
+    let members = setting("RUTTER_GOSSIP_MEMBERS", 5000) as usize - 2;
+    let silent = sockets();
     let nowhere = silent.tcp.local_addr().unwrap();
     let (server, _running) = start(0);
     let state = state_of_many(members, |_| nowhere);
     server.change(|protocol| protocol.answer(Duration::ZERO, &state, true)).unwrap();
-    let (node, has_ended) = (Arc::clone(&server), Arc::new(AtomicBool::new(false)));
+    let node = Arc::clone(&server);
+    let has_ended = Arc::new(AtomicBool::new(false));
     let ended = Arc::clone(&has_ended);
     let delay = std::thread::spawn(move || longest_delay(&node, &ended));
 
-    let (agents, at) = ([members, members + 1].map(start), server.options.advertise);
+    let agents = [members, members + 1].map(start);
+    let at = server.options.advertise;
     println!("real nodes beside {members} members");
     for (known, (agent, _)) in (members + 1..).zip(&agents) {
         let began = Instant::now();
@@ -59,7 +64,8 @@ async fn nodes_join_one_with_a_large_state_and_exchange_it() {
         println!("  join, until the members are published: {:.0?}", began.elapsed());
         assert_eq!(agent.members.borrow().len(), known);
     }
-    let (first, began) = (&agents[0].0, Instant::now());
+    let first = &agents[0].0;
+    let began = Instant::now();
     first.join(at, &Expected::Anyone).await.unwrap();
     println!("  exchange of full states: {:.0?}", began.elapsed());
     has_ended.store(true, Ordering::Relaxed);

@@ -162,7 +162,8 @@ pub(super) fn put_member(member: &Member<Identity>, out: &mut Vec<u8>) {
 }
 
 pub(super) fn read_member(reader: &mut Reader<'_>) -> Result<Member<Identity>, Malformed> {
-    let (id, incarnation) = (Identity::read(reader)?, reader.u16()?);
+    let id = Identity::read(reader)?;
+    let incarnation = reader.u16()?;
     let state = match reader.u8()? {
         0 => State::Alive,
         1 => State::Suspect,

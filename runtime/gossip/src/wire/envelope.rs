@@ -100,7 +100,8 @@ impl ResponseHead {
             return Ok((None, bytes));
         };
         let mut head = Reader::new(outer.block()?);
-        let (callee, knows_caller) = (decode(&mut head)?, head.u8()? != 0);
+        let callee = decode(&mut head)?;
+        let knows_caller = head.u8()? != 0;
         let holder = head.text()?.parse().ok();
         Ok((Some(ResponseHead { callee, knows_caller, holder }), outer.rest()))
     }
@@ -147,7 +148,8 @@ fn encode(node: &Introduction) -> Vec<u8> {
 fn decode(reader: &mut Reader<'_>) -> Result<Introduction, Malformed> {
     let id = reader.u128()?;
     let [cluster, former] = [reader.u128()?, reader.u128()?].map(|id| (id != 0).then_some(id));
-    let (name, datacenter) = (reader.text()?.to_owned(), reader.text()?.to_owned());
+    let name = reader.text()?.to_owned();
+    let datacenter = reader.text()?.to_owned();
     check_name(&name).and(check_name(&datacenter)).map_err(|_| Malformed)?;
     let address = reader.text()?.parse().map_err(|_| Malformed)?;
     let affiliation = Affiliation { cluster, former, server_address: reader.text()?.to_owned() };

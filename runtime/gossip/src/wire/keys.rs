@@ -67,7 +67,8 @@ impl KeyRequest {
         let mut reader = Reader::new(rest.strip_prefix(&MARK).ok_or(Malformed)?);
         let datacenter = reader.text()?.to_owned();
         let key = Key::new(reader.block()?).ok_or(Malformed)?;
-        let (kind, keyring) = (reader.u8()?, read_keyring(&mut reader)?);
+        let kind = reader.u8()?;
+        let keyring = read_keyring(&mut reader)?;
         let change = |change| KeyOperation::Change(change, keyring.version);
         let operation = match (kind, keyring.keys.first().cloned()) {
             (0, _) => KeyOperation::List,

@@ -53,8 +53,12 @@ impl Profile {
     }
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Result<Profile, Malformed> {
-        let (id, version, name) = (reader.u128()?, reader.u64()?, reader.text()?);
-        let (tags, mut count, mut bytes) = (reader.rest(), 0, 0);
+        let id = reader.u128()?;
+        let version = reader.u64()?;
+        let name = reader.text()?;
+        let tags = reader.rest();
+        let mut count = 0;
+        let mut bytes = 0;
         while !reader.is_empty() {
             bytes += reader.text()?.len() + reader.text()?.len();
             count += 1;

@@ -165,8 +165,10 @@ fn put_event(out: &mut Vec<u8>, event: &Event, age: Duration, datacenter: &str) 
 }
 
 fn read_event(reader: &mut Reader<'_>) -> Result<Record, Malformed> {
-    let (time, age) = (reader.u64()?, Duration::from_micros(reader.u64()?));
-    let (datacenter, content) = (read_name(reader)?, reader.block()?);
+    let time = reader.u64()?;
+    let age = Duration::from_micros(reader.u64()?);
+    let datacenter = read_name(reader)?;
+    let content = reader.block()?;
     if content.len() > EVENT_MAX {
         return Err(Malformed);
     }

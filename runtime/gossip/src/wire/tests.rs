@@ -94,7 +94,8 @@ proptest! {
             let run = Identity { id: 1, generation, address: ([10, 0, 0, 1], port).into() };
             Claim { run, incarnation, ..claim }
         });
-        let (own, rng) = (Identity { id: 2, ..known.run }, rand::rngs::SmallRng::seed_from_u64(1));
+        let own = Identity { id: 2, ..known.run };
+        let rng = rand::rngs::SmallRng::seed_from_u64(1);
         let mut foca = foca::Foca::new(own, foca::Config::simple(), rng, Codec::default());
         let claims = [known.into(), new.into()].into_iter();
         foca.apply_many(claims, false, foca::AccumulatingRuntime::new()).unwrap();

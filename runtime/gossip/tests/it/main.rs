@@ -205,7 +205,8 @@ async fn a_closed_node_takes_part_after_it_is_opened() {
 
 #[tokio::test]
 async fn a_newcomer_with_a_name_in_use_is_rejected_unless_the_old_node_has_ended() {
-    let ((a, at), (b, _)) = (start("a"), start("b"));
+    let (a, at) = start("a");
+    let (b, _) = start("b");
     b.join(at).await.unwrap();
     let (other, _) = start_with("b", "127.0.0.1", |options| options.id = 5);
     let Err(JoinError::Refused(reason)) = other.join(at).await else { panic!("not rejected") };
@@ -225,7 +226,8 @@ async fn a_node_without_a_listener_is_not_joined() {
 
 #[tokio::test]
 async fn nodes_of_two_clusters_stay_apart_unless_an_operator_joins_them() {
-    let ((a, at), (b, _)) = (start("a"), start("b"));
+    let (a, at) = start("a");
+    let (b, _) = start("b");
     for (node, id) in [(&a, 7), (&b, 8)] {
         node.set_affiliation(Affiliation { cluster: Some(id), ..Affiliation::default() });
     }
@@ -242,7 +244,9 @@ async fn nodes_of_two_clusters_stay_apart_unless_an_operator_joins_them() {
 
 #[tokio::test]
 async fn two_nodes_with_one_id_learn_of_each_other_through_a_third() {
-    let ((third, at), (original, _), (clone, _)) = (start("a"), start("b"), start("b"));
+    let (third, at) = start("a");
+    let (original, _) = start("b");
+    let (clone, _) = start("b");
     let mut found = [("original", &original), ("clone", &clone)].map(|(name, node)| {
         node.set_affiliation(Affiliation { server_address: name.into(), ..Affiliation::default() });
         node.duplicate()

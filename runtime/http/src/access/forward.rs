@@ -175,7 +175,8 @@ impl Call {
             other => other.to_owned(),
         });
         let target = format!("{}?{}", head.uri.path(), pairs.collect::<Vec<_>>().join("&"));
-        let (client, agent) = (self.request.peer, self.request.peer);
+        let client = self.request.peer;
+        let agent = self.request.peer;
         ApiRequest { method: head.method.to_string(), target, headers, body, client, agent }
     }
 }

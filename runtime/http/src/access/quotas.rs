@@ -40,7 +40,8 @@ impl Quotas {
         const SECOND: Duration = Duration::from_secs(1);
         for quota in rights.quotas() {
             let Some(most) = quota.writes_per_second else { continue };
-            let (now, mut counters) = (Instant::now(), lock(&self.counters));
+            let now = Instant::now();
+            let mut counters = lock(&self.counters);
             if counters.len() >= MANY_COUNTERS && counters.len() == counters.capacity() {
                 counters.retain(|_, used_until| *used_until > now);
             }
@@ -64,8 +65,10 @@ impl Call {
         rights: &Authorizer,
         commands: &[Command],
     ) -> Result<Reservation<'_>, Problem> {
-        let (reader, limit) = (&*access.reader, self.context.settings.hold_limit);
-        let (tenant, mut reservation) = (rights.tenant(), Reservation(&self.quotas, Vec::new()));
+        let reader = &*access.reader;
+        let limit = self.context.settings.hold_limit;
+        let tenant = rights.tenant();
+        let mut reservation = Reservation(&self.quotas, Vec::new());
         for quota in rights.quotas() {
             let added = |view: &View| growth(view, tenant, quota, commands);
             let added = rutter_core::evaluate(reader, reader.view(), limit, added).await?;

@@ -169,7 +169,8 @@ impl<W> FairQueue<W> {
             .or_insert_with(|| Share { usage: 0, queue: FairQueue::default() });
         let before = (share.usage, key);
         let changed = change(share);
-        let (now, has_requests) = ((share.usage, key), !share.queue.is_empty());
+        let now = (share.usage, key);
+        let has_requests = !share.queue.is_empty();
         self.waiting.remove(&before);
         self.idle.remove(&before);
         let index = if has_requests { &mut self.waiting } else { &mut self.idle };

@@ -19,7 +19,8 @@ const B: Flow = [1, 2, 1];
 /// to `until`. Returns the cost per flow.
 fn run(flows: &[(Flow, usize, u64)], permits: usize, until: u64) -> BTreeMap<Flow, u64> {
     let mut queue = AdmissionQueue::new(bounds(permits, 100_000, usize::MAX));
-    let (mut running, mut costs) = (Vec::new(), BTreeMap::new());
+    let mut running = Vec::new();
+    let mut costs = BTreeMap::new();
     for &(flow, count, cost) in flows {
         for _ in 0..count {
             if queue.acquire(request(flow, 1), (flow, cost)) == Decision::Admitted {
@@ -175,7 +176,8 @@ proptest! {
         permits in 1usize..4,
     ) {
         let mut queue = AdmissionQueue::new(bounds(permits, 60, 1 << 20));
-        let (mut running, mut waiting) = (Vec::new(), BTreeMap::new());
+        let mut running = Vec::new();
+        let mut waiting = BTreeMap::new();
         let mut names = 0u64;
         let woken = |running: &mut Vec<(Flow, u64)>, waiting: &mut BTreeMap<u64, (Flow, u64)>, name| {
             let number = waiting.iter().find(|(_, (_, own))| *own == name).map(|(number, _)| *number);

@@ -32,7 +32,8 @@ impl Rig {
         let query = Query::parse(query).unwrap();
         let audience = audience(acl);
         let key_of = ReadKey { path, query: &query, ignored: &IGNORED, audience };
-        let (since, at) = (self.marks.shown(), self.at());
+        let since = self.marks.shown();
+        let at = self.at();
         let watches = vec![watch(key)];
         let info = ReadInfo {
             watches,
@@ -131,7 +132,8 @@ fn row_of<T>(claim: T) -> Row<T> {
 fn a_row_is_rendered_once_and_its_replacement_again() {
     let cache = ResponseCache::new(1 << 20, Metrics::default());
     let row = || AnyRow::Node(Arc::new(row_of(Node::default())));
-    let (first, second) = (row(), row());
+    let first = row();
+    let second = row();
     let mut out = Vec::new();
     for (row, text) in [(&first, "a"), (&first, "b"), (&second, "c"), (&first, "d")] {
         cache.append_row(&mut out, row, |out| out.extend_from_slice(text.as_bytes()));

@@ -58,8 +58,9 @@ impl PreviousResult {
 
     /// Remembers a result that is sent.
     fn replace(&mut self, now: &ReadOutput, fingerprint: u64, at: Index) {
-        (self.fingerprint, self.index, self.is_large) =
-            (fingerprint, now.index, is_large(&now.body));
+        self.fingerprint = fingerprint;
+        self.index = now.index;
+        self.is_large = is_large(&now.body);
         self.evaluated(now, at);
     }
 
@@ -67,7 +68,8 @@ impl PreviousResult {
     fn evaluated(&mut self, now: &ReadOutput, at: Index) {
         self.at = at;
         if now.watches != self.watches {
-            (self.watches, self.subscription) = (now.watches.clone(), None);
+            self.watches = now.watches.clone();
+            self.subscription = None;
         }
     }
 }
@@ -108,9 +110,11 @@ impl ReadRequest<'_> {
         let began = Instant::now();
         let mut deadline = began + self.options.wait + jitter(self.options.wait);
         let shared = Arc::clone(&self.call.shared);
-        let (has_token, mut waiting) = (self.call.caller.is_some(), None);
+        let has_token = self.call.caller.is_some();
+        let mut waiting = None;
         if previous.has_token != has_token {
-            (previous.has_token, previous.subscription) = (has_token, None);
+            previous.has_token = has_token;
+            previous.subscription = None;
         }
 
         let mut pauses = 0;

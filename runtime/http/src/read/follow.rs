@@ -39,7 +39,8 @@ impl Watcher {
         request.on_overload = OnOverload::Wait;
         if !is_consistent {
             // The views of this node only move forward from here.
-            (request.options.consistency, request.options.cached) = (None, false);
+            request.options.consistency = None;
+            request.options.cached = false;
         }
         let fingerprint = request.fingerprint(&found.body, Recipients::One).await;
         let previous = PreviousResult::of(&found, fingerprint, at);

@@ -101,7 +101,8 @@ impl ReadRequest<'_> {
                 return Err(problem);
             }
             if output.index.0 > self.options.index || Instant::now() >= deadline {
-                (self.options.consistency, self.options.age) = (None, Some(age));
+                self.options.consistency = None;
+                self.options.age = Some(age);
                 return Ok(self.found(output, reader));
             }
             self.call.ending.run_until_cancelled(sleep(PAUSE)).await.ok_or(ReadError::Stopped)?;
@@ -131,10 +132,8 @@ impl ReadRequest<'_> {
                 watches: Vec::new(),
                 filtered,
             });
-            let (key, age) = (
-                self.remote_key(),
-                Duration::from_millis(number("x-consul-lastcontact").unwrap_or(0)),
-            );
+            let key = self.remote_key();
+            let age = Duration::from_millis(number("x-consul-lastcontact").unwrap_or(0));
             let bytes =
                 ENTRY_BYTES + key.0.len() + output.as_ref().map_or(0, |_| response.body.len());
             let at = Instant::now().checked_sub(age).unwrap_or_else(Instant::now);

@@ -149,7 +149,8 @@ async fn many_requests_for_one_list_do_not_delay_those_for_others() {
     let served = std::cell::Cell::new(0);
     let mut context = Context::from_waker(Waker::noop());
     let mut wait = |path: &'static str, is_made: bool| {
-        let (scheduler, served) = (&scheduler, &served);
+        let scheduler = &scheduler;
+        let served = &served;
         let mut waiting = Box::pin(async move {
             let request_info = request_info(Class::Bulk, path);
             let answer = Answer::text(http::StatusCode::OK, vec![b'x'; LARGE_RESPONSE]);
@@ -207,7 +208,8 @@ async fn a_long_search_yields_its_permit_to_waiting_requests() {
     let scheduler = Arc::new(Scheduler::with(Bounds { permits: 1, waiting: 9, backlog: 100 }));
     let (begun, has_begun) = tokio::sync::oneshot::channel();
     let served = Arc::new(AtomicBool::new(false));
-    let (queue, is_served) = (Arc::clone(&scheduler), Arc::clone(&served));
+    let queue = Arc::clone(&scheduler);
+    let is_served = Arc::clone(&served);
     let list = tokio::spawn(async move {
         has_begun.await.expect("the search begins");
         let acquired = queue.acquire(OnOverload::Reject).await.map(|permit| permit.is_some());

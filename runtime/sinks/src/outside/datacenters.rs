@@ -25,7 +25,8 @@ impl Outside {
             .site(name)
             .await
             .ok_or_else(|| format!("there is no path to the datacenter {name:?}"))?;
-        let (reader, token) = (&site.access.reader, self.rights.token());
+        let reader = &site.access.reader;
+        let token = self.rights.token();
         let in_use =
             rutter_core::TokenInUse::new(token.clone(), format!("the sink {}", self.label));
         reader.configure_tokens(&self.label, vec![in_use]);
@@ -56,7 +57,8 @@ impl Outside {
 
     /// An agent that has just started knows no datacenter yet.
     async fn site(&self, name: &str) -> Option<Arc<rutter_core::Site>> {
-        let (wan, until) = (self.datacenters.as_ref()?.wan()?, Instant::now() + LIMIT);
+        let wan = self.datacenters.as_ref()?.wan()?;
+        let until = Instant::now() + LIMIT;
         loop {
             let sites = wan.sites();
             if let Some(site) = sites.iter().find(|site| site.name == name) {
@@ -78,8 +80,8 @@ impl Outside {
             view = super::hold_all(reader, rows.iter().cloned()).await?;
         }
         let reads_keys = rows.iter().any(|it| matches!(it, Interest::Key(_) | Interest::Kv(_)));
-        let (own, rights) =
-            (self.rights.clone(), self.rights.of(&view, reads_keys).map_err(|it| it.cause)?);
+        let own = self.rights.clone();
+        let rights = self.rights.of(&view, reads_keys).map_err(|it| it.cause)?;
         if let Some((right, name)) = rows.iter().find_map(|it| rights.lacks_for(it)) {
             return Err(format!("the token needs {right} on {name:?}"));
         }

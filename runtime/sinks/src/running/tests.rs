@@ -164,7 +164,8 @@ async fn reached(rig: &Rig, index: Index) {
 
 #[tokio::test]
 async fn changes_during_an_apply_are_applied_together_afterwards() {
-    let (rig, control) = (Rig::new(), control("together", 0));
+    let rig = Rig::new();
+    let control = control("together", 0);
     rig.running.follow(&[configured("together", 1)]);
     control.saw(&[Index(0)]).await;
     rig.put("mine");
@@ -180,7 +181,8 @@ async fn changes_during_an_apply_are_applied_together_afterwards() {
 
 #[tokio::test]
 async fn an_idle_sink_has_acknowledged_changes_that_do_not_concern_it() {
-    let (rig, control) = (Rig::new(), control("idle", 1));
+    let rig = Rig::new();
+    let control = control("idle", 1);
     rig.running.follow(&[configured("idle", 1)]);
     control.saw(&[Index(0)]).await;
     reached(&rig, Index(0)).await;
@@ -199,7 +201,8 @@ async fn an_idle_sink_has_acknowledged_changes_that_do_not_concern_it() {
 
 #[tokio::test]
 async fn a_part_that_is_not_applied_is_not_acknowledged() {
-    let (rig, control) = (Rig::new(), control("partly", 1));
+    let rig = Rig::new();
+    let control = control("partly", 1);
     let complaint = Diagnostic { cause: "app is wrong", detail: "/web".to_owned() };
     let partly = Applied { is_complete: false, complaints: vec![complaint.clone()] };
     *control.result.lock().expect("no panic") = partly;
@@ -221,7 +224,8 @@ async fn a_part_that_is_not_applied_is_not_acknowledged() {
 
 #[tokio::test(start_paused = true)]
 async fn a_sink_that_hangs_or_panics_is_reported() {
-    let (rig, control) = (Rig::new(), control("stuck", 0));
+    let rig = Rig::new();
+    let control = control("stuck", 0);
     rig.running.follow(&[configured("stuck", 1)]);
     control.saw(&[Index(0)]).await;
     assert_eq!(rig.report().complaints, []);
@@ -235,7 +239,8 @@ async fn a_sink_that_hangs_or_panics_is_reported() {
 
 #[tokio::test]
 async fn a_sink_waits_for_the_first_reads_of_the_sources() {
-    let (rig, control) = (Rig::new(), control("first", 1));
+    let rig = Rig::new();
+    let control = control("first", 1);
     rig.are_read.send_replace(false);
     rig.running.follow(&[configured("first", 1)]);
     let imported = rig.put("mine");

@@ -130,7 +130,8 @@ impl File {
             let lacks = |old: &Listed| !self.instances.iter().any(|new| is_same(old, new));
             let kept: Vec<Listed> = before.instances.into_iter().filter(lacks).collect();
             if let Some(first) = kept.first() {
-                let (count, first) = (kept.len(), first.registration.instance.id.as_str());
+                let count = kept.len();
+                let first = first.registration.instance.id.as_str();
                 let path = path.display();
                 self.complaints.push(Diagnostic {
                     cause: "instances are kept",

@@ -19,7 +19,8 @@ pub type Rejection = (usize, String);
 
 /// Parses a list. Lines with errors are returned separately.
 pub fn parse(text: &str) -> (Vec<Listed>, Vec<Rejection>) {
-    let (mut listed, mut refused) = (Vec::new(), Vec::new());
+    let mut listed = Vec::new();
+    let mut refused = Vec::new();
     for (number, line) in text.lines().enumerate() {
         let words = line.split_whitespace().take_while(|word| !word.starts_with('#'));
         let words: Vec<&str> = words.collect();

@@ -34,7 +34,9 @@ pub(super) struct Written {
 impl SetWriter {
     /// Makes the catalog, which has the `earlier` set, match this one. Unless it returns true, a full pass must follow.
     pub(super) async fn pass_changes(&mut self, earlier: &Set, set: &Set) -> Result<bool, Failure> {
-        let (began, mut old, mut new) = (Instant::now(), Vec::new(), Vec::new());
+        let began = Instant::now();
+        let mut old = Vec::new();
+        let mut new = Vec::new();
         for (_, before, after) in set.changes(earlier) {
             old.extend(before.map(Item::whole));
             new.extend(after.map(Item::whole));
@@ -74,7 +76,8 @@ impl SetWriter {
         let Some((wanted, commands)) = evaluate(&*reader, view, HOLD_LIMIT, compare).await? else {
             return Ok(Written::default());
         };
-        let (count, removed) = (commands.len(), removed_instances(&commands));
+        let count = commands.len();
+        let removed = removed_instances(&commands);
         let commands =
             reconciler.propose(&*self.access.writer, commands, false, |_| {}).await?.commands;
         self.remember(&wanted, true);
@@ -135,8 +138,9 @@ impl SetWriter {
 
     /// The commands that remove the source's rows of `before` that are not wanted, and the nodes that are empty then.
     fn removals(&self, view: &View, before: &Desired, wanted: &Desired) -> Held<Vec<Command>> {
-        let (mut nodes, mut instances, mut checks) =
-            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut nodes = BTreeSet::new();
+        let mut instances = BTreeSet::new();
+        let mut checks = BTreeSet::new();
         for node in &wanted.nodes {
             let key = NodeKey::new(Tenant::DEFAULT, &node.name);
             instances.extend(node.instances.iter().map(|it| key.instance(&it.id)));
@@ -145,7 +149,8 @@ impl SetWriter {
         }
         let mut removals = Vec::new();
         for node in &before.nodes {
-            let (key, first) = (NodeKey::new(Tenant::DEFAULT, &node.name), removals.len());
+            let key = NodeKey::new(Tenant::DEFAULT, &node.name);
+            let first = removals.len();
             for old in node.instances.iter().filter(|it| !instances.contains(&key.instance(&it.id)))
             {
                 let row =

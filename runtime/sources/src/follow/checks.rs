@@ -52,12 +52,14 @@ impl SetWriter {
             let key = NodeKey::new(Tenant::DEFAULT, &node.name);
             for check in node.checks.iter_mut().filter(|check| check.definition.is_some()) {
                 if let Some((status, output)) = self.prober.result(&self.owner, check) {
-                    (check.status, check.output) = (status, output);
+                    check.status = status;
+                    check.output = output;
                 } else if let Some(row) = view.check(&key.check(&check.id))?
                     && row.owner == self.owner
                     && row.definition == check.definition
                 {
-                    (check.status, check.output) = (row.status.clone(), row.output.clone());
+                    check.status = row.status.clone();
+                    check.output = row.output.clone();
                 }
             }
             alias::resolve(node);

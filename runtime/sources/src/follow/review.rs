@@ -42,7 +42,8 @@ impl SetWriter {
     /// Begins a review, unless one is in progress or nothing has changed since the last comparison.
     pub(super) fn begin_review(&mut self, view: &View, set: &Arc<Set>, reads: u64) {
         let now = Instant::now();
-        (self.compared, self.due) = ((reads, now + FULL_PASS), now + FULL_PASS);
+        self.compared = (reads, now + FULL_PASS);
+        self.due = now + FULL_PASS;
         if !self.is_matched(view, set) {
             let began = Matched { set: Arc::clone(set), tables: view.tables() };
             self.review.get_or_insert(Review { began, next: Text::EMPTY, due: now });
@@ -77,7 +78,8 @@ pub(super) fn take<'s>(
     rest: &mut impl Iterator<Item = &'s Item>,
     most: usize,
 ) -> Vec<Cow<'s, Item>> {
-    let (mut items, mut count) = (Vec::new(), 0);
+    let mut items = Vec::new();
+    let mut count = 0;
     while count < most
         && let Some(item) = rest.next()
     {

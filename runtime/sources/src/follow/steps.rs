@@ -21,7 +21,10 @@ impl SetWriter {
         let began = Instant::now();
         self.places = Places::new(&self.this, &self.access.reader.view()).ok();
         self.ids = ids::Counts::default();
-        let (mut nodes, mut instances, mut checks, mut commands) = (BTreeSet::new(), 0, 0, 0);
+        let mut nodes = BTreeSet::new();
+        let mut instances = 0;
+        let mut checks = 0;
+        let mut commands = 0;
         let mut rest = set.items().peekable();
         while rest.peek().is_some() {
             let items = review::take(&mut rest, LARGE);

@@ -43,7 +43,8 @@ fn followed() -> Followed {
     let (sender, progress) = watch::channel(Progress::default());
     let owner = Owner::source("file", "static");
     let this = ThisNode { name: "n1".into(), ..ThisNode::default() };
-    let (access, prober) = (catalog.access(), Arc::new(FakeProber::default()));
+    let access = catalog.access();
+    let prober = Arc::new(FakeProber::default());
     let runs = Arc::<FakeProber>::clone(&prober);
     tokio::spawn(SetWriter::new(access, runs, Arc::new(this), owner, published, sender).run());
     Followed { catalog, prober, publisher, progress }
@@ -168,7 +169,8 @@ async fn what_a_partial_set_lacks_stays_unless_an_earlier_one_had_it() {
     // As after a restart: the loop knows of no earlier set.
     let (publisher, published) = publishing();
     let (sender, progress) = watch::channel(Progress::default());
-    let (owner, access) = (Owner::source("file", "static"), source.catalog.access());
+    let owner = Owner::source("file", "static");
+    let access = source.catalog.access();
     let this = Arc::new(ThisNode { name: "n1".into(), ..ThisNode::default() });
     tokio::spawn(
         SetWriter::new(
@@ -181,7 +183,8 @@ async fn what_a_partial_set_lacks_stays_unless_an_earlier_one_had_it() {
         )
         .run(),
     );
-    let (catalog, prober) = (Arc::clone(&source.catalog), Arc::clone(&source.prober));
+    let catalog = Arc::clone(&source.catalog);
+    let prober = Arc::clone(&source.prober);
     let mut again = Followed { catalog, prober, publisher, progress };
     assert_eq!(again.read(1..=1, true).await, (2, 0));
     assert_eq!(again.read(1..=1, false).await, (1, 0));
@@ -222,7 +225,8 @@ async fn a_row_that_another_source_gives_up_is_taken_over_soon() {
     let row = view.instance(&key).expect("all is held").expect("it is there");
     let (publisher, published) = publishing();
     let (sender, mut progress) = watch::channel(Progress::default());
-    let (owner, access) = (Owner::source("file", "renamed"), source.catalog.access());
+    let owner = Owner::source("file", "renamed");
+    let access = source.catalog.access();
     let this = Arc::new(ThisNode { name: "n1".into(), ..ThisNode::default() });
     let prober = Arc::<FakeProber>::clone(&source.prober);
     tokio::spawn(SetWriter::new(access, prober, this, owner.clone(), published, sender).run());
@@ -247,7 +251,8 @@ async fn instances_of_this_node_need_only_its_rows_and_those_of_their_owner() {
     let catalog = FakeCatalog::new(catalog::Acl::Off);
     let owner = Owner::source_on("docker", "local", &Folded::new("n1"));
     let this = Arc::new(ThisNode { name: "n1".into(), ..ThisNode::default() });
-    let (progress, prober) = (watch::Sender::default(), Arc::new(FakeProber::default()));
+    let progress = watch::Sender::default();
+    let prober = Arc::new(FakeProber::default());
     let mut follower =
         SetWriter::new(catalog.access(), prober, this, owner.clone(), publishing().1, progress);
     let instance = Instance { id: "a".into(), service: "web".into(), ..Instance::default() };
@@ -287,7 +292,9 @@ fn task(id: u8, host: u8, phase: Phase) -> Item {
 
 #[test]
 fn the_end_of_the_last_instance_waits_briefly_for_the_next() {
-    let (running, waiting, now) = (Some(Phase::Running), Some(Phase::Unhealthy), Instant::now());
+    let running = Some(Phase::Running);
+    let waiting = Some(Phase::Unhealthy);
+    let now = Instant::now();
     // The other task before and after, the seconds that pass, whether the end was read; whether it is still delayed.
     for (before, after, seconds, reads, is_delayed) in [
         (waiting, waiting, 1, 0, true),
@@ -297,7 +304,8 @@ fn the_end_of_the_last_instance_waits_briefly_for_the_next() {
         (running, running, 0, 0, false),
         (None, waiting, 0, 0, false),
     ] {
-        let (mut handover, mut set) = (Handover::default(), Set::default());
+        let mut handover = Handover::default();
+        let mut set = Set::default();
         let mut put = |id: u8, phase: Option<Phase>, reads, at| {
             set.put(
                 &id.to_string().into(),
@@ -318,8 +326,10 @@ fn the_end_of_the_last_instance_waits_briefly_for_the_next() {
 
 /// Applies rounds of changes, each as key, id, host and kind. Returns how many rounds needed no full pass.
 async fn follow_changes(rounds: Vec<Vec<(u8, u8, u8, u8)>>) -> usize {
-    let (catalog, this) = (FakeCatalog::new(catalog::Acl::Off), Arc::new(ThisNode::default()));
-    let (owner, prober) = (Owner::source("mesos", "main"), Arc::new(FakeProber::default()));
+    let catalog = FakeCatalog::new(catalog::Acl::Off);
+    let this = Arc::new(ThisNode::default());
+    let owner = Owner::source("mesos", "main");
+    let prober = Arc::new(FakeProber::default());
     let mut follower = SetWriter::new(
         catalog.access(),
         prober,
@@ -328,7 +338,8 @@ async fn follow_changes(rounds: Vec<Vec<(u8, u8, u8, u8)>>) -> usize {
         publishing().1,
         watch::Sender::default(),
     );
-    let (mut set, mut quick) = (Set::default(), 0);
+    let mut set = Set::default();
+    let mut quick = 0;
     (0..100).for_each(|id| set.put(&id.to_string().into(), task(id, id / 2, Phase::Running)));
     follower.pass(&Arc::new(set.clone()), 0).await.expect("it is written");
     for round in rounds {
@@ -424,11 +435,14 @@ fn with_recipes(items: std::ops::Range<usize>, made: &Arc<AtomicUsize>) -> Arc<S
 
 #[tokio::test]
 async fn a_large_set_with_recipes_is_made_whole_only_if_rows_must_be_removed() {
-    let (catalog, owner) = (FakeCatalog::new(catalog::Acl::Off), Owner::source("kubernetes", "k"));
+    let catalog = FakeCatalog::new(catalog::Acl::Off);
+    let owner = Owner::source("kubernetes", "k");
     // The items after each restart, how often they are made, and whether anything is written.
     for (items, times, writes) in [(210, 1, true), (210, 1, false), (200, 2, true)] {
-        let (prober, made) = (Arc::new(FakeProber::default()), Arc::default());
-        let (published, progress) = (publishing().1, watch::Sender::default());
+        let prober = Arc::new(FakeProber::default());
+        let made = Arc::default();
+        let published = publishing().1;
+        let progress = watch::Sender::default();
         let mut follower = SetWriter::new(
             catalog.access(),
             prober,

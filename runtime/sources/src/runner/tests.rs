@@ -55,7 +55,8 @@ impl World {
         let this = ThisNode { name: name.into(), ..ThisNode::default() };
         let prober = Arc::new(FakeProber::default());
         let runner = Runner::new(self.0.access(), prober, Arc::new(this), owner());
-        let (published, progress) = (runner.published(), runner.progress());
+        let published = runner.published();
+        let progress = runner.progress();
         let job = runner.job(move || Box::new(Slow(hosts.clone())));
         let runs_on = watch::Sender::new(RunsOn::Undecided);
 
@@ -90,7 +91,8 @@ async fn pass(server: &mut Server) {
 #[tokio::test(start_paused = true)]
 async fn the_instances_stay_while_another_server_takes_the_source_over() {
     let world = World(FakeCatalog::new(catalog::Acl::Off));
-    let (mut first, mut second) = (world.server("n1", 1..21), world.server("n2", 1..21));
+    let mut first = world.server("n1", 1..21);
+    let mut second = world.server("n2", 1..21);
     world.give_to(&mut first);
     pass(&mut first).await;
     assert_eq!(world.instances(), 20);
@@ -103,7 +105,8 @@ async fn the_instances_stay_while_another_server_takes_the_source_over() {
 #[tokio::test(start_paused = true)]
 async fn the_loss_guard_holds_what_the_next_server_does_not_list() {
     let world = World(FakeCatalog::new(catalog::Acl::Off));
-    let (mut first, mut second) = (world.server("n1", 1..21), world.server("n2", 1..3));
+    let mut first = world.server("n1", 1..21);
+    let mut second = world.server("n2", 1..3);
     world.give_to(&mut first);
     pass(&mut first).await;
     world.give_to(&mut second);
@@ -116,7 +119,8 @@ async fn the_loss_guard_holds_what_the_next_server_does_not_list() {
 #[tokio::test(start_paused = true)]
 async fn a_server_that_has_lost_the_lease_writes_nothing_and_stops() {
     let world = World(FakeCatalog::new(catalog::Acl::Off));
-    let (mut first, mut second) = (world.server("n1", 1..3), world.server("n2", 1..6));
+    let mut first = world.server("n1", 1..3);
+    let mut second = world.server("n2", 1..6);
     world.give_to(&mut first);
     pass(&mut first).await;
     world.give_to(&mut second);
@@ -132,8 +136,10 @@ async fn a_server_that_has_lost_the_lease_writes_nothing_and_stops() {
 #[tokio::test(start_paused = true)]
 async fn a_server_that_stands_by_knows_the_source_once_its_instances_are_there() {
     let world = World(FakeCatalog::new(catalog::Acl::Off));
-    let (mut first, second) = (world.server("n1", 1..3), world.server("n2", 1..3));
-    let (progress, runs_on) = (second.progress.clone(), second.runs_on.subscribe());
+    let mut first = world.server("n1", 1..3);
+    let second = world.server("n2", 1..3);
+    let progress = second.progress.clone();
+    let runs_on = second.runs_on.subscribe();
     let known = Runner::first_read(world.0.access(), owner(), progress, runs_on);
     let known = tokio::spawn(known);
     second.runs_on.send_replace(RunsOn::Other("n1".into()));

@@ -145,7 +145,8 @@ async fn a_rejected_token_of_dcos_is_renewed_once() {
     let logins = Arc::new(Mutex::new(0));
     let counted = Arc::clone(&logins);
     let server = StandIn::start(move |exchange| {
-        let (counted, key) = (Arc::clone(&counted), Arc::clone(&key));
+        let counted = Arc::clone(&counted);
+        let key = Arc::clone(&key);
         async move {
             if exchange.path == "/login" {
                 let sent: serde_json::Value = serde_json::from_slice(&exchange.body).unwrap();

@@ -28,7 +28,8 @@ pub fn while_reading<T>(
     std::thread::scope(|scope| {
         let reader = |nth: &usize| {
             let server = cluster.nodes[*nth].server();
-            let (http, dns) = (server.client(), server.dns);
+            let http = server.client();
+            let dns = server.dns;
             scope.spawn(move || read(http, path, dns, over).with_context(|| dns.ip()))
         };
         let readers: Vec<_> = servers.iter().map(reader).collect();
@@ -50,8 +51,8 @@ impl Drop for Ending<'_> {
 }
 
 fn read(mut http: Http, path: &str, dns: SocketAddr, over: &AtomicBool) -> Result<()> {
-    let (socket, question) =
-        (packet::udp(dns, SOON)?, packet::question(1, "web.service.consul", 1));
+    let socket = packet::udp(dns, SOON)?;
+    let question = packet::question(1, "web.service.consul", 1);
     let mut highest = 0;
     loop {
         let is_last = over.load(Ordering::Relaxed);

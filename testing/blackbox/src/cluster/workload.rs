@@ -57,8 +57,8 @@ impl<'w> Workload<'w> {
 
     /// Runs the client with this number at a node until `stop`.
     pub fn run(&self, (number, node): (u32, SocketAddr), mut rng: Rng, stop: &AtomicBool) {
-        let (mut http, mut client) =
-            (Http::new(node).timeout(TIMEOUT), self.histories.new_client());
+        let mut http = Http::new(node).timeout(TIMEOUT);
+        let mut client = self.histories.new_client();
         let mut seen = (0, None, 0);
         while !stop.load(SeqCst) {
             let value = self.begun.fetch_add(1, SeqCst);
@@ -144,7 +144,8 @@ impl<'w> Workload<'w> {
 
     fn transact(&self, http: &mut Http, key: &str, op: &Op, index: u64) -> Result<(Response, u64)> {
         let write = |verb, part, value: u32| {
-            let (key, value) = (format!("{key}/{part}"), BASE64_STANDARD.encode(value.to_string()));
+            let key = format!("{key}/{part}");
+            let value = BASE64_STANDARD.encode(value.to_string());
             json!({ "KV": { "Verb": verb, "Key": key, "Value": value, "Index": index } })
         };
         let body = match *op {

@@ -18,7 +18,8 @@ pub(super) fn compete(client: &mut Client) -> Result<()> {
     let rivals = client.load.rivals.lock().expect("no thread panics while it holds this").clone();
     while !client.over.load(Ordering::SeqCst) {
         let turn = client.load.number();
-        let (group, kind) = (turn / (3 * OPS_A_KEY), turn % 3);
+        let group = turn / (3 * OPS_A_KEY);
+        let kind = turn % 3;
         match kind {
             0 => register(client, &mut id, &format!("compete/register/{group}"), turn)?,
             1 => swap(client, &mut id, &format!("compete/swap/{group}"), turn)?,

@@ -108,8 +108,9 @@ impl Comparison {
 
     /// Whether two values are alike. If not, nothing is changed.
     fn attempt(&mut self, path: &str, recorded: &Value, received: &Value) -> bool {
-        let (bindings, indexes, known) =
-            (self.bindings.clone(), self.indexes.len(), self.differences.len());
+        let bindings = self.bindings.clone();
+        let indexes = self.indexes.len();
+        let known = self.differences.len();
         self.values(path, recorded, received);
         let is_alike = self.differences.split_off(known).is_empty();
         if !is_alike {

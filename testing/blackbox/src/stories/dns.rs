@@ -41,7 +41,8 @@ fn exchange(server: SocketAddr, query: &Value) -> Result<Vec<u8>> {
 fn compare(comparison: &mut Comparison, step: &Value, received: &Value) {
     let mut recorded = step["response"].clone();
     for (section, pool) in members(&step["sampled"]) {
-        let (records, count) = (items(&received[section]), items(&recorded[section]).len());
+        let records = items(&received[section]);
+        let count = items(&recorded[section]).len();
         if records.len() != count {
             comparison
                 .differences

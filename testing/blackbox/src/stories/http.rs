@@ -79,7 +79,8 @@ fn exchange(server: SocketAddr, request: &[u8]) -> Result<Value> {
     response
         .headers
         .retain(|(name, _)| HEADERS.iter().any(|it| format!("{name}:").starts_with(it)));
-    let (headers, layout) = (Value::from_iter(response.headers), is_pretty.then_some("pretty"));
+    let headers = Value::from_iter(response.headers);
+    let layout = is_pretty.then_some("pretty");
     Ok(json!({ "status": response.status, "headers": headers, "body": body, "layout": layout }))
 }
 

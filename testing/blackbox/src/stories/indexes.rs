@@ -34,10 +34,8 @@ impl Indexes {
         let lift = |index: u64, start: u64| if index > 1 { index.max(start) } else { index };
         let mut differences = Vec::new();
         for (place, pair) in &mut found {
-            let (recorded, received) = (
-                lift(pair.recorded, self.start.recorded),
-                lift(pair.received, self.start.received),
-            );
+            let recorded = lift(pair.recorded, self.start.recorded);
+            let received = lift(pair.received, self.start.received);
             *pair = Pair { recorded, received };
             let previous = self.previous.insert((url.to_owned(), place.clone()), *pair);
             let agree_on = |index| (recorded == index) == (received == index);

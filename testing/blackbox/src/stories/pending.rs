@@ -162,7 +162,8 @@ fn row(line: &str) -> Result<Row<'_>> {
 /// The steps that differ on purpose: their number, and how docs/protocols must name each row (`story http/09 33-34`).
 pub fn on_purpose() -> Result<(u32, Vec<String>)> {
     let list = std::fs::read_to_string(fixtures().join("pending.txt"))?;
-    let (mut count, mut names) = (0, Vec::new());
+    let mut count = 0;
+    let mut names = Vec::new();
     for Row { story, steps, why } in rows(&list)? {
         if let (true, Steps::Range(first, last)) = (why.starts_with("difference:"), steps) {
             let (number, _) = story.split_once('-').context("a story has a number and a name")?;
@@ -208,7 +209,8 @@ mod tests {
     fn only_a_story_with_a_late_step_is_repeated() {
         const SLOW: &Times = &[(1, (10.0, 10.1)), (4, (10.2, 10.3)), (8, (11.6, 12.1))];
         const FAST: &Times = &[(1, (10.0, 10.1)), (4, (10.2, 10.3)), (8, (11.6, 11.9))];
-        let (sessions, checks) = ("http/42-session-ttl", "http/17-agent-check-updates");
+        let sessions = "http/42-session-ttl";
+        let checks = "http/17-agent-check-updates";
         let gone = (8, "status 404 instead of 200: x");
         let invalid = (4, "status 500 instead of 200: \"invalid session\"");
         for (story, replay, again) in [
@@ -231,7 +233,8 @@ mod tests {
             );
         }
         let pending = Pending { steps: BTreeSet::from([3]), ..Pending::default() };
-        let (listed, late) = ((3, "x"), (55, "TTL expired"));
+        let listed = (3, "x");
+        let late = (55, "TTL expired");
         let times = &[(54, (1.0, 1.1)), (55, (1.2, 2.3))];
         assert!(pending.was_too_late(checks, &replay(times, &[listed, late])));
         assert!(!pending.was_too_late(checks, &replay(times, &[listed])));

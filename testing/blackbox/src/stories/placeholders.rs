@@ -17,7 +17,8 @@ pub struct Bindings(pub BTreeMap<String, String>);
 impl Bindings {
     /// Replaces all placeholders of a request. Each must have a value.
     pub fn fill(&self, text: &str) -> Result<String> {
-        let (mut filled, mut end) = (String::new(), 0);
+        let mut filled = String::new();
+        let mut end = 0;
         for found in PLACEHOLDER.captures_iter(text) {
             filled += &text[end..found.get_match().start()];
             filled += &self.value(&found).with_context(|| format!("{} has no value", &found[0]))?;
@@ -31,7 +32,9 @@ impl Bindings {
         if !recorded.contains("{{") {
             return recorded == text;
         }
-        let (mut pattern, mut end, mut names) = (String::new(), 0, Vec::new());
+        let mut pattern = String::new();
+        let mut end = 0;
+        let mut names = Vec::new();
         for found in PLACEHOLDER.captures_iter(recorded) {
             pattern += &escape(&recorded[end..found.get_match().start()]);
             end = found.get_match().end();

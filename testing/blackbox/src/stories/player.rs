@@ -52,7 +52,8 @@ pub fn play(story: &Value, node: Node, replay: &mut Replay) -> Result<()> {
     });
     let (bindings, blocked, current) = Default::default();
     let mut player = Player { node, bindings, indexes, blocked, current };
-    let (steps, start) = (items(&story["steps"]), Instant::now());
+    let steps = items(&story["steps"]);
+    let start = Instant::now();
     for (at, step) in steps.iter().enumerate() {
         let number = step["n"].as_u64().context("a step has a number")? as u32;
         *player.current.lock().expect("no query panics") = number;
@@ -138,13 +139,15 @@ impl<'s> Player<'s> {
 
     fn block(&mut self, name: &'s str, request: &'s Value, join: &'s Value) -> Result<()> {
         let expected = text(&join["returned"]);
-        let (server, current) = (self.node.server.http, self.current.clone());
+        let server = self.node.server.http;
+        let current = self.current.clone();
         let current = move || *current.lock().expect("no query panics");
         let bytes = self.encode(request, &join["response"])?;
         let first = current();
         let wait = wait_seconds(text(&request["path"])).unwrap_or(300.0);
         let thread = std::thread::spawn(move || {
-            let (began, response) = (Instant::now(), http::send(server, &bytes));
+            let began = Instant::now();
+            let response = http::send(server, &bytes);
             let returned = match (began.elapsed(), current()) {
                 (took, _) if took.as_secs_f64() >= wait * 0.98 => format!("timeout ~{wait}s"),
                 (_, step) if step != first => format!("after step {step}"),

@@ -27,7 +27,8 @@ pub fn with_own_ports(story: String) -> String {
 /// Starts a stub, which runs until the process ends.
 pub fn start(stub: &Value) -> Result<()> {
     let address = format!("127.0.0.1:{}", stub["port"]);
-    let (listener, zone) = (TcpListener::bind(&address)?, stub.get("zone").cloned());
+    let listener = TcpListener::bind(&address)?;
+    let zone = stub.get("zone").cloned();
     if let Some(zone) = zone.clone() {
         let socket = UdpSocket::bind(&address)?;
         spawn(move || serve_udp(&zone, &socket));

@@ -143,7 +143,8 @@ impl Caller {
         words: &str,
     ) -> Result<()> {
         let response = self.send(method, path, body)?;
-        let (found, text) = (response.status, response.text());
+        let found = response.status;
+        let text = response.text();
         ensure!(found == status && text.contains(words), "{method} {path} {body}: {found} {text}");
         Ok(())
     }
@@ -158,7 +159,8 @@ impl Caller {
         token["Policies"] = json!([{ "Name": name }]);
         let token = self.put("/v1/acl/token", &token)?;
         let text = |value: &Value| value.as_str().map(str::to_owned).context("no id");
-        let (secret, accessor) = (text(&token["SecretID"])?, text(&token["AccessorID"])?);
+        let secret = text(&token["SecretID"])?;
+        let accessor = text(&token["AccessorID"])?;
         Ok(Caller { at: self.at, secret, accessor, policy: text(&policy["ID"])? })
     }
 

@@ -199,7 +199,8 @@ fn a_check_registered_while_scripts_were_enabled_reports_that_they_are_disabled(
 fn a_check_fails_after_enough_failures_in_a_row() -> Result<()> {
     let launch = with_scripts();
     let server = launch.start()?;
-    let (fails, runs) = (launch.dir().join("fails"), launch.dir().join("runs"));
+    let fails = launch.dir().join("fails");
+    let runs = launch.dir().join("runs");
     let line =
         format!("test -e {} || exit 0; echo x >> {}; exit 2", fails.display(), runs.display());
     let mut body = script(&line);

@@ -42,7 +42,8 @@ fn register_web(at: &Server, address: &str) -> Result<()> {
 /// Writes new keys until `over`, and returns them. No request may fail, and no index may fall.
 fn write_until(mut http: Http, written: &AtomicUsize, over: &AtomicBool) -> Result<Vec<String>> {
     static NUMBER: AtomicUsize = AtomicUsize::new(0);
-    let (mut keys, mut highest) = (Vec::new(), 0);
+    let mut keys = Vec::new();
+    let mut highest = 0;
     while !over.load(SeqCst) {
         let key = format!("load/{}", NUMBER.fetch_add(1, SeqCst));
         let path = format!("/v1/kv/{key}");
@@ -66,7 +67,8 @@ fn while_writing(
     servers: &[usize],
     action: impl FnOnce(&mut Cluster) -> Result<()>,
 ) -> Result<Vec<String>> {
-    let (written, over) = (&AtomicUsize::new(0), &AtomicBool::new(false));
+    let written = &AtomicUsize::new(0);
+    let over = &AtomicBool::new(false);
     let progress = || {
         let enough = written.load(SeqCst) + 10;
         eventually("writes", || (written.load(SeqCst) > enough).then_some(()).context("too few"))

@@ -77,7 +77,8 @@ fn a_query_for_a_key_is_woken_by_that_key_only(server: &Server) -> Result<()> {
     disturb(server)?;
     key.still_waits()?;
     http.put_ok("/v1/kv/own", "2")?;
-    let (key, prefix) = (key.answer()?, prefix.answer()?);
+    let key = key.answer()?;
+    let prefix = prefix.answer()?;
     ensure!(key.json()?[0]["Value"] == "Mg==" && key.index()? > index, "{}", key.text());
     ensure!(prefix.json()?[0]["Value"] == "Mg==", "{}", prefix.text());
     let (gone, index) = Waiter::begin(server, "/v1/kv/own")?;
@@ -199,13 +200,15 @@ fn a_query_that_times_out_returns_the_same_result_and_index(server: &Server) -> 
 /// Repeats a blocking query with its last index until `done`; each index must be higher than the one before.
 fn follow(server: &Server, path: &str, done: impl Fn(&Response) -> bool) -> Result<usize> {
     let mut http = server.client().timeout(Duration::from_secs(90));
-    let (mut index, mut answers) = (0, 0);
+    let mut index = 0;
+    let mut answers = 0;
     loop {
         let joint = if path.contains('?') { '&' } else { '?' };
         let answer = http.get(&format!("{path}{joint}index={index}&wait=60s"))?;
         let next = answer.index()?;
         ensure!(next > index, "{path}: index {index}, then {next}: {}", answer.text());
-        (index, answers) = (next, answers + 1);
+        index = next;
+        answers = answers + 1;
         if done(&answer) {
             return Ok(answers);
         }

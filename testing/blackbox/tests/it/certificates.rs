@@ -80,7 +80,8 @@ fn key_files(directory: &Path) -> Result<Vec<PathBuf>> {
 fn a_client_agent_gets_certificates_across_a_rotation_and_no_key_of_a_root() -> Result<()> {
     require(&["openssl"]);
     let launch = Launch::durable().args(&["-hcl", ENABLED]);
-    let (server, data) = (launch.start()?, launch.dir().join("data"));
+    let server = launch.start()?;
+    let data = launch.dir().join("data");
     ensure!(!data.join("ca").exists(), "the authority is created at its first use");
     let joining =
         Launch::client().args(&["-node", "c1", "-retry-join", &server.gossip.to_string()]);
@@ -134,7 +135,8 @@ fn certificates_are_renewed_and_a_former_root_is_removed() -> Result<()> {
 fn a_given_key_is_not_shown_and_its_loss_is_healed() -> Result<()> {
     require(&["openssl"]);
     let launch = Launch::durable().args(&["-hcl", ENABLED, "-log-level", "trace"]);
-    let (server, data) = (launch.start()?, launch.dir().join("data"));
+    let server = launch.start()?;
+    let data = launch.dir().join("data");
     ensure!(
         Cli::new()
             .command(&["tls", "ca", "create"])
@@ -144,7 +146,8 @@ fn a_given_key_is_not_shown_and_its_loss_is_healed() -> Result<()> {
             .success()
     );
     let read = |name: &str| fs::read_to_string(launch.dir().join(name));
-    let (root, key) = (read("consul-agent-ca.pem")?, read("consul-agent-ca-key.pem")?);
+    let root = read("consul-agent-ca.pem")?;
+    let key = read("consul-agent-ca-key.pem")?;
     let mut http = server.client();
     for wrong in [
         json!({"Provider": "vault"}),
@@ -173,7 +176,8 @@ fn a_given_key_is_not_shown_and_its_loss_is_healed() -> Result<()> {
     server.stop()?;
     fs::remove_dir_all(data.join("ca"))?;
     let server = launch.start()?;
-    let (mut http, cli) = (server.client(), Cli::of(server.http));
+    let mut http = server.client();
+    let cli = Cli::of(server.http);
     let failed = http.get(&format!("{LEAF}/web"))?.expect_status(500)?.text();
     ensure!(
         failed.contains("is lost") && failed.contains("-force-without-cross-signing"),

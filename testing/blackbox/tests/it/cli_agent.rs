@@ -81,7 +81,8 @@ fn the_version_is_printed_under_both_names() -> Result<()> {
 fn a_key_for_gossip_is_32_bytes() -> Result<()> {
     use base64::Engine;
     let decode = |text: &str| base64::engine::general_purpose::STANDARD.decode(text.trim_end());
-    let (one, other) = (Cli::new().output(&["keygen"])?, Cli::new().output(&["keygen"])?);
+    let one = Cli::new().output(&["keygen"])?;
+    let other = Cli::new().output(&["keygen"])?;
     ensure!(
         decode(&one)?.len() == 32 && decode(&other)?.len() == 32 && one != other,
         "{one}{other}"

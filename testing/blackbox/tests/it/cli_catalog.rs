@@ -91,7 +91,8 @@ fn services_are_registered_by_flags_and_by_files() -> Result<()> {
         &json_file,
         r#"{"services": [{"name": "cache", "port": 1}, {"name": "queue"}]}"#,
     )?;
-    let (hcl, json_file) = (hcl.display().to_string(), json_file.display().to_string());
+    let hcl = hcl.display().to_string();
+    let json_file = json_file.display().to_string();
     let expected = "Registered service: db\nRegistered service: cache\nRegistered service: queue\n";
     cli.prints(&["services", "register", &hcl, &json_file], expected)?;
     let db = server.client().get_json("/v1/agent/service/db")?;

@@ -53,8 +53,8 @@ fn an_error_of_the_agent_is_printed_with_its_status() -> Result<()> {
 
 #[test]
 fn a_flag_overrides_the_environment() -> Result<()> {
-    let (one, other) =
-        (Recorder::start("200 OK", "[\"one\"]")?, Recorder::start("200 OK", "[\"two\"]")?);
+    let one = Recorder::start("200 OK", "[\"one\"]")?;
+    let other = Recorder::start("200 OK", "[\"two\"]")?;
     let cli = Cli::of(one.addr);
     cli.prints(&["catalog", "datacenters"], "one\n")?;
     let flag = format!("-http-addr={}", other.addr);

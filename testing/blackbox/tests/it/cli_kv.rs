@@ -87,7 +87,8 @@ fn detailed_prints_all_fields_of_a_key() -> Result<()> {
     let (server, cli) = dev_agent()?;
     cli.output(&["kv", "put", "-flags=42", "a", "value"])?;
     let row = server.client().get_json("/v1/kv/a")?[0].clone();
-    let (created, modified) = (&row["CreateIndex"], &row["ModifyIndex"]);
+    let created = &row["CreateIndex"];
+    let modified = &row["ModifyIndex"];
     let expected = format!(
         "CreateIndex      {created}\nFlags            42\nKey              a\nLockIndex        0\n\
          ModifyIndex      {modified}\nSession          -\nValue            value\n"

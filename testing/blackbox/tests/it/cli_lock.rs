@@ -94,7 +94,8 @@ fn the_exit_code_is_the_programs_only_with_its_flag() -> Result<()> {
 fn a_second_holder_waits_or_gives_up() -> Result<()> {
     let (server, cli) = dev_agent()?;
     let dir = tempfile::tempdir()?;
-    let (held, go) = (dir.path().join("held"), dir.path().join("go"));
+    let held = dir.path().join("held");
+    let go = dir.path().join("go");
     let wait =
         format!("touch {}; until test -e {}; do sleep 0.05; done", held.display(), go.display());
     let mut first = Running::start(&cli, &["lock", "a", &wait])?;
@@ -154,7 +155,8 @@ fn a_semaphore_has_as_many_holders_as_requested() -> Result<()> {
 fn a_lost_lock_ends_the_program() -> Result<()> {
     let (server, cli) = dev_agent()?;
     let dir = tempfile::tempdir()?;
-    let (held, ended) = (dir.path().join("held"), dir.path().join("ended"));
+    let held = dir.path().join("held");
+    let ended = dir.path().join("ended");
     let program = format!(
         "trap 'touch {}; exit 0' TERM; touch {}; while true; do sleep 0.05; done",
         ended.display(),
@@ -182,7 +184,8 @@ fn a_lost_lock_ends_the_program() -> Result<()> {
 fn a_lost_agent_ends_the_program() -> Result<()> {
     let (server, cli) = dev_agent()?;
     let dir = tempfile::tempdir()?;
-    let (held, ended) = (dir.path().join("held"), dir.path().join("ended"));
+    let held = dir.path().join("held");
+    let ended = dir.path().join("ended");
     let program = format!(
         "trap 'touch {}; exit 0' TERM; touch {}; while true; do sleep 0.05; done",
         ended.display(),

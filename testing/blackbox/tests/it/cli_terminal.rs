@@ -28,7 +28,8 @@ fn succeeds(mut child: Child) -> Result<bool> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn long_commands_show_progress_and_a_snapshot_is_not_printed() -> Result<()> {
-    let ((server, cli), directory) = (dev_agent()?, tempfile::tempdir()?);
+    let (server, cli) = dev_agent()?;
+    let directory = tempfile::tempdir()?;
     std::fs::write(directory.path().join("keys"), r#"[{"key": "a", "value": "eA=="}]"#)?;
     for (line, is_success, texts) in [
         ("snapshot save a.snap", true, &["Saving 0 B", "Verifying, ", "Saved and verified"][..]),
@@ -48,7 +49,8 @@ fn long_commands_show_progress_and_a_snapshot_is_not_printed() -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn the_draining_of_the_last_instance_can_be_cancelled() -> Result<()> {
-    let ((server, cli), directory) = (dev_agent()?, tempfile::tempdir()?);
+    let (server, cli) = dev_agent()?;
+    let directory = tempfile::tempdir()?;
     cli.output(&["services", "register", "-name=web"])?;
     let mut drain = start(&cli, directory.path(), "drain web@n1")?;
     until("the warning", SOON, || {

@@ -177,7 +177,8 @@ fn an_error_of_the_agent_ends_the_watch() -> Result<()> {
 fn a_watch_with_a_program_continues_after_a_restart_of_the_agent() -> Result<()> {
     let launch = Launch::dev().args(&["-client", &own_loopback().to_string()]);
     let server = launch.start()?;
-    let (cli, port) = (Cli::of(server.http), server.http.port().to_string());
+    let cli = Cli::of(server.http);
+    let port = server.http.port().to_string();
     let watching = Watching::start(&cli, &["-type=key", "-key=a"])?;
     watching.ran(1)?;
     server.kill()?;

@@ -88,7 +88,8 @@ impl Alive {
 
     /// Renews and writes until `over`; every write must succeed, with an increasing index.
     fn beat(&self, server: &Server, over: &AtomicBool, beats: &AtomicU64) -> Result<()> {
-        let (mut http, mut last) = (server.client(), 0);
+        let mut http = server.client();
+        let mut last = 0;
         while !over.load(Ordering::SeqCst) {
             http.put_ok("/v1/agent/check/pass/beat", "")?;
             http.put_ok(&format!("/v1/session/renew/{}", self.session), "")?;
@@ -105,7 +106,8 @@ impl Alive {
 
 /// Waits for three seconds of renewals, so that the leader's periodic duties run.
 fn let_it_beat(beats: &AtomicU64) -> Result<()> {
-    let (began, from) = (Instant::now(), beats.load(Ordering::SeqCst));
+    let began = Instant::now();
+    let from = beats.load(Ordering::SeqCst);
     until("renewals over three seconds", EXPIRED, || {
         let beaten = beats.load(Ordering::SeqCst) - from;
         let lasted = began.elapsed();
@@ -122,7 +124,8 @@ fn a_clock_that_jumps_a_day_expires_nothing_early() -> Result<()> {
     let mut server = launch.start()?;
     let alive = Alive::begin(&server)?;
     for jumps in [[DAY, 0, -DAY], [0, DAY, 0]] {
-        let (over, beats) = (AtomicBool::new(false), AtomicU64::new(0));
+        let over = AtomicBool::new(false);
+        let beats = AtomicU64::new(0);
         std::thread::scope(|scope| {
             let beating = scope.spawn(|| alive.beat(&server, &over, &beats));
             let jumped = let_it_beat(&beats).and_then(|()| {

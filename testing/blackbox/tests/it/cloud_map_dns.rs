@@ -67,7 +67,8 @@ fn c3_c4_services_have_addresses_or_ports_or_both() -> Result<()> {
     let namespace = map.namespace("PrivateDns", "tutorial")?;
     for (name, types) in [("a", &["A"][..]), ("srv", &["SRV"]), ("both", &["A", "SRV"])] {
         let service = map.service(&namespace, name, records(types))?;
-        let (mut addresses, mut ports) = (Vec::new(), Vec::new());
+        let mut addresses = Vec::new();
+        let mut ports = Vec::new();
         for last in 1..=3 {
             let mut attributes = address(last);
             attributes["AWS_INSTANCE_PORT"] = format!("800{last}").into();
@@ -110,7 +111,8 @@ fn c13_c14_a_private_zone_exists_only_in_its_vpc_and_a_public_one_everywhere() -
     for transport in ["+notcp", "+tcp"] {
         let dig = |client: &str, name: &str| server.dig(&format!("{client} {transport} {name} A"));
         assert_eq!(dig(INSIDE, "web.tutorial")?.data(), ["10.0.0.1"]);
-        let (hidden, absent) = (dig(OUTSIDE, "web.tutorial")?, dig(OUTSIDE, "web.absent")?);
+        let hidden = dig(OUTSIDE, "web.tutorial")?;
+        let absent = dig(OUTSIDE, "web.absent")?;
         assert_eq!((hidden.status.as_str(), &hidden.flags), ("REFUSED", &absent.flags));
         assert_eq!(dig(INSIDE, "web.shop.test")?.data(), ["10.0.0.2"]);
         assert_eq!(dig(OUTSIDE, "web.shop.test")?.data(), ["10.0.0.2"]);

@@ -30,7 +30,8 @@ fn a_signal_ends_it_at_once_and_cleanly() -> Result<()> {
         for signal in [Signal::SIGINT, Signal::SIGTERM] {
             let mut server = launch.start()?;
             let held = std::net::TcpStream::connect(server.http)?; // neither an idle client nor a blocked one delays the end
-            let (addr, index) = (server.http, server.client().get("/v1/catalog/nodes")?.index()?);
+            let addr = server.http;
+            let index = server.client().get("/v1/catalog/nodes")?.index()?;
             let blocked = std::thread::spawn(move || {
                 Http::new(addr)
                     .get(&format!("/v1/catalog/nodes?index={index}&wait=60s"))
@@ -69,7 +70,8 @@ fn a_process_continues_after_it_was_stopped() -> Result<()> {
 #[test]
 fn a_second_process_on_the_same_ports_is_refused() -> Result<()> {
     let first = Launch::dev().start()?;
-    let (http, dns) = (first.http.port().to_string(), first.dns.port().to_string());
+    let http = first.http.port().to_string();
+    let dns = first.dns.port().to_string();
     let second = Launch::bare(&["agent", "-dev", "-bind", "127.0.0.1", "-server-port", "0"]);
     refused(&second.clone().args(&["-http-port", &http, "-dns-port", "0"]), &[&http, "in use"])?;
     refused(&second.args(&["-http-port", "0", "-dns-port", &dns]), &[&dns, "in use"])?;

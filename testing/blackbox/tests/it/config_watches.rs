@@ -76,7 +76,8 @@ fn a_watch_needs_no_http_port() -> Result<()> {
 fn accept(listener: &TcpListener) -> Result<(String, TcpStream)> {
     let (stream, _) = until("a request", SOON, || Ok(listener.accept()?))?;
     stream.set_read_timeout(Some(SOON))?;
-    let (mut reader, mut text) = (BufReader::new(&stream), String::new());
+    let mut reader = BufReader::new(&stream);
+    let mut text = String::new();
     while !text.ends_with("\r\n\r\n") {
         ensure!(reader.read_line(&mut text)? > 0, "{text}");
     }
@@ -129,7 +130,8 @@ fn handlers_that_hang_or_fail_disturb_nothing_and_end_with_the_agent() -> Result
     let launch = Launch::dev().env("SHELL", "/bin/sh").config(&json!({ "watches": watches }));
     let server = launch.start()?;
     let pid = |file| last_has(&launch, file, "").map(|lines| lines.concat());
-    let (hangs, daemon) = (pid("hangs")?, pid("daemon")?);
+    let hangs = pid("hangs")?;
+    let daemon = pid("daemon")?;
     server.process.wait_for_output(&["exit status 3", "xxwhy", "cannot start", "/no/such"])?;
     server.client().put_ok("/v1/kv/k", "1")?;
     last_has(&launch, "goes", "MQ==")?;

@@ -24,8 +24,8 @@ fn client_of(server: &Server) -> Launch {
 #[test]
 fn a_reload_changes_the_metadata_of_a_leader_and_of_a_client() -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let (file, flag) =
-        (directory.path().join("a.hcl"), format!("-config-dir={}", directory.path().display()));
+    let file = directory.path().join("a.hcl");
+    let flag = format!("-config-dir={}", directory.path().display());
     std::fs::write(&file, r#"node_meta { rack = "1" }"#)?;
     let server = Launch::durable().args(&["-node=s", &flag]).start()?;
     let client = client_of(&server).args(&[flag]).start()?;
@@ -176,7 +176,8 @@ fn syslog_gets_the_log_once_its_daemon_listens() -> Result<()> {
 
 #[test]
 fn a_program_is_asked_again_until_it_names_a_server() -> Result<()> {
-    let (server, list) = (Launch::durable().start()?, tempfile::NamedTempFile::new()?);
+    let server = Launch::durable().start()?;
+    let list = tempfile::NamedTempFile::new()?;
     let client = Launch::client()
         .args(&["-node=c", &format!("-retry-join=exec=cat {}", list.path().display())])
         .spawn()?;

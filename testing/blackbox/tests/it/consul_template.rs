@@ -37,7 +37,8 @@ impl Template {
         let program = golang::installed(PACKAGE, VERSION)?;
         let address = server.http.to_string();
         let launch = Launch::bare(&["-consul-addr", &address, "-log-level=info"]).program(&program);
-        let (read, written) = (launch.dir().join("in.tpl"), launch.dir().join("out"));
+        let read = launch.dir().join("in.tpl");
+        let written = launch.dir().join("out");
         std::fs::write(&read, text)?;
         let pair = format!("{}:{}", read.display(), written.display());
         let process = launch.args(&["-template", &pair]).args(words).spawn()?;

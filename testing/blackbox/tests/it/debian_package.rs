@@ -89,7 +89,8 @@ impl Machine {
         let manager = UnixDatagram::bind(&socket)?;
         std::fs::set_permissions(&socket, Permissions::from_mode(0o777))?;
         manager.set_read_timeout(Some(SOON))?;
-        let (user, group) = (self.unit("User")?, self.unit("Group")?);
+        let user = self.unit("User")?;
+        let group = self.unit("Group")?;
         let capability = self.unit("AmbientCapabilities")?.to_lowercase().replace("cap_", "+");
         let line = format!(
             "setpriv --reuid={user} --regid={group} --clear-groups --no-new-privs \

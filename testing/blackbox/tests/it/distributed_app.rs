@@ -54,7 +54,8 @@ fn lines(element: &str, port: u16, address: &str, resolved: &str, output: &str) 
 
 /// Waits until the client prints exactly this on the host; addresses may be in any order.
 fn prints(host: &Host, words: &[&str], expected: impl FnOnce(&str) -> String) -> Result<()> {
-    let (one, other) = ("10.0.77.22 and 10.0.77.16", "10.0.77.16 and 10.0.77.22");
+    let one = "10.0.77.22 and 10.0.77.16";
+    let other = "10.0.77.16 and 10.0.77.22";
     let expected = expected(one);
     until("the client's lines", SOON, || {
         let printed = client(host, words)?.replace(other, one);
@@ -84,7 +85,8 @@ fn elements_under_uwsgi_register_themselves_and_the_client_finds_them() -> Resul
     };
     host3.resolv_conf("nameserver 10.0.77.22\nsearch service.consul\n")?;
     // The elements are started first: they wait for the agent.
-    let (server1, server2) = (element(&host1, "server1", &[])?, element(&host1, "server2", &[])?);
+    let server1 = element(&host1, "server1", &[])?;
+    let server2 = element(&host1, "server2", &[])?;
     let agent = Launch::bare(&["agent", "-server", "-bootstrap-expect=1"]);
     let data = agent.dir().join("data"); // a program on a host starts in its root directory
     let agent = agent

@@ -20,7 +20,8 @@ fn findings(at: &Server, query: &str) -> Result<Vec<String>> {
 #[test]
 fn each_kind_of_wrong_registration_is_found_and_none_in_a_sound_catalog() -> Result<()> {
     let server = Launch::dev().start()?;
-    let (cli, mut http) = (Cli::of(server.http), server.client());
+    let cli = Cli::of(server.http);
+    let mut http = server.client();
     http.put_ok("/v1/agent/service/register", r#"{"Name": "sound", "Port": 80}"#)?;
     cli.prints(&["doctor"], "0 problems, 0 notes\n")?;
     http.put_ok("/v1/agent/service/deregister/sound", "")?;

@@ -71,7 +71,8 @@ fn a_drained_instance_is_withheld_until_its_draining_ends() -> Result<()> {
     for (served, node) in [(2, "n1"), (1, "ip-10-0-0-5"), (0, "n2")] {
         let name = format!("web@{node}");
         let output = cli.output(&["drain", &name, "-wait", "-force", "-reason=new kernel"])?;
-        let (first, last) = (output.lines().next(), output.lines().last());
+        let first = output.lines().next();
+        let last = output.lines().last();
         ensure!(first.is_some_and(|line| line.ends_with("is draining: new kernel")), "{output}");
         ensure!(last == Some("Nothing uses them any more"), "{output}");
         serves(&server, served)?;

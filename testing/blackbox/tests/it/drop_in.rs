@@ -135,7 +135,8 @@ fn apps_of(case: &str) -> Vec<Value> {
 /// The output of a program, which must end with this status.
 fn ends(launch: &Launch, expected: i32) -> Result<String> {
     let mut process = launch.spawn()?;
-    let (status, output) = (process.wait_end(RUN_LIMIT)?, process.output());
+    let status = process.wait_end(RUN_LIMIT)?;
+    let output = process.output();
     ensure!(status.code() == Some(expected), "{status}: {output}");
     Ok(output)
 }

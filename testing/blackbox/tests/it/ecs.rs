@@ -254,7 +254,8 @@ fn a_target_counts_in_the_alternate_group_and_from_its_first_result() -> Result<
 #[test]
 #[ignore = "full tier: the AWS SDK"]
 fn a_registry_of_another_account_is_found_by_its_arn() -> Result<()> {
-    let (ecs, owner) = (web(1)?, "210987654321");
+    let ecs = web(1)?;
+    let owner = "210987654321";
     let arn = format!("arn:aws:servicediscovery:us-east-1:{owner}:service/srv-1");
     ecs.account().service("web", "awsvpc")["serviceRegistries"] = json!([{ "registryArn": arn }]);
     let records = json!({ "DnsRecords": [{ "Type": "A", "TTL": 5 }] });

@@ -31,7 +31,8 @@ impl Metadata {
                 { "Name": "sidecar", "Type": "NORMAL", "KnownStatus": "RUNNING", "Networks": networks },
             ],
         })));
-        let (listener, served) = (TcpListener::bind("127.0.0.1:0")?, Arc::clone(&task));
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let served = Arc::clone(&task);
         let url = format!("http://{}", listener.local_addr()?);
         std::thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
@@ -87,7 +88,8 @@ impl Metadata {
 fn with_service(launch: &Launch) -> Result<(Server, CloudMap, String)> {
     let server = launch.start()?;
     let mut api = CloudMap::of(&server)?;
-    let (namespace, mut web) = (api.namespace("PrivateDns", "tutorial")?, records(&["SRV"]));
+    let namespace = api.namespace("PrivateDns", "tutorial")?;
+    let mut web = records(&["SRV"]);
     web["HealthCheckCustomConfig"] = json!({});
     let id = api.service(&namespace, "web", web)?;
     Ok((server, api, id))
@@ -99,8 +101,8 @@ fn has(api: &mut CloudMap, expected: &[&str]) -> Result<()> {
     until("the instances", SOON, || {
         let found = api.call("DiscoverInstances", all.clone())?["Instances"].take();
         let line = |one: &Value| {
-            let (ip, port) =
-                (&one["Attributes"]["AWS_INSTANCE_IPV4"], &one["Attributes"]["AWS_INSTANCE_PORT"]);
+            let ip = &one["Attributes"]["AWS_INSTANCE_IPV4"];
+            let port = &one["Attributes"]["AWS_INSTANCE_PORT"];
             format!("{ip}:{port} {}", one["HealthStatus"]).replace('"', "")
         };
         ensure!(
@@ -138,8 +140,8 @@ fn t9_a_task_on_a_bridge_has_the_address_and_port_of_its_host() -> Result<()> {
     let (server, mut api, id) = with_service(&with_cloud_map(Launch::dev(), ""))?;
     let metadata = Metadata::start("bridge", json!([{ "ContainerPort": 80 }]))?;
     let launch = metadata.sidecar(&server, &id)?;
-    let (file, mappings) =
-        (launch.dir().join("metadata.json"), json!([{ "ContainerPort": 80, "HostPort": 32768 }]));
+    let file = launch.dir().join("metadata.json");
+    let mappings = json!([{ "ContainerPort": 80, "HostPort": 32768 }]);
     let sidecar = launch.clone().env("ECS_CONTAINER_METADATA_FILE", &file).spawn()?;
     sidecar.wait_for_output(&["The address of the host is not known", "set SD_HOST_IP"])?;
     let ready = json!({ "MetadataFileStatus": "READY", "HostPrivateIPv4Address": "10.0.0.7", "PortMappings": mappings });

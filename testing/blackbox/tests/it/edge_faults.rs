@@ -74,7 +74,8 @@ fn e8_after_a_kill_at_any_time_the_file_is_valid_and_haproxy_runs() -> Result<()
         let mut random = Rng::new(8);
         for round in 0..8_u16 {
             // Half of the changes are a reload, the others a change of servers.
-            let (id, port) = (format!("other-{round}"), 10100 + round);
+            let id = format!("other-{round}");
+            let port = 10100 + round;
             match round % 2 {
                 0 => tutorial.nginx(&id, port, &json!({}))?,
                 _ => drop(tutorial.moves("/moving")?),
@@ -127,7 +128,8 @@ fn e10_a_haproxy_that_hangs_is_reported_and_updated_afterwards() -> Result<()> {
         let tutorial = Tutorial::start("")?;
         tutorial.nginx2()?;
         tutorial.edge.is_current()?;
-        let (master, worker) = (tutorial.edge.haproxy.pid()?, tutorial.edge.haproxy.worker()?);
+        let master = tutorial.edge.haproxy.pid()?;
+        let worker = tutorial.edge.haproxy.worker()?;
         [master, worker].into_iter().try_for_each(|pid| kill(pid, Signal::SIGSTOP))?;
         let moved = tutorial.moves("/nginx2")?;
         tutorial.edge.complains(&["HAProxy"])?;

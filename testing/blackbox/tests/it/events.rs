@@ -60,7 +60,8 @@ fn an_event_reaches_the_nodes_that_it_is_addressed_to_and_none_that_joins_later(
 #[ignore = "full tier: other programs"]
 fn clients_get_the_events_and_coordinates_of_other_nodes() -> Result<()> {
     let go = golang::program("api")?;
-    let (packages, modules) = (installed("python"), installed("node"));
+    let packages = installed("python");
+    let modules = installed("node");
     require(&["python3", "node"]);
     let [_leader, one, other] = three_on_loopback()?;
     let clients = workspace().join("testing/clients");

@@ -38,7 +38,8 @@ fn bodies_arrive_whole_in_pieces_or_go_wrong_on_command() -> Result<()> {
     let expected = fixtures::bytes("marathon/apps.json");
     for seed in 0..3 {
         let marathon = Marathon::recorded(seed)?;
-        let (server, path) = (marathon.http.addr, "/v2/apps?embed=apps.tasks");
+        let server = marathon.http.addr;
+        let path = "/v2/apps?embed=apps.tasks";
         let (body, status) = curl(server, path, &[])?;
         ensure!(status == 200 && body.as_bytes() == expected, "seed {seed}: {body}");
         marathon.http.fault("/v2/apps", Fault::Cut { after: 1000 });
@@ -144,7 +145,8 @@ fn tasks_end_with_their_cluster() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn a_master_that_does_not_lead_sends_its_clients_on() -> Result<()> {
     require(&["curl"]);
-    let (first, second) = (Mesos::recorded(1)?, Mesos::recorded(2)?);
+    let first = Mesos::recorded(1)?;
+    let second = Mesos::recorded(2)?;
     first.follow(&second);
     let url = format!("{}/master/state", first.url());
     let mut command = Command::new("curl");

@@ -178,7 +178,8 @@ fn without_the_block_only_metadata_switches_it_on() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn maintenance_and_registrations_are_no_flaps_and_damping_harms_no_lock_or_alias() -> Result<()> {
     let server = Launch::dev().config(&block("1h")).start()?;
-    let (cli, mut http) = (Cli::of(server.http), server.client());
+    let cli = Cli::of(server.http);
+    let mut http = server.client();
     (1..=4).try_for_each(|number| register(&server, number, Value::Null))?;
     for _ in 0..3 {
         // Without a status, a new check is critical.
@@ -208,7 +209,8 @@ fn maintenance_and_registrations_are_no_flaps_and_damping_harms_no_lock_or_alias
 #[test]
 #[ignore = "full tier: other programs"]
 fn instances_of_the_catalog_and_of_a_source_are_damped() -> Result<()> {
-    let (launch, web) = (Launch::dev().config(&block("1h")), Web::start()?);
+    let launch = Launch::dev().config(&block("1h"));
+    let web = Web::start()?;
     let directory = launch.dir().join("services.d");
     std::fs::create_dir_all(&directory)?;
     let check =

@@ -59,14 +59,16 @@ fn a_flipped_bit_is_reported_or_harmless() -> Result<()> {
     launch.start()?.stop()?; // writes the mark of the last sync at the latest
     let all: Vec<_> = files(&data)?.into_iter().filter(|(_, _, length)| *length > 0).collect();
     let mut rng = Rng::new(3);
-    let (mut refused, mut harmless) = (0, 0);
+    let mut refused = 0;
+    let mut harmless = 0;
     for round in 0..3 {
         for (path, _, length) in &all {
             let damaged = tempfile::TempDir::with_prefix("rutter-flip-")?;
             copy_directory(&data, damaged.path())?;
             let target = damaged.path().join(path.strip_prefix(&data)?);
             let mut bytes = std::fs::read(&target)?;
-            let (at, bit) = (rng.below(*length) as usize, rng.below(8));
+            let at = rng.below(*length) as usize;
+            let bit = rng.below(8);
             bytes[at] ^= 1 << bit;
             std::fs::write(&target, bytes)?;
             let outcome = survives(damaged.path());

@@ -54,7 +54,8 @@ fn question_for_large_answers(id: u16) -> Vec<u8> {
 
 /// Restarts the server at the same address, and requires that no response has fewer instances while it reads its log.
 fn restarted(launch: &Launch, before: (SocketAddr, SocketAddr), instances: u16) -> Result<Server> {
-    let (http, dns) = (before.0.port().to_string(), before.1.port().to_string());
+    let http = before.0.port().to_string();
+    let dns = before.1.port().to_string();
     let launch = launch.clone().args(&["-http-port", &http, "-dns-port", &dns]);
     let (stop, stopped) = mpsc::channel::<()>();
     let watch = std::thread::spawn(move || -> Result<usize> {
@@ -94,7 +95,8 @@ fn haproxy_follows_srv_records_and_loses_no_request() -> Result<()> {
         (1..=5).map(|n| Backend::start(&format!("web-{n}"))).collect::<Result<Vec<_>>>()?;
     web[..2].iter().try_for_each(|backend| register(backend, &server, 1))?;
 
-    let (proxy, status) = (free_port(ip)?, free_port(ip)?);
+    let proxy = free_port(ip)?;
+    let status = free_port(ip)?;
     let config = workspace().join("examples/haproxy/haproxy.cfg");
     let _haproxy = Launch::bare(&["-db", "-f", &config.to_string_lossy()])
         .program(&find("haproxy").context("it was there")?)

@@ -109,7 +109,8 @@ fn a_past_value_that_is_lost_is_never_returned_as_empty() -> Result<()> {
 #[test]
 fn a_point_outside_of_the_history_is_answered_with_its_range() -> Result<()> {
     let server = Launch::dev().start()?;
-    let (cli, mut http) = (Cli::of(server.http), server.client());
+    let cli = Cli::of(server.http);
+    let mut http = server.client();
     let early = put(&server, "k", "first")?;
     let refusal = "Invalid entries: it must be from 1000 to 1000000; nothing changed\n";
     cli.fails(&["operator", "history", "-entries=5"], 1, refusal)?;

@@ -48,7 +48,8 @@ impl Move {
 
     /// Starts following, and waits for the first round of each part.
     fn follow(&self, flags: &[&str]) -> Result<Process> {
-        let (url, agent) = (self.consul.url(), self.rutter.http.to_string());
+        let url = self.consul.url();
+        let agent = self.rutter.http.to_string();
         let launch = Launch::bare(&["import", "consul", "-follow", "-http-addr", &agent, &url]);
         let follower = launch.args(flags).spawn()?;
         prints(&follower, &["catalog: ", "keys: ", "queries: ", "config: "])?;

@@ -55,10 +55,8 @@ fn did(http: &mut Http, path: &str) -> Result<bool> {
 
 fn a_lock_is_held_by_one_session(server: &Server) -> Result<()> {
     let http = &mut server.client();
-    let (one, two) = (
-        http.create_session(&json!({ "Name": "one" }))?,
-        http.create_session(&json!({ "Name": "two" }))?,
-    );
+    let one = http.create_session(&json!({ "Name": "one" }))?;
+    let two = http.create_session(&json!({ "Name": "two" }))?;
     ensure!(did(http, &format!("/v1/kv/lock?acquire={one}"))?, "free");
     ensure!(did(http, &format!("/v1/kv/lock?acquire={one}"))?, "again by its holder");
     ensure!(!did(http, &format!("/v1/kv/lock?acquire={two}"))?, "held");

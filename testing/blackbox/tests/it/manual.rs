@@ -135,7 +135,8 @@ fn every_example_works_as_printed() -> Result<()> {
             Ok(outputs) => {
                 let results = page.examples.iter().zip(outputs);
                 for (example, output) in results.filter(|(example, output)| !example.fits(output)) {
-                    let (command, prints) = (&example.command, example.prints.join("\n"));
+                    let command = &example.command;
+                    let prints = example.prints.join("\n");
                     wrong.push(format!(
                         "{name}: {command}\n--- the page\n{prints}\n--- the output\n{output}"
                     ));
@@ -183,7 +184,8 @@ fn every_page_and_block_is_run_or_listed() -> Result<()> {
 
 #[test]
 fn what_is_listed_exists() -> Result<()> {
-    let (pages, executable) = (pages()?, std::env::current_exe()?);
+    let pages = pages()?;
+    let executable = std::env::current_exe()?;
     let tests = run(&[&executable.to_string_lossy(), "--list"])?;
     for (name, start, how) in ELSEWHERE {
         let (_, page) = pages.iter().find(|(page, _)| page == name).context(*name)?;

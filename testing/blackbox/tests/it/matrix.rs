@@ -51,7 +51,8 @@ impl Cell<'_> {
             ensure!(found == expected, "{found:?} instead of {expected:?}");
             Ok(())
         });
-        let (way_in, way_out) = (self.service.way.title, self.way_out.title);
+        let way_in = self.service.way.title;
+        let way_out = self.way_out.title;
         compared
             .with_context(|| format!("{way_in} through {way_out} at {:?}, {caller:?}", self.node))
     }

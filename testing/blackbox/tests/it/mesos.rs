@@ -43,7 +43,8 @@ impl Recorded {
 
     /// The same with another cluster than the recorded one.
     fn edited(seed: u64, edit: impl FnOnce(&Marathon, &Mesos)) -> Result<Recorded> {
-        let (marathon, mesos) = (Marathon::recorded(seed)?, Mesos::recorded(seed + 1)?);
+        let marathon = Marathon::recorded(seed)?;
+        let mesos = Mesos::recorded(seed + 1)?;
         edit(&marathon, &mesos);
         let blocks = blocks(Some(&marathon), &[&mesos]);
         let server = Launch::dev().args(&["-hcl", &blocks]).start()?;
@@ -98,7 +99,8 @@ fn complains(server: &Server, kind: &str, words: &[&str]) -> Result<Value> {
 
 /// The whole output of `dig`.
 fn dig(server: &Server, words: &str) -> Result<String> {
-    let (ip, port) = (format!("@{}", server.dns.ip()), server.dns.port().to_string());
+    let ip = format!("@{}", server.dns.ip());
+    let port = server.dns.port().to_string();
     let mut command = Command::new("dig");
     command.args([&ip, "-p", &port, "+tries=1", "+time=5"]).args(words.split(' '));
     printed(command)
@@ -110,7 +112,8 @@ fn d1_d2_the_tutorials_answers_match_in_flags_counts_ttl_and_size() -> Result<()
     require(&["dig"]);
     // The tutorial's resolver offers recursion, and so does an agent that has a recursor.
     let foreign = Launch::dev().args(&["-domain", "example"]).start()?;
-    let (marathon, mesos) = (Marathon::recorded(1)?, Mesos::recorded(2)?);
+    let marathon = Marathon::recorded(1)?;
+    let mesos = Mesos::recorded(2)?;
     let blocks =
         blocks(Some(&marathon), &[&mesos]) + &format!("recursors = [\"{}\"]\n", foreign.dns);
     let server = Launch::dev().args(&["-hcl", &blocks]).start()?;
@@ -195,7 +198,8 @@ fn recorded_events_lead_to_the_recorded_names_wherever_they_are_cut() -> Result<
     let mut names = BTreeMap::<String, Vec<&str>>::new();
     let records = golden["after_stream"]["directory_records"].as_array().into_iter().flatten();
     for record in records.filter(|record| record["type"] == "A") {
-        let (name, address) = (record["name"].as_str(), record["rdata"].as_str());
+        let name = record["name"].as_str();
+        let address = record["rdata"].as_str();
         // In this zone, a task has the address at which its ports are reached, as in ours.
         let task = name.and_then(|name| name.strip_suffix("autoip.dcos.thisdcos.directory."));
         if let (Some(task), Some(address)) = (task, address) {
@@ -234,7 +238,8 @@ fn d4_foreign_names_go_to_the_resolver_of_their_zone_or_else_to_the_recursors() 
     require(&["dig"]);
     let [one, other] =
         ["one.example", "example"].map(|domain| Launch::dev().args(&["-domain", domain]).start());
-    let (one, other) = (one?, other?);
+    let one = one?;
+    let other = other?;
     let mesos = Mesos::recorded(3)?;
     let blocks = blocks(None, &[&mesos]);
     let blocks = blocks.replace(
@@ -256,7 +261,8 @@ fn d4_foreign_names_go_to_the_resolver_of_their_zone_or_else_to_the_recursors() 
 fn d5_tasks_of_each_framework_have_an_address_and_a_port() -> Result<()> {
     require(&["dig"]);
     let recorded = Recorded::start(5)?;
-    let (server, kafka) = (&recorded.server, "devkafka-prod.eu-1.mesos");
+    let server = &recorded.server;
+    let kafka = "devkafka-prod.eu-1.mesos";
     // The zone follows the catalog.
     until("the names of both frameworks", SOON, || {
         ensure!(server.dig(&format!("broker-0.{kafka}"))?.data() == ["10.10.0.21"], "broker-0");
@@ -312,13 +318,17 @@ fn frameworks_of_one_name_share_it_and_the_active_one_has_the_address() -> Resul
             let task = old["tasks"].as_array().and_then(|tasks| tasks.first()).cloned();
             let mut task = task.expect("the framework has tasks");
             let id = json!("d34d0b5b-c3b1-4020-9bb2-bb8582252bf3-0005");
-            (task["id"], task["name"], task["framework_id"]) =
-                (json!("old.1"), json!("old"), id.clone());
+            task["id"] = json!("old.1");
+            task["name"] = json!("old");
+            task["framework_id"] = id.clone();
             task["discovery"]["name"] = json!("old");
-            (old["id"], old["active"], old["tasks"]) = (id, json!(false), json!([task]));
-            (old["pid"], old["hostname"]) =
-                (json!("scheduler-0@192.168.59.99:1"), json!("192.168.59.99"));
-            (old["unreachable_tasks"], old["completed_tasks"]) = (json!([]), json!([]));
+            old["id"] = id;
+            old["active"] = json!(false);
+            old["tasks"] = json!([task]);
+            old["pid"] = json!("scheduler-0@192.168.59.99:1");
+            old["hostname"] = json!("192.168.59.99");
+            old["unreachable_tasks"] = json!([]);
+            old["completed_tasks"] = json!([]);
             state["frameworks"].as_array_mut().expect("a list").push(old);
         });
     })?;
@@ -381,7 +391,8 @@ fn after_an_update_of_an_unknown_task_the_state_is_read() -> Result<()> {
     mesos.edit(|state| {
         let tasks = state["frameworks"][0]["tasks"].as_array_mut().expect("a list");
         task = tasks.iter().find(|task| task["name"] == "nginx2").expect("recorded").clone();
-        (task["id"], task["name"]) = (json!("unheard-of.1"), json!("unheard-of"));
+        task["id"] = json!("unheard-of.1");
+        task["name"] = json!("unheard-of");
         task["discovery"]["name"] = json!("unheard-of");
         tasks.push(task.clone());
     });

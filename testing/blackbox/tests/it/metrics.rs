@@ -77,7 +77,9 @@ fn table(text: &str) -> String {
     for (name, family) in families(text) {
         let labels: Vec<String> = family.labels.iter().map(|name| format!("`{name}`")).collect();
         let suffix = if family.kind == "counter" { "_total" } else { "" };
-        let (kind, labels, help) = (family.kind, labels.join(" "), family.help);
+        let kind = family.kind;
+        let labels = labels.join(" ");
+        let help = family.help;
         writeln!(table, "| `{name}{suffix}` | {kind} | {labels} | {help} |").expect("a string");
     }
     table

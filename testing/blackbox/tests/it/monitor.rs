@@ -14,7 +14,8 @@ fn follow(server: &Server, query: &str) -> Result<(String, BufReader<TcpStream>)
     let mut stream = TcpStream::connect(server.http)?;
     stream.set_read_timeout(Some(SOON))?;
     write!(stream, "GET /v1/agent/monitor?{query} HTTP/1.0\r\nAccept-Encoding: gzip\r\n\r\n")?;
-    let (mut status, mut rest) = (String::new(), BufReader::new(stream));
+    let mut status = String::new();
+    let mut rest = BufReader::new(stream);
     rest.read_line(&mut status)?;
     Ok((status, rest))
 }

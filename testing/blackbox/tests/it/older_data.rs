@@ -94,11 +94,13 @@ fn data_of_format_4_is_served_unchanged_while_marathon_and_mesos_are_down() -> R
 }
 
 fn check_without_marathon_and_mesos(format: u32) -> Result<()> {
-    let (marathon, mesos) = (Marathon::recorded(1)?, Mesos::recorded(2)?);
+    let marathon = Marathon::recorded(1)?;
+    let mesos = Mesos::recorded(2)?;
     for server in [&marathon.http, &mesos.http] {
         server.fault("/", Fault::Status(503));
     }
-    let (marathon, mesos) = (marathon.url(), mesos.url());
+    let marathon = marathon.url();
+    let mesos = mesos.url();
     let blocks = format!(
         "source \"marathon\" \"main\" {{ urls = [{marathon:?}] }}\n\
          source \"mesos\" \"main\" {{ masters = [{mesos:?}] }}\n"

@@ -235,7 +235,8 @@ impl Pair {
     /// Waits until this member leads on this timeline, the other replicates from it, and both have their DNS names.
     /// Then writes on the leader and waits until the write is replicated.
     fn settles(&self, leader: &str, timeline: &str, statement: &str) -> Result<()> {
-        let (leads, follows) = (self.member(leader)?, self.other(leader)?);
+        let leads = self.member(leader)?;
+        let follows = self.other(leader)?;
         awaits(&format!("{leader} to lead and to be followed"), || {
             let now = leads.sql("select substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)")?;
             ensure!(now == timeline, "{leader} is on timeline {now}");
@@ -371,8 +372,8 @@ impl Host {
     }
 
     fn member(&self, name: &'static str, server: SocketAddr) -> Result<Member> {
-        let (port, api) =
-            (testkit::reserve_port(), SocketAddr::from(([127, 0, 0, 1], testkit::reserve_port())));
+        let port = testkit::reserve_port();
+        let api = SocketAddr::from(([127, 0, 0, 1], testkit::reserve_port()));
         let mut launch = Launch::bare(&["-B", "-m", "patroni", "patroni.yml"])
             .program(Path::new("python3"))
             .env("PYTHONPATH", self.packages.path().join("patroni"));
@@ -399,7 +400,8 @@ impl Host {
         }
         std::fs::write(own.join("patroni.yml"), example)?;
         if let Some(user) = &self.user {
-            let (uid, gid) = (user.uid.to_string(), user.gid.to_string());
+            let uid = user.uid.to_string();
+            let gid = user.gid.to_string();
             launch = launch.under(&[
                 "setpriv".into(),
                 format!("--reuid={uid}"),

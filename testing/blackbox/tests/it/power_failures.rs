@@ -103,7 +103,9 @@ impl Run {
 fn nothing_acknowledged_is_lost_by_kills() -> Result<()> {
     let kills = setting("RUTTER_SOAK_KILLS").unwrap_or(10);
     let seed = setting("RUTTER_SEED").unwrap_or_else(|| u64::from(std::process::id()));
-    let (load, mut disk, mut run) = (Load::default(), Disk::new()?, Run::default());
+    let load = Load::default();
+    let mut disk = Disk::new()?;
+    let mut run = Run::default();
     // On a slow machine each cycle acknowledges less, so there are more cycles until enough was written.
     let enough = 20 * kills;
     let mut kill = 0;

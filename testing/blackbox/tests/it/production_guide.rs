@@ -100,22 +100,24 @@ fn archive(directory: &Path) -> Result<PathBuf> {
         return Ok(workspace().join(released));
     }
 
-    let (program, output) =
-        (format!("BINARY={}", rutter().display()), format!("OUTPUT={}", directory.display()));
+    let program = format!("BINARY={}", rutter().display());
+    let output = format!("OUTPUT={}", directory.display());
     let files = run(&["make", "-C", &workspace().to_string_lossy(), "release", &program, &output])?;
     Ok(files.lines().find(|it| it.ends_with(".tar.gz")).context("no archive")?.into())
 }
 
 /// Machines whose home directories are in `homes` and contain only the archive.
 fn machines(network: &Network, homes: &Path) -> Result<Machines> {
-    let (archive, tools) = (archive(homes)?, homes.join("tools"));
+    let archive = archive(homes)?;
+    let tools = homes.join("tools");
     std::fs::create_dir(&tools)?;
     std::fs::write(tools.join("scp"), SCP)?;
     for path in [homes, &tools, &tools.join("scp")] {
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755))?;
     }
     let machine = |(name, number)| {
-        let (host, home) = (network.host(name, Ipv4Addr::new(10, 0, 0, number))?, homes.join(name));
+        let host = network.host(name, Ipv4Addr::new(10, 0, 0, number))?;
+        let home = homes.join(name);
         std::fs::create_dir(&home)?;
         std::fs::copy(&archive, home.join(archive.file_name().context("it has a name")?))?;
         Ok((name, Machine::log_in(host, home, &tools)?))
@@ -172,7 +174,8 @@ fn check_the_result(machines: &mut Machines) -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn the_production_guide_leads_to_a_protected_cluster_and_restores_it() -> Result<()> {
     require(&["curl", "dig", "ip", "make", "nsenter", "setpriv", "tar", "timeout", "unshare"]);
-    let (network, homes) = (Network::new()?, TempDir::with_prefix("rutter-production-")?);
+    let network = Network::new()?;
+    let homes = TempDir::with_prefix("rutter-production-")?;
     ensure!(!homes.path().starts_with(workspace()), "the temporary directory is in the checkout");
     let mut machines = machines(&network, homes.path())?;
     let result = follow_the_guide(&mut machines).and_then(|()| check_the_result(&mut machines));

@@ -62,7 +62,8 @@ impl Discovery {
 
     fn comes_to(&self, what: &str, expected: impl Fn() -> Result<Found>) -> Result<()> {
         let come = until(what, SOON, || {
-            let (seen, expected) = (self.targets(), expected()?);
+            let seen = self.targets();
+            let expected = expected()?;
             ensure!(seen == expected, "{seen:#?}\ninstead of {expected:#?}");
             Ok(())
         });
@@ -98,9 +99,11 @@ fn registered(http: &mut Http) -> Result<Found> {
 }
 
 fn labels(name: &str, row: &Value) -> Labels {
-    let (node, service) = (&row["Node"], &row["Service"]);
+    let node = &row["Node"];
+    let service = &row["Service"];
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let (node_address, own_address) = (text(&node["Address"]), text(&service["Address"]));
+    let node_address = text(&node["Address"]);
+    let own_address = text(&service["Address"]);
     let address = if own_address.is_empty() { &node_address } else { &own_address };
     let port = service["Port"].as_u64().unwrap_or_default();
     let tags = service["Tags"].as_array().into_iter().flatten().map(text).collect::<Vec<_>>();
@@ -267,7 +270,8 @@ fn a_blocking_query_that_times_out_emits_no_targets() -> Result<()> {
     discovery.finds("both services", &["consul", "web-1"])?;
     // The last registration may be emitted in two steps. If each timeout emitted a group, this wait would never end.
     until("twenty timeouts that emit nothing", SOON, || {
-        let (before, calls_before) = (discovery.emitted(), discovery.calls()?);
+        let before = discovery.emitted();
+        let calls_before = discovery.calls()?;
         until("twenty timeouts", SOON, || {
             let calls = discovery.calls()?;
             ensure!(calls > calls_before + 20, "{calls} calls after {calls_before}");

@@ -18,7 +18,8 @@ fn pairs(server: &Server, writer: usize, left: &AtomicUsize) -> Result<()> {
     let question = packet::question(1, &format!("own{writer}.service.consul"), 1);
     let take = |n: usize| n.checked_sub(1);
     while let Ok(n) = left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, take) {
-        let (high, low) = (n / 250, n % 250 + 1);
+        let high = n / 250;
+        let low = n % 250 + 1;
         let row = json!({
             "Node": format!("node{writer}"), "Address": "10.0.0.1",
             "Service": { "Service": format!("own{writer}"), "Port": 1, "Address": format!("10.7.{high}.{low}") },
@@ -41,10 +42,12 @@ fn pairs(server: &Server, writer: usize, left: &AtomicUsize) -> Result<()> {
 #[ignore = "full tier: slow"]
 fn ten_thousand_writers_read_their_own_writes() -> Result<()> {
     let server = Launch::durable().start()?;
-    let (left, over) = (AtomicUsize::new(PAIRS), AtomicBool::new(false));
+    let left = AtomicUsize::new(PAIRS);
+    let over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         for noise in 0..2 {
-            let (server, over) = (&server, &over);
+            let server = &server;
+            let over = &over;
             scope.spawn(move || {
                 let mut http = server.client();
                 while !over.load(Ordering::SeqCst) {
@@ -55,7 +58,8 @@ fn ten_thousand_writers_read_their_own_writes() -> Result<()> {
         let writers: Vec<_> = (0..WRITERS)
             .map(|w| {
                 scope.spawn({
-                    let (server, left) = (&server, &left);
+                    let server = &server;
+                    let left = &left;
                     move || pairs(server, w, left)
                 })
             })

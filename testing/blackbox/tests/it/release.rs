@@ -27,10 +27,8 @@ fn an_archive_has_the_program_its_unit_and_the_licences_of_its_components() -> R
     sh(r#"make -C "$0" release BINARY="$1" OUTPUT="$PWD""#)?;
     let version = env!("CARGO_PKG_VERSION");
     let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-    let (name, list) = (
-        format!("rutter-{version}-linux-{architecture}"),
-        format!("rutter-{version}-components.tsv"),
-    );
+    let name = format!("rutter-{version}-linux-{architecture}");
+    let list = format!("rutter-{version}-components.tsv");
     ensure!(sh("sha256sum --check SHA256SUMS")? == format!("{list}: OK\n{name}.tar.gz: OK\n"));
     let members = sh("tar -xvzf *.tar.gz")?.replace(&format!("{name}/"), "");
     let expected = "\nLICENSE-APACHE\nLICENSE-MIT\nREADME.md\nTHIRD-PARTY-LICENSES.txt\nrutter\nrutter.hcl\nrutter.service\n";

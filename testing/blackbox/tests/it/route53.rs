@@ -144,7 +144,8 @@ fn z3_c12_a_zone_is_changed_only_through_cloud_map() -> Result<()> {
     ensure!(before.contains("<ResourceRecordSetCount>3<"), "{before}");
     let set = json!({ "Name": "x.tutorial", "Type": "A", "TTL": 60, "ResourceRecords": [{ "Value": "1.2.3.4" }] });
     let batch = json!({ "Changes": [{ "Action": "CREATE", "ResourceRecordSet": set }] });
-    let (zone, arn) = (&scene.zone, scene.arn());
+    let zone = &scene.zone;
+    let arn = scene.arn();
     for (operation, words) in [
         (
             "ChangeResourceRecordSets",
@@ -189,7 +190,8 @@ fn z4_pages_have_each_record_once() -> Result<()> {
 fn z5_c5_records_come_and_go_with_instances_and_the_zone_with_its_namespace() -> Result<()> {
     let mut scene = Scene::start("PrivateDns", "tutorial", 1)?;
     let instance = |id: &str| json!({ "ServiceId": scene.service, "InstanceId": id });
-    let (mut second, leaving) = (instance("task-2"), [instance("task-1"), instance("task-2")]);
+    let mut second = instance("task-2");
+    let leaving = [instance("task-1"), instance("task-2")];
     second["Attributes"] = json!({ "AWS_INSTANCE_IPV4": "10.0.0.2" });
     let registered = scene.map.operation("RegisterInstance", second)?;
     assert_eq!(scene.server.dig("web.tutorial A")?.data(), ["10.0.0.1", "10.0.0.2"]);
@@ -227,7 +229,8 @@ fn z6_markup_in_tags_and_comments_is_returned_unchanged() -> Result<()> {
     let input =
         json!({ "ServiceId": scene.service, "InstanceId": "a&b", "Attributes": attributes });
     scene.map.fails("RegisterInstance", input, "InvalidInput")?;
-    let (zone, markup) = (&scene.zone, "<a>&amp;\"'&</a>");
+    let zone = &scene.zone;
+    let markup = "<a>&amp;\"'&</a>";
     let tags = json!([{ "Key": "<&>", "Value": markup }]);
     let resource = format!("--resource-type hostedzone --resource-id {zone}");
     scene.route53(&format!("change-tags-for-resource {resource} --add-tags {tags}"))?;

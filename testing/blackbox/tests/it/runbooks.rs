@@ -12,7 +12,8 @@ use std::net::UdpSocket;
 
 #[test]
 fn metrics_reach_statsd_prometheus_and_standard_error() -> Result<()> {
-    let (plain, dog) = (UdpSocket::bind("127.0.0.1:0")?, UdpSocket::bind("127.0.0.1:0")?);
+    let plain = UdpSocket::bind("127.0.0.1:0")?;
+    let dog = UdpSocket::bind("127.0.0.1:0")?;
     let server = Launch::dev().config(&json!({ "telemetry": {
         "statsd_address": plain.local_addr()?, "dogstatsd_addr": dog.local_addr()?, "dogstatsd_tags": ["a:b"],
         "disable_hostname": true,

@@ -47,7 +47,8 @@ fn logs(node: &Node, words: &[&str]) -> Result<()> {
 
 /// Requires Consul's response of a server without a leader.
 fn has_no_leader(response: &Response) -> Result<()> {
-    let (status, text) = (response.status, response.text());
+    let status = response.status;
+    let text = response.text();
     ensure!(status == 500 && text == "No cluster leader", "{status} {text}");
     Ok(())
 }

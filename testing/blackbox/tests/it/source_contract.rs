@@ -119,10 +119,12 @@ fn every_source_is_under_the_contract() -> Result<()> {
 #[ignore = "full tier: slow"]
 fn a_server_that_hangs_is_left_for_the_next() -> Result<()> {
     for kind in ["marathon", "mesos"] {
-        let (mut first, mut second) = (systems::start(kind)?, systems::start(kind)?);
+        let mut first = systems::start(kind)?;
+        let mut second = systems::start(kind)?;
         first.apply(&tasks("web", 0..1, Ready));
         second.apply(&tasks("web", 0..2, Ready));
-        let (keys, more) = (first.keys(1), second.keys(1));
+        let keys = first.keys(1);
+        let more = second.keys(1);
         let keys =
             keys.replace(']', &format!(", {}]", more.split(['[', ']']).nth(1).unwrap_or_default()));
         let server = Launch::dev()

@@ -43,7 +43,9 @@ fn instances(server: &Server, service: &str) -> Result<Vec<String>> {
     let rows = server.client().get_json(&format!("/v1/catalog/service/{service}"))?;
     let shown = |row: &Value| {
         let text = |key: &str| row[key].as_str().unwrap_or_default().to_owned();
-        let (id, node, address) = (text("ServiceID"), text("Node"), text("ServiceAddress"));
+        let id = text("ServiceID");
+        let node = text("Node");
+        let address = text("ServiceAddress");
         format!("{id} on {node} at {address}:{}", row["ServicePort"])
     };
     let mut shown: Vec<String> = rows.as_array().into_iter().flatten().map(shown).collect();

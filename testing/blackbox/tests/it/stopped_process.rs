@@ -27,7 +27,8 @@ fn a_report_sent_while_the_process_was_stopped_counts() -> Result<()> {
     http.put_ok("/v1/agent/check/pass/beat", "")?;
     let before = until("the catalog to show that it passes", SOON, || {
         let shown = http.get("/v1/health/state/any")?;
-        let (index, rows) = (shown.index()?, shown.json()?);
+        let index = shown.index()?;
+        let rows = shown.json()?;
         let beats = |row: &Value| row["CheckID"] == "beat" && row["Status"] == "passing";
         ensure!(rows.as_array().is_some_and(|rows| rows.iter().any(beats)), "{rows}");
         Ok(index)

@@ -69,7 +69,8 @@ impl Beats {
         let mut http = Http::new(server);
         let own: Vec<usize> = (first..CHECKS).step_by(BEATERS).collect();
         let gap = RENEWED_EVERY / u32::try_from(own.len())?;
-        let (mut due, mut late) = (Instant::now(), Duration::ZERO);
+        let mut due = Instant::now();
+        let mut late = Duration::ZERO;
         let mut before = vec![(due, late); own.len()];
         while !over.load(Ordering::SeqCst) {
             for (check, before) in own.iter().zip(&mut before) {
@@ -91,7 +92,8 @@ impl Beats {
     fn sent(&self, since: Duration, late: Duration) {
         let mut gaps = self.gaps.lock().expect("no thread panics while it holds this");
         if since > gaps.longest {
-            (gaps.longest, gaps.late) = (since, late);
+            gaps.longest = since;
+            gaps.late = late;
         }
         gaps.by_server = gaps.by_server.max(since.saturating_sub(late));
     }
@@ -149,7 +151,9 @@ impl Reads {
 
 /// Reads a response without keeping it. Returns its status, and whether it has `Retry-After`.
 fn skip_response(stream: &mut BufReader<TcpStream>) -> Result<(u16, bool)> {
-    let (mut line, mut length, mut retry) = (String::new(), 0, false);
+    let mut line = String::new();
+    let mut length = 0;
+    let mut retry = false;
     stream.read_line(&mut line)?;
     let status = line.split(' ').nth(1).and_then(|status| status.parse().ok());
     loop {
@@ -237,9 +241,11 @@ impl Crowd {
 
 /// Runs this many readers of lists during some rounds of renewals.
 fn storm(server: &Server, beats: &Beats, readers: usize, rounds: usize) -> Result<Crowd> {
-    let (crowd, over) = (Crowd::default(), AtomicBool::new(false));
+    let crowd = Crowd::default();
+    let over = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let (crowd, over) = (&crowd, &over);
+        let crowd = &crowd;
+        let over = &over;
         let list = |n| scope.spawn(move || crowd.list(server.http, n, over));
         let look = |n| scope.spawn(move || crowd.look(server.http, n, over));
         let readers: Vec<_> = (0..readers).map(list).chain((0..LOOKERS).map(look)).collect();
@@ -258,10 +264,13 @@ fn a_storm_of_lists_loses_no_heartbeat() -> Result<()> {
     let many = json!({ "limits": { "http_max_conns_per_client": 2000 } });
     let server = returned_at_once(Launch::durable().config(&many)).start()?;
     register_all(&server)?;
-    let (beats, over) = (Beats::default(), AtomicBool::new(false));
+    let beats = Beats::default();
+    let over = AtomicBool::new(false);
     let memory = server.process.memory_kib("RssAnon")?;
     std::thread::scope(|scope| {
-        let (beats, over, server) = (&beats, &over, &server);
+        let beats = &beats;
+        let over = &over;
+        let server = &server;
         let senders: Vec<_> = (0..BEATERS)
             .map(|first| scope.spawn(move || beats.send(server.http, first, over)))
             .collect();
@@ -315,8 +324,11 @@ fn rage(server: &Server, beats: &Beats, readers: usize) -> Result<Gaps> {
     let before = index(server)?;
     beats.gaps();
     let Crowd { lists, looks } = storm(server, beats, readers, 6)?;
-    let ([made, kept], looks) = (lists.map(Reads::seen), looks.seen());
-    let (lost, after, gaps) = (lost(server)?, index(server)?, beats.gaps());
+    let [made, kept] = lists.map(Reads::seen);
+    let looks = looks.seen();
+    let lost = lost(server)?;
+    let after = index(server)?;
+    let gaps = beats.gaps();
     // On a machine so slow that most cached lists take long, each heartbeat may wait as long too.
     let slow = percentile(&kept.took, 0.9) * u32::try_from(CHECKS / BEATERS)?;
     println!("{gaps:?}; {slow:?} if heartbeats took as long as lists");

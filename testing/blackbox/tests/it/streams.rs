@@ -174,7 +174,8 @@ fn a_stream_ends_with_its_token() -> Result<()> {
 #[test]
 fn a_stream_that_began_before_acls_ends_with_its_rights() -> Result<()> {
     let launch = Launch::durable();
-    let (server, file) = (launch.start()?, launch.dir().join("management.token"));
+    let server = launch.start()?;
+    let file = launch.dir().join("management.token");
     let mut events = Events::open(&server, "kv/a", None)?;
     events.data()?;
     let cli = Cli::of(server.http);

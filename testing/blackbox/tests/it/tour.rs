@@ -110,7 +110,8 @@ fn tasks_have_the_names_of_mesos_dns() -> Result<()> {
 
 #[test]
 fn a_virtual_ip_leads_to_an_instance() -> Result<()> {
-    let (web, port) = (Web::start()?, testkit::reserve_port());
+    let web = Web::start()?;
+    let port = testkit::reserve_port();
     let sink = r#"sink "vip" "l4lb" { datapath = "user" range = "127.9.0.0/16" }"#;
     let server = Launch::dev().args(&["-hcl", sink]).start()?;
     let body = json!({ "Name": "web", "Port": web.addr.port(), "Meta": { "VIP": format!("shop:{port}") } });

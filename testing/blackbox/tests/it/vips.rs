@@ -30,7 +30,8 @@ struct Endpoint(u16);
 impl Endpoint {
     fn start(delay: Duration) -> Result<Endpoint> {
         let listener = TcpListener::bind("192.168.59.2:0")?;
-        let (udp, port) = (UdpSocket::bind(listener.local_addr()?)?, listener.local_addr()?.port());
+        let udp = UdpSocket::bind(listener.local_addr()?)?;
+        let port = listener.local_addr()?.port();
         let serve = move |mut stream: TcpStream| -> std::io::Result<()> {
             for line in BufReader::new(stream.try_clone()?).lines() {
                 line?;
@@ -255,7 +256,8 @@ fn draining_waits_for_the_connections_of_a_virtual_ip() -> Result<()> {
         for datapath in ["kernel", "user"] {
             let server = on_path(datapath).start()?;
             endpoints::<2>(&server)?;
-            let (vip, cli) = (resolve(&server)?, Cli::of(server.http));
+            let vip = resolve(&server)?;
+            let cli = Cli::of(server.http);
             let mut connection = Connection::open(vip)?;
             let drained = connection.endpoint()?;
             let subject = format!("web@n{}", drained.0);

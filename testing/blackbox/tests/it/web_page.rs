@@ -33,7 +33,8 @@ fn browse(chapter: &str, launch: Launch, prepare: impl Fn(&Server) -> Result<()>
     node.env("CHROMIUM", find("chromium").context("no chromium")?);
     node.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(std::fs::File::create(&errors)?);
     let mut node = node.spawn()?;
-    let (mut input, mut server) = (node.stdin.take().context("no input")?, Some(first));
+    let mut input = node.stdin.take().context("no input")?;
+    let mut server = Some(first);
     for line in BufReader::new(node.stdout.take().context("no output")?).lines() {
         match line?.as_str() {
             "stop" => server.take().context("it is stopped")?.kill()?,
@@ -103,7 +104,8 @@ fn both_themes_meet_wcag_aa_on_wide_and_narrow_screens() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn five_thousand_services_are_a_small_first_view_that_stays_live() -> Result<()> {
     browse("many", Launch::dev(), |server| {
-        let (mut http, mut random) = (server.client(), Rng::new(1));
+        let mut http = server.client();
+        let mut random = Rng::new(1);
         http.put_ok("/v1/catalog/register", r#"{"Node": "big", "Address": "10.0.1.1"}"#)?;
         for _ in 0..50 {
             let operation = |_| {
@@ -279,10 +281,12 @@ fn the_rows_of_instances_begin_with_the_withheld_ones_and_have_their_causes() ->
 #[test]
 fn a_trend_has_the_numbers_that_the_service_had_after_each_change() -> Result<()> {
     let server = Launch::dev().start()?;
-    let (mut random, mut expected) = (Rng::new(7), vec![json!([0, 0, 0])]);
+    let mut random = Rng::new(7);
+    let mut expected = vec![json!([0, 0, 0])];
     for _ in 0..150 {
         let mut one_of = |all: &[&'static str]| all[(random.next() >> 32) as usize % all.len()];
-        let (node, id) = (one_of(&["a", "b"]), one_of(&["", "x", "y"]));
+        let node = one_of(&["a", "b"]);
+        let id = one_of(&["", "x", "y"]);
         let mut body = json!({ "Node": node, "Address": "10.0.0.1" });
         let status = one_of(&["passing", "warning", "critical", "passing", ""]);
         if !id.is_empty() {

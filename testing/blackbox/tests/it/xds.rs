@@ -143,7 +143,8 @@ fn envoy_gets_a_cluster_for_each_service_and_no_listener() -> Result<()> {
     gets(&mut envoy, "web: 10.0.0.1:80 10.0.0.2:80")?;
     ensure!(envoy.delta() == Some(Code::Unimplemented));
 
-    let (long, numbers) = ("x".repeat(1000), Vec::from_iter((0..20_001).map(|it| it.to_string())));
+    let long = "x".repeat(1000);
+    let numbers = Vec::from_iter((0..20_001).map(|it| it.to_string()));
     for names in [
         Vec::from_iter(numbers.iter().map(String::as_str)),
         vec![&long; 2200],

@@ -59,7 +59,8 @@ fn the_leader_is_followed_when_it_freezes_and_when_zookeeper_restarts() -> Resul
         let start = |login| {
             Launch::dev().args(&[format!(r#"-hcl=source "mesos" "m" {{ zk = "zk://{login}127.0.0.1/mesos" resync = "1h" }}"#)]).start()
         };
-        let (server, anonymous) = (start("mesos:hush@")?, start("")?);
+        let server = start("mesos:hush@")?;
+        let anonymous = start("")?;
         let leads = |master: &Mesos| {
             shows(
                 &server,

@@ -53,12 +53,14 @@ impl Plan {
 fn words(definition: &Value, task: &Task, agent: &Agent) -> Result<Vec<String>> {
     let image = definition["container"]["docker"]["image"].as_str().unwrap_or_default();
     let image = image.rsplit('/').next().unwrap_or_default().split(':').next().unwrap_or_default();
-    let (sandbox, host) = (&task.sandbox, agent.address.to_string());
+    let sandbox = &task.sandbox;
+    let host = agent.address.to_string();
     let words = match (definition["cmd"].as_str(), image, task.ports.first()) {
         (Some(command), _, _) => vec!["sh".to_owned(), "-c".to_owned(), command.to_owned()],
         (None, "nginx", Some(_)) => nginx(sandbox, task, agent)?,
         (None, "redis", Some(port)) => {
-            let (port, dir) = (port.to_string(), sandbox.path().display().to_string());
+            let port = port.to_string();
+            let dir = sandbox.path().display().to_string();
             let words = ["redis-server", "--bind", &host, "--port", &port, "--dir", &dir];
             let words = [&words[..], &["--save", "", "--protected-mode", "no"]].concat();
             words.into_iter().map(str::to_owned).collect()

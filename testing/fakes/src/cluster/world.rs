@@ -288,11 +288,13 @@ impl World {
     /// Changes the state of a task. Returns its app, which may need other tasks now.
     pub fn set_state(&mut self, id: &str, state: &'static str) -> Option<String> {
         let task = self.task_mut(id)?;
-        (task.state, task.changed) = (state, Timestamp::now());
+        task.state = state;
+        task.changed = Timestamp::now();
         if state == "TASK_RUNNING" {
             task.started = Some(task.changed);
         }
-        let (agent, app) = (task.agent, task.app.clone());
+        let agent = task.agent;
+        let app = task.app.clone();
         let is_over = !task.is_active() && !matches!(state, "TASK_KILLING" | "TASK_UNREACHABLE");
         if !matches!(state, "TASK_STAGING" | "TASK_RUNNING") {
             self.apps.get_mut(&app)?.left = Some(agent);
@@ -347,7 +349,8 @@ impl World {
         if task.health == health {
             return None;
         }
-        (task.health, task.changed) = (health, now);
+        task.health = health;
+        task.changed = now;
         let app = task.app.clone();
         self.notify(&Change::Health(self.task(id)?));
         self.deployed(&app);

@@ -15,7 +15,8 @@ pub(super) fn responses(stories: &[&str]) -> BTreeMap<String, (String, Value)> {
         let is_read =
             |step: &&Value| step["request"]["method"] == "GET" && step["response"]["status"] == 200;
         for step in items(&story["steps"]).filter(is_read) {
-            let (path, response) = (text(&step["request"]["path"]), &step["response"]);
+            let path = text(&step["request"]["path"]);
+            let response = &step["response"];
             let body = filled(&response["body"]);
             if found
                 .get(&path)

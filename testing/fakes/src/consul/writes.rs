@@ -24,10 +24,8 @@ pub(super) fn respond(data: &mut Data, request: &Request) -> Reply {
         ("PUT", ("catalog", "register")) => data.register(&body),
         ("PUT", ("catalog", "deregister")) => data.deregister(&body),
         (method, ("kv", key)) => {
-            let (verb, value) = (
-                if method == "PUT" { "cas" } else { "delete-cas" },
-                STANDARD.encode(&request.body),
-            );
+            let verb = if method == "PUT" { "cas" } else { "delete-cas" };
+            let value = STANDARD.encode(&request.body);
             let change = json!({ "Verb": verb, "Key": key, "Value": value, "Flags": number("flags"), "Index": number("cas") });
             return Reply::json(200, &data.change_keys(&[&change]).into());
         }
@@ -65,7 +63,8 @@ impl Data {
 
     /// Applies the body of `catalog/register`.
     pub fn register(&mut self, body: &Value) {
-        let (node, service) = (text(&body["Node"]), &body["Service"]);
+        let node = text(&body["Node"]);
+        let service = &body["Service"];
         if body["SkipNodeUpdate"] != true {
             let row = json!({
                 "ID": text(&body["ID"]),
@@ -116,7 +115,8 @@ impl Data {
             return false;
         }
         for change in changes {
-            let (key, flags) = (text(&change["Key"]), change["Flags"].as_u64().unwrap_or(0));
+            let key = text(&change["Key"]);
+            let flags = change["Flags"].as_u64().unwrap_or(0);
             let value = Some(text(&change["Value"])).filter(|value| !value.is_empty());
             let row = self
                 .stamped(&json!({ "LockIndex": 0, "Key": key, "Flags": flags, "Value": value }));

@@ -115,9 +115,11 @@ impl Account {
     pub fn task_on(&mut self, service: &str, id: &str, host: &str, bindings: Value) -> &mut Value {
         let task = self.task(service, id, "");
         task["containerInstanceArn"] = json!(arn(&format!("container-instance/prod/{host}")));
-        (task["launchType"], task["attachments"]) = (json!("EC2"), json!([]));
+        task["launchType"] = json!("EC2");
+        task["attachments"] = json!([]);
         let container = &mut task["containers"][0];
-        (container["networkInterfaces"], container["networkBindings"]) = (json!([]), bindings);
+        container["networkInterfaces"] = json!([]);
+        container["networkBindings"] = bindings;
         task
     }
 

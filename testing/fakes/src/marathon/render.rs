@@ -91,7 +91,8 @@ pub fn groups(apps: &[Value], version: &Value) -> Value {
 
 fn group(id: &str, apps: &[Value], version: &Value) -> Value {
     let prefix = if id == "/" { id.to_owned() } else { format!("{id}/") };
-    let (mut own, mut inner) = (Vec::new(), Vec::<(&str, Vec<Value>)>::new());
+    let mut own = Vec::new();
+    let mut inner = Vec::<(&str, Vec<Value>)>::new();
     for app in apps {
         let rest = app["id"].as_str().and_then(|app| app.strip_prefix(&prefix));
         match rest.unwrap_or_default().split_once('/') {

@@ -16,7 +16,8 @@ pub fn record(event: &Value) -> Bytes {
 ///
 /// If a length is not a number.
 pub fn records(stream: &[u8]) -> Vec<Bytes> {
-    let (mut records, mut at) = (Vec::new(), 0);
+    let mut records = Vec::new();
+    let mut at = 0;
     while let Some(line) = stream[at..].iter().position(|byte| *byte == b'\n') {
         let length = std::str::from_utf8(&stream[at..at + line]).expect("a length is text");
         let end = at + line + 1 + length.parse::<usize>().expect("a length is a number");
@@ -218,8 +219,8 @@ mod tests {
         assert_eq!(recorded.len(), 19);
         let line = recorded[0].iter().position(|byte| *byte == b'\n').unwrap();
         let expected: Value = serde_json::from_slice(&recorded[0][line + 1..]).unwrap();
-        let (expected, made) =
-            (reduced(&expected), reduced(&subscribed(&fixtures::json("mesos/state.json"))));
+        let expected = reduced(&expected);
+        let made = reduced(&subscribed(&fixtures::json("mesos/state.json")));
         for part in ["get_tasks", "get_frameworks", "get_agents"] {
             let of = |whole: &Value| whole["subscribed"]["get_state"][part].clone();
             for (name, list) in of(&expected).as_object().unwrap() {

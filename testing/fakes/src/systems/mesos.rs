@@ -62,12 +62,12 @@ impl System for Master {
             )
         };
         self.fake.edit(|state| {
-            (state["slaves"], state["recovered_slaves"]) =
-                (agents(&here, &spares), agents(&away, &[]));
+            state["slaves"] = agents(&here, &spares);
+            state["recovered_slaves"] = agents(&away, &[]);
             state["frameworks"] =
                 json!([{ "id": "F0", "name": "marathon", "hostname": "10.0.0.1", "active": true }]);
-            (state["frameworks"][0]["tasks"], state["frameworks"][0]["completed_tasks"]) =
-                (listed(false), listed(true));
+            state["frameworks"][0]["tasks"] = listed(false);
+            state["frameworks"][0]["completed_tasks"] = listed(true);
         });
     }
 

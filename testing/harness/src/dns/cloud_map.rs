@@ -19,7 +19,8 @@ use model::cloud_map::{
 
 pub fn commands(words: &[&str]) -> Vec<Command> {
     let (key, name) = words[1].split_once('/').unwrap_or((words[1], ""));
-    let (owner, rest) = (namespace(key, NamespaceKind::Public, key), &words[2..]);
+    let owner = namespace(key, NamespaceKind::Public, key);
+    let rest = &words[2..];
     let id = service_id(&owner, name);
     let instance = || {
         let attributes = rest[1..].iter().map(|word| attribute(word)).collect();

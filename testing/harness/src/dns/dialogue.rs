@@ -104,7 +104,8 @@ fn set(config: &mut Config, setting: &str, schemes: Schemes) {
 fn answer(world: &World, question: &str) -> Value {
     let words: Vec<&str> = question.split_whitespace().collect();
     let mut query = json!({"name": words[0], "type": words[1], "options": {}});
-    let (mut channel, mut client) = (Channel::Udp, None);
+    let mut channel = Channel::Udp;
+    let mut client = None;
     for word in &words[2..] {
         match word.split_once('=') {
             Some(("edns", size)) => query["options"]["bufsize"] = size.parse().expect("a number"),

@@ -88,7 +88,8 @@ pub fn commands() -> Vec<Command> {
 /// A task from the words `ID HOST [key=value…] [PHASE]`. By default its framework is `marathon`, its name the id
 /// up to the first dot, and its only address that of the host, if this is not a name. `as` is the id of the instance.
 pub fn task_line(words: &[&str]) -> Vec<Command> {
-    let (id, host) = (words[0], words[1]);
+    let id = words[0];
+    let host = words[1];
     let name = id.split('.').next().unwrap_or(id);
     let mut task = MesosTask {
         id: id.into(),
@@ -98,7 +99,8 @@ pub fn task_line(words: &[&str]) -> Vec<Command> {
         host_addresses: host.parse().into_iter().collect(),
         ..MesosTask::default()
     };
-    let (mut phase, mut instance) = (Phase::Running, id);
+    let mut phase = Phase::Running;
+    let mut instance = id;
     for word in &words[2..] {
         match word.split_once('=') {
             Some(("as", id)) => instance = id,
@@ -141,7 +143,8 @@ fn port_of(text: &str) -> TaskPort {
     let (text, scope) = text.split_once('@').unwrap_or((text, ""));
     let (text, protocol) = text.split_once('/').unwrap_or((text, ""));
     let (name, number) = text.split_once(':').unwrap_or(("", text));
-    let (name, protocol) = (name.into(), protocol.into());
+    let name = name.into();
+    let protocol = protocol.into();
     let number = number.parse().expect("a port");
     TaskPort { number, name, protocol, scope: scope_of(Some(scope)), ..TaskPort::default() }
 }

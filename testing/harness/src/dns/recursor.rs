@@ -30,15 +30,18 @@ impl Upstream {
         let socket = UdpSocket::bind(address).expect("the same port");
         socket.set_read_timeout(Some(Duration::from_millis(20))).expect("a limit");
         listener.set_nonblocking(true).expect("a socket");
-        let (received, stop) = (Arc::<Mutex<Vec<Value>>>::default(), Arc::<AtomicBool>::default());
-        let (log, ended) = (Arc::clone(&received), Arc::clone(&stop));
+        let received = Arc::<Mutex<Vec<Value>>>::default();
+        let stop = Arc::<AtomicBool>::default();
+        let log = Arc::clone(&received);
+        let ended = Arc::clone(&stop);
         let script: Arc<Script> = Arc::new(script);
         std::thread::spawn(move || {
             let mut packet = [0; 4096];
             while !ended.load(Ordering::Relaxed) {
                 if let Ok((length, from)) = socket.recv_from(&mut packet) {
                     log.lock().expect("a list").push(read(&packet[..length]));
-                    let (packet, script) = (packet[..length].to_vec(), Arc::clone(&script));
+                    let packet = packet[..length].to_vec();
+                    let script = Arc::clone(&script);
                     let socket = socket.try_clone().expect("a socket");
                     // A recursor that waits receives further queries.
                     std::thread::spawn(move || {

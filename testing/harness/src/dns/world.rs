@@ -121,7 +121,8 @@ fn instance_line(words: &[&str]) -> Vec<Command> {
             Some(("ports", ports)) => {
                 let port = |(at, port): (usize, &str)| {
                     let (name, number) = port.split_once(':').expect("name:port");
-                    let (name, number) = (name.into(), number.parse().expect("a number"));
+                    let name = name.into();
+                    let number = number.parse().expect("a number");
                     NamedPort { name, number, is_default: at == 0, ..NamedPort::default() }
                 };
                 let ports = ports.split(',').enumerate().map(port).collect();
@@ -191,7 +192,8 @@ fn registration(body: &Value) -> Vec<Command> {
         commands.push(Command::PutInstance(Box::new(instance(name, service))));
     }
     if let Some(it) = body.get("Check") {
-        let (id, instance) = (text(&it["CheckID"]), text(&it["ServiceID"]));
+        let id = text(&it["CheckID"]);
+        let instance = text(&it["ServiceID"]);
         commands.push(check(name, instance, id, text(&it["Status"])));
     }
     commands

@@ -61,7 +61,8 @@ impl<'s> Session<'s> {
         let (Some(client), none) = (client, Query::new()) else { return false };
         let is_known = repeat(|| client.get(OWN_TOKEN, &none)).await.is_ok();
         if is_known {
-            (self.client, self.uses_file) = (client, true);
+            self.client = client;
+            self.uses_file = true;
         }
         is_known
     }
@@ -87,7 +88,8 @@ impl<'s> Session<'s> {
             let mut numbered = (1..u32::MAX).map(|n| self.file.with_added_extension(n.to_string()));
             let free = numbered.find(|it| !it.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
             os::files::replace(&free, std::fs::read(self.file)?)?;
-            let (file, free) = (self.file.display(), free.display());
+            let file = self.file.display();
+            let free = free.display();
             output::eprint(&format!(
                 "Warning: {file} had no token of this cluster; its content is now in {free}"
             ));
@@ -104,7 +106,8 @@ impl<'s> Session<'s> {
 
     /// Creates the first management token, unless this run has one. Its secret is saved first, so it is never lost.
     pub async fn become_manager(&mut self) -> Result<(), String> {
-        let (none, shown) = (Query::new(), self.file.display());
+        let none = Query::new();
+        let shown = self.file.display();
         match repeat(|| self.client.get("/v1/acl/policies", &none)).await {
             Err(error) if has_status(&error, 403) => {}
             result => return result.map(drop).map_err(cause),
@@ -131,7 +134,8 @@ impl<'s> Session<'s> {
                 cause(error)
             ));
         }
-        (self.client, self.uses_file) = (manager, true);
+        self.client = manager;
+        self.uses_file = true;
         self.advice.push(format!("The secret of the management token is in {shown}."));
         Ok(())
     }
@@ -139,8 +143,9 @@ impl<'s> Session<'s> {
     /// Gives requests without a token the rights for data, and DNS its own, before all else is denied.
     pub async fn keep_clients_working(&mut self) -> Result<(), String> {
         self.become_manager().await?;
-        let (client, none, path) =
-            (&self.client, Query::new(), format!("/v1/acl/policy/name/{POLICY}"));
+        let client = &self.client;
+        let none = Query::new();
+        let path = format!("/v1/acl/policy/name/{POLICY}");
         let policy =
             json!({"Name": POLICY, "Description": "What programs did before ACLs", "Rules": RULES});
         let create = || async {

@@ -93,9 +93,11 @@ impl TryFrom<wire::Request> for Request {
 }
 
 fn read_change(from: wire::Request) -> Result<Change, Fault> {
-    let (id, instance) = (Text::from(from.id), Text::from(from.instance_id));
+    let id = Text::from(from.id);
+    let instance = Text::from(from.instance_id);
     let description = from.description.map(Text::from);
-    let (set, remove) = (tags(from.set), text_list(from.remove));
+    let set = tags(from.set);
+    let remove = text_list(from.remove);
     Ok(match from.kind {
         1 => Change::CreateNamespace(Box::new(from.namespace.unwrap_or_default().try_into()?)),
         2 => Change::UpdateNamespace { id, description, soa_ttl: from.soa_ttl },
@@ -115,7 +117,8 @@ fn read_change(from: wire::Request) -> Result<Change, Fault> {
         13 => Change::SettleHealth,
         14 => Change::ChangeTags { of: Numbered::of(from.tagged)?, id, set, remove },
         15 => {
-            let (is_healthy, output) = (from.is_healthy, description.unwrap_or_default());
+            let is_healthy = from.is_healthy;
+            let output = description.unwrap_or_default();
             Change::Probed { service: id, instance, is_healthy, output }
         }
         _ => return Err(Fault::Unknown("change of Cloud Map")),
@@ -159,7 +162,8 @@ impl TryFrom<wire::CloudMapError> for CloudMapError {
     type Error = Fault;
 
     fn try_from(from: wire::CloudMapError) -> Result<Self, Fault> {
-        let (id, request) = (Text::from(from.id), Text::from(from.request));
+        let id = Text::from(from.id);
+        let request = Text::from(from.request);
         Ok(match from.kind {
             1 => CloudMapError::NoNamespace(id),
             2 => CloudMapError::NoService(id),

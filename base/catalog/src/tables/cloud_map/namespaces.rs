@@ -32,7 +32,8 @@ impl Tx<'_> {
         }
         let operation = self.record(draft, false);
         namespace.http_name = self.free_http_name(&namespace);
-        (namespace.created, namespace.request) = (self.time, by.token.clone());
+        namespace.created = self.time;
+        namespace.request = by.token.clone();
         namespace.tags = tags::changed(Vec::new(), namespace.tags, &[])?;
         if let Some(zone) = &mut namespace.zone {
             zone.caller_reference = operation.clone();

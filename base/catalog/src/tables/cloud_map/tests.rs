@@ -158,8 +158,8 @@ fn a_target_has_one_running_operation_and_each_has_its_own_id() {
 fn resources_are_deleted_from_the_bottom_and_leave_no_node() {
     let (mut rig, web) = with_service(HealthConfig::Custom);
     register(&mut rig, &web, "a", &[]);
-    let (service, namespace) =
-        (Change::DeleteService(web.clone()), Change::DeleteNamespace(id_of(1)));
+    let service = Change::DeleteService(web.clone());
+    let namespace = Change::DeleteNamespace(id_of(1));
     assert_eq!(submit(&mut rig, namespace.clone()), Err(CloudMapError::HasServices));
     assert_eq!(submit(&mut rig, service.clone()), Err(CloudMapError::HasInstances));
     submit(&mut rig, Change::Deregister(web.clone(), "a".into())).expect("deregistered");

@@ -127,7 +127,8 @@ static SCRATCH: Shape = Shape {
 };
 
 fn set_in_scratch(run: &mut Execution<'_>, given: Arguments<'_>, replaces: bool) -> Made {
-    let (name, key) = (given.key(1)?, given.key(2)?);
+    let name = given.key(1)?;
+    let key = given.key(2)?;
     let Value::Map(map) = run.scratch.entry(name.clone()).or_insert_with(empty_map).clone() else {
         return Err(format!("\"{name}\" is not a map"));
     };
@@ -226,7 +227,8 @@ fn by_key(run: &mut Execution<'_>, given: Arguments<'_>) -> Made {
         let key = [field(pair, "Key")?];
         let parts = Arguments(&key).text(0)?.split_once('/').filter(|(_, rest)| !rest.is_empty());
         let (Some((top, rest)), Value::Record(shared)) = (parts, pair) else { continue };
-        let (record, key) = (shared.0.clone(), rest.to_owned());
+        let record = shared.0.clone();
+        let key = rest.to_owned();
         let renamed = Value::record(record.shape, move |name| match name {
             "Key" => key.as_str().into(),
             _ => record.field(name).unwrap_or_default(),

@@ -38,7 +38,8 @@ pub static FUNCTIONS: &[Function] = &[
         part.map(Value::bytes).ok_or_else(|| "the start is after the end".to_owned())
     }),
     Function::new("trunc", 2, 2, |_, given| {
-        let (count, bytes) = (given.int(0)?, given.bytes(1)?);
+        let count = given.int(0)?;
+        let bytes = given.bytes(1)?;
         let kept = bytes.len().min(count.unsigned_abs() as usize);
         Ok(Value::bytes(if count < 0 { &bytes[bytes.len() - kept..] } else { &bytes[..kept] }))
     }),
@@ -98,10 +99,12 @@ pub static FUNCTIONS: &[Function] = &[
         replace_matches(run, given.text(0)?, given.text(1)?, &given.text(2)?.replace('$', "$$"))
     }),
     Function::new("regexSplit", 3, 3, |run, given| {
-        let (text, most) = (given.bytes(1)?, given.int(2)?.try_into().unwrap_or(usize::MAX));
+        let text = given.bytes(1)?;
+        let most = given.int(2)?.try_into().unwrap_or(usize::MAX);
         let found = matches(run, given.text(0)?, given.text(1)?, most.saturating_sub(1))?;
         let cuts = found.iter().filter_map(|groups| groups[0].clone());
-        let (mut parts, mut start) = (Vec::new(), 0);
+        let mut parts = Vec::new();
+        let mut start = 0;
         for cut in cuts.filter(|cut| cut.end > 0 && cut.start < text.len()) {
             parts.push(Value::bytes(&text[start..cut.start]));
             start = cut.end;
@@ -119,7 +122,8 @@ fn each(run: &mut Execution<'_>, given: Arguments<'_>, change: fn(&str) -> Strin
 }
 
 fn indent(run: &mut Execution<'_>, given: Arguments<'_>, first: &str) -> Made {
-    let (spaces, text) = (given.count(0)?, given.text(1)?);
+    let spaces = given.count(0)?;
+    let text = given.text(1)?;
     run.written(|out| {
         text.split('\n').enumerate().try_for_each(|(at, line)| {
             out.push(if at == 0 { first } else { "\n" })?;

@@ -17,7 +17,8 @@ pub static FUNCTIONS: &[Function] = &[
     Function::new("base64URLEncode", 1, 1, |_, given| Ok(URL_SAFE.encode(given.bytes(0)?).into())),
     Function::of_host("hmacSHA256Hex", 2, 2),
     Function::new("indent", 2, 2, |run, given| {
-        let (spaces, text) = (given.count(0)?, given.text(1)?);
+        let spaces = given.count(0)?;
+        let text = given.text(1)?;
         run.written(|out| {
             text.split_inclusive('\n').try_for_each(|line| {
                 out.repeat(b' ', if line == "\n" { 0 } else { spaces })?;
@@ -50,7 +51,8 @@ pub static FUNCTIONS: &[Function] = &[
         text => Ok(Value::list(split(run, text, given.text(0)?)?)),
     }),
     Function::new("splitToMap", 3, 3, |run, given| {
-        let (parts, between) = (split(run, given.text(2)?.trim(), given.text(0)?)?, given.text(1)?);
+        let parts = split(run, given.text(2)?.trim(), given.text(0)?)?;
+        let between = given.text(1)?;
         Ok(Value::map("".into(), parts.into_iter().filter_map(|part| part.split_once(between))))
     }),
     Function::new("timestamp", 0, 1, |run, given| match &*given.joined("")? {

@@ -42,7 +42,9 @@ fn every_reason_has_a_remedy() {
     let register = "no agent runs it: register it again with Status passing";
     let instance = Instance { tags: ["v1".into()].into(), ..Instance::default() };
     let task = Instance { id: "marathon:web.1".into(), ..Instance::default() };
-    let (owner, created, modified) = (Owner::source("marathon", "main"), Index(1), Index(1));
+    let owner = Owner::source("marathon", "main");
+    let created = Index(1);
+    let modified = Index(1);
     let task = Arc::new(Row { claim: task, owner, created, modified });
     for (cause, expected) in [
         (Cause::SameTask(task), "see instance marathon:web.1, which is used for this task"),
@@ -99,7 +101,8 @@ fn checks_whose_id_fits_no_path_are_registered_again() {
             instance: instance.into(),
             ..Check::default()
         };
-        let (created, modified) = (Index(1), Index(1));
+        let created = Index(1);
+        let modified = Index(1);
         Arc::new(Row { claim: check, owner: Owner::http(), created, modified })
     };
     for (remedy, expected) in [

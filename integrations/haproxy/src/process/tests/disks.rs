@@ -32,7 +32,8 @@ fn on_a_full_or_read_only_disk_the_last_files_remain() {
 
 async fn deploy_on(disk: &str) {
     let edge = Edge::serving("/a").await;
-    let (good, files) = (fs::read(edge.config()).unwrap(), edge.files());
+    let good = fs::read(edge.config()).unwrap();
+    let files = edge.files();
     let check = async |expected: &str| {
         let complaint = edge.deploy().await.unwrap_err();
         assert_eq!(complaint.cause, "configuration file not written");

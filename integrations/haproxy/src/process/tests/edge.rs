@@ -162,7 +162,8 @@ impl Edge {
     }
 
     pub async fn deploy_with(&self, process: &Process) -> Result<Deployed, Diagnostic> {
-        let (state, socket) = (Arc::clone(&self.state), process.socket());
+        let state = Arc::clone(&self.state);
+        let socket = process.socket();
         let (deployed, apps) =
             process.deploy(Apps { state, socket, refused: BTreeMap::new() }, "test".into()).await?;
         self.state.lock().unwrap().refused = apps.refused;

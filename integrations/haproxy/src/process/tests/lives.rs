@@ -182,7 +182,8 @@ async fn no_request_fails_while_haproxy_is_reloaded() {
 /// An HTTP server that ends when the flag is set.
 fn server(is_over: &Arc<AtomicBool>) -> SocketAddr {
     let listener = TcpListener::bind(("127.0.0.1", testkit::reserve_port())).unwrap();
-    let (address, is_over) = (listener.local_addr().unwrap(), Arc::clone(is_over));
+    let address = listener.local_addr().unwrap();
+    let is_over = Arc::clone(is_over);
     std::thread::spawn(move || {
         for mut connection in listener.incoming().flatten() {
             if is_over.load(SeqCst) {
@@ -200,7 +201,8 @@ fn server(is_over: &Arc<AtomicBool>) -> SocketAddr {
 async fn haproxy_notices_a_dead_server_without_us() {
     let edge = Edge::new();
     let is_over = Arc::new(AtomicBool::new(false));
-    let (lives, dies) = (server(&Arc::default()), server(&is_over));
+    let lives = server(&Arc::default());
+    let dies = server(&is_over);
     let check = "check inter 100ms fall 2";
     let line = format!("server a {lives} {check}\n  server b {dies} {check}");
     edge.set(vec![App { line, ..App::new("/a") }]);

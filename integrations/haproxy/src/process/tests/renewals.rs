@@ -19,12 +19,11 @@ fn has_authority(edge: &Edge, path: &Path) -> bool {
 #[ignore = "full tier: other programs"]
 async fn a_renewed_certificate_is_used_without_a_reload() {
     let edge = Edge::new();
-    let (file, directory) = (edge.place.path().join("a.pem"), edge.place.path().join("all"));
+    let file = edge.place.path().join("a.pem");
+    let directory = edge.place.path().join("all");
     let in_directory = directory.join("b.pem");
-    let (old, new) = (
-        certificate(&["server", "server_key"]),
-        certificate(&["server", "authority", "server_key"]),
-    );
+    let old = certificate(&["server", "server_key"]);
+    let new = certificate(&["server", "authority", "server_key"]);
     fs::create_dir(&directory).unwrap();
     fs::write(&file, &old).unwrap();
     fs::write(&in_directory, &old).unwrap();

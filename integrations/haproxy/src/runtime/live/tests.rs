@@ -107,7 +107,8 @@ async fn a_change_by_somebody_else_is_noticed_and_repaired() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn a_rejected_command_leads_to_a_reload_with_the_reason() {
-    let (old, new) = (Origin::start().await, Origin::start().await);
+    let old = Origin::start().await;
+    let new = Origin::start().await;
     let edge = Edge::start(&[(&old, Ready)]).await;
     let mut live = edge.live(Runtime::Dynamic);
     let mut wanted = edge.configuration(&[(&old, Ready), (&new, Ready)]);

@@ -25,7 +25,8 @@ fn put(service: &str, address: &str, port: i64) -> Command {
 
 #[test]
 fn what_kubernetes_would_refuse_is_left_out_and_reported() {
-    let (catalog, pods) = (FakeCatalog::new(Acl::Off), [Owner::source("kubernetes", "own")]);
+    let catalog = FakeCatalog::new(Acl::Off);
+    let pods = [Owner::source("kubernetes", "own")];
     let node =
         Command::PutNode(Node { name: "n1".into(), address: "10.0.0.1".into(), ..Node::default() });
     catalog.write(vec![

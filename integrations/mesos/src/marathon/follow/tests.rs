@@ -208,7 +208,8 @@ async fn lost_events_are_made_up_for_by_the_next_full_read() {
 #[tokio::test]
 async fn another_server_takes_over() {
     let marathon = Marathon::new(&["a"]);
-    let (first, second) = (marathon.start().await, marathon.start().await);
+    let first = marathon.start().await;
+    let second = marathon.start().await;
     let mut running = Running::start(&[&first, &second], HOUR);
     running.lists(&["a"]).await;
     drop(first);
@@ -222,8 +223,10 @@ async fn another_server_takes_over() {
 #[tokio::test]
 async fn events_are_received_from_the_leader_itself() {
     for (redirects, is_configured) in [(false, true), (true, true), (true, false)] {
-        let (standby, leader) = (Marathon::new(&["a"]), Marathon::new(&["a"]));
-        let (first, second) = (standby.start().await, leader.start().await);
+        let standby = Marathon::new(&["a"]);
+        let leader = Marathon::new(&["a"]);
+        let first = standby.start().await;
+        let second = leader.start().await;
         *standby.leader.lock().unwrap() = Some(second.url.clone());
         standby.redirects.store(redirects, SeqCst);
         let servers = if is_configured { vec![&first, &second] } else { vec![&first] };

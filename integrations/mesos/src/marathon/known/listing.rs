@@ -16,7 +16,8 @@ impl Known {
     /// The instances of all tasks, with what is wrong with the others.
     pub fn set(&mut self) -> Set {
         for id in std::mem::take(&mut self.outdated) {
-            let (item, name) = (self.item(&id), Text::from(format!("app {}", id.escape_debug())));
+            let item = self.item(&id);
+            let name = Text::from(format!("app {}", id.escape_debug()));
             self.set.put(&id, item);
             self.set.parts.remove(&name);
             self.set.parts.extend(self.part(&id).map(|part| (name, part)));
@@ -47,8 +48,8 @@ impl Known {
 
     /// The state of an app that cannot be read completely. An empty id stands for any app or pod.
     fn part(&self, id: &Text) -> Option<Part> {
-        let (app, is_unread) =
-            (self.apps.get(id), |scope: Scope| self.unread[scope.lane()].contains(id));
+        let app = self.apps.get(id);
+        let is_unread = |scope: Scope| self.unread[scope.lane()].contains(id);
         let is_of = |apps: &BTreeSet<Text>, row: &Instance| {
             row.app().is_some_and(|app| apps.contains(&app.id))
         };

@@ -361,7 +361,8 @@ fn a_service_port_of_two_apps_is_reported_without_an_owner() {
         let mut apps: Value = serde_json::from_slice(&apps).unwrap();
         apps["apps"][0].take()
     };
-    let (old, new) = (app("/old", "3"), app("/a", "4"));
+    let old = app("/old", "3");
+    let new = app("/a", "4");
     let mut known = known(json!({"apps": [new, old]}).to_string().as_bytes());
     let ports = |known: &mut Known| {
         let set = known.set();

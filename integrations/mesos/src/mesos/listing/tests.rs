@@ -86,7 +86,8 @@ report-batch 192.168.59.2 "":31990 Killing marathon [critical: the task is being
 
 #[test]
 fn an_unchanged_task_is_not_made_again() {
-    let (mut listing, mut cluster) = (Listing::default(), fixture());
+    let mut listing = Listing::default();
+    let mut cluster = fixture();
     let first = set(&mut listing, &mut cluster);
     let task = cluster.tasks.iter().next().expect("there are tasks");
     let changed = Task { state: State::Killing, ..Task::clone(task) };
@@ -118,7 +119,8 @@ fn a_host_that_cannot_be_resolved_has_no_addresses_and_is_reported() {
         "frameworks":[{"id":"f","name":"m","pid":"s@10.0.0.1:80","tasks":[
         {"id":"0","name":"x","slave_id":"a","resources":{"ports":"[80-80]"}},
         {"id":"1","name":"x","slave_id":"b","resources":{"ports":"[80-80]"}}]}]}"#;
-    let (mut cluster, mut hosts) = (cluster(json.as_bytes()), Hosts::default());
+    let mut cluster = cluster(json.as_bytes());
+    let mut hosts = Hosts::default();
     let mut listing = Listing::default();
     let masters = Masters::default();
     listing.set(&mut cluster, &masters, &mut hosts, Duration::ZERO);
@@ -145,7 +147,8 @@ fn a_port_that_is_none_is_left_out_and_reported() {
     let json = r#"{"slaves":[{"id":"a","hostname":"10.0.0.1"}],"frameworks":[
         {"id":"f","name":"m","tasks":[{"id":"0","name":"x","slave_id":"a","discovery":{"name":"x",
         "ports":{"ports":[{"number":70000,"name":"http"},{"number":80},{"name":"b"},{"number":0}]}}}]}]}"#;
-    let (mut listing, mut cluster) = (Listing::default(), cluster(json.as_bytes()));
+    let mut listing = Listing::default();
+    let mut cluster = cluster(json.as_bytes());
     for _ in 0..2 {
         let set = set(&mut listing, &mut cluster);
         assert_eq!(set.instances().next().unwrap().registration.instance.port, 80);

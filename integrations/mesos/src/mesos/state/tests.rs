@@ -29,7 +29,8 @@ fn tasks(tasks: &str) -> Snapshot {
 
 #[test]
 fn both_apis_describe_the_same_cluster() {
-    let (mut state, mut stream) = (Cluster::default(), Cluster::default());
+    let mut state = Cluster::default();
+    let mut stream = Cluster::default();
     let snapshot = read(&fixture("state.json"), &Arc::default()).expect("a valid state");
     assert_eq!(snapshot.state.as_ref().expect("a state").leader, "master@192.168.59.1:5050");
     state.replace(snapshot, Duration::ZERO);

@@ -57,7 +57,8 @@ impl Played {
                     continue;
                 }
             };
-            let (number, operation) = (&request[..4], request[7]);
+            let number = &request[..4];
+            let operation = request[7];
             if operation == 11 {
                 write(&mut to, &[number, &[0; 12]].concat()).await?;
                 continue;

@@ -28,8 +28,10 @@ fn balancer(options: &Options, weights: &[u16], near: usize) -> Balancer {
 /// How many of `count` connections each target gets from clients that connect again at once.
 /// One response in 50 is up to 200 ms late, as on a busy machine.
 fn shares(balancer: &mut Balancer, delays_ms: &[u32], clients: usize, count: usize) -> Vec<f64> {
-    let (mut noise, mut now) = (fastrand::Rng::with_seed(3), Instant::now());
-    let (mut open, mut shares) = (BinaryHeap::new(), vec![0.0; delays_ms.len()]);
+    let mut noise = fastrand::Rng::with_seed(3);
+    let mut now = Instant::now();
+    let mut open = BinaryHeap::new();
+    let mut shares = vec![0.0; delays_ms.len()];
     for _ in 0..count {
         let chosen = balancer.choose(&[], now).unwrap();
         let at = usize::from(chosen.port());
@@ -102,7 +104,8 @@ fn near_targets_come_first_until_they_are_full_or_tried() {
 
 #[test]
 fn failures_in_a_row_leave_a_target_out_for_a_while() {
-    let (mut balancer, now) = (balancer(&options(), &[1, 1], 1), Instant::now());
+    let mut balancer = balancer(&options(), &[1, 1], 1);
+    let now = Instant::now();
     let fail = |balancer: &mut Balancer, at, times| {
         (0..times).filter(|_| balancer.note_failure(address(at), now)).count()
     };

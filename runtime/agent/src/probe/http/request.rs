@@ -90,7 +90,8 @@ impl Request {
             self.headers.insert(ACCEPT, HeaderValue::from_static("text/plain, text/*, */*"));
         }
         self.headers.insert(CONNECTION, HeaderValue::from_static("close"));
-        let (user, password) = (self.url.username(), self.url.password());
+        let user = self.url.username();
+        let password = self.url.password();
         if (!user.is_empty() || password.is_some()) && lacks(&self.headers, AUTHORIZATION) {
             // The URL's parser escapes characters such as `=` itself.
             let pair = gocompat::url::unescape(&format!("{user}:{}", password.unwrap_or_default()));

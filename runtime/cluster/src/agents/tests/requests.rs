@@ -27,7 +27,8 @@ pub fn random(dice: &mut Rng, step: u64, tokens: Tokens) -> (Operation, bool) {
 
 /// The first request of an agent.
 pub fn follow(agent: u64, wanted: &[Interest], tokens: Tokens) -> Operation {
-    let (wanted, tokens) = (encode_interests(wanted), Some(tokens));
+    let wanted = encode_interests(wanted);
+    let tokens = Some(tokens);
     Operation::Follow(Follow {
         agent,
         sequence: 1,
@@ -40,7 +41,8 @@ pub fn follow(agent: u64, wanted: &[Interest], tokens: Tokens) -> Operation {
 
 fn interest(dice: &mut Rng) -> Interest {
     use Interest::*;
-    let (tenant, name) = (Tenant::DEFAULT, name(dice));
+    let tenant = Tenant::DEFAULT;
+    let name = name(dice);
     let tables = [Registry, Checks, Sessions, Queries, ConfigEntries, Secrets].map(|of| of(tenant));
     let others = [
         Everything,

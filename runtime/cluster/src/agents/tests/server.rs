@@ -31,7 +31,8 @@ pub fn id(name: &str) -> Uuid {
 pub fn rows([name, node, key]: [&str; 3], text: &str) -> [Command; 8] {
     let check =
         Check { node: node.into(), id: key.into(), output: text.into(), ..Check::default() };
-    let (value, condition) = (text.as_bytes().into(), KvCondition::Always);
+    let value = text.as_bytes().into();
+    let condition = KvCondition::Always;
     let query = PreparedQuery {
         id: id(key),
         name: name.into(),

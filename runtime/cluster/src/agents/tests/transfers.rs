@@ -24,8 +24,8 @@ async fn slow_link(to: String) -> SocketAddr {
                 TcpStream::connect(&to).await.unwrap().into_split();
             tokio::spawn(async move { tokio::io::copy(&mut requests, &mut to_server).await });
             tokio::spawn(async move {
-                let (mut bytes, mut turns) =
-                    (vec![0; 20_000], tokio::time::interval(Duration::from_millis(20)));
+                let mut bytes = vec![0; 20_000];
+                let mut turns = tokio::time::interval(Duration::from_millis(20));
                 turns.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
                 while let Ok(length @ 1..) = responses.read(&mut bytes).await
                     && to_agent.write_all(&bytes[..length]).await.is_ok()
@@ -74,14 +74,16 @@ async fn a_large_fetch_outlasts_its_time_limit_while_other_reads_go_on() {
         tokens,
         pinned: Default::default(),
     });
-    let (reader, large) = (Arc::clone(&agent.access.reader), Interest::Kv(row("large/")));
+    let reader = Arc::clone(&agent.access.reader);
+    let large = Interest::Kv(row("large/"));
     assert_eq!(
         reader.hold_small(large.clone(), LIMIT).await.err(),
         Some(ReadError::TooLarge(large.clone()))
     );
 
     let fetch = tokio::spawn(async move { reader.hold(large, LIMIT).await });
-    let (reader, mut reads) = (&agent.access.reader, 0_u8);
+    let reader = &agent.access.reader;
+    let mut reads = 0_u8;
     while !fetch.is_finished() && reads < u8::MAX {
         let key = format!("small/{reads}");
         server.write(vec![put(&key, vec![reads]), put("large/last", vec![reads])]).await;
@@ -100,7 +102,8 @@ async fn a_large_fetch_outlasts_its_time_limit_while_other_reads_go_on() {
     }
     fetch.await.unwrap().unwrap();
     assert!(reads >= 3, "only {reads} reads during the transfer");
-    let (held, all) = (reader.current(Consistency::Default).await.unwrap(), server.view());
+    let held = reader.current(Consistency::Default).await.unwrap();
+    let all = server.view();
     assert!(held.kv_list(&row("large/")) == all.kv_list(&row("large/")));
     for key in (0..reads).map(|number| row(&format!("small/{number}"))) {
         assert_eq!(held.kv(&key), all.kv(&key));

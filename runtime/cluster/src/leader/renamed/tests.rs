@@ -232,7 +232,8 @@ async fn a_former_name_with_more_rows_than_fit_in_one_entry_is_removed() {
     world.runs_as("first", "10.0.0.1").await;
     let instance = |number: usize| {
         let id = InstanceId::from(format!("web-{number}").as_str());
-        let (node, service) = ("first".into(), "web".into());
+        let node = "first".into();
+        let service = "web".into();
         Command::PutInstance(Box::new(Instance { node, id, service, ..Instance::default() }))
     };
     world.write(agent("first"), (0..RENAMED_AT_ONCE + 1).map(instance).collect()).await;

@@ -156,7 +156,8 @@ fn no_server_waits_that_founds_replaces_or_moves() {
 
 #[test]
 fn the_configuration_limits_the_removal_of_failed_servers() {
-    let (five, removed) = (("1 2 3 4 5", ""), "remove d 4: it has failed");
+    let five = ("1 2 3 4 5", "");
+    let removed = "remove d 4: it has failed";
     let members = ["a alive", "b alive", "c alive", "d failed", "e failed"];
     check_with(|_| (), five, &members, removed);
     check_with(|it| it.autopilot.min_quorum = 4, five, &members, removed);

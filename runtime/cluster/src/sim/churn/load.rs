@@ -106,7 +106,9 @@ impl Load {
         (owner, claim): (Owner, Claim),
         commands: Vec<Command>,
     ) {
-        let (author, request, fence) = (Author::default(), None, None);
+        let author = Author::default();
+        let request = None;
+        let fence = None;
         let proposal = Proposal {
             credential: rutter_core::Credential::OWN,
             author,
@@ -142,8 +144,10 @@ impl Load {
     fn deploy(&mut self, view: &View, node: NodeName) -> Vec<Command> {
         let all = view.services(TENANT).unwrap().value;
         let old = self.any(&all).filter(|_| all.len() >= self.nodes * ROWS_A_NODE);
-        let (id, service) = (format!("task-{}", self.serial), self.service());
-        let (id, service) = (id.as_str().into(), service.as_str().into());
+        let id = format!("task-{}", self.serial);
+        let service = self.service();
+        let id = id.as_str().into();
+        let service = service.as_str().into();
         let new = Instance { node, id, service, port: 80, ..Instance::default() };
         let check = self.check(&new, Status::Passing);
         let removal = old.map(|old| Command::RemoveInstance(old.node.clone(), old.id.clone()));

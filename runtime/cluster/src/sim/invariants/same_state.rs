@@ -19,7 +19,8 @@ impl SameState {
 
     /// Compares a view with those that other servers had at its index.
     pub fn check(&self, view: &View) {
-        let (index, digest) = (view.index().0, view.digest());
+        let index = view.index().0;
+        let digest = view.digest();
         let first = *self.digests.lock().unwrap().entry(index).or_insert(digest);
         self.violations.check(first == digest, || format!("two servers differ at {index}"));
     }

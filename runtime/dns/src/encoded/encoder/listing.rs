@@ -13,7 +13,8 @@ impl Encoder {
     /// has twice is listed once.
     pub fn records(&self, view: &View, scheme: usize) -> Option<Vec<ZoneRecord>> {
         let readable = ReadableView::new(view, self);
-        let (mut records, mut fallback) = (BTreeSet::new(), Vec::new());
+        let mut records = BTreeSet::new();
+        let mut fallback = Vec::new();
         let mut facts = Arc::clone(&self.no_node);
         for entity in all_entities(view).unwrap_or_default() {
             // A node is followed by its instances.
@@ -27,7 +28,9 @@ impl Encoder {
                 id: instance.id.fold(),
             });
             for listed in self.schemes[scheme].list(entity.subject(view), &input)? {
-                let (name, data, instance) = (listed.name, listed.data, instance.clone());
+                let name = listed.name;
+                let data = listed.data;
+                let instance = instance.clone();
                 let record = ZoneRecord { name, data, instance };
                 match (listed.served, input.cause()) {
                     (Served::Always, _) | (_, None) => _ = records.insert(record),

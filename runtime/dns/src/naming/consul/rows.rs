@@ -110,8 +110,10 @@ impl Consul {
         };
         // Consul accepts any port number and returns its low 16 bits.
         let srv = self.srv_data(input.node, target, &addresses, weight, instance.port as u16);
-        let (tags, ports) = (&instance.tags, &instance.ports);
-        let (kinds, served) = (RecordKinds::All, Served::Healthy);
+        let tags = &instance.tags;
+        let ports = &instance.ports;
+        let kinds = RecordKinds::All;
+        let served = Served::Healthy;
         let preferred = self.preferred_zone.as_ref();
         let is_near = preferred.is_some() && preferred == instance.availability_zone(node);
         Entry { addresses, kinds, target, srv, tags, ports, served, is_near, missing: None }

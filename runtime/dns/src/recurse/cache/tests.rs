@@ -14,7 +14,9 @@ fn kept(ttl: u32) -> Arc<Response> {
 
 #[test]
 fn a_response_is_fresh_for_its_ttl_and_then_kept_for_a_day() {
-    let (mut cache, key, start) = (Cache::new(1 << 20), asked().key, Instant::now());
+    let mut cache = Cache::new(1 << 20);
+    let key = asked().key;
+    let start = Instant::now();
     cache.keep(&key, &kept(60), start);
     let mut check = |seconds: u32, expected: &str| {
         let found = match cache.find(&key, start + seconds * SECOND) {
@@ -33,7 +35,9 @@ fn a_response_is_fresh_for_its_ttl_and_then_kept_for_a_day() {
 
 #[test]
 fn a_failure_is_remembered_for_a_second_and_keeps_the_expired_response() {
-    let (mut cache, key, start) = (Cache::new(1 << 20), asked().key, Instant::now());
+    let mut cache = Cache::new(1 << 20);
+    let key = asked().key;
+    let start = Instant::now();
     let reason: Arc<str> = "silent".into();
     cache.fail(&key, &reason, start);
     assert!(matches!(cache.find(&key, start), Found::Failed(_, None)));
@@ -51,7 +55,8 @@ fn a_failure_is_remembered_for_a_second_and_keeps_the_expired_response() {
 
 #[test]
 fn the_memory_is_bounded_and_what_is_used_stays() {
-    let (mut cache, start) = (Cache::new(100_000), Instant::now());
+    let mut cache = Cache::new(100_000);
+    let start = Instant::now();
     let key = |number: u32| {
         let label = format!("{number:08}");
         Query::own(&[&[8], label.as_bytes(), &[0]].concat(), rtype::A).key

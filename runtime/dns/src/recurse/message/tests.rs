@@ -50,7 +50,8 @@ fn soa(minimum: u32) -> Vec<u8> {
 
 /// A response to a query for `a.test`, with RCODE and answer and authority records.
 pub fn response(flags: [u8; 2], answers: &[Vec<u8>], authorities: &[Vec<u8>]) -> Vec<u8> {
-    let (answers_count, authorities_count) = (answers.len() as u8, authorities.len() as u8);
+    let answers_count = answers.len() as u8;
+    let authorities_count = authorities.len() as u8;
     let mut message = vec![9, 9, 0x80 | flags[0], flags[1], 0, 1, 0, answers_count, 0];
     message.extend([authorities_count, 0, 0]);
     message.extend(wire("a.test"));

@@ -7,10 +7,12 @@ use std::collections::BTreeSet;
 /// Whether an address of a target, or a CNAME that leads to one, is missing. A target that several SRV records
 /// have may have all its addresses by chance, although each time only some of them were written.
 pub(super) fn lacks_addresses(answer: &Value, all: &Value, (most, of_all): (usize, usize)) -> bool {
-    let (beside, there) = (records(answer, "additional"), records(all, "additional"));
+    let beside = records(answer, "additional");
+    let there = records(all, "additional");
     targets(answer, "answer").into_iter().any(|target| {
         let mut seen = BTreeSet::new();
-        let (mut ends, mut needed) = (vec![target], Vec::new());
+        let mut ends = vec![target];
+        let mut needed = Vec::new();
         while let Some(end) = ends.pop() {
             let of_it: Vec<_> = there.iter().filter(|(owner, ..)| *owner == end).collect();
             if of_it.iter().filter(|(_, rtype, _)| rtype != "txt").count() > most {
@@ -29,13 +31,15 @@ pub(super) fn lacks_addresses(answer: &Value, all: &Value, (most, of_all): (usiz
 /// the records shows which node a target is on: addresses and TXT records are in the order of the targets.
 pub(super) fn lacks_texts(answer: &Value, all: &Value) -> bool {
     let text = |record: &Value, key: &str| record[key].as_str().expect("text").to_lowercase();
-    let (beside, returned) = (records(answer, "additional"), records(answer, "answer"));
+    let beside = records(answer, "additional");
+    let returned = records(answer, "answer");
     let targets = all["answer"].as_array().expect("records").iter();
     let mut targets = targets.map(|it| text(it, "rdata")).filter(|it| it.contains(".addr."));
     let mut of = None;
     all["additional"].as_array().expect("records").iter().any(|record| {
-        let (owner, rtype, data) =
-            (text(record, "name"), text(record, "type"), text(record, "rdata"));
+        let owner = text(record, "name");
+        let rtype = text(record, "type");
+        let data = text(record, "rdata");
         if rtype != "txt" {
             of = owner.contains(".addr.").then(|| targets.next().expect("a target"));
             return false;

@@ -32,9 +32,11 @@ fn timed<T>(what: &str, act: impl FnOnce() -> T) -> T {
 #[ignore = "full tier: slow"]
 fn a_node_beside_many_members_publishes_only_what_has_changed() {
     let members = setting("RUTTER_GOSSIP_MEMBERS", 10_000) as usize;
-    let (state, now) = (state_of_many(members - 1, address), Duration::ZERO);
+    let state = state_of_many(members - 1, address);
+    let now = Duration::ZERO;
     let mut node = Protocol::new(&options(0), 1, 1);
-    let (list, mut publisher) = (watch::Sender::new(List::default()), Publisher::default());
+    let list = watch::Sender::new(List::default());
+    let mut publisher = Publisher::default();
     let mut publish = |node: &mut Protocol| {
         let mut changes = Changes::new();
         while !node.take_changes(&mut changes) {}

@@ -31,7 +31,8 @@ fn events_arrive_in_their_order_and_later_ones_have_later_times() {
 fn each_event_reaches_each_node_once_while_datagrams_are_lost() {
     for (seed, nodes, loss) in [(1, 3, 0.3), (2, 10, 0.1), (3, 50, 0.05)] {
         let mut world = World::cluster(seed, nodes);
-        (world.loss, world.doubled) = (loss, 0.1);
+        world.loss = loss;
+        world.doubled = 0.1;
         let mut fired = Vec::new();
         for round in 0..40 {
             // Two of a round are concurrent, and may have the same time.

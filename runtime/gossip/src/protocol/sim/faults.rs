@@ -28,7 +28,8 @@ fn the_last_other_node_can_fail_too() {
 fn nobody_is_declared_failed_while_datagrams_are_lost() {
     for (seed, nodes, loss) in [(1, 3, 0.05), (2, 3, 0.05), (3, 5, 0.1), (4, 30, 0.05)] {
         let mut world = World::cluster(seed, nodes);
-        (world.loss, world.doubled) = (loss, 0.05);
+        world.loss = loss;
+        world.doubled = 0.05;
         world.run(Duration::from_secs(1800));
         assert_eq!(world.failures(), 0, "seed {seed}");
         assert!(world.is_converged(), "seed {seed}");

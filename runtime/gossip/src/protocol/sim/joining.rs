@@ -128,7 +128,8 @@ fn a_node_keeps_its_id_with_another_name() {
         world.kill(1);
         world.run(after * SECOND);
         let options = &mut world.nodes[1].options;
-        (options.name, options.advertise) = ("renamed".into(), new_address);
+        options.name = "renamed".into();
+        options.advertise = new_address;
         world.restart(1);
         world.join(1, 0);
         world.run_until("converged", 2, World::is_converged);

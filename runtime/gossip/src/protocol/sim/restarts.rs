@@ -70,7 +70,8 @@ fn servers_that_restart_together_are_joined_without_full_states() {
     (0..SERVERS).for_each(|server| world.restart(server));
     world.join_each(SERVERS..members, 0..SERVERS);
     world.run(100 * MS);
-    let (Traffic { states, state_bytes, .. }, now) = (world.traffic, world.now);
+    let Traffic { states, state_bytes, .. } = world.traffic;
+    let now = world.now;
     let full = world.nodes[SERVERS].protocol.state(now).len();
     assert!(state_bytes / states < full / 5, "{state_bytes} bytes in {states}, of {full} each");
     world.run_until("all know all", 30, World::is_current);

@@ -6,7 +6,8 @@ use super::*;
 #[ignore = "full tier: slow"]
 fn hundreds_of_nodes_find_each_other_and_lose_nobody() {
     let mut world = World::new(1);
-    (world.loss, world.doubled) = (0.05, 0.01);
+    world.loss = 0.05;
+    world.doubled = 0.01;
     (0..200).for_each(|index| world.start(options(index)));
     for index in 1..200 {
         let with = world.rng.random_range(0..index);

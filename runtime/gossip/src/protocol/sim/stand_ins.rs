@@ -70,7 +70,8 @@ pub(super) fn run_of(index: usize) -> Identity {
 impl World {
     /// Adds one, after all nodes.
     pub(super) fn add_stand_in(&mut self) {
-        let (index, ticks) = (self.members(), self.rng.random_range(0..PROBE_TICKS));
+        let index = self.members();
+        let ticks = self.rng.random_range(0..PROBE_TICKS);
         self.stand_ins.push(StandIn { ticks, ..StandIn::default() });
         let at = self.now + TICK.mul_f64(self.rng.random());
         self.schedule(at, Event::Tick(index));
@@ -155,7 +156,8 @@ impl World {
         let is_killed =
             |run: &Identity| self.nodes.get(index_at(run.address)).is_some_and(|it| !it.is_running);
         if let Some(run @ Identity { id, generation, .. }) = last.filter(is_killed) {
-            let (own, from) = (self.stand_in(index), run_of(index).id);
+            let own = self.stand_in(index);
+            let from = run_of(index).id;
             own.learn_claim(Claim::suspect(run, 0));
             own.learn_suspicion(&Record::Suspicion { id, generation, incarnation: 0, from });
         }
@@ -168,7 +170,8 @@ impl World {
         index: usize,
         bytes: &[u8],
     ) -> Option<(Identity, Message<Identity>)> {
-        let (own, datagram) = (self.stand_in(index), Datagram::decode(bytes).unwrap());
+        let own = self.stand_in(index);
+        let datagram = Datagram::decode(bytes).unwrap();
         let records = datagram.records.iter().filter_map(|it| Record::decode(it).unwrap());
         records.for_each(|record| own.learn_suspicion(&record));
         let (Header { src, message, .. }, claims) = decode_message(datagram.payload).ok()?;

@@ -21,7 +21,8 @@ pub(super) const SERVERS: usize = 3;
 
 /// About what an agent publishes.
 pub(super) fn agent_tags(index: usize) -> Tags {
-    let (role, id) = (if index < SERVERS { "consul" } else { "node" }, format!("{index:036}"));
+    let role = if index < SERVERS { "consul" } else { "node" };
+    let id = format!("{index:036}");
     let own = [("role", role), ("dc", "dc1"), ("id", &id), ("build", "1.22.0:0123abcd")];
     let usual =
         [("vsn", "2"), ("vsn_min", "2"), ("vsn_max", "3"), ("segment", ""), ("ap", "default")];
@@ -38,7 +39,8 @@ impl World {
 
     /// The same, where only the first members are nodes.
     fn with_stand_ins(seed: u64, members: usize, nodes: usize) -> World {
-        let (mut world, mut all) = (World::new(seed), Peers::new(seed));
+        let mut world = World::new(seed);
+        let mut all = Peers::new(seed);
         for index in 0..members {
             let options = Options { tags: agent_tags(index), ..options(index) };
             let (run, profile) = if index < nodes {
@@ -60,7 +62,8 @@ impl World {
         let Timing { exchange_period, reconnect_period, .. } = Timing::default();
         let exchange_period = exchange_period * ((members / 32).ilog2() + 2);
         for index in 0..nodes {
-            let (phase, protocol) = (world.rng.random::<f64>(), &mut world.nodes[index].protocol);
+            let phase = world.rng.random::<f64>();
+            let protocol = &mut world.nodes[index].protocol;
             protocol.timers = Timers::default();
             protocol.timers.add(exchange_period.mul_f64(phase), Timer::Exchange);
             protocol.timers.add(reconnect_period.mul_f64(phase), Timer::Reconnect);
@@ -82,7 +85,8 @@ impl World {
     fn take_rates(&mut self, since: Time) -> (usize, usize) {
         let Traffic { datagrams, datagram_bytes, state_bytes, .. } =
             std::mem::take(&mut self.traffic);
-        let (members, milliseconds) = (self.nodes.len(), (self.now - since).as_millis() as usize);
+        let members = self.nodes.len();
+        let milliseconds = (self.now - since).as_millis() as usize;
         let rate = |bytes: usize| bytes * 1000 / members / milliseconds;
         let udp = rate(datagram_bytes + datagrams * (SEAL_LENGTH + HEADERS));
         (udp, rate(state_bytes))
@@ -138,7 +142,8 @@ fn check(members: usize, nodes: usize) {
         times.sort_by(f64::total_cmp);
         (times[KILLED / 2], times[KILLED - 1])
     };
-    let (first, last) = (times(<[Time]>::first), times(<[Time]>::last));
+    let first = times(<[Time]>::first);
+    let last = times(<[Time]>::last);
     let killed = Vec::from_iter((0..KILLED).map(address));
     let false_ones = world.declared.iter().filter(|(_, of)| !killed.contains(of)).count();
     println!("{members} members, of which {KILLED} are killed at 5 % loss");

@@ -27,7 +27,8 @@ fn while_waiting(
 #[test]
 fn before_the_first_token_every_token_is_refused_with_the_remedy() -> Result<()> {
     let server = Launch::dev().args(&["-hcl=acl { enabled = true }"]).listen()?;
-    let (early, read) = (Caller::new(&server, "early"), ("GET", "/v1/kv/a", &Value::Null));
+    let early = Caller::new(&server, "early");
+    let read = ("GET", "/v1/kv/a", &Value::Null);
     eventually("the refusal", || early.refused(read, 403, "ACL system must be bootstrapped"))?;
     eventually("the first token", || server.client().put_ok("/v1/acl/bootstrap", ""))?;
     ensure!(early.get("/v1/kv/a")?.expect_status(403)?.text() == "ACL not found");
@@ -67,7 +68,8 @@ fn a_blocking_query_follows_the_rights_of_its_token() -> Result<()> {
     let server = start(&protected(Launch::dev(), ""))?;
     let root = Caller::new(&server, ROOT);
     root.register("n1", "web", "10.0.0.1")?;
-    let (app, path) = (root.issue("app", &finds("db"))?, "/v1/health/service/web");
+    let app = root.issue("app", &finds("db"))?;
+    let path = "/v1/health/service/web";
     let shown = while_waiting(&root, &app, path, || root.change(&app, &finds("web")))?;
     ensure!(shown.text().contains("10.0.0.1"), "{}", shown.text());
     let ended = while_waiting(&root, &app, path, || root.revoke(&app))?.expect_status(403)?;

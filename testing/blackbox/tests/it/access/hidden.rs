@@ -48,8 +48,8 @@ impl Rules {
     fn text(&self) -> String {
         let mut text = "operator = \"read\" agent_prefix \"\" { policy = \"read\" }\n".to_owned();
         for (kind, is_prefix, name, access) in &self.0 {
-            let (suffix, access) =
-                (if *is_prefix { "_prefix" } else { "" }, ["read", "write", "deny"][*access]);
+            let suffix = if *is_prefix { "_prefix" } else { "" };
+            let access = ["read", "write", "deny"][*access];
             writeln!(text, "{kind}{suffix} {name:?} {{ policy = {access:?} }}").expect("a string");
         }
         text
@@ -176,7 +176,8 @@ fn by_others(server: &Server, reader: &Caller) -> Result<Vec<(String, String)>> 
     let names = NAMES.iter().enumerate().map(|(n, name)| {
         format!("{name}.node.consul ANY {name}.service.consul SRV {name}.service.consul A {name}.query.consul SRV -x 10.77.0.{n} ")
     });
-    let (port, names) = (server.dns.port().to_string(), names.collect::<String>());
+    let port = server.dns.port().to_string();
+    let names = names.collect::<String>();
     let dig = ["dig", "@127.0.0.1", "-p", &port, "+noall", "+answer", "+additional", "+nottlid"];
     let dig: Vec<&str> = dig.into_iter().chain(names.split_whitespace()).collect();
     let mut all = vec![(blackbox::tools::run(&dig)?, "DNS".to_owned())];
@@ -203,7 +204,8 @@ fn holds(seed: u64) -> Result<()> {
         Launch::client().args(&["-node", "c1", "-retry-join", &server.gossip.to_string()]);
     let client = start(&joining)?;
     let root = Caller::new(&server, ROOT);
-    let (rows, reader) = (fill(&root, &mut rng)?, root.issue("reader", "")?);
+    let rows = fill(&root, &mut rng)?;
+    let reader = root.issue("reader", "")?;
     for agent in [&server, &client] {
         root.at(agent).assign("dns", &reader)?;
         eventually("the events", || {
@@ -221,7 +223,8 @@ fn holds(seed: u64) -> Result<()> {
         let seen = [by_http(&reader)?, by_others(agent, &reader)?].concat();
         for row in &rows {
             let showing = seen.iter().find(|(text, _)| text.contains(&row.mark));
-            let (mark, needs) = (&row.mark, &row.needs);
+            let mark = &row.mark;
+            let needs = &row.needs;
             ensure!(
                 showing.is_some() == rules.show(row),
                 "seed {seed}: {mark} of {needs:?} in {showing:?} with\n{}",

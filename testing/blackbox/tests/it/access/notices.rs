@@ -9,8 +9,8 @@ use std::process::Command;
 #[test]
 fn commands_say_that_a_token_may_not_see_everything() -> Result<()> {
     let server = start(&protected(Launch::dev(), ""))?;
-    let (anonymous, root) =
-        (Cli::of(server.http), Cli::of(server.http).env("CONSUL_HTTP_TOKEN", ROOT));
+    let anonymous = Cli::of(server.http);
+    let root = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", ROOT);
     for line in ["history", "catalog services", "catalog nodes", "members", "kv export"] {
         let words: Vec<_> = line.split(' ').collect();
         let ran = anonymous.run(&words)?;
@@ -35,7 +35,8 @@ fn dns_has_the_same_error_for_hidden_and_absent_names() -> Result<()> {
     Caller::new(&server, ROOT).register("n1", "web", "10.0.0.1")?;
     for dns in [server.dns, agent.dns] {
         for name in ["web.service.consul", "absent.service.consul", "n1.node.consul"] {
-            let (host, port) = (format!("@{}", dns.ip()), dns.port().to_string());
+            let host = format!("@{}", dns.ip());
+            let port = dns.port().to_string();
             let out = Command::new("dig").args([&host, "-p", &port, name]).output()?.stdout;
             let out = String::from_utf8(out)?;
             ensure!(out.contains("NXDOMAIN") && out.contains("ACLs may hide it"), "{out}");

@@ -43,7 +43,8 @@ fn dns_has_the_rights_of_its_token_or_else_of_the_default_one() -> Result<()> {
             .and_then(|()| resolves(&server, "db", addresses(db)))
     };
     is_served(false, false)?;
-    let (default, dns) = (root.issue("default", &finds("web"))?, root.issue("dns", &finds("db"))?);
+    let default = root.issue("default", &finds("web"))?;
+    let dns = root.issue("dns", &finds("db"))?;
     root.assign("default", &default)?;
     is_served(true, false)?;
     ensure!(server.client().get_json("/v1/catalog/services")? == json!({ "web": [] }));
@@ -105,8 +106,8 @@ fn haproxy_routes_only_what_the_default_token_may_read() -> Result<()> {
             )?;
         }
         complains(&root, "token may read no instance")?;
-        let (shop, books) =
-            (root.issue("shop", &finds("shop"))?, root.issue("books", &finds("books"))?);
+        let shop = root.issue("shop", &finds("shop"))?;
+        let books = root.issue("books", &finds("books"))?;
         root.assign("default", &shop)?;
         comes_to(Path::new(CONFIG), |text| text.contains("shop") && !text.contains("books"))?;
         root.assign("default", &books)?;
@@ -154,7 +155,8 @@ fn an_access_key_has_the_rights_of_its_token() -> Result<()> {
 fn cloud_map_hides_the_services_that_a_token_may_not_read() -> Result<()> {
     let server =
         start(&aws::with_cloud_map(protected(Launch::dev(), ""), "consul_namespace = \"consul\""))?;
-    let (root, mut api) = (Caller::new(&server, ROOT), CloudMap::of(&server)?);
+    let root = Caller::new(&server, ROOT);
+    let mut api = CloudMap::of(&server)?;
     root.assign("default", &root)?;
     let namespace = api.namespace("Http", "shop")?;
     let db = api.service(&namespace, "db", json!({}))?;
@@ -188,7 +190,8 @@ fn cloud_map_hides_the_services_that_a_token_may_not_read() -> Result<()> {
 #[test]
 fn route53_tests_no_answer_for_a_service_that_only_dns_may_read() -> Result<()> {
     let server = start(&aws::with_cloud_map(protected(Launch::dev(), ""), ""))?;
-    let (root, mut api) = (Caller::new(&server, ROOT), CloudMap::of(&server)?);
+    let root = Caller::new(&server, ROOT);
+    let mut api = CloudMap::of(&server)?;
     root.assign("default", &root)?;
     root.assign("dns", &root)?;
     let namespace = api.namespace("PublicDns", "shop.example")?;
@@ -206,7 +209,8 @@ fn route53_tests_no_answer_for_a_service_that_only_dns_may_read() -> Result<()> 
         ensure!(fits, "{name} {kind}: {text}");
         Ok(())
     };
-    let (allowed, denied) = (["web.", "i.1.web.", "main.db."], ["DB.", "i.1.db.", "i.1."]);
+    let allowed = ["web.", "i.1.web.", "main.db."];
+    let denied = ["DB.", "i.1.db.", "i.1."];
     allowed.iter().chain(&denied).try_for_each(|name| check(name, "A", "NOERROR", true))?;
     check("", "A", "NOERROR", true)?;
     root.assign("default", &root.issue("some", &(finds("web") + &finds("main.db")))?)?;

@@ -10,7 +10,8 @@ use blackbox::server::Launch;
 #[test]
 fn a_protected_snapshot_enters_an_open_cluster_only_by_force() -> Result<()> {
     let launch = protected(Launch::dev(), "");
-    let (old, file) = (start(&launch)?, launch.dir().join("backup").display().to_string());
+    let old = start(&launch)?;
+    let file = launch.dir().join("backup").display().to_string();
     Caller::new(&old, ROOT).put("/v1/kv/password", &"sesame".into())?;
     for verb in ["save", "restore"] {
         let ran = Cli::of(old.http).run(&["snapshot", verb, "-token", ROOT, &file])?;

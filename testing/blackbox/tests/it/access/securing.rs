@@ -8,9 +8,11 @@ use blackbox::server::Launch;
 #[test]
 fn the_token_of_another_cluster_is_set_aside_and_the_printed_command_works() -> Result<()> {
     let launch = Launch::durable();
-    let (server, file) = (launch.start()?, launch.dir().join("token"));
+    let server = launch.start()?;
+    let file = launch.dir().join("token");
     std::fs::write(&file, ROOT)?;
-    let (address, out) = (server.http.to_string(), file.display().to_string());
+    let address = server.http.to_string();
+    let out = file.display().to_string();
     let cli = Cli::of(server.http);
     let ran = cli.run(&["operator", "secure", "-http-addr", &address, "-token-out", &out])?;
     ensure!(ran.code == 0 && ran.err.contains("token.1"), "{}", ran.err);
@@ -24,10 +26,12 @@ fn the_token_of_another_cluster_is_set_aside_and_the_printed_command_works() -> 
 #[test]
 fn no_step_is_taken_if_the_token_cannot_be_saved() -> Result<()> {
     let launch = Launch::durable();
-    let (server, file) = (launch.start()?, launch.dir().join("file"));
+    let server = launch.start()?;
+    let file = launch.dir().join("file");
     // Permissions would not stop root.
     std::fs::write(&file, "")?;
-    let (cli, out) = (Cli::of(server.http), format!("-token-out={}/token", file.display()));
+    let cli = Cli::of(server.http);
+    let out = format!("-token-out={}/token", file.display());
     let ran = cli.run(&["operator", "secure", &out])?;
     ensure!(
         ran.code == 1 && ran.out.is_empty() && ran.err.contains("No step was taken"),

@@ -12,7 +12,8 @@ const READS: &str = r#"key_prefix "app/" { policy = "read" }"#;
 #[test]
 fn a_template_reads_single_keys_without_other_rights_but_lists_none() -> Result<()> {
     let launch = protected(Launch::dev(), "enable_key_list_policy = true");
-    let (out, source) = (launch.dir().join("out"), launch.dir().join("many.ctmpl"));
+    let out = launch.dir().join("out");
+    let source = launch.dir().join("many.ctmpl");
     let list = r#"{{ range tree "app/" }}{{ .Value }}{{ end }}"#;
     let sink = format!(
         r#"sink "template" "t" {{ destination = {out:?} wait = "0s" contents = {list:?} }}"#
@@ -45,7 +46,8 @@ fn the_pages_of_bamboo_need_the_right_for_its_keys() -> Result<()> {
     let keys = format!("destination = {:?} token = {ROOT:?}", launch.dir().join("out"));
     let sink = format!(r#"sink "template" "t" {{ {keys} syntax = "bamboo" contents = "x" }}"#);
     let server = start(&launch.args(&["-hcl", &sink]))?;
-    let (root, path) = (Caller::new(&server, ROOT), "/v1/rutter/sinks/template/t/services");
+    let root = Caller::new(&server, ROOT);
+    let path = "/v1/rutter/sinks/template/t/services";
     eventually("the page", || root.ok("GET", path, &Value::Null))?;
     let rules =
         ["agent", "node", "service"].map(|it| format!(r#"{it}_prefix "" {{ policy = "read" }}"#));
@@ -55,7 +57,8 @@ fn the_pages_of_bamboo_need_the_right_for_its_keys() -> Result<()> {
 #[test]
 fn a_certificate_needs_the_right_for_its_service_and_follows_a_rotation() -> Result<()> {
     let launch = protected(Launch::dev(), "");
-    let (out, source) = (launch.dir().join("out"), launch.dir().join("leaf.ctmpl"));
+    let out = launch.dir().join("out");
+    let source = launch.dir().join("leaf.ctmpl");
     std::fs::write(
         &source,
         r#"{{ range caRoots }}{{ .RootCertPEM }}{{ end }}{{ with caLeaf "web" }}{{ .CertPEM }}{{ .PrivateKeyPEM }}{{ end }}"#,

@@ -73,7 +73,8 @@ fn an_agent_responds_as_a_server_does_while_rules_change() -> Result<()> {
                 let it = token.at(at).get(&path)?;
                 Ok((it.status, it.header("X-Consul-Results-Filtered-By-ACLs").is_some(), it.text()))
             };
-            let (ours, theirs) = (response(&agent)?, response(&server)?);
+            let ours = response(&agent)?;
+            let theirs = response(&server)?;
             ensure!(ours == theirs, "{path} with {rules}:\n{ours:?}\ninstead of\n{theirs:?}");
         }
     }
@@ -121,7 +122,8 @@ fn a_definition_is_registered_with_its_token_or_not_at_all() -> Result<()> {
 fn tokens_are_required_after_a_dry_run_that_lists_who_has_none() -> Result<()> {
     let (server, root) = server()?;
     let rules = r#"node_prefix "" { policy = "write" } "#.to_owned() + &writes("web");
-    let (own, db) = (root.issue("own", &rules)?, root.issue("db", &writes("db"))?);
+    let own = root.issue("own", &rules)?;
+    let db = root.issue("db", &writes("db"))?;
     let web = r#"service { name = "web" }"#;
     let with_token = format!("{web} acl {{ tokens {{ agent = {:?} }} }}", own.secret);
     let _equipped = agent_of(&server, "equipped", &with_token).listen()?;
@@ -164,7 +166,8 @@ fn an_agent_is_not_reported_for_a_service_that_was_registered_with_its_token() -
     // The full comparisons after the start would state the first token in any case.
     let names = ["api", "db", "mail", "web"];
     for (at, name) in names.into_iter().enumerate() {
-        let (token, body) = (root.issue(name, &writes(name))?, json!({ "Name": name }));
+        let token = root.issue(name, &writes(name))?;
+        let body = json!({ "Name": name });
         eventually("a server", || token.at(&agent).put("/v1/agent/service/register", &body))?;
         root.finds_on("c1", &names[..=at])?;
         // After a read with a confirmation, the server has all that the agent has stated.
@@ -180,7 +183,8 @@ fn a_registration_keeps_its_token_over_a_restart_and_can_fail_without_it() -> Re
     let (server, root) = server()?;
     root.cli().output(&["operator", "agents", "-require-tokens"])?;
     let launch = agent_of(&server, "c1", "");
-    let (agent, web) = (launch.listen()?, root.issue("web", &writes("web"))?);
+    let agent = launch.listen()?;
+    let web = root.issue("web", &writes("web"))?;
     let target = std::net::TcpListener::bind("127.0.0.1:0")?;
     let body = json!({ "Name": "web", "Check": { "TCP": target.local_addr()?, "Interval": "1s" } });
     eventually("a server", || web.at(&agent).put("/v1/agent/service/register", &body))?;

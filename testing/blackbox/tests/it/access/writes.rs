@@ -15,7 +15,8 @@ fn a_token_cannot_replace_the_rows_of_another_service() -> Result<()> {
     let check = |id: &str| json!({ "CheckID": id, "Name": id, "TTL": "1m" });
     root.put("/v1/agent/service/register", &json!({ "Name": "db", "Check": check("db-ttl") }))?;
     let on_node = |mut body: Value| {
-        (body["Node"], body["Address"]) = (json!("n1"), json!("10.0.0.1"));
+        body["Node"] = json!("n1");
+        body["Address"] = json!("10.0.0.1");
         body
     };
     let of_db = json!({ "CheckID": "c", "ServiceID": "db" });
@@ -25,7 +26,8 @@ fn a_token_cannot_replace_the_rows_of_another_service() -> Result<()> {
     )?;
     web.put("/v1/agent/service/register", &json!({ "Name": "web", "Check": check("web-ttl") }))?;
     web.put("/v1/catalog/register", &on_node(json!({ "Service": { "Service": "web" } })))?;
-    let (agent, catalog) = ("/v1/agent/service/register", "/v1/catalog/register");
+    let agent = "/v1/agent/service/register";
+    let catalog = "/v1/catalog/register";
     for (path, body, right) in [
         (agent, json!({ "Name": "DB" }), "service:write"),
         (agent, json!({ "ID": "db", "Name": "web" }), "service:write"),
@@ -113,8 +115,8 @@ fn the_deciding_rule_is_named_only_to_those_who_may_read_acls() -> Result<()> {
             text(other)?
         );
     }
-    let (operator, token) =
-        (Cli::of(server.http).env("CONSUL_HTTP_TOKEN", ROOT), format!("-token={}", app.secret));
+    let operator = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", ROOT);
+    let token = format!("-token={}", app.secret);
     let denied = operator.run(&["why", &token, "db"])?;
     ensure!(denied.code == 1 && denied.err.contains(rule), "{denied:?}");
     let explained = operator.output(&["why", &token, "web"])?;
@@ -169,7 +171,8 @@ fn the_history_and_the_audit_file_say_who_did_what() -> Result<()> {
     let files =
         std::fs::read_dir(directory)?.map(|file| Ok(std::fs::read_to_string(file?.path())?));
     let files: Vec<String> = files.collect::<Result<_>>()?;
-    let (all, log) = (files.concat(), server.process.output());
+    let all = files.concat();
+    let log = server.process.output();
     ensure!(files.len() > 1, "the file is rotated");
     ensure!(
         [ROOT, &app.secret].iter().all(|secret| !all.contains(secret) && !log.contains(secret))

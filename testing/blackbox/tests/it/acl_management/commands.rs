@@ -145,9 +145,10 @@ fn a_wrong_command_says_what_is_wrong() -> Result<()> {
 #[test]
 fn a_login_sends_no_token_and_stores_its_own_privately() -> Result<()> {
     use std::os::unix::fs::PermissionsExt;
-    let (agent, directory) =
-        (Recorder::start("200 OK", r#"{"SecretID": "new"}"#)?, tempfile::tempdir()?);
-    let (proof, sink) = (directory.path().join("jwt"), directory.path().join("run/token"));
+    let agent = Recorder::start("200 OK", r#"{"SecretID": "new"}"#)?;
+    let directory = tempfile::tempdir()?;
+    let proof = directory.path().join("jwt");
+    let sink = directory.path().join("run/token");
     std::fs::write(&proof, "a.b.c\n")?;
     let [proof_text, sink_text] = [&proof, &sink].map(|path| path.display().to_string());
     let cli = Cli::of(agent.addr)

@@ -67,7 +67,9 @@ fn wrong_policies_and_roles_are_rejected_with_consuls_words() -> Result<()> {
     let agent = server(Launch::dev())?;
     let root = Caller::root(&agent)?;
     let other = root.ok("PUT policy", json!({"Name": "other"}))?;
-    let (other, long, huge) = (text(&other, "ID"), "x".repeat(16_385), "x".repeat(600_000));
+    let other = text(&other, "ID");
+    let long = "x".repeat(16_385);
+    let huge = "x".repeat(600_000);
     root.check(&format!(
         r#"
         PUT policy | {{"Name": "a"}} | 200 "Rules": ""
@@ -109,9 +111,11 @@ fn wrong_policies_and_roles_are_rejected_with_consuls_words() -> Result<()> {
 fn wrong_tokens_are_rejected_with_consuls_words() -> Result<()> {
     let agent = server(Launch::dev())?;
     let root = Caller::root(&agent)?;
-    let (own, token) = (root.ok("GET token/self", "")?, root.ok("PUT token", "{}")?);
-    let (own, id, secret) =
-        (text(&own, "AccessorID"), text(&token, "AccessorID"), text(&token, "SecretID"));
+    let own = root.ok("GET token/self", "")?;
+    let token = root.ok("PUT token", "{}")?;
+    let own = text(&own, "AccessorID");
+    let id = text(&token, "AccessorID");
+    let secret = text(&token, "SecretID");
     let many = json!(vec![json!({"ServiceName": "a"}); 1025]);
     root.check(&format!(
         r#"
@@ -185,7 +189,8 @@ fn reading_and_managing_need_their_rights() -> Result<()> {
     let root = Caller::root(&agent)?;
     let token =
         root.ok("PUT token", json!({"Policies": [{"Name": "builtin/global-read-only"}]}))?;
-    let (reader, anonymous) = (Caller::with(&agent, &token), Caller::anonymous(&agent));
+    let reader = Caller::with(&agent, &token);
+    let anonymous = Caller::anonymous(&agent);
     for kind in ["token", "policy", "role", "auth-method", "binding-rule"] {
         let list = format!("{kind}s").replace("ys", "ies");
         anonymous.check(&format!(
@@ -215,7 +220,8 @@ fn reading_and_managing_need_their_rights() -> Result<()> {
 
 #[test]
 fn only_a_file_on_a_server_allows_another_bootstrap() -> Result<()> {
-    let (first, second) = (Launch::durable(), Launch::client());
+    let first = Launch::durable();
+    let second = Launch::client();
     let [on_server, on_client] =
         [&first, &second].map(|it| it.dir().join("data/acl-bootstrap-reset"));
     let agent = server(first)?;

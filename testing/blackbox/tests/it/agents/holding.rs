@@ -68,7 +68,8 @@ fn a_default_read_on_one_agent_has_what_another_has_written() -> Result<()> {
     let [mut writer, mut reader] = agents.each_ref().map(Server::client);
     for round in 0..50 {
         writer.put_ok("/v1/kv/count", round.to_string())?;
-        let (other, own) = (reader.get("/v1/kv/count?raw")?, writer.get("/v1/kv/count?raw&stale")?);
+        let other = reader.get("/v1/kv/count?raw")?;
+        let own = writer.get("/v1/kv/count?raw&stale")?;
         ensure!([other.text(), own.text()] == [round.to_string(), round.to_string()]);
     }
     Ok(())
@@ -126,7 +127,8 @@ fn a_source_that_was_removed_is_withdrawn_although_the_saved_rows_are_older() ->
     let (without, with) = with_files(&server)?;
     started(&with)?.stop()?;
     let held = with.dir().join("data/held");
-    let (older, agent) = (std::fs::read(&held)?, started(&with)?);
+    let older = std::fs::read(&held)?;
+    let agent = started(&with)?;
     list_nine(&with, &server)?;
     agent.kill()?;
     std::fs::write(held, older)?;

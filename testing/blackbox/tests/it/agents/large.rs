@@ -35,10 +35,12 @@ fn names_of_keys_come_from_a_server_and_outlive_it() -> Result<()> {
     let (_, server) = server()?;
     put_values(&server, "vault/logical/", 0..4)?;
     let agent = started(&client("c1", &server))?;
-    let (mut http, path) = (agent.client(), "/v1/kv/vault/?keys&separator=/");
+    let mut http = agent.client();
+    let path = "/v1/kv/vault/?keys&separator=/";
     let first = http.get(path)?;
     ensure!(first.text().trim() == r#"["vault/logical/"]"#, "{}", first.text());
-    let (index, mut other) = (first.index()?, agent.client());
+    let index = first.index()?;
+    let mut other = agent.client();
     let waiting =
         std::thread::spawn(move || other.get_json(&format!("{path}&index={index}&wait=60s")));
     server.client().put_ok("/v1/kv/vault/core/lock", "1")?;
@@ -64,7 +66,8 @@ fn a_large_prefix_is_held_from_its_second_read_on() -> Result<()> {
     let (_, server) = server()?;
     put_values(&server, "large/", 0..6)?;
     let agent = started(&client("c1", &server))?;
-    let (mut http, path) = (agent.client(), "/v1/kv/large/?recurse");
+    let mut http = agent.client();
+    let path = "/v1/kv/large/?recurse";
     let expected = server.client().get(path)?;
     for held in [0, 6] {
         let read = http.get(path)?;
@@ -149,7 +152,8 @@ fn the_list_of_services_needs_no_instance_and_outlives_a_restart_without_a_serve
     register(&server, "web", "10.0.0.1")?;
     let launch = client("c1", &server).args(&["-hcl", "leave_on_terminate = false"]);
     let agent = started(&launch)?;
-    let (mut http, path) = (agent.client(), "/v1/catalog/services");
+    let mut http = agent.client();
+    let path = "/v1/catalog/services";
     ensure!(http.get_json(path)? == json!({ "consul": [], "web": [] }));
 
     let received = || agent.metric("rutter_replica_rows_received_total");

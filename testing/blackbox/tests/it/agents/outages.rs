@@ -13,7 +13,8 @@ use super::{QUICK_GOSSIP, client, has_liveness, is_on, register, server, started
 
 /// All that `dig` prints for a service.
 fn dig(at: &Server, service: &str) -> Result<String> {
-    let (port, name) = (at.dns.port().to_string(), format!("{service}.service.consul"));
+    let port = at.dns.port().to_string();
+    let name = format!("{service}.service.consul");
     run(&["dig", &format!("@{}", at.dns.ip()), "-p", &port, "+tries=1", "+time=5", &name])
 }
 
@@ -158,7 +159,8 @@ fn an_agent_that_was_cut_off_is_critical_and_returns_with_what_has_changed() -> 
                 "-hcl",
                 QUICK_GOSSIP,
             ])?;
-            let (server, agent) = (cluster.nodes[0].server(), cluster.nodes[1].server());
+            let server = cluster.nodes[0].server();
+            let agent = cluster.nodes[1].server();
             has_liveness(agent, "n2", Some("passing"))?;
             register(agent, "near", "10.0.0.1")?;
             register(server, "web", "10.0.0.2")?;

@@ -102,7 +102,8 @@ fn damaged_newer_and_consuls_archives_are_refused_with_the_reason() -> Result<()
 
 #[test]
 fn the_archive_of_another_cluster_replaces_data_only_by_force() -> Result<()> {
-    let (other, launch) = (Launch::dev().start()?, Launch::in_trio(1));
+    let other = Launch::dev().start()?;
+    let launch = Launch::in_trio(1);
     put(&other, "colour", "red")?;
     let path = launch.dir().join("other.snap").display().to_string();
     Cli::of(other.http).output(&["snapshot", "save", "-append-filename=node,dc", &path])?;

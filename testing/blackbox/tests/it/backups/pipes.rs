@@ -10,7 +10,8 @@ use super::{has, put, save};
 
 #[test]
 fn a_snapshot_is_saved_to_stdout_and_restored_from_stdin() -> Result<()> {
-    let ((server, cli), directory) = (dev_agent()?, tempfile::tempdir()?);
+    let (server, cli) = dev_agent()?;
+    let directory = tempfile::tempdir()?;
     let file = directory.path().join("a.snap");
     put(&server, "a", "old")?;
     let saved = cli.command(&["snapshot", "save", "-"]).current_dir(&directory).output()?;

@@ -147,11 +147,13 @@ fn a_restore_under_load_fails_no_request_and_survives_a_power_failure() -> Resul
 
 #[test]
 fn an_archive_above_the_limit_for_bodies_is_restored_into_a_new_cluster() -> Result<()> {
-    let (old, mut random) = (Launch::dev().start()?, Rng::new(1));
+    let old = Launch::dev().start()?;
+    let mut random = Rng::new(1);
     let values: Vec<Vec<u8>> =
         (0..11).map(|_| (0..64_000).flat_map(|_| random.next().to_le_bytes()).collect()).collect();
     values.iter().enumerate().try_for_each(|(number, it)| put(&old, &number.to_string(), it))?;
-    let (archive, highest) = (save(&old)?, old.client().get("/v1/kv/10")?.index()?);
+    let archive = save(&old)?;
+    let highest = old.client().get("/v1/kv/10")?.index()?;
     ensure!(archive.len() > 5 << 20, "{} bytes", archive.len());
     let new = Launch::dev().start()?;
     new.client().put_ok("/v1/snapshot", archive)?;

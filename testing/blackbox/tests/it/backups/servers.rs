@@ -84,7 +84,8 @@ fn servers_are_upgraded_and_taken_back_under_load() -> Result<()> {
 
 /// While `n3` is older, a newer leader writes no entry of the new format.
 fn refuses_a_restore(cluster: &Cluster) -> Result<()> {
-    let (first, second) = (&cluster.nodes[0], cluster.nodes[1].server());
+    let first = &cluster.nodes[0];
+    let second = cluster.nodes[1].server();
     let archive = save(second)?;
     eventually("a refusal by the first server", || {
         make_leader(first)?;

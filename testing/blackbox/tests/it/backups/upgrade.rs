@@ -47,7 +47,8 @@ fn three_servers_and_an_agent_are_upgraded_and_taken_back() -> Result<()> {
             }
             cluster.settled()?;
             fill(&cluster.nodes[AGENT])?;
-            let (before, backup) = (stored(&cluster.nodes[0])?, save(cluster.nodes[0].server())?);
+            let before = stored(&cluster.nodes[0])?;
+            let backup = save(cluster.nodes[0].server())?;
             let mut written = Vec::new();
             // The agent is last both times, so each version of it meets servers of the other one only.
             for program in [rutter(), &older] {

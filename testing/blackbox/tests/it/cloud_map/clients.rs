@@ -31,7 +31,8 @@ fn c9_c10_the_command_prints_the_operation_of_the_tutorial() -> Result<()> {
     let operation =
         clients.aws(&format!("servicediscovery get-operation --operation-id {id}"))?["Operation"]
             .take();
-    let (namespace, date) = (text(&operation["Targets"]["NAMESPACE"])?, &operation["CreateDate"]);
+    let namespace = text(&operation["Targets"]["NAMESPACE"])?;
+    let date = &operation["CreateDate"];
     let expected = json!({
         "Id": id, "Type": "CREATE_NAMESPACE", "Status": "SUCCESS", "CreateDate": date, "UpdateDate": date,
         "Targets": { "NAMESPACE": namespace },
@@ -58,8 +59,8 @@ fn c7_the_command_creates_a_service_with_one_kind_of_health_check() -> Result<()
         "servicediscovery create-service --namespace-id {}",
         api.namespace("PublicDns", "a.example")?
     );
-    let (custom, probed) =
-        ("--health-check-custom-config FailureThreshold=1", "--health-check-config Type=HTTP");
+    let custom = "--health-check-custom-config FailureThreshold=1";
+    let probed = "--health-check-config Type=HTTP";
     let message = clients.aws_fails(&format!("{create} --name both {custom} {probed}"))?;
     ensure!(message.contains("(InvalidInput)") && message.contains("but not both"), "{message}");
     let service = clients.aws(&format!("{create} --name custom {custom}"))?["Service"].take();
@@ -92,10 +93,8 @@ fn each_violation_of_the_service_model_is_rejected() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn the_constraints_are_those_of_the_installed_botocore() -> Result<()> {
     let clients = Clients::of(([127, 0, 0, 1], 0).into());
-    let (generated, file) = (
-        clients.script("shapes.py", &[])?,
-        workspace().join("integrations/aws/src/cloud_map/shapes.json"),
-    );
+    let generated = clients.script("shapes.py", &[])?;
+    let file = workspace().join("integrations/aws/src/cloud_map/shapes.json");
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(&file, &generated)?;
     }

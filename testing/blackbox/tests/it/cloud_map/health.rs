@@ -67,8 +67,8 @@ fn a_custom_status_takes_effect_after_its_delay() -> Result<()> {
 #[test]
 fn c8_a_health_check_is_refused_in_a_private_namespace_and_run_in_a_public_one() -> Result<()> {
     let (server, mut api) = start("health_check_interval_ms = 1000")?;
-    let (private, public) =
-        (api.namespace("PrivateDns", "tutorial")?, api.namespace("PublicDns", "a.example")?);
+    let private = api.namespace("PrivateDns", "tutorial")?;
+    let public = api.namespace("PublicDns", "a.example")?;
     let http = json!({ "HealthCheckConfig": { "Type": "HTTP", "ResourcePath": "/health", "FailureThreshold": 2 } });
     let in_private = both(http.clone(), json!({ "Name": "web", "NamespaceId": private }));
     api.fails(
@@ -78,7 +78,8 @@ fn c8_a_health_check_is_refused_in_a_private_namespace_and_run_in_a_public_one()
     )?;
     let web = api.service(&public, "web", http)?;
     let tcp = api.service(&public, "tcp", json!({ "HealthCheckConfig": { "Type": "TCP" } }))?;
-    let (program, closed) = (Web::start()?, ClosedPort::take()?);
+    let program = Web::start()?;
+    let closed = ClosedPort::take()?;
     program.answer(429);
     for service in [&web, &tcp] {
         for (id, address) in [("open", program.addr), ("closed", closed.addr)] {

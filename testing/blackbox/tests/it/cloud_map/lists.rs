@@ -39,7 +39,8 @@ fn a_token_stays_valid_while_items_come_and_go() -> Result<()> {
         "InvalidInput: NextToken",
     )?;
 
-    let (mut paged, mut token) = (Vec::new(), Value::Null);
+    let mut paged = Vec::new();
+    let mut token = Value::Null;
     for _ in 0..4 {
         let input = json!({ "MaxResults": 2, "NextToken": token });
         paged.extend(column(&mut api, "ListOperations", input.clone(), "Id")?);
@@ -55,8 +56,8 @@ fn a_token_stays_valid_while_items_come_and_go() -> Result<()> {
 #[test]
 fn filters_select_namespaces_services_and_operations() -> Result<()> {
     let (_server, mut api) = start("")?;
-    let (http, private) =
-        (api.namespace("Http", "shop")?, api.namespace("PrivateDns", "shop.local")?);
+    let http = api.namespace("Http", "shop")?;
+    let private = api.namespace("PrivateDns", "shop.local")?;
     api.namespace("PublicDns", "a.example")?;
     let web = api.service(&http, "web", json!({}))?;
     api.service(&private, "db", json!({}))?;
@@ -109,10 +110,8 @@ fn instances_are_discovered_by_attributes_and_health_in_random_order() -> Result
     ensure!(api.discover("shop.local", "WEB", json!({}))? == ["a", "b", "c", "d"]);
     ["c", "d"].into_iter().try_for_each(|id| set_health(&mut api, &web, id, "UNHEALTHY"))?;
     let health = |status| json!({ "HealthStatus": status });
-    let (stage, zone) = (
-        |is| json!({ "QueryParameters": { "stage": is } }),
-        |is| json!({ "OptionalParameters": { "zone": is } }),
-    );
+    let stage = |is| json!({ "QueryParameters": { "stage": is } });
+    let zone = |is| json!({ "OptionalParameters": { "zone": is } });
     for (input, expected) in [
         (json!({}), &["a", "b"][..]),
         (health("ALL"), &["a", "b", "c", "d"]),

@@ -20,7 +20,8 @@ fn weighted(types: &[&str]) -> Value {
 #[test]
 fn a_service_that_aws_rejects_is_rejected_with_its_text() -> Result<()> {
     let (_server, mut api) = start("")?;
-    let (http, public) = (api.namespace("Http", "api")?, api.namespace("PublicDns", "a.example")?);
+    let http = api.namespace("Http", "api")?;
+    let public = api.namespace("PublicDns", "a.example")?;
     api.service(&public, "taken", json!({}))?;
     api.service(&http, "taken", json!({}))?;
     api.service(&http, "TAKEN", json!({}))?;
@@ -79,14 +80,13 @@ fn attributes_must_fit_the_records_and_the_check_of_their_service() -> Result<()
     let (_server, mut api) = start("allow_private_targets = false")?;
     let public = api.namespace("PublicDns", "a.example")?;
     let mut of = |name, more| api.service(&public, name, more);
-    let (a, dual, srv) = (
-        of("a", weighted(&["A"]))?,
-        of("b", records(&["A", "AAAA"]))?,
-        of("c", records(&["SRV"]))?,
-    );
-    let (cname, checked) = (of("d", weighted(&["CNAME"]))?, of("e", probed("HTTP"))?);
-    let (alias, only_ip) =
-        (json!({ "AWS_ALIAS_DNS_NAME": "lb.example" }), json!({ "AWS_INSTANCE_IPV4": "10.0.0.1" }));
+    let a = of("a", weighted(&["A"]))?;
+    let dual = of("b", records(&["A", "AAAA"]))?;
+    let srv = of("c", records(&["SRV"]))?;
+    let cname = of("d", weighted(&["CNAME"]))?;
+    let checked = of("e", probed("HTTP"))?;
+    let alias = json!({ "AWS_ALIAS_DNS_NAME": "lb.example" });
+    let only_ip = json!({ "AWS_INSTANCE_IPV4": "10.0.0.1" });
     let ec2 = json!({ "AWS_EC2_INSTANCE_ID": "i-1" });
     for (service, attributes, expected) in [
         (&a, json!({}), "Required attribute(s) AWS_INSTANCE_IPV4 are missing."),

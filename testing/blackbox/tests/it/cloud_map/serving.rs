@@ -70,7 +70,8 @@ fn its_instances_are_services_of_consul_and_can_be_drained() -> Result<()> {
     api.register(&web, "b", at("10.0.0.2", 80))?;
     let found =
         server.client().get_json("/v1/health/service/web-shop-local?passing&tag=shop.local")?;
-    let (node, service) = (&found[0]["Node"]["Node"], &found[0]["Service"]);
+    let node = &found[0]["Node"]["Node"];
+    let service = &found[0]["Service"];
     ensure!(*node == web && service["Address"] == "10.0.0.1" && service["Port"] == 80, "{found}");
     ensure!(service["Meta"]["version"] == "2", "{found}");
     ensure!(api.discover("shop.local", "web", json!({}))? == ["a", "b"]);
@@ -180,7 +181,8 @@ fn everything_acknowledged_is_there_after_a_kill() -> Result<()> {
 fn probes_go_on_with_a_new_leader_and_discovery_without_any() -> Result<()> {
     let configure = |launch| with_cloud_map(launch, "health_check_interval_ms = 1000");
     let [leader, follower, last] = three_on_loopback_with(configure)?;
-    let (mut api, program) = (CloudMap::of(&last)?, Web::start()?);
+    let mut api = CloudMap::of(&last)?;
+    let program = Web::start()?;
     // With tokens, the set-up can be repeated after an election.
     let web = eventually("a probed instance", || {
         let created = api

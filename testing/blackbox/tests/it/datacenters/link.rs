@@ -57,7 +57,8 @@ fn serves_last_known(node: &Node) -> Result<()> {
 }
 
 fn cut_and_heal(nodes: &[Node]) -> Result<()> {
-    let (far, askers) = (&nodes[FAR], [&nodes[1], &nodes[AGENT]]);
+    let far = &nodes[FAR];
+    let askers = [&nodes[1], &nodes[AGENT]];
     lose(far, 100)?;
     far.http().put_ok("/v1/catalog/register", instance("redis", "10.2.0.2").to_string())?;
     askers.into_iter().try_for_each(serves_last_known)?;

@@ -78,14 +78,17 @@ fn an_agent_gets_from_another_datacenter_what_the_token_of_its_client_or_query_m
 #[test]
 fn the_primary_has_the_acls_of_all_and_each_datacenter_applies_them() -> Result<()> {
     let (primary, secondary) = two_with_acls()?;
-    let (there, here) = (with_token(&primary, ROOT), with_token(&secondary, ROOT));
+    let there = with_token(&primary, ROOT);
+    let here = with_token(&secondary, ROOT);
     let rules = r#"-rules=key_prefix "" { policy = "write" }"#;
     here.output(&["acl", "policy", "create", "-name=keys", rules, "-valid-datacenter=dc2"])?;
     let create = |more: &[&str]| {
         here.output(&[&["acl", "token", "create", "-policy-name=keys"], more].concat())
     };
-    let (global, local) = (create(&[])?, create(&["-local"])?);
-    let (secret, local_secret) = (field(&global, "SecretID:")?, field(&local, "SecretID:")?);
+    let global = create(&[])?;
+    let local = create(&["-local"])?;
+    let secret = field(&global, "SecretID:")?;
+    let local_secret = field(&local, "SecretID:")?;
     let put = |at: &Server, secret: &str, more: &[&str]| {
         with_token(at, secret).run(&[&["kv", "put"], more, &["a", "b"]].concat())
     };

@@ -28,7 +28,9 @@ fn explains_far(at: &Server, key: &str) -> Result<()> {
 
 /// Every kind of request for dc2, whose server is `far`.
 fn use_far(at: &Server, far: &Server, key: &str) -> Result<()> {
-    let (mut http, mut there, cli) = (at.client(), far.client(), Cli::of(at.http));
+    let mut http = at.client();
+    let mut there = far.client();
+    let cli = Cli::of(at.http);
     cli.output(&["kv", "put", "-datacenter=dc2", key, "far"])?;
     ensure!(there.get(&format!("/v1/kv/{key}?raw"))?.text() == "far");
     ensure!(http.get(&format!("/v1/kv/{key}"))?.status == 404, "it was written here");
@@ -98,7 +100,8 @@ fn use_far(at: &Server, far: &Server, key: &str) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn every_kind_of_request_reaches_another_datacenter() -> Result<()> {
-    let (near, far) = (site("dc1", "n1").start()?, site("dc2", "f1").start()?);
+    let near = site("dc1", "n1").start()?;
+    let far = site("dc2", "f1").start()?;
     let agent =
         Launch::client().args(&["-node", "c1", "-retry-join", &near.gossip.to_string()]).start()?;
     join(&far, &near)?;
@@ -184,7 +187,9 @@ fn a_second_cluster_of_one_name_and_a_wrong_clock_are_reported() -> Result<()> {
         .env()?
         .into_iter()
         .fold(site("dc2", "f1"), |launch, (name, value)| launch.env(name, value));
-    let (own, twin, far) = (site("dc1", "n1").start()?, site("dc1", "t1").start()?, ahead.start()?);
+    let own = site("dc1", "n1").start()?;
+    let twin = site("dc1", "t1").start()?;
+    let far = ahead.start()?;
     join(&far, &own).and(join(&twin, &own))?;
     knows(&own, &["dc1", "dc2"])?;
     reports(&own, "n1.dc1 and t1.dc1 are in different clusters that are all named dc1")?;

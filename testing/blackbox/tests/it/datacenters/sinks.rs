@@ -22,7 +22,8 @@ fn far_from(near: &Server) -> Result<Server> {
 #[test]
 fn a_template_follows_another_datacenter_and_outlives_it() -> Result<()> {
     let launch = site("dc1", "near");
-    let (out, source) = (launch.dir().join("out"), launch.dir().join("in.ctmpl"));
+    let out = launch.dir().join("out");
+    let source = launch.dir().join("in.ctmpl");
     let text = r#"{{ keyOrDefault "a" "-" }}{{ range datacenters }} {{ . }}{{ range service (print "redis@" .) }}={{ .Address }}/{{ .Checks.AggregatedStatus }}{{ end }}{{ end }}"#;
     std::fs::write(&source, text)?;
     let near = launch
@@ -70,8 +71,9 @@ fn a_template_follows_another_datacenter_and_outlives_it() -> Result<()> {
 fn haproxy_takes_a_service_from_the_first_datacenter_that_has_it() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let edge = Edge::start("datacenters = [\"dc1\", \"DC2\"]", "")?;
-        let (near, far, port) =
-            (&edge.agent, far_from(&edge.agent)?, ([127, 0, 0, 1], 10000).into());
+        let near = &edge.agent;
+        let far = far_from(&edge.agent)?;
+        let port = ([127, 0, 0, 1], 10000).into();
         let backends = [Backend::start("far")?, Backend::start("near")?];
         for (server, backend) in [&far, near].into_iter().zip(&backends) {
             let service = json!({ "Service": "web", "Port": backend.addr.port(), "Tags": ["HAPROXY_GROUP=external", "HAPROXY_0_PORT=10000"] });

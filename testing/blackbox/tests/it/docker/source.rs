@@ -22,7 +22,8 @@ fn serves(server: &Server, service: &str, expected: &[&str]) -> Result<Value> {
     eventually(&format!("{service}: {expected:?}"), || {
         let rows = server.client().get_json(&format!("/v1/health/service/{service}?passing"))?;
         let shown = rows.as_array().into_iter().flatten().map(|row| {
-            let (node, instance) = (&row["Node"], &row["Service"]);
+            let node = &row["Node"];
+            let instance = &row["Service"];
             let address =
                 if instance["Address"] == "" { &node["Address"] } else { &instance["Address"] };
             format!("{} on {} at {address}:{}", instance["ID"], node["Node"], instance["Port"])
@@ -115,7 +116,8 @@ fn instances_follow_the_events_of_containers() -> Result<()> {
 fn a_daemon_that_hangs_or_restarts_loses_nothing_and_touches_no_other_host() -> Result<()> {
     require_docker();
     on_own_machine(TOOLS, || {
-        let (docker, other) = (Docker::start("--live-restore")?, Docker::start_elsewhere()?);
+        let docker = Docker::start("--live-restore")?;
+        let other = Docker::start_elsewhere()?;
         let run = |docker: &Docker, name: &str, port: u16| {
             docker.sh(&format!("docker run -d --name {name} -p {port}:80 -l SERVICE_NAME=web -l SERVICE_ID={name} {WEB}"))
         };

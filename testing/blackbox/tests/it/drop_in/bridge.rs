@@ -64,7 +64,8 @@ fn h10_the_printed_file_is_valid_and_haproxy_serves_it() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn h11_the_tutorials_reload_of_the_bridges_file_keeps_connections() -> Result<()> {
     on_own_machine(&["haproxy"], || {
-        let (old, new) = (TcpListener::bind("127.0.0.1:0")?, Backend::start("new")?);
+        let old = TcpListener::bind("127.0.0.1:0")?;
+        let new = Backend::start("new")?;
         let site = Site::new(&[app("/web", 10000, json!({}), &[old.local_addr()?])])?;
         site.with_haproxy()?;
         let refresh = site.program(NAME, &["refresh_system_haproxy", &site.marathon.url()])?;
@@ -127,7 +128,8 @@ fn h12_between_two_runs_of_the_bridge_haproxy_leaves_out_a_dead_task() -> Result
 #[ignore = "full tier: other programs"]
 fn h13_the_installed_cron_job_reloads_only_after_a_change() -> Result<()> {
     on_own_machine(&["haproxy"], || {
-        let (one, two) = (Backend::start("one")?, Backend::start("two")?);
+        let one = Backend::start("one")?;
+        let two = Backend::start("two")?;
         let site = Site::new(&[app("/web", 10000, json!({}), &[one.addr])])?;
         site.with_haproxy()?;
         let marathon = site.marathon.http.addr.to_string();

@@ -52,7 +52,8 @@ fn at(port: u16) -> SocketAddr {
 
 /// The whole response to a request.
 fn request(port: u16, host: &str, path: &str) -> Result<String> {
-    let (mut stream, mut response) = (TcpStream::connect(at(port))?, String::new());
+    let mut stream = TcpStream::connect(at(port))?;
+    let mut response = String::new();
     stream.set_read_timeout(Some(FOLLOWED))?;
     stream.write_all(
         format!("GET {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n").as_bytes(),

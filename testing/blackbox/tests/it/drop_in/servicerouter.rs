@@ -27,12 +27,14 @@ fn by_environment(mut app: Value) -> Value {
 #[ignore = "full tier: other programs"]
 fn h14_one_run_writes_and_reloads_only_after_a_change() -> Result<()> {
     on_own_machine(&["haproxy"], || {
-        let (one, two) = (Backend::start("one")?, Backend::start("two")?);
+        let one = Backend::start("one")?;
+        let two = Backend::start("two")?;
         // Its label is no group for servicerouter; the other app has one.
         let other = by_environment(app("/other", 10001, json!({}), &[two.addr]));
         let site = Site::new(&[app("/web", 10000, json!({}), &[one.addr]), other])?;
         site.with_haproxy()?;
-        let (url, file) = (site.marathon.url(), site.file().display().to_string());
+        let url = site.marathon.url();
+        let file = site.file().display().to_string();
         let router = site.program(NAME, &["--marathon", &url, "--haproxy-config", &file])?;
         contains(&ends(&router, 0)?, &["servicerouter: port not opened", "mesosphere.com.pem"])?;
         serves(NGINX2, "one")?;
@@ -55,7 +57,8 @@ fn h14_one_run_writes_and_reloads_only_after_a_change() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn h14_a_listening_router_subscribes_and_follows_each_callback() -> Result<()> {
     on_own_machine(&["haproxy"], || {
-        let (one, two) = (Backend::start("one")?, Backend::start("two")?);
+        let one = Backend::start("one")?;
+        let two = Backend::start("two")?;
         let site = Site::new(&[])?;
         site.with_haproxy()?;
         let state = Arc::new(Mutex::new((one.addr, Vec::new())));
@@ -66,7 +69,8 @@ fn h14_a_listening_router_subscribes_and_follows_each_callback() -> Result<()> {
             Reply::json(200, &json!({ "apps": [app("/web", 10000, json!({}), &[*task])] }))
         };
         let marathon = Server::start(([127, 0, 0, 1], 0).into(), 1, Box::new(answer))?;
-        let (url, own) = (format!("http://{}", marathon.addr), "http://192.168.59.1");
+        let url = format!("http://{}", marathon.addr);
+        let own = "http://192.168.59.1";
         let mut router = site.program(NAME, &["-m", &url, "-l", own])?.spawn()?;
         serves(NGINX2, "one")?;
         state.lock().expect("no panic").0 = two.addr;

@@ -14,7 +14,8 @@ fn with_wrong_environment(ecs: &Ecs, launch: Launch, keys: &str) -> Launch {
 #[ignore = "full tier: the AWS SDK"]
 fn a_key_in_a_file_counts_before_the_environment_and_is_read_again_when_it_is_rejected()
 -> Result<()> {
-    let (ecs, launch) = (web(1)?, Launch::dev());
+    let ecs = web(1)?;
+    let launch = Launch::dev();
     let file = launch.dir().join("key");
     let keys = format!(r#"access_key_id = "{ACCESS_KEY_ID}" secret_access_key_file = {file:?}"#);
     let server = with_wrong_environment(&ecs, launch, &keys).args(&["-log-level=trace"]).start()?;
@@ -38,7 +39,8 @@ fn a_key_in_a_file_counts_before_the_environment_and_is_read_again_when_it_is_re
 #[test]
 #[ignore = "full tier: the AWS SDK"]
 fn a_profile_has_the_key_with_which_a_role_is_assumed() -> Result<()> {
-    let (ecs, launch) = (web(0)?, Launch::dev());
+    let ecs = web(0)?;
+    let launch = Launch::dev();
     {
         // With a host, so that a call of EC2 is signed with the role too.
         let mut account = ecs.account();
@@ -68,7 +70,9 @@ fn a_profile_has_the_key_with_which_a_role_is_assumed() -> Result<()> {
 #[test]
 #[ignore = "full tier: the AWS SDK"]
 fn the_endpoints_of_the_block_count_before_those_of_the_environment() -> Result<()> {
-    let (ecs, ec2, general) = (web(0)?, Ecs::start(2)?, Ecs::start(3)?);
+    let ecs = web(0)?;
+    let ec2 = Ecs::start(2)?;
+    let general = Ecs::start(3)?;
     for fake in [&ecs, &ec2] {
         fake.account().is_public = true;
     }
@@ -97,7 +101,8 @@ fn the_endpoints_of_the_block_count_before_those_of_the_environment() -> Result<
 #[ignore = "full tier: the AWS SDK"]
 fn all_calls_use_the_proxy_of_the_environment() -> Result<()> {
     // The fake ignores the host in a request's URL, so it can be its own proxy.
-    let (proxy, behind) = (web(1)?, Ecs::start(2)?);
+    let proxy = web(1)?;
+    let behind = Ecs::start(2)?;
     let keys = format!(r#"{QUICK} queue_url = "{}/123456789012/events""#, behind.url());
     let mut launch = with_source(Launch::dev(), &behind.url(), &keys);
     for (name, value) in [("HTTP_PROXY", proxy.url()), ("NO_PROXY", String::new())] {

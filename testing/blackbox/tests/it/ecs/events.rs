@@ -101,7 +101,8 @@ fn t3_an_event_takes_a_task_out_of_use_before_it_has_stopped() -> Result<()> {
 #[ignore = "full tier: the AWS SDK"]
 fn an_event_by_http_needs_the_secret_and_a_source_that_has_one() -> Result<()> {
     let ecs = web(2)?;
-    let (server, closed) = (with_secret(&ecs, NO_POLLS)?, start(&ecs, NO_POLLS)?);
+    let server = with_secret(&ecs, NO_POLLS)?;
+    let closed = start(&ecs, NO_POLLS)?;
     web_has(&server, &[1, 2])?;
     web_has(&closed, &[1, 2])?;
     let event = ecs.account().change("t1", "desiredStatus", "STOPPED").to_string();

@@ -36,7 +36,8 @@ fn t8_c19_instances_move_when_the_registry_of_their_service_changes() -> Result<
     let server = start(&ecs, keys)?;
     let are_all_in = |name: &str, ttl: &str| {
         wait(name, || {
-            let (dug, report) = (server.dig(name)?, report(&server)?);
+            let dug = server.dig(name)?;
+            let report = report(&server)?;
             ensure!(dug.answer.len() == 8 && dug.answer[0].contains(ttl), "{dug:?} {report}");
             ensure!(report["Held"] == 0, "{report}");
             Ok(())

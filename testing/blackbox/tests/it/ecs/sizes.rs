@@ -29,7 +29,8 @@ fn t5_many_services_and_tasks_are_read_in_full_pages() -> Result<()> {
     let calls = ecs.account().calls.clone();
     ensure!(count(&calls, &["ListTasks", "DescribeTasks"]) == 12 + 12, "{calls:?}");
     ensure!(count(&calls, &["ListServices", "DescribeServices"]) == 3 + 25, "{calls:?}");
-    let (mut client, mut ids) = (server.client(), BTreeSet::new());
+    let mut client = server.client();
+    let mut ids = BTreeSet::new();
     for number in 0..250 {
         let rows = client.get_json(&format!("/v1/catalog/service/app-{number}"))?;
         let rows = rows.as_array().cloned().unwrap_or_default();

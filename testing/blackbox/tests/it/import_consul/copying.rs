@@ -15,7 +15,8 @@ use super::{Move, api, prints};
 #[test]
 fn a_consul_is_copied_and_a_second_import_writes_nothing() -> Result<()> {
     let both = Move::new()?;
-    let (binary, large) = ([0, 255, 10, 128], vec![7; 512 << 10]);
+    let binary = [0, 255, 10, 128];
+    let large = vec![7; 512 << 10];
     both.in_consul().put_ok("/v1/kv/odd%2F%2F%C3%A4%20%3F?flags=18446744073709551615", binary)?;
     both.in_consul().put_ok("/v1/kv/large", &large)?;
     both.in_consul().put_ok("/v1/kv/leader", "me")?;
@@ -88,7 +89,8 @@ fn a_consul_that_only_replays_is_copied_and_followed_without_spinning() -> Resul
     )?;
     both.rutter_has("/v1/health/service/web?passing", "/0/Service/ID", json!("web2"))?;
     both.rutter_has("/v1/kv/web/c/d", "/0/Value", json!("d2ViL2MvZA=="))?;
-    let (before, began) = (both.last_write()?, Instant::now());
+    let before = both.last_write()?;
+    let began = Instant::now();
     let _follower = both.follow(&[])?;
     // Six requests are those of the import and of the start. The others are a second apart.
     until_true("three polls", Duration::from_secs(90), || {
@@ -102,7 +104,8 @@ fn a_consul_that_only_replays_is_copied_and_followed_without_spinning() -> Resul
 #[test]
 fn changes_are_followed_and_only_what_was_brought_is_removed() -> Result<()> {
     let both = Move::new()?;
-    let (mut consul, mut rutter) = (both.in_consul(), both.in_rutter());
+    let mut consul = both.in_consul();
+    let mut rutter = both.in_rutter();
     rutter.put_ok("/v1/kv/a", "a")?;
     let follower = both.follow(&[])?;
     consul.put_ok("/v1/catalog/register", api("d", 80, "passing"))?;
@@ -173,10 +176,12 @@ fn a_comparison_names_each_different_answer() -> Result<()> {
 
 #[test]
 fn names_are_compared_in_dns() -> Result<()> {
-    let (source, target) = (Launch::dev().args(&["-node", "old"]).start()?, Launch::dev().start()?);
+    let source = Launch::dev().args(&["-node", "old"]).start()?;
+    let target = Launch::dev().start()?;
     source.client().put_ok("/v1/catalog/register", api("d", 80, "passing"))?;
-    let (url, theirs, ours) =
-        (source.http.to_string(), source.dns.to_string(), target.dns.to_string());
+    let url = source.http.to_string();
+    let theirs = source.dns.to_string();
+    let ours = target.dns.to_string();
     let words = [
         "import",
         "consul",

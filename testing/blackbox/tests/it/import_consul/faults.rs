@@ -135,7 +135,8 @@ fn a_missing_file_is_not_taken_for_an_address() -> Result<()> {
 #[test]
 fn wrong_uses_change_nothing() -> Result<()> {
     let both = Move::new()?;
-    let (url, before) = (both.consul.url(), both.last_write()?);
+    let url = both.consul.url();
+    let before = both.last_write()?;
     contains(&both.import("-switch -back", 1)?, &["-back and -switch exclude each other"])?;
     contains(&both.import("-back", 1)?, &["never imported. Nothing was changed"])?;
     contains(

@@ -55,7 +55,8 @@ fn a_switch_needs_equal_answers_and_ends_following() -> Result<()> {
 fn changes_since_the_switch_flow_back() -> Result<()> {
     let both = Move::new()?;
     both.import("-switch", 0)?;
-    let (mut consul, mut rutter) = (both.in_consul(), both.in_rutter());
+    let mut consul = both.in_consul();
+    let mut rutter = both.in_rutter();
     rutter.put_ok("/v1/kv/a?flags=3", "new")?;
     rutter.delete("/v1/kv/web/a")?;
     rutter.put_ok("/v1/catalog/register", api("d", 80, "warning"))?;

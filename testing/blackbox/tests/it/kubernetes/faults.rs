@@ -58,7 +58,8 @@ fn cutting_relay(to: SocketAddr, cuts: Arc<AtomicBool>) -> Result<SocketAddr> {
             .map_while(Result::ok)
             .take_while(|it| !it.is_empty())
             .collect();
-        let (line, mut server) = (head.first().map_or("", String::as_str), TcpStream::connect(to)?);
+        let line = head.first().map_or("", String::as_str);
+        let mut server = TcpStream::connect(to)?;
         server.write_all(
             format!("{line}\r\nHost: localhost\r\nConnection: close\r\n\r\n").as_bytes(),
         )?;
@@ -111,7 +112,8 @@ fn a_kubeconfig_is_read_as_by_kubectl_and_its_secrets_are_never_shown() -> Resul
     run_pods(&cluster, "web", &[1])?;
     cluster.allow("reader", "default", &["list", "watch"])?;
     cluster.account("reader")?;
-    let (file, plugin) = (cluster.file("own"), cluster.file("plugin"));
+    let file = cluster.file("own");
+    let plugin = cluster.file("plugin");
     std::fs::write(&file, "users:\n- name: u\n  user: { token: s3cret\n")?;
     let server = launch(&format!(r#"source "kubernetes" "k" {{ kubeconfig = {file:?} context = "second" namespaces = ["default"] }}"#))?.start()?;
     reports(&server, "sources", &["failing", "kubeconfig"])?;

@@ -39,7 +39,8 @@ fn slices(cluster: &ControlPlane, service: &str) -> Result<Value> {
 /// Waits until a Service has these endpoints; those that are terminating have a `~`.
 fn has(cluster: &ControlPlane, service: &str, expected: &str) -> Result<()> {
     eventually(service, || {
-        let (all, mut found) = (slices(cluster, service)?, Vec::new());
+        let all = slices(cluster, service)?;
+        let mut found = Vec::new();
         for (slice, it) in
             items(&all).flat_map(|slice| items(&slice["endpoints"]).map(move |it| (slice, it)))
         {
@@ -152,7 +153,8 @@ fn services_follow_the_catalog_without_a_loop_and_foreign_objects_stay() -> Resu
 fn a_missing_permission_and_an_outage_are_reported_and_the_type_can_change() -> Result<()> {
     let (mut cluster, sink) = cluster_with(r#"services = ["web"]"#)?;
     cluster.allow("writer", "out", &["list", "watch"])?;
-    let (launch, web) = (launch(&sink)?, path_of("services/web", "out"));
+    let launch = launch(&sink)?;
+    let web = path_of("services/web", "out");
     let server = launch.start()?;
     reports(&server, "sinks", &["Service web", "status 403", "create"])?;
     cluster.allow("writer", "out", VERBS)?;

@@ -24,10 +24,8 @@ fn pods_become_instances_under_the_names_of_consul_k8s() -> Result<()> {
     cluster.start_controllers()?;
     let server =
         launch(&format!(r#"source "kubernetes" "k" {{ {} }}"#, as_admin(&cluster)))?.start()?;
-    let (services, ports) = (
-        path_of("services", "default"),
-        json!([{ "name": "http", "port": 80, "targetPort": "http" }]),
-    );
+    let services = path_of("services", "default");
+    let ports = json!([{ "name": "http", "port": 80, "targetPort": "http" }]);
     let spec = json!({ "selector": { "app": "web" }, "ipFamilyPolicy": "RequireDualStack", "ports": ports });
     cluster.post(&services, &json!({ "metadata": { "name": "web" }, "spec": spec }))?;
     for (number, port, is_ready) in [(1, 8080, true), (2, 8080, false), (3, 9090, true)] {
@@ -44,7 +42,9 @@ fn pods_become_instances_under_the_names_of_consul_k8s() -> Result<()> {
         "external-source": "kubernetes", "port-http": "80", "external-k8s-ns": "default", "external-k8s-ref-kind": "Pod",
         "external-k8s-ref-name": "web-1", "external-k8s-node-name": "n1", "external-k8s-topology-zone": "a",
     });
-    let (node, instance, check) = (&rows[0]["Node"], &rows[0]["Service"], &rows[0]["Checks"][0]);
+    let node = &rows[0]["Node"];
+    let instance = &rows[0]["Service"];
+    let check = &rows[0]["Checks"][0];
     ensure!(
         items(&rows).count() == 3
             && instance["Meta"] == meta

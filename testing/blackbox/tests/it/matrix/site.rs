@@ -92,7 +92,8 @@ pub struct Site {
 impl Site {
     /// Starts all processes, without waiting for them.
     pub fn start(xds_client: PathBuf) -> Result<Site> {
-        let (network, directory) = (Network::new()?, TempDir::new()?);
+        let network = Network::new()?;
+        let directory = TempDir::new()?;
         network.connect_this_process(CLIENT)?;
         let here = SocketAddr::from((CLIENT, 0));
         let start_apps = || {
@@ -138,7 +139,8 @@ impl Site {
         })?;
         self.issue(Caller::READER, &format!("{FINDS_OTHERS} {FINDS_ALL}"))?;
         self.issue(Caller::STRANGER, FINDS_OTHERS)?;
-        let (template, service) = (json!({ "Type": "name_prefix_match" }), "${name.suffix}");
+        let template = json!({ "Type": "name_prefix_match" });
+        let service = "${name.suffix}";
         let query =
             json!({ "Name": "find-", "Template": template, "Service": { "Service": service } });
         root.send("POST", "/v1/query", &query)?;
@@ -172,7 +174,8 @@ impl Site {
 
     /// Creates the token of a caller, with these rules.
     pub fn issue(&self, caller: Caller, rules: &str) -> Result<()> {
-        let (root, name) = (self.client(Node::WritingServer, Caller::ROOT), caller.key());
+        let root = self.client(Node::WritingServer, Caller::ROOT);
+        let name = caller.key();
         root.put("/v1/acl/policy", &json!({ "Name": name, "Rules": rules }))?;
         let token = json!({ "SecretID": caller.token(), "Policies": [{ "Name": name }] });
         root.put("/v1/acl/token", &token)
@@ -180,7 +183,8 @@ impl Site {
 
     /// Replaces the rules of a caller's token.
     pub fn set_rules(&self, caller: Caller, rules: &str) -> Result<()> {
-        let (root, name) = (self.client(Node::WritingServer, Caller::ROOT), caller.key());
+        let root = self.client(Node::WritingServer, Caller::ROOT);
+        let name = caller.key();
         let id = text(&root.get(&format!("/v1/acl/policy/name/{name}"))?["ID"])?;
         root.put(&format!("/v1/acl/policy/{id}"), &json!({ "Name": name, "Rules": rules }))
     }
@@ -252,8 +256,10 @@ impl Site {
         let address = format!("-additional-ipaddress={}", node.address());
         let files = self.tls(&["cert", "create", role, &address])?;
         let (cert, key) = files.first().zip(files.get(1)).context("no certificate")?;
-        let (data, authority) = (self.path(node, "data"), self.authority());
-        let (dns, leader) = (Caller::READER.token(), Node::Leader.address());
+        let data = self.path(node, "data");
+        let authority = self.authority();
+        let dns = Caller::READER.token();
+        let leader = Node::Leader.address();
         let keys: String =
             Caller::all().map(|one| format!("{} = {SECRET:?}\n", one.key())).collect();
         let tokens = Caller::all().filter(|one| *one != Caller::ANONYMOUS);
@@ -280,7 +286,8 @@ impl Site {
     fn servers(&self) -> String {
         let [alone, _, both] = self.apps.each_ref().map(|apps| apps.marathon.url());
         let [master, master_of_both] = self.masters.each_ref().map(Mesos::url);
-        let (root, kubeconfig) = (Caller::ROOT.token(), self.kubernetes.file("kubeconfig"));
+        let root = Caller::ROOT.token();
+        let kubeconfig = self.kubernetes.file("kubeconfig");
         format!(
             r#"
             server = true autopilot {{ server_stabilization_time = "0s" }}
@@ -296,8 +303,10 @@ impl Site {
     }
 
     fn sinks(&self, node: Node) -> String {
-        let (config, rendered) = (self.path(node, "haproxy.cfg"), self.path(node, "rendered"));
-        let (name, token) = (node.name(), Caller::READER.token());
+        let config = self.path(node, "haproxy.cfg");
+        let rendered = self.path(node, "rendered");
+        let name = node.name();
+        let token = Caller::READER.token();
         format!(
             r#"
             sink "haproxy" "edge" {{ token = "{token}" groups = ["external"] config = {config:?} run_dir = "/run/{name}" }}

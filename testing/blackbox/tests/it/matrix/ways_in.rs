@@ -115,7 +115,8 @@ impl Service {
 
     /// Takes a step with the token of this way in. If it has one, the step must be refused without it.
     fn take(&self, site: &Site, step: Step) -> Result<()> {
-        let (title, node) = (self.way.title, self.way.node);
+        let title = self.way.title;
+        let node = self.way.node;
         if !self.way.rules.is_empty() {
             let refusal = step(&site.client(node, Caller::ANONYMOUS), self).err();
             let refusal = refusal.with_context(|| format!("{title} needs no token"))?.to_string();
@@ -125,13 +126,15 @@ impl Service {
     }
 
     fn labels(&self) -> Value {
-        let (port, vip) = (self.frontend.to_string(), format!("/{}:{VIP_PORT}", self.name));
+        let port = self.frontend.to_string();
+        let vip = format!("/{}:{VIP_PORT}", self.name);
         json!({ "HAPROXY_GROUP": "external", "HAPROXY_0_PORT": port, "VIP_0": vip })
     }
 
     /// The instance for an agent, with a check.
     fn definition(&self) -> Value {
-        let (name, at) = (&self.name, self.endpoint);
+        let name = &self.name;
+        let at = self.endpoint;
         let check = json!({ "tcp": at, "interval": "1s" });
         json!({ "name": name, "address": at.ip(), "port": at.port(), "meta": self.labels(), "check": check })
     }
@@ -152,7 +155,8 @@ const AGENT_API: (Step, Step) = (
 
 const CATALOG: (Step, Step) = (
     |client, service| {
-        let (node, address) = (&service.name, service.endpoint.ip());
+        let node = &service.name;
+        let address = service.endpoint.ip();
         client.put(
             "/v1/catalog/register",
             &json!({ "Node": node, "Address": address, "Service": service.row() }),
@@ -202,7 +206,9 @@ fn define(client: &Client<'_>, directory: &str, services: &[Value]) -> Result<()
 
 const COMMAND: (Step, Step) = (
     |client, service| {
-        let (name, address, port) = (&service.name, service.endpoint.ip(), service.endpoint.port());
+        let name = &service.name;
+        let address = service.endpoint.ip();
+        let port = service.endpoint.port();
         let mut words = format!("services register -name={name} -address={address} -port={port}");
         for (key, value) in service.labels().as_object().into_iter().flatten() {
             words += &format!(" -meta={key}={}", value.as_str().unwrap_or_default());
@@ -221,7 +227,8 @@ fn command(client: &Client<'_>, words: &[&str]) -> Result<()> {
 const DOCKER: (Step, Step) = (
     |client, service| {
         let mut labels = service.labels();
-        (labels["rutter.name"], labels["rutter.check_tcp"]) = (json!(service.name), json!("true"));
+        labels["rutter.name"] = json!(service.name);
+        labels["rutter.check_tcp"] = json!("true");
         labels["rutter.check_interval"] = json!("1s");
         client.site.docker.run(&service.name, service.endpoint, &labels);
         Ok(())
@@ -234,7 +241,8 @@ const DOCKER: (Step, Step) = (
 
 const KUBERNETES: (Step, Step) = (
     |client, service| {
-        let (cluster, mut object) = (&client.site.kubernetes, kubernetes::service(&service.name));
+        let cluster = &client.site.kubernetes;
+        let mut object = kubernetes::service(&service.name);
         for (key, value) in service.labels().as_object().into_iter().flatten() {
             object["metadata"]["annotations"][format!("consul.hashicorp.com/service-meta-{key}")] =
                 value.clone();
@@ -277,7 +285,8 @@ fn post_app(apps: &Apps, service: &Service) -> Result<()> {
 const CLOUD_MAP: (Step, Step) = (
     |client, service| {
         let mut input = records(&["A", "SRV"]);
-        (input["Name"], input["NamespaceId"]) = (json!(service.name), json!(client.site.namespace));
+        input["Name"] = json!(service.name);
+        input["NamespaceId"] = json!(client.site.namespace);
         let id = client.cloud_map("create_service", input)?["Service"]["Id"].take();
         let mut attributes = service.labels();
         attributes["AWS_INSTANCE_IPV4"] = json!(service.endpoint.ip());
@@ -295,7 +304,8 @@ const CLOUD_MAP: (Step, Step) = (
 
 const ECS: (Step, Step) = (
     |client, service| {
-        let (mut account, name) = (client.site.ecs.account(), &service.name);
+        let mut account = client.site.ecs.account();
+        let name = &service.name;
         account.service(name, "awsvpc");
         let ports = json!([{ "containerPort": service.endpoint.port() }]);
         account.define(name, "awsvpc", ports)["containerDefinitions"][0]["dockerLabels"] =

@@ -220,10 +220,8 @@ fn virtual_ip(client: &Client<'_>, service: &Service) -> Found {
 }
 
 fn xds(client: &Client<'_>, service: &Service) -> Found {
-    let (address, ca) = (
-        format!("-address={}:8502", client.node.address()),
-        format!("-ca-file={}", client.site.authority()),
-    );
+    let address = format!("-address={}:8502", client.node.address());
+    let ca = format!("-ca-file={}", client.site.authority());
     let bootstrap = client.rutter(&[
         "xds",
         "bootstrap",

@@ -33,8 +33,8 @@ fn an_app_without_ports_and_a_host_without_an_address_do_not_affect_other_tasks(
             match app["id"].as_str() {
                 Some("/redis-tutorial") => {
                     app["portDefinitions"] = json!([]);
-                    (app["tasks"][0]["ports"], app["tasks"][0]["servicePorts"]) =
-                        (json!([]), json!([]));
+                    app["tasks"][0]["ports"] = json!([]);
+                    app["tasks"][0]["servicePorts"] = json!([]);
                 }
                 Some("/nginx2") => app["tasks"][0]["host"] = json!(host),
                 _ => {}
@@ -94,7 +94,8 @@ fn an_invalid_value_does_not_affect_other_tasks() -> Result<()> {
 #[test]
 fn any_node_of_marathon_is_enough_and_one_that_is_down_is_skipped() -> Result<()> {
     let marathon = Marathon::recorded(35)?;
-    let (standby, closed) = (marathon.standby(36)?, ClosedPort::take()?);
+    let standby = marathon.standby(36)?;
+    let closed = ClosedPort::take()?;
     let urls = format!("[\"http://{}\", \"http://{}\"]", closed.addr, standby.addr);
     let block = blocks(Some(&marathon), &[]).replace(&format!("[{:?}]", marathon.url()), &urls);
     let server = Launch::dev().args(&["-hcl", &block]).start()?;
@@ -107,7 +108,8 @@ fn any_node_of_marathon_is_enough_and_one_that_is_down_is_skipped() -> Result<()
 /// Checks that reads of Marathon with this fault remove nothing, and that the first one without it is applied.
 fn survives(seed: u64, fault: Fault) -> Result<()> {
     let recorded = Recorded::start(seed)?;
-    let (marathon, event) = (&recorded.marathon, "scheduler_reregistered_event");
+    let marathon = &recorded.marathon;
+    let event = "scheduler_reregistered_event";
     let reads = || marathon.http.requests("/v2/apps") + marathon.http.requests("/v2/apps/redis");
     // A read can begin at any time, and none follows while one does not end.
     let before = reads();
@@ -135,7 +137,8 @@ fn survives(seed: u64, fault: Fault) -> Result<()> {
 
 #[test]
 fn credentials_are_sent_and_missing_ones_are_reported() -> Result<()> {
-    let (marathon, mesos) = (Marathon::recorded(84)?, Mesos::recorded(85)?);
+    let marathon = Marathon::recorded(84)?;
+    let mesos = Mesos::recorded(85)?;
     // The user `rutter` with the password `a secret`.
     marathon.http.require("Basic cnV0dGVyOmEgc2VjcmV0");
     mesos.http.require("Basic cnV0dGVyOmEgc2VjcmV0");
@@ -169,10 +172,12 @@ fn a_list_of_apps_that_never_ends_removes_nothing() -> Result<()> {
 
 #[test]
 fn a_master_that_still_recovers_its_agents_removes_nothing() -> Result<()> {
-    let (first, second) = (Mesos::recorded(90)?, Mesos::recorded(91)?);
+    let first = Mesos::recorded(90)?;
+    let second = Mesos::recorded(91)?;
     let server = Launch::dev().args(&["-hcl", &blocks(None, &[&first, &second])]).start()?;
     becomes(&server, "redis", &["192.168.59.3:31379"])?;
-    let (lost, port) = ("d34d0b5b-c3b1-4020-9bb2-bb8582252bf3-S2", "[31271-31271]");
+    let lost = "d34d0b5b-c3b1-4020-9bb2-bb8582252bf3-S2";
+    let port = "[31271-31271]";
     second.edit(|state| {
         // The agent S2 has not registered again, and so its tasks are unknown; another task is new.
         let agents = state["slaves"].as_array_mut().expect("a list");
@@ -195,7 +200,8 @@ fn a_master_that_still_recovers_its_agents_removes_nothing() -> Result<()> {
 fn silence_keeps_the_last_set_with_its_age_and_a_mass_loss_is_held() -> Result<()> {
     // With an address of its own, so that no other test takes its port while it is closed.
     let marathon = Marathon::recorded_at((own_loopback(), 0).into(), 95)?;
-    let (address, mesos) = (marathon.http.addr, Mesos::recorded(96)?);
+    let address = marathon.http.addr;
+    let mesos = Mesos::recorded(96)?;
     let server = Launch::dev().args(&["-hcl", &blocks(Some(&marathon), &[&mesos])]).start()?;
     becomes(&server, "broker-0", &["192.168.59.2:9092"])?;
     becomes(&server, "redis", &["192.168.59.3:31379"])?;

@@ -80,7 +80,8 @@ fn programs_find_services(host: &Host, resolver: &Process) -> Result<()> {
 fn check(words: &[&str], configuration: &str) -> Result<()> {
     require(&words[..1]);
     let host = host()?;
-    let (_rutter, _upstream) = (rutter(&host, &[])?, upstream(&host)?);
+    let _rutter = rutter(&host, &[])?;
+    let _upstream = upstream(&host)?;
     let resolver = start(&host, words, configuration)?;
     host.resolv_conf(&printed("/etc/resolv.conf")?)?;
     programs_find_services(&host, &resolver)
@@ -160,7 +161,8 @@ SYSTEMD_LOG_TARGET=console exec systemd-resolved
 fn systemd_resolved_forwards_as_printed() -> Result<()> {
     let unpacked = installed("resolved");
     let host = host_with_users()?;
-    let (_rutter, _upstream) = (rutter(&host, &[])?, upstream(&host)?);
+    let _rutter = rutter(&host, &[])?;
+    let _upstream = upstream(&host)?;
     let configuration = printed("/etc/systemd/resolved.conf.d/consul.conf")?;
     let launch = Launch::bare(&["-ec", RESOLVED, "sh"]).program(Path::new("sh")).args(&[unpacked]);
     let resolved = launch.args(&[&configuration, UPSTREAM]).under(&host.enter()).spawn()?;

@@ -36,7 +36,8 @@ fn a_failed_server_is_replaced_and_no_removal_loses_the_majority() -> Result<()>
     let [first, second, third] = three_on_loopback_with(|launch| launch.args(&[FAST, slow]))?;
     let cli = Cli::of(second.http);
     let name = first.client().get_json("/v1/agent/self")?["Config"]["NodeName"].take();
-    let (name, address) = (name.as_str().unwrap_or_default(), first.server.to_string());
+    let name = name.as_str().unwrap_or_default();
+    let address = first.server.to_string();
     third.kill()?;
     reports(&cli, "Remedy: start it")?;
     for words in [

@@ -27,7 +27,8 @@ fn prepare(cluster: &mut Cluster, days: [i64; 4]) -> Result<Vec<WallClock>> {
 }
 
 fn token_for_an_hour(at: &Node) -> Result<Value> {
-    let (path, body) = (format!("/v1/acl/token?token={ROOT}"), json!({ "ExpirationTTL": "1h" }));
+    let path = format!("/v1/acl/token?token={ROOT}");
+    let body = json!({ "ExpirationTTL": "1h" });
     eventually("a token", || at.http().put_ok(&path, body.to_string())?.json())
 }
 

@@ -54,7 +54,8 @@ fn nothing_acknowledged_is_lost_when_leaders_lose_power() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
             let now = std::time::UNIX_EPOCH.elapsed()?.as_secs();
-            let (load, seed) = (Load::default(), setting("RUTTER_SEED").unwrap_or(now));
+            let load = Load::default();
+            let seed = setting("RUTTER_SEED").unwrap_or(now);
             register_web(&cluster.nodes[0])?;
             load.prepare(cluster.nodes[0].server().http)?;
             cluster.settled()?;
@@ -72,7 +73,8 @@ fn nothing_acknowledged_is_lost_when_leaders_lose_power() -> Result<()> {
 
 /// Writes a large value to the keys `large/0` to `large/9` until all servers have a snapshot. Returns the value.
 fn write_until_snapshots(cluster: &Cluster) -> Result<String> {
-    let (value, mut written) = ("x".repeat(500_000), 0);
+    let value = "x".repeat(500_000);
+    let mut written = 0;
     eventually("all servers to purge the beginning of their log", || {
         for _ in 0..10 {
             written += 1;
@@ -93,7 +95,8 @@ fn a_log_that_ends_before_the_snapshot_is_repaired() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
             let [crashed, other] = cluster.others(cluster.settled()?);
-            let (data, earlier) = (cluster.nodes[crashed].data(), tempfile::tempdir()?);
+            let data = cluster.nodes[crashed].data();
+            let earlier = tempfile::tempdir()?;
             cluster.nodes[crashed].take().stop()?;
             copy_directory(&data, earlier.path())?;
             cluster.start_all()?;
@@ -140,7 +143,8 @@ fn a_server_with_an_older_copy_of_its_data_catches_up() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
             let [restored, other] = cluster.others(cluster.settled()?);
-            let (data, backup) = (cluster.nodes[restored].data(), tempfile::tempdir()?);
+            let data = cluster.nodes[restored].data();
+            let backup = tempfile::tempdir()?;
             cluster.nodes[restored].take().stop()?;
             copy_directory(&data, backup.path())?;
             cluster.start_all()?;
@@ -172,7 +176,8 @@ fn writes_go_on_when_the_disk_of_the_leader_fills() -> Result<()> {
                 write(&cluster.nodes[1 + key % 2], &format!("full/{key}"), &value)?;
             }
             let mut full = cluster.nodes[0].take().process;
-            let (status, output) = (full.wait_end(blackbox::wait::SOON)?, full.output());
+            let status = full.wait_end(blackbox::wait::SOON)?;
+            let output = full.output();
             ensure!(status.code() == Some(1) && output.contains("space"), "{status}\n{output}");
 
             cluster.nodes[0].host.run(&["rm", &format!("{data}/ballast")])?;

@@ -42,7 +42,8 @@ fn have(at: &Server, members: usize, keys: &[&str]) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn consuls_clients_replace_the_key_of_servers_and_agents() -> Result<()> {
-    let (go, packages) = (golang::program("api")?, installed("python"));
+    let go = golang::program("api")?;
+    let packages = installed("python");
     let [leader, follower, _other] =
         three_on_loopback_with(|launch| launch.args(&["-encrypt", OLD]))?;
     let client = agent("c1", &leader).start()?;
@@ -64,7 +65,8 @@ fn consuls_clients_replace_the_key_of_servers_and_agents() -> Result<()> {
 #[test]
 fn an_agent_that_was_down_catches_up_and_keeps_the_new_key() -> Result<()> {
     let server = Launch::durable().args(&["-encrypt", OLD, FAST]).start()?;
-    let (launch, cli) = (agent("c1", &server), Cli::of(server.http));
+    let launch = agent("c1", &server);
+    let cli = Cli::of(server.http);
     let kill = |agent: Server| {
         agent.kill()?;
         eventually("its failure", || cli.output(&["members", "-status=failed"]))

@@ -56,7 +56,8 @@ fn commits(cluster: &Cluster, servers: &[usize]) -> Result<()> {
 
 /// Lets a fault happen, and ends it. The last host is the agent.
 fn inject(cluster: &mut Cluster, fault: Fault, rng: &mut Rng) -> Result<()> {
-    let (leader, hosts) = (cluster.whole()?, cluster.nodes.len());
+    let leader = cluster.whole()?;
+    let hosts = cluster.nodes.len();
     let servers: Vec<usize> = (0..hosts - 1).collect();
     let others: Vec<usize> = servers.iter().copied().filter(|nth| *nth != leader).collect();
     let any = rng.below(servers.len() as u64) as usize;
@@ -105,7 +106,8 @@ fn inject(cluster: &mut Cluster, fault: Fault, rng: &mut Rng) -> Result<()> {
 fn prepare(cluster: &mut Cluster) -> Result<Vec<String>> {
     cluster.nodes.last_mut().expect("there are hosts").use_client_agent();
     let leader = cluster.start_all()?;
-    let (leader, value) = (&cluster.nodes[leader], "x".repeat(500 << 10));
+    let leader = &cluster.nodes[leader];
+    let value = "x".repeat(500 << 10);
     (0..80).try_for_each(|_| write(leader, "large", &value))?;
     register_web(leader)?;
     let session = json!({ "Node": "outside", "Checks": [], "NodeChecks": [] });
@@ -113,7 +115,9 @@ fn prepare(cluster: &mut Cluster) -> Result<Vec<String>> {
 }
 
 fn run(cluster: &mut Cluster, mut rng: Rng, time: Duration) -> Result<()> {
-    let (began, sessions, stop) = (Instant::now(), prepare(cluster)?, &AtomicBool::new(false));
+    let began = Instant::now();
+    let sessions = prepare(cluster)?;
+    let stop = &AtomicBool::new(false);
     let [judged, control] = ["consistent", "stale"].map(|reads| Workload::new(reads, &sessions));
     let mut count = 0;
     std::thread::scope(|scope| {
@@ -127,7 +131,8 @@ fn run(cluster: &mut Cluster, mut rng: Rng, time: Duration) -> Result<()> {
         while result.is_ok() && (count < FAULTS.len() || began.elapsed() < time) {
             let fault = FAULTS[count % FAULTS.len()];
             println!("{:.0?}: {fault:?}", began.elapsed());
-            (result, count) = (inject(cluster, fault, &mut rng), count + 1);
+            result = inject(cluster, fault, &mut rng);
+            count = count + 1;
         }
         stop.store(true, SeqCst);
         result

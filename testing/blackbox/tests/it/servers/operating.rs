@@ -18,7 +18,8 @@ fn a_rolling_restart_fails_no_read_and_ends_no_session() -> Result<()> {
             }
             let leader = cluster.settled()?;
             for nth in (leader..leader + 3).map(|nth| nth % 3) {
-                let (others, value) = (cluster.others(nth), nth.to_string());
+                let others = cluster.others(nth);
+                let value = nth.to_string();
                 while_reading(cluster, &others, "", |cluster| {
                     cluster.nodes[nth].take().stop()?;
                     cluster.nodes[others[0]].http().put_ok("/v1/kv/missed", &value)?;

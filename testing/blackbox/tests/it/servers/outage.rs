@@ -29,7 +29,8 @@ fn clients<T: Send>(
 ) -> Result<Vec<T>> {
     std::thread::scope(|scope| {
         let client = |number: usize| {
-            let (http, work) = (cluster.nodes[number % 3].http(), &work);
+            let http = cluster.nodes[number % 3].http();
+            let work = &work;
             scope.spawn(move || work(number, http))
         };
         let all: Vec<_> = (0..CLIENTS).map(client).collect();

@@ -119,7 +119,8 @@ fn a_server_that_restarts_without_the_others_serves_its_last_data() -> Result<()
             register_web(&cluster.nodes[0])?;
             cluster.settled()?;
             cluster.nodes.iter_mut().try_for_each(|node| node.take().stop())?;
-            let (alone, stopped) = (&mut cluster.nodes[1], std::time::Instant::now());
+            let alone = &mut cluster.nodes[1];
+            let stopped = std::time::Instant::now();
             alone.start()?;
             let away = stopped.elapsed();
             let read = alone.http().get("/v1/health/service/web?stale")?.expect_status(200)?;

@@ -101,7 +101,8 @@ fn a_destination_may_be_a_link_to_another_file_system() -> Result<()> {
 #[test]
 fn templates_are_read_as_editors_save_them_or_refused_with_their_line() -> Result<()> {
     let launch = Launch::dev();
-    let (server, path) = (launch.start()?, launch.dir().join("in").display().to_string());
+    let server = launch.start()?;
+    let path = launch.dir().join("in").display().to_string();
     let run = |bytes: &[u8]| {
         std::fs::write(&path, bytes)?;
         Cli::of(server.http).run(&["template", &path])

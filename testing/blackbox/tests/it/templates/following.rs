@@ -13,7 +13,8 @@ use super::{complains, converge, put, register, status, with_sink};
 #[test]
 fn a_file_follows_the_service_that_a_key_names() -> Result<()> {
     let launch = Launch::dev();
-    let (dir, log) = (launch.dir().to_owned(), launch.dir().join("log"));
+    let dir = launch.dir().to_owned();
+    let log = launch.dir().join("log");
     let source = dir.join("ports.j2");
     std::fs::write(
         &source,

@@ -57,7 +57,8 @@ fn has_apps(server: &Server) -> Result<()> {
 
 /// Renders each template of a program, with the syntax that is recognised if `flags` have none.
 fn gives_the_original_texts(server: &Server, program: &str, flags: &[&str]) -> Result<()> {
-    let (mut wrong, mut count) = (Vec::new(), 0);
+    let mut wrong = Vec::new();
+    let mut count = 0;
     for entry in std::fs::read_dir(fixture(program))? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "tmpl") {
@@ -211,8 +212,8 @@ fn h8_haproxy_serves_a_template_of_bamboo_with_the_acls_of_its_api() -> Result<(
     let [proxy, backend] = [27104, 31005].map(|port| SocketAddr::from((ip, port)));
     let _backend = blackbox::nginx::nginx(&[backend])?;
     let launch = with_marathon(Launch::dev(), Some(&ip.to_string()))?;
-    let (source, file) =
-        (launch.dir().join("in.cfg"), launch.dir().join("out").display().to_string());
+    let source = launch.dir().join("in.cfg");
+    let file = launch.dir().join("out").display().to_string();
     let text = std::fs::read_to_string(fixture("bamboo/default.tmpl"))?;
     std::fs::write(&source, text.replace("*:80", &proxy.to_string()))?;
     let check = format!("{} -c -f {{{{.}}}}", find("haproxy").context("not installed")?.display());
@@ -266,7 +267,8 @@ fn h8_haproxy_serves_a_template_of_bamboo_with_the_acls_of_its_api() -> Result<(
 #[ignore = "full tier: other programs"]
 fn no_app_makes_nginx_reject_a_built_in_template() -> Result<()> {
     blackbox::own_machine::on_own_machine(&["nginx"], || {
-        let (long, endless) = ("x".repeat(60), "x".repeat(5000));
+        let long = "x".repeat(60);
+        let endless = "x".repeat(5000);
         let cases = [
             ("good", "localhost", "good"),
             ("lost", "gone.invalid", "lost"),
@@ -290,8 +292,8 @@ fn no_app_makes_nginx_reject_a_built_in_template() -> Result<()> {
         ]);
         let flags =
             nginx_flags(launch.dir(), &format!("include {}/*.inc;", launch.dir().display()))?;
-        let (nginx, names) =
-            (find("nginx").context("not installed")?, ["subdomains", "paths", "services"]);
+        let nginx = find("nginx").context("not installed")?;
+        let names = ["subdomains", "paths", "services"];
         for (name, port) in names.iter().zip(7000..) {
             let keys = format!(
                 "source = \"builtin:nginx-{name}\" check = \"{} {flags} -t\" variables = [\"listen={port}\"]",

@@ -25,8 +25,10 @@ pub(super) fn agent(name: &str, server: &Server) -> Launch {
 
 #[test]
 fn only_nodes_with_a_certificate_of_the_authority_join() -> Result<()> {
-    let (authority, other) = (Authority::new()?, Authority::new()?);
-    let (pair, client) = (authority.issue(&["-server"])?, authority.issue(&["-client"])?);
+    let authority = Authority::new()?;
+    let other = Authority::new()?;
+    let pair = authority.issue(&["-server"])?;
+    let client = authority.issue(&["-client"])?;
     let [leader, follower, _third] =
         three_on_loopback_with(|launch| authority.configure(launch, &pair, STRICT))?;
     let accepted = authority.configure(agent("c1", &leader), &client, STRICT).listen()?;
@@ -97,7 +99,8 @@ fn auto_encrypt_gives_an_agent_a_certificate_and_one_of_each_new_root() -> Resul
         authority.file()
     );
     let launch = agent("c1", &server).args(&KEY).args(&[&settings, "-https-port=0"]);
-    let (file, roots) = (launch.dir().join("data/tls/node.json"), authority.path("roots.pem"));
+    let file = launch.dir().join("data/tls/node.json");
+    let roots = authority.path("roots.pem");
     // Verified by the active root alone.
     let serves = |client: &Server| {
         let https = client.address_of("https")?.port();

@@ -24,12 +24,14 @@ fn url(server: &Server, path: &str) -> Result<String> {
 fn every_port_for_clients_serves_tls() -> Result<()> {
     require(TOOLS);
     let authority = Authority::new()?;
-    let (pair, ca) = (authority.issue(&["-server"])?, authority.file());
+    let pair = authority.issue(&["-server"])?;
+    let ca = authority.file();
     let launch = with_https(&authority, &pair, r#"dialects = ["mesos_dns", "cloud_map"]"#);
     let server = launch
         .args(&["-hcl", "ports { dns_tls = 0 } mesos_dns { http_port = 0 } cloud_map { port = 0 }"])
         .start()?;
-    let (https, trusted) = (server.address_of("https")?, ["--cacert", &ca]);
+    let https = server.address_of("https")?;
+    let trusted = ["--cacert", &ca];
     let cli =
         Cli::new().env("CONSUL_HTTP_ADDR", &format!("https://{https}")).env("CONSUL_CACERT", &ca);
     let value = "v".repeat(400_000);
@@ -78,9 +80,11 @@ fn every_port_for_clients_serves_tls() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn clients_need_a_certificate_a_version_and_a_suite_as_configured() -> Result<()> {
     require(TOOLS);
-    let (authority, other) = (Authority::new()?, Authority::new()?);
-    let (own, stranger, ca) =
-        (authority.issue(&["-cli"])?, other.issue(&["-cli"])?, authority.file());
+    let authority = Authority::new()?;
+    let other = Authority::new()?;
+    let own = authority.issue(&["-cli"])?;
+    let stranger = other.issue(&["-cli"])?;
+    let ca = authority.file();
     let settings = r#"https { verify_incoming = true tls_cipher_suites = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384" }
         dns { tls_min_version = "TLSv1_3" } "#;
     let launch = with_https(&authority, &authority.issue(&["-server"])?, settings);
@@ -130,14 +134,16 @@ fn clients_need_a_certificate_a_version_and_a_suite_as_configured() -> Result<()
 fn a_certificate_that_ends_is_reported_and_replaced_without_a_dropped_connection() -> Result<()> {
     require(TOOLS);
     let authority = Authority::new()?;
-    let (old, ca) = (authority.issue(&["-server", "-days=10"])?, authority.file());
+    let old = authority.issue(&["-server", "-days=10"])?;
+    let ca = authority.file();
     let new = authority.issue(&["-server", "-additional-dnsname=new.test"])?;
     let server = with_https(&authority, &old, "").start()?;
     server.process.wait_for_output(&["certificate expires soon", &old.cert])?;
     let end = || {
         server.metric(&format!("rutter_tls_file_expiry_timestamp_seconds{{file={:?}}}", old.cert))
     };
-    let (first_end, https) = (end()?, server.address_of("https")?);
+    let first_end = end()?;
+    let https = server.address_of("https")?;
     let to_new = format!("new.test:{}:127.0.0.1", https.port());
     let by_new_name = || {
         curl(
@@ -179,7 +185,8 @@ fn a_certificate_that_ends_is_reported_and_replaced_without_a_dropped_connection
 #[test]
 fn files_that_cannot_be_used_are_named_at_the_start() -> Result<()> {
     let authority = Authority::new()?;
-    let (server, client) = (authority.issue(&["-server"])?, authority.issue(&["-client"])?);
+    let server = authority.issue(&["-server"])?;
+    let client = authority.issue(&["-client"])?;
     let with = |cert: &str, key: &str, more| {
         with_https(&authority, &Pair { cert: cert.into(), key: key.into() }, more)
     };

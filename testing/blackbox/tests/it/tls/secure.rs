@@ -27,7 +27,8 @@ fn start_agent(node: &mut Node) -> Result<()> {
 
 /// What a program without a token does; each request is sent once.
 fn use_once(http: &mut Http, dns: SocketAddr, round: usize) -> Result<()> {
-    let (key, value) = (format!("/v1/kv/{}", dns.ip()), round.to_string());
+    let key = format!("/v1/kv/{}", dns.ip());
+    let value = round.to_string();
     http.put_ok(&key, &*value)?;
     ensure!(http.get(&format!("{key}?raw"))?.expect_status(200)?.text() == value, "an old value");
     http.put_ok(
@@ -44,7 +45,8 @@ fn use_once(http: &mut Http, dns: SocketAddr, round: usize) -> Result<()> {
 
 /// Runs something while each node is used, and fails if any request does.
 fn under_load(nodes: &[Node], work: impl FnOnce() -> Result<()>) -> Result<()> {
-    let (is_over, rounds) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let is_over = AtomicBool::new(false);
+    let rounds = AtomicUsize::new(0);
     let load = |mut http: Http, dns| {
         while !is_over.load(SeqCst) {
             use_once(&mut http, dns, rounds.fetch_add(1, SeqCst))
@@ -54,7 +56,8 @@ fn under_load(nodes: &[Node], work: impl FnOnce() -> Result<()>) -> Result<()> {
     };
     std::thread::scope(|scope| {
         let start = |node: &Node| {
-            let (http, dns) = (node.http(), node.server().dns);
+            let http = node.http();
+            let dns = node.server().dns;
             scope.spawn(move || load(http, dns))
         };
         let loads: Vec<_> = nodes.iter().map(start).collect();
@@ -95,7 +98,8 @@ fn play(directory: &Path, cli: &Cli, (words, expected): &(String, String)) -> Re
     let lines = |text: &str| {
         text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect::<Vec<_>>()
     };
-    let (found, expected) = (lines(&output), lines(expected));
+    let found = lines(&output);
+    let expected = lines(expected);
     let fits = |(found, it): (&String, &String)| {
         it.split_once('…').map_or(found == it, |(a, b)| found.starts_with(a) && found.ends_with(b))
     };
@@ -116,7 +120,8 @@ fn the_manual_protects_a_cluster_under_load_without_a_failed_request() -> Result
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(5, |cluster| {
             let directory = tempfile::tempdir()?;
-            let (here, examples) = (directory.path(), examples("Description")?);
+            let here = directory.path();
+            let examples = examples("Description")?;
             let [secure, end_of_transition] = &examples[..] else { anyhow::bail!("{examples:?}") };
             cluster.nodes[..3].iter_mut().try_for_each(Node::start)?;
             cluster.settled()?;
@@ -145,8 +150,8 @@ fn the_manual_protects_a_cluster_under_load_without_a_failed_request() -> Result
 fn is_protected(node: &Node, directory: &Path) -> Result<()> {
     eventually("the refusal", || node.http().get("/v1/kv/a")?.expect_status(403))?;
     ensure!(node.server().dig("n1.node.consul")?.data() == ["10.0.77.1"]);
-    let (roots, token) =
-        (directory.join("roots.pem"), std::fs::read_to_string(directory.join("management.token"))?);
+    let roots = directory.join("roots.pem");
+    let token = std::fs::read_to_string(directory.join("management.token"))?;
     std::fs::write(&roots, node.http().get("/v1/connect/ca/roots?pem=true")?.text())?;
     let args =
         ["--fail", "--cacert", &roots.display().to_string(), "--oauth2-bearer", token.trim()];

@@ -45,7 +45,8 @@ fn has_records(server: &Server, golden: &Value, state: &str) -> Result<()> {
     let both = ["snapshot", "after_stream"].into_iter().flat_map(records).flat_map(items);
     let names: BTreeSet<&str> = both.map(|it| text(&it["name"])).collect();
     let queries = names.iter().flat_map(|name| [*name, "A", *name, "AAAA"]);
-    let (at, port) = (format!("@{}", server.dns.ip()), server.dns.port().to_string());
+    let at = format!("@{}", server.dns.ip());
+    let port = server.dns.port().to_string();
     let mut words = vec!["dig", &at, "-p", &port, "+noall", "+answer"];
     words.extend(queries.collect::<Vec<&str>>());
     let answers = blackbox::tools::run(&words)?;
@@ -63,7 +64,8 @@ fn has_records(server: &Server, golden: &Value, state: &str) -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn the_golden_vips_and_records_match_before_and_after_the_recorded_events() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let (golden, mesos) = (fixtures::json("mesos/expected-vips.json"), Mesos::recorded(1)?);
+        let golden = fixtures::json("mesos/expected-vips.json");
+        let mesos = Mesos::recorded(1)?;
         let source = format!(
             "source \"mesos\" \"main\" {{ masters = [{:?}] resync = \"1h\" }}",
             mesos.url()
@@ -96,7 +98,8 @@ fn the_golden_vips_and_records_match_before_and_after_the_recorded_events() -> R
 #[ignore = "full tier: other programs"]
 fn a_task_that_marathon_and_mesos_list_is_one_endpoint() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let (marathon, mesos) = (Marathon::recorded(1)?, Mesos::recorded(2)?);
+        let marathon = Marathon::recorded(1)?;
+        let mesos = Mesos::recorded(2)?;
         let sources = format!(
             "source \"marathon\" \"main\" {{ urls = [{:?}] }} source \"mesos\" \"main\" {{ masters = [{:?}] }}",
             marathon.url(),

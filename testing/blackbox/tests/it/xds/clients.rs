@@ -17,7 +17,8 @@ struct Caller(Child, BufReader<ChildStdout>);
 
 impl Caller {
     fn both(go: &Path, bootstrap: &str) -> Result<Vec<Caller>> {
-        let (mut go, mut python) = (Command::new(go), Command::new("python3"));
+        let mut go = Command::new(go);
+        let mut python = Command::new("python3");
         go.arg("call");
         python
             .arg(workspace().join("testing/clients/grpc/call.py"))
@@ -82,10 +83,12 @@ fn backend(go: &Path, agent: &Server, name: &str, weight: u16) -> Result<Process
 #[test]
 #[ignore = "full tier: other programs"]
 fn twenty_instances_are_replaced_while_the_leader_is_killed_and_no_call_fails() -> Result<()> {
-    let (go, [leader, second, _third]) = (golang::program("xds")?, three_on_loopback()?);
+    let go = golang::program("xds")?;
+    let [leader, second, _third] = three_on_loopback()?;
     let agent =
         Launch::client().args(&[XDS, "-node=a1", "-join", &second.gossip.to_string()]).start()?;
-    let (cli, names) = (Cli::of(agent.http), Vec::from_iter((0..40).map(|it| format!("web-{it}"))));
+    let cli = Cli::of(agent.http);
+    let names = Vec::from_iter((0..40).map(|it| format!("web-{it}")));
     let old =
         names[..20].iter().map(|name| backend(&go, &agent, name, 1)).collect::<Result<Vec<_>>>()?;
     let mut callers = Caller::both(
@@ -93,7 +96,8 @@ fn twenty_instances_are_replaced_while_the_leader_is_killed_and_no_call_fails() 
         &cli.output(&["xds", "bootstrap", &format!("-address={}", agent.address_of("xds")?)])?,
     )?;
     callers.iter_mut().try_for_each(|it| it.comes_to(&names[..20]))?;
-    let (mut new, mut leader) = (Vec::new(), Some(leader));
+    let mut new = Vec::new();
+    let mut leader = Some(leader);
     for (number, mut process) in old.into_iter().enumerate() {
         new.push(backend(&go, &agent, &names[20 + number], 1)?);
         leader.take_if(|_| number == 7).map(Server::kill).transpose()?;
@@ -113,7 +117,8 @@ fn twenty_instances_are_replaced_while_the_leader_is_killed_and_no_call_fails() 
 #[test]
 #[ignore = "full tier: other programs"]
 fn with_tls_and_acls_clients_obey_weights_and_envoys_rules_accept_all_that_it_gets() -> Result<()> {
-    let (go, launch) = (golang::program("xds")?, Launch::dev());
+    let go = golang::program("xds")?;
+    let launch = Launch::dev();
     for words in [
         &["tls", "ca", "create"][..],
         &["tls", "cert", "create", "-server"],
@@ -124,8 +129,9 @@ fn with_tls_and_acls_clients_obey_weights_and_envoys_rules_accept_all_that_it_ge
         printed(command)?;
     }
     let file = |name: &str| launch.dir().join(format!("{name}.pem")).display().to_string();
-    let (ca, own, key) =
-        (file("consul-agent-ca"), file("dc1-server-consul-0"), file("dc1-server-consul-0-key"));
+    let ca = file("consul-agent-ca");
+    let own = file("dc1-server-consul-0");
+    let key = file("dc1-server-consul-0-key");
     let tls = format!(
         "xds {{ port = 0 tls = true }} tls {{ https {{ ca_file = {ca:?} cert_file = {own:?} key_file = {key:?} verify_incoming = true }} }}"
     );

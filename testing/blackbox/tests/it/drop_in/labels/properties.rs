@@ -11,7 +11,8 @@ const FRESH: u16 = 10_000;
 
 /// Each bad app comes together with new apps and with a move of all tasks, at any place among them.
 fn a_bad_app_costs_only_itself(is_sink: bool, seed: u64) -> Result<()> {
-    let ((site, _router), mut rng) = (start(is_sink)?, Rng::new(seed));
+    let (site, _router) = start(is_sink)?;
+    let mut rng = Rng::new(seed);
     for (round, labels) in sets("bad").iter().enumerate() {
         let goods = Vec::from_iter(Good::all().into_iter().filter(|_| rng.below(3) > 0));
         let id = format!("/{}{round}", char::from(b'a' + rng.below(26) as u8));
@@ -95,17 +96,20 @@ fn fresh(text: &str) -> Result<Process> {
 
 /// Every third round also changes the apps that need a reload, which would hide a difference in the others.
 fn equals_its_file(runtime: &str, seed: u64) -> Result<()> {
-    let (site, mut rng) = (Site::new(&[])?, Rng::new(seed));
+    let site = Site::new(&[])?;
+    let mut rng = Rng::new(seed);
     start_tasks()?;
-    let (edge, is_dynamic) =
-        (sink(&site, &format!("runtime = {runtime:?} haproxy_map = true"))?, runtime == "dynamic");
-    let (mut goods, mut apps) = (Good::all(), vec![Value::Null; Good::all().len()]);
+    let edge = sink(&site, &format!("runtime = {runtime:?} haproxy_map = true"))?;
+    let is_dynamic = runtime == "dynamic";
+    let mut goods = Good::all();
+    let mut apps = vec![Value::Null; Good::all().len()];
     goods.retain(|it| is_dynamic || it.1["name"] != "by-path");
     apps.truncate(goods.len());
     let mut worker = None;
     for round in 0..9 {
         let marker = format!("round{round}.example");
-        (goods[0].1["labels"], goods[0].1["host"]) = (json!({ "VHOST": marker }), json!(marker));
+        goods[0].1["labels"] = json!({ "VHOST": marker });
+        goods[0].1["host"] = json!(marker);
         for (good, app) in goods.iter().zip(&mut apps) {
             let needs_reload = ["two-lines", if is_dynamic { "sticky" } else { "ids" }]
                 .iter()
@@ -124,7 +128,8 @@ fn equals_its_file(runtime: &str, seed: u64) -> Result<()> {
             goods.iter().try_for_each(|good| {
                 let [running, fresh] =
                     [0, FRESH].map(|offset| behaviour(good, offset, good.1["name"] == "by-path"));
-                let (running, fresh) = (running?, fresh?);
+                let running = running?;
+                let fresh = fresh?;
                 ensure!(
                     running == fresh,
                     "seed {seed}, round {round}, {}: {running:#?} {fresh:#?}",

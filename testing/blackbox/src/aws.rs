@@ -22,7 +22,7 @@ pub const SECRET: &str = "secret";
 
 /// Adds the block `cloud_map` with a free port and these keys.
 pub fn with_cloud_map(launch: Launch, keys: &str) -> Launch {
-    launch.args(&["-hcl", &format!("cloud_map {{\nport = 0\n{keys}\n}}")])
+    launch.hcl(&format!("cloud_map {{\nport = 0\n{keys}\n}}"))
 }
 
 /// The port of a server for Cloud Map and Route 53.

@@ -55,7 +55,7 @@ impl Edge {
         let directory = Haproxy::default().directory;
         let sink =
             format!("sink \"haproxy\" \"edge\" {{ {groups} run_dir = {directory:?} {keys} }}");
-        Launch::durable().args(&["-hcl", &format!("{sink}\n{blocks}")])
+        Launch::durable().hcl(&format!("{sink}\n{blocks}"))
     }
 
     /// Ends the agent with SIGKILL and starts it again.

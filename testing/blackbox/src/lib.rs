@@ -27,6 +27,7 @@ pub mod netns;
 pub mod nginx;
 pub mod own_machine;
 pub mod packet;
+mod registration;
 pub mod relay;
 pub mod rng;
 pub mod server;

@@ -18,6 +18,7 @@ use tempfile::TempDir;
 
 use crate::addresses::keep_from_dig;
 use crate::binary::rutter;
+use crate::cluster::eventually;
 use crate::expect::contains;
 use crate::http::Http;
 use crate::tools::{self, Dug};
@@ -72,6 +73,11 @@ impl Launch {
         launch.args(&[data]).on_free_ports()
     }
 
+    /// A client agent with this node name that [joins](Self::retry_join) the cluster of `member`.
+    pub fn client_of(member: &Server, name: &str) -> Launch {
+        Launch::client().args(&["-node", name]).retry_join(member)
+    }
+
     pub(crate) fn with_company(self, company: Company) -> Launch {
         Launch { company: Some(company), ..self }
     }
@@ -106,6 +112,16 @@ impl Launch {
     pub fn args<S: AsRef<std::ffi::OsStr>>(mut self, args: &[S]) -> Launch {
         self.args.extend(args.iter().map(|a| a.as_ref().to_owned()));
         self
+    }
+
+    /// Adds `-retry-join` with the gossip address of a running server or client agent.
+    pub fn retry_join(self, member: &Server) -> Launch {
+        self.args(&["-retry-join", &member.gossip.to_string()])
+    }
+
+    /// Adds configuration with `-hcl`, after any that was added before.
+    pub fn hcl(self, configuration: &str) -> Launch {
+        self.args(&["-hcl", configuration])
     }
 
     /// Writes a configuration file and adds `-config-file`.
@@ -170,6 +186,29 @@ impl Launch {
         let server = self.listen()?;
         self.company.iter().try_for_each(|company| company.join(&server))?;
         server.ready()
+    }
+
+    /// Starts a server or client agent and waits until `probe` succeeds. An error names `what` and includes the output
+    /// of the process.
+    ///
+    /// [`start`](Self::start) reads the catalog without a token, so it cannot be used where ACLs deny that.
+    pub fn start_until<T>(
+        &self,
+        what: &str,
+        mut probe: impl FnMut(&Server) -> Result<T>,
+    ) -> Result<Server> {
+        let server = self.listen()?;
+        eventually(what, || probe(&server)).with_context(|| server.process.output())?;
+        Ok(server)
+    }
+
+    /// Starts a server or client agent and waits until it knows a leader. This needs no token.
+    pub fn start_until_leader(&self) -> Result<Server> {
+        self.start_until("a leader", |server| {
+            let leader = server.client().get_json("/v1/status/leader")?;
+            ensure!(leader != "", "it knows no leader");
+            Ok(())
+        })
     }
 
     /// Starts a server and waits until it has printed its ports.

@@ -27,7 +27,7 @@ impl Launch {
     /// The node `n1` as one of three, which start with it: 0 is the server, 1 and 2 are its client agents. It stays a
     /// member when it is stopped, so that a test may restart it.
     pub fn in_trio(place: usize) -> Launch {
-        let launch = member(place, "n1").args(&["-hcl", "leave_on_terminate = false"]);
+        let launch = member(place, "n1").hcl("leave_on_terminate = false");
         launch.with_company(Company { place, others: Arc::default() })
     }
 }

@@ -31,36 +31,23 @@ const ROOT: &str = "root-secret";
 /// Adds ACLs that deny by default, with more keys of the block.
 fn protected(launch: Launch, keys: &str) -> Launch {
     let tokens = format!("tokens {{ initial_management = {ROOT:?} }}");
-    launch.args(&[
-        "-hcl",
-        &format!("acl {{ enabled = true default_policy = \"deny\" {tokens} {keys} }}"),
-    ])
+    launch.hcl(&format!("acl {{ enabled = true default_policy = \"deny\" {tokens} {keys} }}"))
 }
 
 /// Starts an agent and waits until it has the management token and its own node.
 fn start(launch: &Launch) -> Result<Server> {
-    let server = launch.listen()?;
-    let root = Caller::new(&server, ROOT);
-    let ready = eventually("the agent's own node", || {
+    launch.start_until("the agent's own node", |server| {
+        let root = Caller::new(server, ROOT);
         let name = root.ok("GET", "/v1/agent/self", &Value::Null)?["Config"]["NodeName"].take();
         let path = format!("/v1/health/node/{}", name.as_str().context("no name")?);
         ensure!(root.get(&path)?.text().contains("serfHealth"));
         Ok(())
-    });
-    ready.with_context(|| server.process.output())?;
-    Ok(server)
+    })
 }
 
 /// A client agent of a server, with this configuration.
 fn agent_of(server: &Server, name: &str, blocks: &str) -> Launch {
-    Launch::client().args(&[
-        "-node",
-        name,
-        "-retry-join",
-        &server.gossip.to_string(),
-        "-hcl",
-        blocks,
-    ])
+    Launch::client_of(server, name).hcl(blocks)
 }
 
 /// A client with a token.

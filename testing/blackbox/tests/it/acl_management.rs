@@ -17,20 +17,10 @@ fn denying(launch: Launch) -> Launch {
 
 /// Starts a server that is not bootstrapped.
 fn server(launch: Launch) -> Result<Server> {
-    with_leader(denying(launch).listen()?)
+    denying(launch).start_until_leader()
 }
 
 /// Starts a client agent of a server.
 fn client_of(server: &Server) -> Result<Server> {
-    let arguments = ["-node", "client", "-retry-join", &server.gossip.to_string()];
-    with_leader(denying(Launch::client()).args(&arguments).listen()?)
-}
-
-fn with_leader(agent: Server) -> Result<Server> {
-    eventually("a leader", || {
-        let leader = agent.client().get_json("/v1/status/leader")?;
-        ensure!(leader != "", "{}", agent.process.output());
-        Ok(())
-    })?;
-    Ok(agent)
+    denying(Launch::client_of(server, "client")).start_until_leader()
 }

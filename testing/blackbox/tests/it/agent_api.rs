@@ -18,7 +18,7 @@ dev_and_durable! {
     the_agent_rejects_with_consuls_messages
 }
 
-fn register(server: &Server, body: &Value) -> Result<()> {
+fn register_by_curl(server: &Server, body: &Value) -> Result<()> {
     let body = body.to_string();
     let answer = server.curl("/v1/agent/service/register", &["-X", "PUT", "-d", &body])?;
     ensure!(answer.is_empty(), "the response to a write must be empty, not {answer:?}");
@@ -55,7 +55,7 @@ fn a_registered_service_is_found_while_it_is_healthy(server: &Server) -> Result<
         "ID": "web-1", "Name": "web", "Address": "10.1.2.3", "Port": 8080, "Tags": ["v1", "blue"],
         "Meta": { "team": "a" }, "Checks": checks,
     });
-    register(server, &body)?;
+    register_by_curl(server, &body)?;
     let rows = rows(server, "/v1/health/service/web")?;
     ensure!(rows.len() == 1, "registered, but not listed: {rows:?}");
     ensure!(
@@ -140,7 +140,7 @@ fn found_by_every_form_of_query(server: &Server) -> Result<()> {
 }
 
 fn a_ttl_check_that_is_not_renewed_turns_critical(server: &Server) -> Result<()> {
-    register(
+    register_by_curl(
         server,
         &json!({ "Name": "web", "Port": 1, "Check": { "TTL": "1s", "Status": "passing" } }),
     )?;
@@ -154,11 +154,11 @@ fn a_ttl_check_that_is_not_renewed_turns_critical(server: &Server) -> Result<()>
 
 fn registering_again_keeps_the_status_of_its_check(server: &Server) -> Result<()> {
     let mut body = json!({ "Name": "web", "Port": 1, "Check": { "CheckID": "beat", "TTL": "1h" } });
-    register(server, &body)?;
+    register_by_curl(server, &body)?;
     put(server, "/v1/agent/check/pass/beat")?;
     wait_seen(server, true, true)?;
     body["Port"] = json!(2);
-    register(server, &body)?;
+    register_by_curl(server, &body)?;
     let rows = rows(server, "/v1/health/service/web?passing")?;
     ensure!(rows.len() == 1 && rows[0]["Service"]["Port"] == 2, "{rows:?}");
     Ok(())
@@ -213,12 +213,12 @@ fn the_agent_rejects_with_consuls_messages(server: &Server) -> Result<()> {
 fn the_agent_restores_its_own_rows_and_keeps_those_of_others() -> Result<()> {
     let launch = Launch::durable();
     let mut server = launch.start()?;
-    server.client().put_ok("/v1/agent/service/register", r#"{"Name":"web","Port":1}"#)?;
+    server.client().register_service(r#"{"Name":"web","Port":1}"#)?;
     let service = |name: &str, port: u16| {
         let service = json!({ "ID": name, "Service": name, "Port": port });
         json!({ "Node": "n1", "SkipNodeUpdate": true, "Service": service })
     };
-    server.client().put_ok("/v1/catalog/register", service("foreign", 2).to_string())?;
+    server.client().register_in_catalog(service("foreign", 2))?;
     let taken = service("web", 9);
     let removed = json!({ "Node": "n1", "ServiceID": "web" });
     for (path, body) in [("register", taken), ("deregister", removed)] {

@@ -16,7 +16,7 @@ fn with_scripts() -> Launch {
 }
 
 fn check(server: &Server, body: &Value) -> Result<()> {
-    server.client().put_ok("/v1/agent/check/register", body.to_string()).map(drop)
+    server.client().register_check(body)
 }
 
 /// A check named `c` that runs a shell command every second.

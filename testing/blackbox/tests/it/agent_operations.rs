@@ -29,7 +29,7 @@ fn wait_found(server: &Server, found: bool) -> Result<()> {
 
 fn an_instance_in_maintenance_is_not_found(server: &Server) -> Result<()> {
     let mut http = server.client();
-    http.put_ok("/v1/agent/service/register", WEB)?;
+    http.register_service(WEB)?;
     wait_found(server, true)?;
     for path in ["service/maintenance/web", "maintenance"] {
         http.put_ok(&format!("/v1/agent/{path}?enable=true&reason=work"), "")?;
@@ -46,13 +46,13 @@ fn an_instance_in_maintenance_is_not_found(server: &Server) -> Result<()> {
 
 fn a_blocking_query_returns_a_changed_definition(server: &Server) -> Result<()> {
     let mut http = server.client();
-    http.put_ok("/v1/agent/service/register", WEB)?;
+    http.register_service(WEB)?;
     let shown = http.get_json("/v1/agent/service/web")?;
     let hash = shown["ContentHash"].as_str().unwrap_or_default().to_owned();
     let path = format!("/v1/agent/service/web?hash={hash}&wait=60s");
     let mut waiting = server.client().timeout(SOON);
     let waiting = std::thread::spawn(move || waiting.get_json(&path));
-    http.put_ok("/v1/agent/service/register", r#"{"Name":"web","Port":2}"#)?;
+    http.register_service(r#"{"Name":"web","Port":2}"#)?;
     let woken = waiting.join().expect("no panic")?;
     ensure!(woken["Port"] == 2 && woken["ContentHash"] != shown["ContentHash"], "{woken}");
     Ok(())
@@ -63,7 +63,7 @@ fn a_blocking_query_returns_a_changed_definition(server: &Server) -> Result<()> 
 fn maintenance_outlives_a_restart() -> Result<()> {
     let launch = Launch::durable();
     let server = launch.start()?;
-    server.client().put_ok("/v1/agent/service/register", WEB)?;
+    server.client().register_service(WEB)?;
     server.client().put_ok("/v1/agent/service/maintenance/web?enable=true&reason=work", "")?;
     server.stop()?;
     let server = launch.start()?;
@@ -76,7 +76,7 @@ fn maintenance_outlives_a_restart() -> Result<()> {
 fn an_agent_that_leaves_responds_and_exits_cleanly() -> Result<()> {
     let launch = Launch::durable();
     let mut server = launch.start()?;
-    server.client().put_ok("/v1/agent/service/register", WEB)?;
+    server.client().register_service(WEB)?;
     let left = server.client().put("/v1/agent/leave", "")?;
     ensure!(left.status == 200 && left.text().is_empty(), "{left:?}");
     let status = server.process.wait_end(SOON)?;

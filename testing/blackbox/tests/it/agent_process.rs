@@ -43,7 +43,7 @@ fn a_script_gets_the_original_limit_of_open_files_and_no_notify_socket() -> Resu
     ensure!(!own.contains(" 300 "), "the agent must raise its own limit: {own}");
     let line = "ulimit -Sn; echo ${NOTIFY_SOCKET-none}";
     let check = json!({ "Name": "c", "Args": ["sh", "-c", line], "Interval": "1s" });
-    server.client().put_ok("/v1/agent/check/register", check.to_string())?;
+    server.client().register_check(&check)?;
     until("the script's output", SOON, || {
         let check = server.client().get_json("/v1/agent/checks")?["c"].take();
         ensure!(check["Output"] == "300\nnone\n", "{check}");
@@ -72,7 +72,7 @@ fn a_server_restarted_under_another_name_is_one_node() -> Result<()> {
     let launch = Launch::durable();
     let server = launch.start()?;
     let web = r#"{"Name":"web","Port":1,"Check":{"TTL":"1h","Status":"passing"}}"#;
-    server.client().put_ok("/v1/agent/service/register", web)?;
+    server.client().register_service(web)?;
     server.client().put_ok("/v1/agent/check/pass/service:web", "")?;
     wait_alone(&server, "n1")?;
     server.stop()?;

@@ -30,7 +30,7 @@ fn lone_client(name: &str) -> Launch {
 
 /// A client agent that joins a member.
 fn client(name: &str, member: &Server) -> Launch {
-    lone_client(name).args(&["-retry-join", &member.gossip.to_string()])
+    lone_client(name).retry_join(member)
 }
 
 /// Starts a client agent and waits until the catalog has it as alive, and has what the agent adds to its node.
@@ -57,13 +57,6 @@ fn has_liveness(at: &Server, node: &str, status: Option<&str>) -> Result<()> {
         ensure!(found.and_then(|check| check["Status"].as_str()) == status, "{checks}");
         Ok(())
     })
-}
-
-/// Registers an instance with an agent.
-fn register(at: &Server, service: &str, address: &str) -> Result<()> {
-    let definition =
-        json!({ "ID": format!("{service}-{address}"), "Name": service, "Address": address });
-    at.client().put_ok("/v1/agent/service/register", definition.to_string()).map(drop)
 }
 
 /// The nodes of a service's instances.

@@ -35,8 +35,7 @@ fn has(at: &Server, key: &str, value: Option<&str>) -> Result<()> {
 
 /// Registers the instance of `web`, on a node without an agent.
 fn register_web(at: &Server, address: &str) -> Result<()> {
-    let body = json!({ "Node": "outside", "Address": address, "Service": { "Service": "web" } });
-    at.client().put_ok("/v1/catalog/register", body.to_string()).map(drop)
+    at.client().register_on_node("outside", address, &json!({ "Service": "web" }))
 }
 
 /// Writes new keys until `over`, and returns them. No request may fail, and no index may fall.

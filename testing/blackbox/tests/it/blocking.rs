@@ -60,7 +60,7 @@ fn disturb(server: &Server) -> Result<()> {
     for n in 0..100 {
         http.put_ok("/v1/kv/elsewhere", n.to_string())?;
         let row = json!({ "Node": "x", "Address": "10.0.0.1", "Service": { "Service": "other", "Port": n } });
-        http.put_ok("/v1/catalog/register", row.to_string())?;
+        http.register_in_catalog(&row)?;
     }
     Ok(())
 }
@@ -91,7 +91,7 @@ fn a_query_for_a_key_is_woken_by_that_key_only(server: &Server) -> Result<()> {
 fn a_query_for_a_service_is_woken_by_its_health(server: &Server) -> Result<()> {
     let mut http = server.client();
     let body = json!({ "Name": "web", "Port": 1, "Check": { "CheckID": "beat", "TTL": "1h", "Status": "passing" } });
-    http.put_ok("/v1/agent/service/register", body.to_string())?;
+    http.register_service(&body)?;
     let (health, index) = Waiter::begin(server, "/v1/health/service/web?passing")?;
     disturb(server)?;
     health.still_waits()?;
@@ -99,7 +99,7 @@ fn a_query_for_a_service_is_woken_by_its_health(server: &Server) -> Result<()> {
     let answer = health.answer()?;
     ensure!(answer.json()? == json!([]) && answer.index()? > index, "{}", answer.text());
     let (catalog, _) = Waiter::begin(server, "/v1/catalog/service/web")?;
-    http.put_ok("/v1/agent/service/deregister/web", "")?;
+    http.deregister_service("web")?;
     ensure!(catalog.answer()?.json()? == json!([]), "deregistered");
     Ok(())
 }
@@ -116,7 +116,7 @@ fn a_query_may_wait_for_something_that_does_not_exist(server: &Server) -> Result
     ensure!(key.answer()?.status == 200, "the key appeared");
     let row =
         json!({ "Node": "x", "Address": "10.0.0.1", "Service": { "Service": "later", "Port": 1 } });
-    http.put_ok("/v1/catalog/register", row.to_string())?;
+    http.register_in_catalog(&row)?;
     let rows = service.answer()?.json()?;
     ensure!(rows.as_array().is_some_and(|r| r.len() == 1), "{rows}");
     Ok(())
@@ -234,7 +234,7 @@ fn a_repeated_query_sees_the_last_write_and_no_index_decreases(server: &Server) 
         for n in 1..=LAST {
             http.put_ok("/v1/kv/followed", n.to_string())?;
             let row = json!({ "Node": "x", "Address": "10.0.0.1", "Service": { "Service": "followed", "Port": n } });
-            http.put_ok("/v1/catalog/register", row.to_string())?;
+            http.register_in_catalog(&row)?;
         }
         for follower in keys.into_iter().chain(services) {
             let answers = follower.join().expect("a follower does not panic")?;

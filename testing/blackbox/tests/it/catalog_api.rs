@@ -14,7 +14,7 @@ dev_and_durable! {
     names_are_found_in_any_case
 }
 
-fn register(server: &Server, body: &Value) -> Result<()> {
+fn register_by_curl(server: &Server, body: &Value) -> Result<()> {
     let response = server.curl("/v1/catalog/register", &["-X", "PUT", "-d", &body.to_string()])?;
     ensure!(response.trim() == "true", "register: {response}");
     Ok(())
@@ -29,7 +29,7 @@ fn far(status: &str) -> Value {
 }
 
 fn an_external_node_is_registered_and_deregistered(server: &Server) -> Result<()> {
-    register(server, &far("passing"))?;
+    register_by_curl(server, &far("passing"))?;
     let mut http = server.client();
     let names: Vec<_> = http
         .get_json("/v1/catalog/nodes")?
@@ -79,7 +79,7 @@ fn a_critical_check_of_the_node_withholds_its_services(server: &Server) -> Resul
     for (status, named, listed) in
         [("passing", 1, 1), ("critical", 0, 0), ("warning", 1, 0), ("passing", 1, 1)]
     {
-        register(server, &far(status))?;
+        register_by_curl(server, &far(status))?;
         let dug = server.dig("db.service.consul A")?;
         ensure!(dug.answer.len() == named, "{status}: {dug:?}");
         let rows = server.client().get_json("/v1/health/service/db?passing")?;
@@ -127,7 +127,7 @@ fn a_rejected_registration_changes_nothing(server: &Server) -> Result<()> {
 }
 
 fn names_are_found_in_any_case(server: &Server) -> Result<()> {
-    register(server, &far("passing"))?;
+    register_by_curl(server, &far("passing"))?;
     let rows = server.client().get_json("/v1/health/service/DB")?;
     ensure!(rows[0]["Service"]["Service"] == "db", "{rows}");
     let dug = server.dig("Db.SERVICE.conSUL A")?;

@@ -79,12 +79,11 @@ fn key_files(directory: &Path) -> Result<Vec<PathBuf>> {
 #[ignore = "full tier: other programs"]
 fn a_client_agent_gets_certificates_across_a_rotation_and_no_key_of_a_root() -> Result<()> {
     require(&["openssl"]);
-    let launch = Launch::durable().args(&["-hcl", ENABLED]);
+    let launch = Launch::durable().hcl(ENABLED);
     let server = launch.start()?;
     let data = launch.dir().join("data");
     ensure!(!data.join("ca").exists(), "the authority is created at its first use");
-    let joining =
-        Launch::client().args(&["-node", "c1", "-retry-join", &server.gossip.to_string()]);
+    let joining = Launch::client_of(&server, "c1");
     let agent = joining.listen()?;
     let mut http = agent.client();
     let first = eventually("a certificate", || http.get_json(&format!("{LEAF}/web")))?;
@@ -114,7 +113,7 @@ fn a_client_agent_gets_certificates_across_a_rotation_and_no_key_of_a_root() -> 
 #[test]
 fn certificates_are_renewed_and_a_former_root_is_removed() -> Result<()> {
     let block = r#"connect { ca_config { leaf_cert_ttl = "2s" skip_validate = true } }"#;
-    let server = Launch::dev().args(&["-hcl", block]).start()?;
+    let server = Launch::dev().hcl(block).start()?;
     let mut http = server.client();
     let first = http.get_json(&format!("{LEAF}/web"))?;
     next(&mut http, &first)?;
@@ -226,7 +225,7 @@ fn a_server_without_the_key_gets_it_and_signs_without_the_others() -> Result<()>
 fn only_the_roots_are_open_and_intentions_authorize() -> Result<()> {
     let block =
         r#"acl { enabled = true default_policy = "deny" tokens { initial_management = "t" } }"#;
-    let server = Launch::dev().args(&["-hcl", block]).listen()?;
+    let server = Launch::dev().hcl(block).listen()?;
     let mut http = server.client();
     let leaf = eventually("the token", || http.get_json(&format!("{LEAF}/a%20b?token=t")))?;
     http.get_json(ROOTS)?;
@@ -257,8 +256,7 @@ fn only_the_roots_are_open_and_intentions_authorize() -> Result<()> {
 
 #[test]
 fn a_server_has_no_authority_unless_it_is_enabled() -> Result<()> {
-    for launch in [Launch::durable(), Launch::dev().args(&["-hcl", "connect { enabled = false }"])]
-    {
+    for launch in [Launch::durable(), Launch::dev().hcl("connect { enabled = false }")] {
         let server = launch.start()?;
         ensure!(
             server

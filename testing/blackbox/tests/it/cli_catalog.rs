@@ -20,7 +20,7 @@ fn nodes_are_a_table() -> Result<()> {
     let id = own["Config"]["NodeID"].as_str().unwrap_or_default().to_owned();
     let body = json!({ "Node": "other", "Address": "10.0.0.7", "NodeMeta": { "rack": "r1" },
                        "Service": { "Service": "web", "Port": 80 } });
-    server.client().put_ok("/v1/catalog/register", body.to_string())?;
+    server.client().register_in_catalog(&body)?;
     let short = &id[..8];
     let expected = format!(
         "Node   ID        Address    DC\nn1     {short}  127.0.0.1  dc1\nother            10.0.0.7   dc1\n"
@@ -48,7 +48,7 @@ fn services_are_listed_with_their_tags() -> Result<()> {
     let (server, cli) = dev_agent()?;
     let body = json!({ "Node": "other", "Address": "10.0.0.7", "NodeMeta": { "rack": "r1" },
                        "Service": { "Service": "web", "Tags": ["v2", "v1"] } });
-    server.client().put_ok("/v1/catalog/register", body.to_string())?;
+    server.client().register_in_catalog(&body)?;
     cli.prints(&["catalog", "services"], "consul\nweb\n")?;
     cli.prints(&["catalog", "services", "-tags"], "consul      \nweb         v1,v2\n")?;
     cli.prints(&["catalog", "services", "-node=other"], "web\n")?;
@@ -154,7 +154,7 @@ fn services_are_listed_with_the_health_of_their_instances() -> Result<()> {
     let (server, cli) = dev_agent()?;
     for (id, status) in [("a", "passing"), ("b", "critical"), ("c", "critical")] {
         let body = json!({"ID": id, "Name": "Web", "Check": {"TTL": "1h", "Status": status}});
-        server.client().put_ok("/v1/agent/service/register", body.to_string())?;
+        server.client().register_service(&body)?;
     }
     let table = cli.output(&["services", "list"])?;
     ensure!(table.starts_with("Service  Instances  Passing  Warning  Critical\n"), "{table}");

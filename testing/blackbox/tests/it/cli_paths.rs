@@ -25,7 +25,7 @@ fn a_service_with_any_id_is_removed() -> Result<()> {
     let (server, cli) = dev_agent()?;
     for id in ODD {
         let web = json!({ "ID": id, "Name": "web" }).to_string();
-        server.client().put_ok("/v1/agent/service/register", web)?;
+        server.client().register_service(web)?;
         if id.chars().all(|letter| !letter.is_control()) {
             cli.output(&["maint", "-enable", "-service", id]).with_context(|| format!("{id:?}"))?;
         }

@@ -141,7 +141,7 @@ fn a_program_does_not_run_for_an_equal_result() -> Result<()> {
     watching.ran(1)?;
     // The table's index increases, but the list of names stays the same.
     let body = json!({ "Node": "x", "Address": "10.0.0.1", "Service": { "Service": "consul" } });
-    server.client().put_ok("/v1/catalog/register", body.to_string())?;
+    server.client().register_in_catalog(&body)?;
     cli.output(&["services", "register", "-name=web"])?;
     ensure!(watching.ran(2)?.1 == json!({ "consul": [], "web": [] }), "once more");
     server.stop()

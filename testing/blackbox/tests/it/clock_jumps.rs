@@ -50,7 +50,7 @@ impl Alive {
     fn begin(server: &Server) -> Result<Alive> {
         let mut http = server.client();
         let check = json!({ "Name": "beat", "TTL": "30s", "Status": "passing" });
-        http.put_ok("/v1/agent/check/register", check.to_string())?;
+        http.register_check(&check)?;
         let alive = http.create_session(&json!({ "TTL": "30s", "NodeChecks": [] }))?;
         http.put_ok(&format!("/v1/kv/held?acquire={alive}"), "x")?;
         http.put_ok("/v1/kv/deleted/a", "x")?;

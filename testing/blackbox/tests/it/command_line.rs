@@ -124,7 +124,7 @@ fn all_data_survives_a_restart_on_other_ports() -> Result<()> {
     let checks = json!([{ "CheckID": "beat", "TTL": "1h" }, { "CheckID": "probe", "Interval": "1s",
                           "HTTP": format!("http://{}/", web.addr) }]);
     let body = json!({ "Name": "web", "Port": 1, "Checks": checks });
-    http.put_ok("/v1/agent/service/register", body.to_string())?;
+    http.register_service(&body)?;
     http.put_ok("/v1/agent/check/pass/beat", "")?;
     let index = http.get("/v1/kv/kept")?.index()?;
     first.stop()?;

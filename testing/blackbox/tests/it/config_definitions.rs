@@ -76,7 +76,7 @@ fn services_defined_in_files_are_registered_at_the_start() -> Result<()> {
     let files = Files::of(Launch::dev());
     files.write("web.hcl", WEB);
     files.write("db.json", DB);
-    let server = files.launch.clone().args(&["-hcl", "service { name = \"inline\" }"]).start()?;
+    let server = files.launch.clone().hcl("service { name = \"inline\" }").start()?;
     let (services, checks) = registered(&server)?;
     ensure!(services == ["db", "db-sidecar-proxy", "inline", "web-1"], "{services:?}");
     ensure!(checks[0] == "alive passing" && checks[1] == "disk passing", "{checks:?}");
@@ -94,7 +94,7 @@ fn a_reload_applies_only_the_differences() -> Result<()> {
         files.write("web.hcl", WEB);
         let server = files.launch.start()?;
         let mut http = server.client();
-        http.put_ok("/v1/agent/service/register", r#"{"Name":"mine","Check":{"TTL":"1h"}}"#)?;
+        http.register_service(r#"{"Name":"mine","Check":{"TTL":"1h"}}"#)?;
         http.put_ok("/v1/agent/check/warn/alive?note=slow", "")?;
 
         files.write("web.hcl", &WEB.replace("port = 80", "port = 81"));
@@ -143,11 +143,10 @@ fn definitions_removed_while_the_agent_was_down_are_deregistered() -> Result<()>
     files.write("web.hcl", WEB);
     files.write("old.hcl", "service { name = \"old\" check { ttl = \"1h\" } }");
     let server = files.launch.start()?;
-    server.client().put_ok("/v1/agent/service/register", r#"{"Name":"mine"}"#)?;
-    server.client().put_ok(
-        "/v1/agent/check/register",
-        r#"{"Name":"put","TTL":"1h","ServiceID":"web-1","Status":"passing"}"#,
-    )?;
+    server.client().register_service(r#"{"Name":"mine"}"#)?;
+    server
+        .client()
+        .register_check(r#"{"Name":"put","TTL":"1h","ServiceID":"web-1","Status":"passing"}"#)?;
     server.client().put_ok("/v1/agent/check/warn/alive?note=slow", "")?;
     server.stop()?;
     files.remove("old.hcl");
@@ -166,7 +165,7 @@ fn a_reload_restores_what_a_client_deregistered() -> Result<()> {
     let files = Files::of(Launch::dev());
     files.write("web.hcl", WEB);
     let server = files.launch.start()?;
-    server.client().put_ok("/v1/agent/service/deregister/web-1", "")?;
+    server.client().deregister_service("web-1")?;
     becomes(&server, &[], &[])?;
     server.client().put_ok("/v1/agent/reload", "")?;
     becomes(&server, &["web-1"], &["alive passing"])
@@ -298,7 +297,7 @@ fn a_check_of_an_unknown_service_is_reported_with_its_line() -> Result<()> {
     files.write("a.hcl", check);
     let refused = server.client().put("/v1/agent/reload", "")?;
     ensure!(refused.status == 500 && refused.text().contains(message), "{refused:?}");
-    server.client().put_ok("/v1/agent/service/register", r#"{"Name":"zz"}"#)?;
+    server.client().register_service(r#"{"Name":"zz"}"#)?;
     server.client().put_ok("/v1/agent/reload", "")?;
     Ok(())
 }

@@ -50,8 +50,8 @@ fn each_type_runs_its_program_for_changes() -> Result<()> {
     last_has(&launch, "key", " null")?;
     let mut http = server.client();
     let web = json!({ "Name": "web", "Port": 80, "Tags": ["blue"], "Check": { "TTL": "1h" } });
-    http.put_ok("/v1/agent/service/register", web.to_string())?;
-    http.put_ok("/v1/catalog/register", r#"{"Node": "outside", "Address": "10.0.0.1"}"#)?;
+    http.register_service(&web)?;
+    http.register_in_catalog(r#"{"Node": "outside", "Address": "10.0.0.1"}"#)?;
     http.put_ok("/v1/kv/a/b", "1")?;
     http.put_ok("/v1/event/fire/deploy", "v1")?;
     for (watch, text) in &types {
@@ -67,7 +67,7 @@ fn each_type_runs_its_program_for_changes() -> Result<()> {
 fn a_watch_needs_no_http_port() -> Result<()> {
     let watch = recorded("seen", json!({ "type": "services" }));
     let config = json!({ "watches": [watch], "service": { "name": "web" } });
-    let launch = Launch::dev().config(&config).args(&["-hcl", "ports { http = -1 }"]);
+    let launch = Launch::dev().config(&config).hcl("ports { http = -1 }");
     let _agent = launch.spawn()?;
     last_has(&launch, "seen", "web").map(drop)
 }

@@ -61,7 +61,7 @@ fn request_limits_reject_clients_but_not_agents_and_operators() -> Result<()> {
         .map(|it| it.status);
         ensure!(statuses == expected, "{mode}: {statuses:?}");
     }
-    client.client().put_ok("/v1/agent/service/register", r#"{"Name": "web"}"#)?;
+    client.client().register_service(r#"{"Name": "web"}"#)?;
     shows(&client, "/v1/catalog/service/web", "/0/Node", json!("c"))?;
     ensure!(server.metric("rutter_request_limit_exceeded_total")? >= 6);
     Ok(())
@@ -112,13 +112,13 @@ fn another_datacenter_has_its_addresses_for_the_wan() -> Result<()> {
     for (server, datacenter, address, port) in
         [(&far, "dc2", "192.0.2.1", 2), (&near, "dc1", "10.0.0.1", 1)]
     {
-        server.client().put_ok("/v1/catalog/register", row.to_string())?;
+        server.client().register_in_catalog(&row)?;
         let path = format!("/v1/health/service/db?dc={datacenter}");
         shows(&near, &path, "/0/Node/Address", json!(address))?;
         shows(&near, &path, "/0/Service/Port", json!(port))?;
         ensure!(near.dig(&format!("db.service.{datacenter}.consul"))?.data() == [address]);
     }
-    near.client().put_ok("/v1/catalog/deregister", r#"{"Node": "h"}"#)?;
+    near.client().deregister_from_catalog(r#"{"Node": "h"}"#)?;
     let query =
         r#"{"Name": "q", "Service": {"Service": "db", "Failover": {"Datacenters": ["dc2"]}}}"#;
     near.client().send("POST", "/v1/query", query.as_bytes())?.expect_status(200)?;

@@ -104,10 +104,6 @@ fn instance(number: usize) -> Value {
             "Check": { "CheckID": format!("beat-{number}"), "TTL": "1h", "Status": "passing" } })
 }
 
-fn register(http: &mut Http, number: usize) -> Result<()> {
-    http.put_ok("/v1/agent/service/register", instance(number).to_string()).map(drop)
-}
-
 fn follow(launch: Launch) -> Result<()> {
     let server = launch.start()?;
     let template = Template::start(&server, TEMPLATE, &[])?;
@@ -116,7 +112,7 @@ fn follow(launch: Launch) -> Result<()> {
     template.comes_to("nothing registered", &state.file())?;
 
     for number in 1..=5 {
-        register(&mut http, number)?;
+        http.register_service(instance(number))?;
         state.web.push((number, "passing"));
         if [2, 5].contains(&number) {
             template.comes_to("scaled up", &state.file())?;
@@ -139,11 +135,11 @@ fn follow(launch: Launch) -> Result<()> {
     state.keys.clear();
     template.comes_to("without keys", &state.file())?;
     for number in (2..=5).rev() {
-        http.put_ok(&format!("/v1/agent/service/deregister/web-{number}"), "")?;
+        http.deregister_service(&format!("web-{number}"))?;
         state.web.pop();
     }
     template.comes_to("scaled down", &state.file())?;
-    http.put_ok("/v1/agent/service/deregister/web-1", "")?;
+    http.deregister_service("web-1")?;
     state.web.clear();
     template.comes_to("the last instance is deregistered", &state.file())
 }
@@ -189,7 +185,7 @@ fn with_deduplication_one_process_queries_and_both_write() -> Result<()> {
     let second = Template::start(&server, text, &["-dedup"])?;
     let mut http = server.client();
     for (number, expected) in [(1, "web-1\nend\n"), (2, "web-1\nweb-2\nend\n")] {
-        register(&mut http, number)?;
+        http.register_service(instance(number))?;
         for template in [&first, &second] {
             template.comes_to("both write", expected)?;
         }

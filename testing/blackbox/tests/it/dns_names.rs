@@ -32,7 +32,7 @@ fn furnish(server: &Server) -> Result<()> {
                 "Check": { "CheckID": "s", "Name": "s", "ServiceID": "8", "Status": "critical" } }),
     ];
     for row in rows {
-        http.put_ok("/v1/catalog/register", row.to_string())?;
+        http.register_in_catalog(&row)?;
     }
     Ok(())
 }
@@ -132,7 +132,7 @@ fn a_large_service_is_cut_to_the_clients_size(server: &Server) -> Result<()> {
     for n in 1..=100 {
         let row = json!({ "Node": format!("node{n}"), "Address": format!("10.8.0.{n}"),
                           "Service": { "Service": "big", "Port": 80 } });
-        http.put_ok("/v1/catalog/register", row.to_string())?;
+        http.register_in_catalog(&row)?;
     }
     // arguments, least and most answers
     let table = [
@@ -181,7 +181,7 @@ fn settings_change_the_responses() -> Result<()> {
             "NodeMeta": { "rack": "r1" }, "Service": { "Service": "api", "Port": 80 },
             "Check": { "CheckID": "c", "Name": "c", "ServiceID": "api", "Status": status },
         });
-        http.put_ok("/v1/catalog/register", row.to_string())?;
+        http.register_in_catalog(&row)?;
     }
     // arguments, number of answers, the first answer without its data, number of other records, TC
     let table = [

@@ -22,15 +22,12 @@ fn each_kind_of_wrong_registration_is_found_and_none_in_a_sound_catalog() -> Res
     let server = Launch::dev().start()?;
     let cli = Cli::of(server.http);
     let mut http = server.client();
-    http.put_ok("/v1/agent/service/register", r#"{"Name": "sound", "Port": 80}"#)?;
+    http.register_service(r#"{"Name": "sound", "Port": 80}"#)?;
     cli.prints(&["doctor"], "0 problems, 0 notes\n")?;
-    http.put_ok("/v1/agent/service/deregister/sound", "")?;
+    http.deregister_service("sound")?;
     let mut register = |service: &str, id: &str, address: &str, port: u16| {
         let service = json!({ "ID": id, "Service": service, "Address": address, "Port": port });
-        http.put_ok(
-            "/v1/catalog/register",
-            json!({ "Node": "n2", "Address": "10.0.0.2", "Service": service }).to_string(),
-        )
+        http.register_in_catalog(json!({ "Node": "n2", "Address": "10.0.0.2", "Service": service }))
     };
     register("local", "local", "127.0.0.1", 80)?;
     register("portless", "portless", "", 0)?;
@@ -42,11 +39,11 @@ fn each_kind_of_wrong_registration_is_found_and_none_in_a_sound_catalog() -> Res
         register("large", &format!("large-{number}"), &format!("10.1.0.{number}"), 80)?;
         register("fits", &format!("fits-{}", number % 5), &format!("10.2.0.{}", number % 5), 80)?;
     }
-    http.put_ok("/v1/agent/check/register", r#"{"Name": "cron", "TTL": "1h"}"#)?;
+    http.register_check(r#"{"Name": "cron", "TTL": "1h"}"#)?;
     let check =
         json!({ "Name": "ssh", "Status": "passing", "Definition": { "TCP": "10.0.0.2:22" } });
     let body = json!({ "Node": "n2", "SkipNodeUpdate": true, "Check": check });
-    http.put_ok("/v1/catalog/register", body.to_string())?;
+    http.register_in_catalog(&body)?;
     let expected = [
         "problem answer-size large",
         "problem check n2",
@@ -75,8 +72,7 @@ fn each_kind_of_wrong_registration_is_found_and_none_in_a_sound_catalog() -> Res
 fn a_host_whose_clock_differs_is_named() -> Result<()> {
     let server = Launch::durable().start()?;
     let clock = WallClock::new()?;
-    let launch =
-        Launch::client().args(&["-node", "late", "-retry-join", &server.gossip.to_string()]);
+    let launch = Launch::client_of(&server, "late");
     let agent =
         clock.env()?.into_iter().fold(launch, |it, (name, value)| it.env(name, value)).listen()?;
     eventually("agreement", || {
@@ -115,7 +111,7 @@ fn names_that_fail_behind_some_resolvers_are_noted() -> Result<()> {
     let mut register = |service: &str, address: &str| {
         let service = json!({ "ID": address, "Service": service, "Address": address, "Port": 80 });
         let body = json!({ "Node": "n2", "Address": "10.0.0.2", "Service": service });
-        http.put_ok("/v1/catalog/register", body.to_string())
+        http.register_in_catalog(&body)
     };
 
     register("foreign", "db.example.test")?;

@@ -17,9 +17,9 @@ fn start(ttl: &str) -> Result<(Server, Cli, PathBuf)> {
     let dns = format!("dns_config {{ service_ttl {{ \"*\" = {ttl:?} }} }}");
     let server = launch.args(&["-node", "n1", "-hcl", &source, "-hcl", &dns]).start()?;
     let mut client = server.client();
-    client.put_ok("/v1/agent/service/register", OWN)?;
+    client.register_service(OWN)?;
     let written = r#"{"Node":"n2","Address":"10.0.0.6","Service":{"Service":"web","Port":80}}"#;
-    client.put_ok("/v1/catalog/register", written)?;
+    client.register_in_catalog(written)?;
     serves(&server, 3)?;
     let cli = Cli::of(server.http);
     Ok((server, cli, directory))
@@ -45,7 +45,7 @@ fn the_last_served_instance_is_drained_after_a_warning() -> Result<()> {
     for (id, status) in [("a", "passing"), ("b", "warning"), ("c", "critical")] {
         let body =
             serde_json::json!({"ID": id, "Name": "web", "Check": {"TTL": "1h", "Status": status}});
-        server.client().put_ok("/v1/agent/service/register", body.to_string())?;
+        server.client().register_service(&body)?;
     }
     for (words, warns) in [
         (&["a@n1"][..], false),
@@ -80,7 +80,7 @@ fn a_drained_instance_is_withheld_until_its_draining_ends() -> Result<()> {
         ensure!(why.out.contains("it is draining") && why.out.contains("drain -undo"), "{why:?}");
     }
     // Neither the agent nor the source puts its instance back into use.
-    server.client().put_ok("/v1/agent/service/register", OWN)?;
+    server.client().register_service(OWN)?;
     std::fs::write(directory.join("db.txt"), "db 10.0.0.5:5432")?;
     until("the source is applied again", SOON, || {
         let rows = server.client().get_json("/v1/catalog/service/db")?;
@@ -93,9 +93,9 @@ fn a_drained_instance_is_withheld_until_its_draining_ends() -> Result<()> {
 
     // A drain also outlasts a deregistration.
     let gone = r#"{"Node":"n2","ServiceID":"web"}"#;
-    server.client().put_ok("/v1/catalog/deregister", gone)?;
+    server.client().deregister_from_catalog(gone)?;
     let written = r#"{"Node":"n2","Address":"10.0.0.6","Service":{"Service":"web","Port":80}}"#;
-    server.client().put_ok("/v1/catalog/register", written)?;
+    server.client().register_in_catalog(written)?;
     serves(&server, 1)?;
 
     cli.prints(&["drain", "web@n2", "-undo"], "web on n2 is in use\n")?;

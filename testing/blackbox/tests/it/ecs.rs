@@ -32,7 +32,7 @@ fn with_source(launch: Launch, endpoint: &str, keys: &str) -> Launch {
     let [config, credentials] =
         ["aws-config", "aws-credentials"].map(|name| launch.dir().join(name));
     launch
-        .args(&["-hcl", &format!(r#"source "ecs" "prod" {{ {keys} }}"#)])
+        .hcl(&format!(r#"source "ecs" "prod" {{ {keys} }}"#))
         .env("AWS_EC2_METADATA_DISABLED", "true")
         .env("AWS_ENDPOINT_URL", endpoint)
         .env("AWS_REGION", REGION)

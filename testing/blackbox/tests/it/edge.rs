@@ -200,7 +200,7 @@ fn h12_without_the_agent_haproxy_leaves_out_a_dead_task() -> Result<()> {
                 "Name": "web", "ID": backend.name, "Port": backend.addr.port(), "Tags": tags,
                 "Address": backend.addr.ip(),
             });
-            tutorial.agent.client().put_ok("/v1/agent/service/register", body.to_string())?;
+            tutorial.agent.client().register_service(&body)?;
         }
         serves(NGINX2, "one")?;
         let traffic = Traffic::start(NGINX2);

@@ -109,13 +109,13 @@ fn e3_only_structure_needs_a_reload_and_each_reload_has_a_reason() -> Result<()>
 }
 
 /// Registers an instance that HAProxy publishes at this port.
-fn register(edge: &Edge, id: &str, at: SocketAddr, port: u16) -> Result<()> {
+fn publish_at_port(edge: &Edge, id: &str, at: SocketAddr, port: u16) -> Result<()> {
     let port = format!("HAPROXY_0_PORT={port}");
     let body = json!({
         "Name": id.split('-').next(), "ID": id, "Address": at.ip(), "Port": at.port(),
         "Tags": ["HAPROXY_GROUP=external", "HAPROXY_0_MODE=http", port],
     });
-    edge.agent.client().put_ok("/v1/agent/service/register", body.to_string()).map(drop)
+    edge.agent.client().register_service(&body)
 }
 
 #[test]
@@ -125,8 +125,8 @@ fn e4_no_request_fails_while_endpoints_change_and_haproxy_reloads() -> Result<()
         let endpoints: Vec<SocketAddr> = (1..=6).map(|n| (NODES[0], 31000 + n).into()).collect();
         let _nginx = nginx(&endpoints)?;
         let edge = Edge::start("", "")?;
-        register(&edge, "web-0", endpoints[0], 10000)?;
-        register(&edge, "web-1", endpoints[1], 10000)?;
+        publish_at_port(&edge, "web-0", endpoints[0], 10000)?;
+        publish_at_port(&edge, "web-1", endpoints[1], 10000)?;
         serves(NGINX2, &endpoints[1].to_string())?;
         let reloads = edge.haproxy.reloads()?;
         let kept = Wrk::start(NGINX2, 40, &[])?;
@@ -134,11 +134,11 @@ fn e4_no_request_fails_while_endpoints_change_and_haproxy_reloads() -> Result<()
         for round in 1..=15_u16 {
             if round % 3 == 0 {
                 // A new port needs a reload, during which the endpoints change, too.
-                register(&edge, &format!("other{round}"), endpoints[0], 10100 + round)?;
+                publish_at_port(&edge, &format!("other{round}"), endpoints[0], 10100 + round)?;
             }
             for instance in 0..2 {
                 let next = endpoints[usize::from(2 * round + instance) % endpoints.len()];
-                register(&edge, &format!("web-{instance}"), next, 10000)?;
+                publish_at_port(&edge, &format!("web-{instance}"), next, 10000)?;
                 serves(NGINX2, &next.to_string())?;
             }
         }

@@ -30,7 +30,7 @@ fn lists(at: &Server, expected: &[&str]) -> Result<()> {
 fn an_event_reaches_the_nodes_that_it_is_addressed_to_and_none_that_joins_later() -> Result<()> {
     let [one, two, three] = three_on_loopback()?;
     let web = json!({ "Name": "web", "Tags": ["blue"] });
-    two.client().put_ok("/v1/agent/service/register", web.to_string())?;
+    two.client().register_service(&web)?;
     let own = three.client().get_json("/v1/agent/self")?;
     let name = own["Config"]["NodeName"].as_str().context("no name")?;
 

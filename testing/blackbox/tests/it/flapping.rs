@@ -28,13 +28,13 @@ fn reload(launch: &Launch, server: &Server, config: &Value) -> Result<()> {
 }
 
 /// Registers the instance `web-N` at 10.0.0.N with an agent, with the passing TTL check `service:web-N`.
-fn register(at: &Server, number: u8, more: Value) -> Result<()> {
+fn register_with_ttl(at: &Server, number: u8, more: Value) -> Result<()> {
     let mut body = json!({
         "Name": "web", "ID": format!("web-{number}"), "Address": format!("10.0.0.{number}"), "Port": 80,
         "Check": { "TTL": "1h", "Status": "passing" },
     });
     more.as_object().into_iter().flatten().for_each(|(key, value)| body[key] = value.clone());
-    at.client().put_ok("/v1/agent/service/register", body.to_string())?;
+    at.client().register_service(&body)?;
     has_check(at, &format!("service:web-{number}"), "Status", "").map(drop)
 }
 
@@ -108,7 +108,7 @@ fn has_metric(at: &Server, line: &str) -> Result<()> {
 fn a_flapping_instance_is_withheld_explained_and_released() -> Result<()> {
     let launch = Launch::durable().config(&block("1h"));
     let server = launch.start()?;
-    (1..=2).try_for_each(|number| register(&server, number, Value::Null))?;
+    (1..=2).try_for_each(|number| register_with_ttl(&server, number, Value::Null))?;
     let query = r#"{"Name":"q","Service":{"Service":"web"}}"#;
     server.client().send("POST", "/v1/query", query.as_bytes())?.expect_status(200)?;
     flap(&server, 1, 3)?;
@@ -123,7 +123,7 @@ fn a_flapping_instance_is_withheld_explained_and_released() -> Result<()> {
     report(&server, "service:web-2", "passing")?;
     server.stop()?;
     let server = launch.start()?;
-    register(&server, 1, Value::Null)?;
+    register_with_ttl(&server, 1, Value::Null)?;
     has_metric(&server, "rutter_flapping_withheld 1")?;
     serves(&server, &[2])?;
     let cli = Cli::of(server.http);
@@ -161,15 +161,15 @@ fn a_flapping_instance_is_withheld_explained_and_released() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn without_the_block_only_metadata_switches_it_on() -> Result<()> {
     let server = Launch::dev().start()?;
-    register(&server, 1, Value::Null)?;
-    register(&server, 2, Value::Null)?;
-    register(&server, 3, json!({ "Meta": { "rutter_flap_damping": "on" } }))?;
+    register_with_ttl(&server, 1, Value::Null)?;
+    register_with_ttl(&server, 2, Value::Null)?;
+    register_with_ttl(&server, 3, json!({ "Meta": { "rutter_flap_damping": "on" } }))?;
     flap(&server, 1, 5)?;
     flap(&server, 3, 3)?;
     // The leader reads the entries in order, so it has seen those of the first instance.
     serves(&server, &[1, 2])?;
     has_metric(&server, "rutter_flapping_suppressions_total 1")?;
-    register(&server, 3, json!({ "Meta": { "rutter_flap_damping": "off" } }))?;
+    register_with_ttl(&server, 3, json!({ "Meta": { "rutter_flap_damping": "off" } }))?;
     serves(&server, &[1, 2, 3])?;
     server.stop()
 }
@@ -180,10 +180,10 @@ fn maintenance_and_registrations_are_no_flaps_and_damping_harms_no_lock_or_alias
     let server = Launch::dev().config(&block("1h")).start()?;
     let cli = Cli::of(server.http);
     let mut http = server.client();
-    (1..=4).try_for_each(|number| register(&server, number, Value::Null))?;
+    (1..=4).try_for_each(|number| register_with_ttl(&server, number, Value::Null))?;
     for _ in 0..3 {
         // Without a status, a new check is critical.
-        register(&server, 2, json!({ "Check": { "TTL": "1h" } }))?;
+        register_with_ttl(&server, 2, json!({ "Check": { "TTL": "1h" } }))?;
         report(&server, "service:web-2", "passing")?;
         cli.output(&["drain", "web-2@n1"])?;
         flap(&server, 2, 1)?;
@@ -201,7 +201,7 @@ fn maintenance_and_registrations_are_no_flaps_and_damping_harms_no_lock_or_alias
     let session = r#"{"ServiceChecks":[{"ID":"service:web-1"}]}"#;
     http.put_ok("/v1/session/create", session)?;
     let alias = r#"{"Name":"proxy","Check":{"AliasNode":"n1","AliasService":"web-1"}}"#;
-    http.put_ok("/v1/agent/service/register", alias)?;
+    http.register_service(alias)?;
     has_check(&server, "service:proxy", "Status", "passing")?;
     server.stop()
 }
@@ -218,14 +218,14 @@ fn instances_of_the_catalog_and_of_a_source_are_damped() -> Result<()> {
     let listed = json!({ "service": { "name": "web", "address": "10.0.0.4", "check": check } });
     std::fs::write(directory.join("web.json"), listed.to_string())?;
     let source = format!("source \"file\" \"static\" {{ path = {directory:?} interval = \"1s\" }}");
-    let server = launch.args(&["-hcl", &source]).start()?;
-    (1..=2).try_for_each(|number| register(&server, number, Value::Null))?;
+    let server = launch.hcl(&source).start()?;
+    (1..=2).try_for_each(|number| register_with_ttl(&server, number, Value::Null))?;
     let written = |status: &str| {
         let check = json!({ "CheckID": "written", "ServiceID": "web", "Status": status });
         let body = json!({
             "Node": "n3", "Address": "10.0.0.3", "Service": { "Service": "web" }, "Check": check,
         });
-        server.client().put_ok("/v1/catalog/register", body.to_string()).map(drop)
+        server.client().register_in_catalog(&body)
     };
     written("passing")?;
     serves(&server, &[1, 2, 3, 4])?;
@@ -290,7 +290,7 @@ fn haproxy_and_templates_leave_it_out() -> Result<()> {
         for (number, Backend { addr, .. }) in (1..).zip(&backends) {
             let tags = ["HAPROXY_GROUP=external", "HAPROXY_0_PORT=10000"];
             let more = json!({ "Tags": tags, "Address": addr.ip(), "Port": addr.port() });
-            register(&edge.agent, number, more)?;
+            register_with_ttl(&edge.agent, number, more)?;
         }
         let uses = |used: &[Backend], text: &str| {
             let mut addresses: Vec<_> = used.iter().map(|one| one.addr.to_string()).collect();
@@ -333,7 +333,7 @@ fn all_nodes_agree_and_a_new_leader_continues() -> Result<()> {
     let [leader, second, third] = three_on_loopback_with(|launch| launch.config(&block("1h")))?;
     let join = ["-node", "c1", "-retry-join", &second.gossip.to_string()];
     let agent = Launch::client().args(&join).listen()?;
-    (1..=4).try_for_each(|number| register(&agent, number, Value::Null))?;
+    (1..=4).try_for_each(|number| register_with_ttl(&agent, number, Value::Null))?;
     flap(&agent, 1, 2)?;
     flap(&agent, 2, 1)?;
     has_check(&agent, "_flapping:web-1", "Status", "critical")?;

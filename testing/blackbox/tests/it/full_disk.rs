@@ -62,7 +62,7 @@ fn below_the_reserve_writes_are_rejected_and_reads_continue() -> Result<()> {
     let small = small()?;
     let server = launch(&small, 8 * MIB).start()?;
     let mut http = server.client();
-    http.put_ok("/v1/agent/service/register", json!({ "Name": "web", "Port": 1 }).to_string())?;
+    http.register_service(json!({ "Name": "web", "Port": 1 }))?;
     small.fill(10 * MIB)?;
     let (written, status, text) = write_until_refused(&server, "filling", 100_000)?;
     ensure!(status == 500, "{status} {text}");

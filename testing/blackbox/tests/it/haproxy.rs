@@ -20,23 +20,18 @@ use serde_json::json;
 
 /// Registers a backend, possibly again with another weight. Its reported status survives a restart, an initial one would
 /// not.
-fn register(backend: &Backend, server: &Server, weight: u16) -> Result<()> {
+fn register_backend(backend: &Backend, server: &Server, weight: u16) -> Result<()> {
     let body = json!({
         "Name": "web", "ID": backend.name, "Port": backend.addr.port(),
         "Weights": { "Passing": weight, "Warning": 1 },
         "Check": { "TTL": "10m" },
     });
-    server.client().put_ok("/v1/agent/service/register", body.to_string())?;
+    server.client().register_service(&body)?;
     report(backend, server, "pass")
 }
 
 fn report(backend: &Backend, server: &Server, what: &str) -> Result<()> {
     let path = format!("/v1/agent/check/{what}/service:{}", backend.name);
-    server.client().put_ok(&path, "").map(drop)
-}
-
-fn deregister(backend: &Backend, server: &Server) -> Result<()> {
-    let path = format!("/v1/agent/service/deregister/{}", backend.name);
     server.client().put_ok(&path, "").map(drop)
 }
 
@@ -93,7 +88,7 @@ fn haproxy_follows_srv_records_and_loses_no_request() -> Result<()> {
     let server = launch.start()?;
     let mut web =
         (1..=5).map(|n| Backend::start(&format!("web-{n}"))).collect::<Result<Vec<_>>>()?;
-    web[..2].iter().try_for_each(|backend| register(backend, &server, 1))?;
+    web[..2].iter().try_for_each(|backend| register_backend(backend, &server, 1))?;
 
     let proxy = free_port(ip)?;
     let status = free_port(ip)?;
@@ -110,7 +105,7 @@ fn haproxy_follows_srv_records_and_loses_no_request() -> Result<()> {
     let traffic = Traffic::start(proxy);
     traffic.comes_to(&[&web[0], &web[1]])?;
 
-    web[2..].iter().try_for_each(|backend| register(backend, &server, 1))?;
+    web[2..].iter().try_for_each(|backend| register_backend(backend, &server, 1))?;
     traffic.comes_to(&web.iter().collect::<Vec<_>>())?;
     traffic.unharmed("scaling to five")?;
 
@@ -129,14 +124,14 @@ fn haproxy_follows_srv_records_and_loses_no_request() -> Result<()> {
     traffic.comes_to(&web.iter().collect::<Vec<_>>())?;
 
     // 51 of 55 shares: HAProxy's weight is the SRV record's divided by 256, plus one.
-    register(&web[0], &server, 50 * 256)?;
+    register_backend(&web[0], &server, 50 * 256)?;
     until("most of the traffic at one backend", FOLLOWED, || {
         let served = traffic.round(ROUND)?;
         let most = served.get("web-1").copied().unwrap_or_default();
         ensure!(most >= ROUND / 2, "{served:?}");
         Ok(())
     })?;
-    register(&web[0], &server, 1)?;
+    register_backend(&web[0], &server, 1)?;
     traffic.comes_to(&web.iter().collect::<Vec<_>>())?;
     traffic.unharmed("weights")?;
 
@@ -144,7 +139,7 @@ fn haproxy_follows_srv_records_and_loses_no_request() -> Result<()> {
     traffic.comes_to(&[&web[0], &web[2], &web[3], &web[4]])?;
     traffic.unharmed("a crash")?;
 
-    web[1..].iter().try_for_each(|backend| deregister(backend, &server))?;
+    web[1..].iter().try_for_each(|backend| server.client().deregister_service(&backend.name))?;
     traffic.comes_to(&[&web[0]])?;
     web[1..].iter_mut().for_each(Backend::die);
     traffic.round(ROUND)?;

@@ -7,11 +7,11 @@ use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 
 /// Registers `web-1` on `n2`, and returns the index of that.
-fn register(at: &Server, port: u16, status: &str) -> Result<u64> {
+fn register_web(at: &Server, port: u16, status: &str) -> Result<u64> {
     let service = json!({ "ID": "web-1", "Service": "web", "Port": port });
     let check = json!({ "CheckID": "up", "ServiceID": "web-1", "Status": status });
     let body = json!({ "Node": "n2", "Address": "10.0.0.2", "Service": service, "Check": check });
-    at.client().put_ok("/v1/catalog/register", body.to_string())?;
+    at.client().register_in_catalog(&body)?;
     at.client().get("/v1/health/service/web")?.index()
 }
 
@@ -30,11 +30,11 @@ fn check_past(writes: &Server, reads: &Server) -> Result<()> {
     ];
     let mut states = Vec::new();
     for (port, status) in [(80, "passing"), (81, "critical"), (82, "passing")] {
-        let index = register(writes, port, status)?;
+        let index = register_web(writes, port, status)?;
         let read = |path: &str| writes.client().get_json(&format!("/v1/{path}"));
         states.push((index, paths.into_iter().map(read).collect::<Result<Vec<_>>>()?));
     }
-    writes.client().put_ok("/v1/catalog/deregister", r#"{"Node": "n2"}"#)?;
+    writes.client().deregister_from_catalog(r#"{"Node": "n2"}"#)?;
     for (index, responses) in &states {
         for (path, expected) in paths.iter().zip(responses) {
             // With an index, a read of the present would wait.
@@ -68,10 +68,8 @@ fn a_read_at_an_index_has_the_response_of_then_also_after_a_restart() -> Result<
 #[test]
 fn a_client_agent_reads_the_past_of_rows_that_it_never_held() -> Result<()> {
     let server = Launch::durable().start()?;
-    let agent = Launch::client()
-        .args(&["-node", "c1", "-retry-join", &server.gossip.to_string()])
-        .listen()?;
-    eventually("a leader", || agent.client().get_json("/v1/catalog/nodes"))?;
+    let agent = Launch::client_of(&server, "c1")
+        .start_until("a leader", |agent| agent.client().get_json("/v1/catalog/nodes"))?;
     check_past(&server, &agent)?;
     let near = agent.client().get_json("/v1/rutter/history/wbe")?;
     ensure!(near["Nearest"] == "web", "{near}");
@@ -144,9 +142,9 @@ fn a_point_outside_of_the_history_is_answered_with_its_range() -> Result<()> {
 fn the_commands_show_changes_differences_and_authors() -> Result<()> {
     let server = Launch::dev().start()?;
     let cli = Cli::of(server.http).env("TZ", "ABC-5");
-    let first = register(&server, 80, "passing")?;
-    let second = register(&server, 81, "critical")?;
-    let third = register(&server, 81, "passing")?;
+    let first = register_web(&server, 80, "passing")?;
+    let second = register_web(&server, 81, "critical")?;
+    let third = register_web(&server, 81, "passing")?;
     let history = cli.output(&["history", "web@n2"])?;
     let line = format!(" ABC  index {second}  by anonymous through HTTP from 127.0.0.1:");
     ensure!(
@@ -193,7 +191,7 @@ fn the_commands_show_changes_differences_and_authors() -> Result<()> {
 fn a_misspelt_name_gets_a_suggestion() -> Result<()> {
     let server = Launch::dev().start()?;
     let cli = Cli::of(server.http);
-    register(&server, 80, "passing")?;
+    register_web(&server, 80, "passing")?;
     put(&server, "config/database", "x")?;
     put(&server, "config/removed", "x")?;
     cli.output(&["kv", "delete", "config/removed"])?;

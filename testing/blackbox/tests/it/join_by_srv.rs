@@ -22,7 +22,7 @@ fn an_agent_joins_the_targets_of_srv_records() -> Result<()> {
         agent.wait_for_output(&["_seed._tcp.service.consul has no SRV record"])?;
 
         let seed = json!({ "Name": "seed", "Port": server.gossip.port() });
-        server.client().put_ok("/v1/agent/service/register", seed.to_string())?;
+        server.client().register_service(&seed)?;
 
         eventually("the join", || {
             let node = server.client().get_json("/v1/catalog/node/n2")?;

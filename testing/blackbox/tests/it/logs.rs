@@ -80,11 +80,9 @@ fn an_invalid_request_id_is_replaced() -> Result<()> {
 fn a_service_name_that_dns_cannot_serve_is_logged_once() -> Result<()> {
     let server = as_json("info")?;
     for _ in 0..2 {
-        server.client().put_ok("/v1/agent/service/register", r#"{"Name":"x_y"}"#)?;
+        server.client().register_service(r#"{"Name":"x_y"}"#)?;
     }
-    server
-        .client()
-        .put_ok("/v1/agent/service/register", r#"{"ID":"z","Name":"fine","Tags":["v.1"]}"#)?;
+    server.client().register_service(r#"{"ID":"z","Name":"fine","Tags":["v.1"]}"#)?;
     line(&server, &json!({"@level": "warn", "@message": "registration", "instance": "z"}))?;
     let registrations = lines(&server).into_iter().filter(|line| line["instance"] == "x_y");
     let registrations: Vec<Value> =
@@ -133,7 +131,7 @@ fn control_characters_of_clients_are_escaped() -> Result<()> {
         let server = launch.start()?;
         let mut client = server.client();
         let body = json!({"ID": id, "Name": "web", "Check": {"TTL": "1h", "Notes": id}});
-        client.put_ok("/v1/agent/service/register", body.to_string())?;
+        client.register_service(&body)?;
         // It is logged whether the request is accepted or rejected.
         client.get("/v1/kv/%1b%07%7f%c2%9b%e2%80%ae%e2%81%a6x")?;
         let shown = server.process.output();
@@ -201,7 +199,7 @@ fn named_consul_it_logs_the_messages_that_scripts_wait_for() -> Result<()> {
         .args(&["-http-port", "0", "-dns-port", "0", "-server-port", "0", "-data-dir"])
         .args(&[data])
         .start()?;
-    server.client().put_ok("/v1/agent/service/register", r#"{"Name":"web"}"#)?;
+    server.client().register_service(r#"{"Name":"web"}"#)?;
     let words = [
         "==> WARNING: Bootstrap mode enabled! Do not enable unless necessary\n",
         "==> Consul agent running!\n",

@@ -58,7 +58,7 @@ impl Live {
             blocks +=
                 &format!("source \"mesos\" \"main\" {{ masters = [{url:?}] resync = \"1h\" }}\n");
         }
-        let server = Launch::dev().args(&["-hcl", &blocks]).start()?;
+        let server = Launch::dev().hcl(&blocks).start()?;
         Ok(Live { server, mesos, apps })
     }
 

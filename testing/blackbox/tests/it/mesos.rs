@@ -47,7 +47,7 @@ impl Recorded {
         let mesos = Mesos::recorded(seed + 1)?;
         edit(&marathon, &mesos);
         let blocks = blocks(Some(&marathon), &[&mesos]);
-        let server = Launch::dev().args(&["-hcl", &blocks]).start()?;
+        let server = Launch::dev().hcl(&blocks).start()?;
         let recorded = Recorded { server, marathon, _mesos: mesos };
         recorded.becomes("redis", &["192.168.59.3:31379"])?;
         recorded.becomes("broker-0", &["192.168.59.2:9092"])?;
@@ -116,7 +116,7 @@ fn d1_d2_the_tutorials_answers_match_in_flags_counts_ttl_and_size() -> Result<()
     let mesos = Mesos::recorded(2)?;
     let blocks =
         blocks(Some(&marathon), &[&mesos]) + &format!("recursors = [\"{}\"]\n", foreign.dns);
-    let server = Launch::dev().args(&["-hcl", &blocks]).start()?;
+    let server = Launch::dev().hcl(&blocks).start()?;
     becomes(&server, "redis-tutorial", &["10.0.1.95:24936"])?;
     until("the names of both sources", SOON, || {
         let text = dig(&server, "redis-tutorial.marathon.mesos")?;
@@ -209,7 +209,7 @@ fn recorded_events_lead_to_the_recorded_names_wherever_they_are_cut() -> Result<
     ensure!(names.len() > 3, "{names:?}");
     for seed in 20..23 {
         let mesos = Mesos::recorded(seed)?;
-        let server = Launch::dev().args(&["-hcl", &blocks(None, &[&mesos])]).start()?;
+        let server = Launch::dev().hcl(&blocks(None, &[&mesos])).start()?;
         becomes(&server, "broker-0", &["192.168.59.2:9092"])?;
         mesos.play(1..19);
         // Its framework is removed last.
@@ -246,7 +246,7 @@ fn d4_foreign_names_go_to_the_resolver_of_their_zone_or_else_to_the_recursors() 
         "http_port = 0",
         &format!("http_port = 0 zone_resolvers = {{ \"one.example\" = [\"{}\"] }}", one.dns),
     ) + &format!("recursors = [\"{}\"]\n", other.dns);
-    let server = Launch::dev().args(&["-hcl", &blocks]).start()?;
+    let server = Launch::dev().hcl(&blocks).start()?;
     becomes(&server, "redis-tutorial", &["10.0.1.95:24936"])?;
     for domain in ["one.example", "example"] {
         let dug = server.dig(&format!("consul.service.{domain}"))?;
@@ -345,7 +345,7 @@ fn frameworks_of_one_name_share_it_and_the_active_one_has_the_address() -> Resul
 fn events_are_hints_and_the_list_of_apps_is_the_truth() -> Result<()> {
     for seed in 30..33 {
         let marathon = Marathon::recorded(seed)?;
-        let launch = Launch::dev().args(&["-hcl", &blocks(Some(&marathon), &[])]);
+        let launch = Launch::dev().hcl(&blocks(Some(&marathon), &[]));
         let server = launch.start()?;
         let nginx1 = ["192.168.59.2:31575"];
         becomes(&server, "nginx1", &nginx1)?;
@@ -373,7 +373,7 @@ fn events_are_hints_and_the_list_of_apps_is_the_truth() -> Result<()> {
 fn names_contain_the_configured_framework_name_of_marathon() -> Result<()> {
     let marathon = Marathon::recorded(37)?;
     marathon.rename("dev/Marathon_2");
-    let server = Launch::dev().args(&["-hcl", &blocks(Some(&marathon), &[])]).start()?;
+    let server = Launch::dev().hcl(&blocks(Some(&marathon), &[])).start()?;
     becomes(&server, "redis", &["192.168.59.3:31379"])?;
     until("its name", SOON, || {
         let dug = server.dig("redis-tutorial.devmarathon-2.mesos")?;
@@ -385,7 +385,7 @@ fn names_contain_the_configured_framework_name_of_marathon() -> Result<()> {
 #[test]
 fn after_an_update_of_an_unknown_task_the_state_is_read() -> Result<()> {
     let mesos = Mesos::recorded(38)?;
-    let server = Launch::dev().args(&["-hcl", &blocks(None, &[&mesos])]).start()?;
+    let server = Launch::dev().hcl(&blocks(None, &[&mesos])).start()?;
     becomes(&server, "redis", &["192.168.59.3:31379"])?;
     let mut task = Value::Null;
     mesos.edit(|state| {

@@ -24,7 +24,7 @@ pub fn busy() -> Result<Server> {
         launch.dir().join("haproxy")
     );
     let scheduled = r#"snapshot { path = "snapshots" }"#;
-    let server = launch.args(&["-hcl", &block, "-hcl", &sink, "-hcl", scheduled]).start()?;
+    let server = launch.hcl(&block).hcl(&sink).hcl(scheduled).start()?;
     let mut http = server.client();
     until("the source is read", SOON, || {
         let sources = http.get_json("/v1/rutter/sources")?;
@@ -32,7 +32,7 @@ pub fn busy() -> Result<Server> {
         Ok(())
     })?;
     let check = r#"{"Name":"web","Port":80,"Check":{"TTL":"1m","Status":"passing"}}"#;
-    http.put_ok("/v1/agent/service/register", check)?;
+    http.register_service(check)?;
     let index = http.get("/v1/health/service/web")?.index()?;
     http.get(&format!("/v1/health/service/web?index={index}&wait=10ms"))?.expect_status(200)?;
     // The first query has the rows encoded on the slow path, and the second takes the hot path.

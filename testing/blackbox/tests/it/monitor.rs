@@ -34,7 +34,7 @@ fn each_monitor_has_its_own_level_and_format_and_ends_with_the_agent() -> Result
     let line: Value = serde_json::from_str(&line_with(&mut debug, "/v1/kv/followed")?)?;
     ensure!(line["@level"] == "debug" && line["status"] == 200, "{line}");
 
-    server.client().put_ok("/v1/agent/service/register", r#"{"Name": "web"}"#)?;
+    server.client().register_service(r#"{"Name": "web"}"#)?;
     let line = line_with(&mut info, "[")?;
     ensure!(line.contains("[INFO]"), "{line}");
     line_with(&mut debug, "service synced")?;

@@ -55,9 +55,9 @@ fn check_directory(kept: &Path, format: u32, blocks: &str) -> Result<Server> {
     let launch = match kept.join("services.d") {
         listed if listed.exists() => {
             copy_directory(&listed, &launch.dir().join("services.d"))?;
-            launch.args(&["-hcl", r#"source "file" "static" { path = "services.d" }"#])
+            launch.hcl(r#"source "file" "static" { path = "services.d" }"#)
         }
-        _ => launch.args(&["-hcl", blocks]),
+        _ => launch.hcl(blocks),
     };
     let server = launch.start()?;
     has_answers(&server, kept, |_| true)?;
@@ -205,7 +205,7 @@ fn data_of_format_16_keeps_weights_service_ports_and_drains() -> Result<()> {
     let server = check_directory(&fixture(16).with_file_name("format-16-steering"), 16, "")?;
 
     let drained = r#"{"Node": "h3", "Address": "10.1.0.3", "Service": {"Service": "web"}}"#;
-    server.client().put_ok("/v1/catalog/register", drained)?;
+    server.client().register_in_catalog(drained)?;
 
     let checks = server.client().get_json("/v1/health/node/h3")?;
     ensure!(checks[0]["Status"] == "critical", "{checks}");

@@ -146,7 +146,7 @@ fn a_first_start_that_was_killed_anywhere_can_be_repeated() -> Result<()> {
         let how = format!("killed at {place}, left {:#?}", listing(&disk.path()));
         let server = launch(&disk)?.start().context(how.clone())?;
         server.client().put_ok("/v1/kv/x", "y")?;
-        server.client().put_ok("/v1/agent/service/register", r#"{"Name":"web"}"#)?;
+        server.client().register_service(r#"{"Name":"web"}"#)?;
         server.kill()?;
         disk.lose_power(0)?;
         let server = launch(&disk)?.start().context(how.clone())?;

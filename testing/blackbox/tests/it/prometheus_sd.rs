@@ -152,7 +152,7 @@ fn follow(launch: Launch) -> Result<()> {
     let follows = |what: &str| discovery.comes_to(what, || registered(&mut server.client()));
     follows("the server itself")?;
     for number in 1..=5 {
-        http.put_ok("/v1/agent/service/register", instance(number).to_string())?;
+        http.register_service(instance(number))?;
         follows("one more")?;
     }
     for (report, number) in [("fail", 2), ("warn", 3), ("pass", 2)] {
@@ -167,12 +167,12 @@ fn follow(launch: Launch) -> Result<()> {
     }
     let far = json!({ "Node": "far", "Address": "10.3.0.1", "NodeMeta": { "rack-no": "7" },
                       "Service": { "Service": "db", "Address": "10.3.0.2", "Port": 5432 } });
-    http.put_ok("/v1/catalog/register", far.to_string())?;
+    http.register_in_catalog(&far)?;
     follows("another service on another node")?;
-    http.put_ok("/v1/catalog/deregister", json!({ "Node": "far" }).to_string())?;
+    http.deregister_from_catalog(json!({ "Node": "far" }))?;
     follows("its node is deregistered")?;
     for number in (1..=5).rev() {
-        http.put_ok(&format!("/v1/agent/service/deregister/web-{number}"), "")?;
+        http.deregister_service(&format!("web-{number}"))?;
         follows("one less")?;
     }
     ensure!(discovery.targets().len() == 1, "only the server is left: {:?}", discovery.targets());
@@ -203,7 +203,7 @@ fn a_target_has_labels_for_all_registered_fields() -> Result<()> {
                      "Meta": { "team": "blue", "x.y": "é" } },
         "Check": { "CheckID": "c", "Name": "c", "Status": "warning", "ServiceID": "web-1" },
     });
-    server.client().put_ok("/v1/catalog/register", far.to_string())?;
+    server.client().register_in_catalog(&far)?;
     let expected = json!({
         "__address__": "10.3.0.2:80", "__meta_consul_address": "10.3.0.1", "__meta_consul_dc": "dc1",
         "__meta_consul_health": "warning", "__meta_consul_metadata_rack_no": "7", "__meta_consul_namespace": "",
@@ -226,7 +226,7 @@ fn targets_are_selected_by_tags_and_node_meta() -> Result<()> {
     let mut register = |node: &str, rack: &str, id: &str, name: &str, tags: &[&str]| {
         let row = json!({ "Node": node, "Address": "10.3.0.1", "NodeMeta": { "rack": rack },
                           "Service": { "ID": id, "Service": name, "Port": 1, "Tags": tags } });
-        http.put_ok("/v1/catalog/register", row.to_string())
+        http.register_in_catalog(&row)
     };
     register("a", "1", "web-1", "web", &["prod", "http"])?;
     register("a", "1", "web-2", "web", &["prod"])?;
@@ -266,7 +266,7 @@ fn a_blocking_query_that_times_out_emits_no_targets() -> Result<()> {
     let server = Launch::dev().config(&json!({ "max_query_time": "200ms" })).start()?;
     let discovery = Discovery::start(&server, "")?;
     let mut http = server.client();
-    http.put_ok("/v1/agent/service/register", instance(1).to_string())?;
+    http.register_service(instance(1))?;
     discovery.finds("both services", &["consul", "web-1"])?;
     // The last registration may be emitted in two steps. If each timeout emitted a group, this wait would never end.
     until("twenty timeouts that emit nothing", SOON, || {

@@ -15,7 +15,7 @@ fn start() -> Result<(Server, Cli)> {
         let row = json!({ "Node": node, "Address": format!("10.0.0.{number}"),
             "Service": { "Service": "web", "Port": 80, "Tags": [node] },
             "Check": { "Name": "up", "ServiceID": "web", "Status": status } });
-        http.put_ok("/v1/catalog/register", row.to_string())?;
+        http.register_in_catalog(&row)?;
         place(&server, node, number * number)?;
     }
     let cli = Cli::of(server.http);

@@ -24,7 +24,7 @@ fn pairs(server: &Server, writer: usize, left: &AtomicUsize) -> Result<()> {
             "Node": format!("node{writer}"), "Address": "10.0.0.1",
             "Service": { "Service": format!("own{writer}"), "Port": 1, "Address": format!("10.7.{high}.{low}") },
         });
-        http.put_ok("/v1/catalog/register", row.to_string())?;
+        http.register_in_catalog(&row)?;
         let answer = packet::query(&socket, &question)?.unwrap_or_default();
         let address = [10, 7, high as u8, low as u8];
         ensure!(

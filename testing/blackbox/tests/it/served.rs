@@ -8,9 +8,9 @@ use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 use std::net::TcpListener;
 
-fn register(server: &Server, name: &str, check: Value) -> Result<()> {
+fn register_with_check(server: &Server, name: &str, check: Value) -> Result<()> {
     let service = json!({ "Name": name, "Port": 80, "Check": check });
-    server.client().put_ok("/v1/agent/service/register", service.to_string()).map(drop)
+    server.client().register_service(&service)
 }
 
 fn is_served(server: &Server) -> Result<bool> {
@@ -23,7 +23,11 @@ fn a_result_from_before_a_deployment_does_not_count_after_it() -> Result<()> {
 
     // No other test uses this address, so the port stays free while nothing listens.
     let address = TcpListener::bind("127.68.0.6:0")?.local_addr()?;
-    register(&server, "web", json!({ "TCP": address, "Interval": "1000h", "Status": "passing" }))?;
+    register_with_check(
+        &server,
+        "web",
+        json!({ "TCP": address, "Interval": "1000h", "Status": "passing" }),
+    )?;
     ensure!(is_served(&server)?);
 
     cli.output(&["drain", "-force", "web@n1"])?;
@@ -43,12 +47,12 @@ fn a_result_from_before_a_deployment_does_not_count_after_it() -> Result<()> {
 #[test]
 fn maintenance_from_the_catalog_is_listed_and_ended_by_the_agent() -> Result<()> {
     let (server, cli) = dev_agent()?;
-    register(&server, "web", Value::Null)?;
+    register_with_check(&server, "web", Value::Null)?;
 
     for (id, instance) in [("_node_maintenance", ""), ("_service_maintenance:web", "web")] {
         let check = json!({ "CheckID": id, "Name": "m", "Status": "critical", "ServiceID": instance, "Notes": "new disk" });
         let row = json!({ "Node": "n1", "SkipNodeUpdate": true, "Check": check });
-        server.client().put_ok("/v1/catalog/register", row.to_string())?;
+        server.client().register_in_catalog(&row)?;
         ensure!(!is_served(&server)?);
         contains(&cli.output(&["maint"])?, &["new disk"])?;
 
@@ -62,7 +66,7 @@ fn maintenance_from_the_catalog_is_listed_and_ended_by_the_agent() -> Result<()>
 fn an_agent_without_a_token_for_dns_does_not_call_a_healthy_instance_withheld() -> Result<()> {
     let config =
         r#"acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
-    let server = Launch::dev().args(&["-hcl", config]).listen()?;
+    let server = Launch::dev().hcl(config).listen()?;
     let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", "root");
     eventually("the token", || cli.output(&["services", "register", "-name=web", "-port=80"]))?;
 
@@ -84,7 +88,11 @@ fn the_doctor_reports_each_check_with_a_malformed_target() -> Result<()> {
         ("TCP", "http://127.0.0.1:80"),
     ];
     for (number, (kind, target)) in targets.into_iter().enumerate() {
-        register(&server, &format!("slip{number}"), json!({ kind: target, "Interval": "1s" }))?;
+        register_with_check(
+            &server,
+            &format!("slip{number}"),
+            json!({ kind: target, "Interval": "1s" }),
+        )?;
     }
 
     eventually("all findings", || {
@@ -97,13 +105,13 @@ fn the_doctor_reports_each_check_with_a_malformed_target() -> Result<()> {
 
 #[test]
 fn the_doctor_accepts_a_large_service_whose_clients_are_sent_to_tcp() -> Result<()> {
-    let server = Launch::dev().args(&["-hcl", "dns_config { enable_truncate = true }"]).start()?;
+    let server = Launch::dev().hcl("dns_config { enable_truncate = true }").start()?;
     for number in 1..=30 {
         let service =
             json!({ "Service": "web", "Address": format!("10.1.0.{number}"), "Port": 80 });
         let row =
             json!({ "Node": format!("app-{number}"), "Address": "10.0.0.1", "Service": service });
-        server.client().put_ok("/v1/catalog/register", row.to_string())?;
+        server.client().register_in_catalog(&row)?;
     }
 
     contains(&Cli::of(server.http).output(&["doctor"])?, &["0 problems"])

@@ -23,9 +23,7 @@ use serde_json::json;
 
 /// Registers an instance of `web` on a node that is no server, so that it is healthy whichever server fails.
 fn register_web(at: &Node) -> Result<()> {
-    let service = json!({ "Service": "web", "Port": 80 });
-    let body = json!({ "Node": "outside", "Address": "10.0.77.50", "Service": service });
-    at.http().put_ok("/v1/catalog/register", body.to_string()).map(drop)
+    at.http().register_on_node("outside", "10.0.77.50", &json!({ "Service": "web", "Port": 80 }))
 }
 
 /// Writes a key as soon as that is possible.

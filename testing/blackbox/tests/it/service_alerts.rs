@@ -62,7 +62,7 @@ fn an_outage_is_reported_once_over_a_failing_receiver_and_a_takeover() -> Result
         r#"sink "webhook" "ops" {{ url = "http://{}/s3cret" delay = "0s" }}"#,
         receiver.local_addr()?
     );
-    let mut servers = Vec::from(three_on_loopback_with(|launch| launch.args(&["-hcl", &block]))?);
+    let mut servers = Vec::from(three_on_loopback_with(|launch| launch.hcl(&block))?);
 
     set_status(&servers[0], "web", "critical")?;
     let hanging = Delivery::receive(&receiver)?;
@@ -96,7 +96,7 @@ fn an_outage_is_reported_once_over_a_failing_receiver_and_a_takeover() -> Result
 fn gauges_count_the_instances_that_a_token_may_read() -> Result<()> {
     let acl =
         r#"acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
-    let server = Launch::dev().args(&["-hcl", acl]).listen()?;
+    let server = Launch::dev().hcl(acl).listen()?;
     set_status(&server, "web", "critical")?;
 
     let all = server.client().get("/v1/rutter/service-metrics?token=root")?.text();

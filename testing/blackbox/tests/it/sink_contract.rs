@@ -20,7 +20,7 @@ use targets::{Endpoints, FRONT_PORT, File, Namespace, Proxy, Target, VirtualIp};
 
 #[test]
 fn every_sink_is_under_the_contract() -> Result<()> {
-    let process = Launch::dev().args(&["-hcl", r#"sink "?" "a" {}"#]).spawn()?;
+    let process = Launch::dev().hcl(r#"sink "?" "a" {}"#).spawn()?;
     let output = process.wait_for_output(&["there are"])?;
 
     let known = output.lines().find_map(|line| line.split_once("there are ")).unwrap_or_default().1;
@@ -158,7 +158,7 @@ fn a_sink_with_one_writer_keeps_the_rules_of_leases() -> Result<()> {
 }
 
 fn writer(server: &Server, name: &str, block: &str) -> Launch {
-    agent_of(server, name).args(&["-hcl", block]).env("NO_PROXY", "*")
+    agent_of(server, name).hcl(block).env("NO_PROXY", "*")
 }
 
 /// `converge` is true: when it returns, the target has the endpoints.
@@ -195,7 +195,7 @@ impl Change {
         if let Change::Remove(_) = self {
             expected.remove(&endpoint);
             let body = json!({ "Node": "m1", "ServiceID": id });
-            return server.client().put_ok("/v1/catalog/deregister", body.to_string()).map(drop);
+            return server.client().deregister_from_catalog(&body);
         }
 
         expected.insert(endpoint);
@@ -210,7 +210,7 @@ impl Change {
             "ID": id, "Service": "web", "Address": endpoint.ip(), "Port": endpoint.port(), "Meta": labels,
         });
         let body = json!({ "Node": "m1", "Address": "192.168.59.2", "Service": instance });
-        server.client().put_ok("/v1/catalog/register", body.to_string()).map(drop)
+        server.client().register_in_catalog(&body)
     }
 }
 

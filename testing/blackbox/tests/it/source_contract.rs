@@ -104,7 +104,7 @@ fn play(
 
 #[test]
 fn every_source_is_under_the_contract() -> Result<()> {
-    let process = Launch::dev().args(&["-hcl", r#"source "?" "a" {}"#]).spawn()?;
+    let process = Launch::dev().hcl(r#"source "?" "a" {}"#).spawn()?;
     let output = process.wait_for_output(&["marathon"])?;
     let named = output.lines().find_map(|line| line.split_once("there are ")).unwrap_or_default().1;
     let named: Vec<_> = named
@@ -127,9 +127,8 @@ fn a_server_that_hangs_is_left_for_the_next() -> Result<()> {
         let more = second.keys(1);
         let keys =
             keys.replace(']', &format!(", {}]", more.split(['[', ']']).nth(1).unwrap_or_default()));
-        let server = Launch::dev()
-            .args(&["-hcl", &format!(r#"source "{kind}" "main" {{ {keys} }}"#)])
-            .start()?;
+        let server =
+            Launch::dev().hcl(&format!(r#"source "{kind}" "main" {{ {keys} }}"#)).start()?;
         serves(&server, "web", 0..1)?;
         first.hang(true);
         serves(&server, "web", 0..2)?;
@@ -139,7 +138,7 @@ fn a_server_that_hangs_is_left_for_the_next() -> Result<()> {
 
 #[test]
 fn an_address_at_which_nothing_can_listen_is_reported() -> Result<()> {
-    let launch = Launch::dev().args(&["-hcl", r#"source "file" "main" { path = "list" }"#]);
+    let launch = Launch::dev().hcl(r#"source "file" "main" { path = "list" }"#);
     std::fs::write(launch.dir().join("list"), "web 224.0.0.1:80")?;
     let server = launch.start()?;
     report(&server, |it| it["Complaints"] != json!([]))?;

@@ -124,7 +124,7 @@ fn weights_of_1_and_9_give_that_share_through_each_way_out() -> Result<()> {
                sink "template" "nginx" {{ source = "builtin:nginx-services" destination = "{home}/nginx.conf" }}
                xds {{ port = 0 }}"#
         );
-        let server = launch.args(&["-hcl", &blocks]).start()?;
+        let server = launch.hcl(&blocks).start()?;
         let cli = Cli::of(server.http);
 
         let mut programs = Vec::new();

@@ -21,7 +21,7 @@ fn a_report_sent_while_the_process_was_stopped_counts() -> Result<()> {
     let mut http = server.client();
     let ttl = format!("{}s", TTL.as_secs());
     let check = json!({ "Name": "beat", "TTL": ttl, "Status": "passing" });
-    http.put_ok("/v1/agent/check/register", check.to_string())?;
+    http.register_check(&check)?;
     let mut stream = TcpStream::connect(server.http)?;
     stream.set_read_timeout(Some(SOON))?;
     http.put_ok("/v1/agent/check/pass/beat", "")?;

@@ -180,7 +180,7 @@ fn register_all(server: &Server) -> Result<()> {
             }
             let check = json!({ "TTL": "10s", "Status": "passing" });
             let service = json!({ "Name": format!("s{n}"), "Port": n, "Check": check });
-            http.put_ok("/v1/agent/service/register", service.to_string())?;
+            http.register_service(&service)?;
         }
     };
     std::thread::scope(|scope| {

@@ -63,10 +63,10 @@ impl Events {
     }
 }
 
-fn register(at: &Server, service: &str, status: &str) -> Result<()> {
+fn register_with_status(at: &Server, service: &str, status: &str) -> Result<()> {
     let check = json!({ "CheckID": service, "ServiceID": service, "Status": status });
     let body = json!({ "Node": "n2", "Address": "10.0.0.2", "Service": { "Service": service }, "Check": check });
-    at.client().put_ok("/v1/catalog/register", body.to_string()).map(drop)
+    at.client().register_in_catalog(&body)
 }
 
 #[test]
@@ -75,8 +75,8 @@ fn each_event_is_a_different_response_with_its_index() -> Result<()> {
     let mut events = Events::open(&server, "service/web?passing", None)?;
     ensure!(events.data()? == json!([]));
     for status in ["passing", "critical", "passing"] {
-        register(&server, "other", status)?;
-        register(&server, "web", status)?;
+        register_with_status(&server, "other", status)?;
+        register_with_status(&server, "web", status)?;
         let read = server.client().get("/v1/health/service/web?passing")?;
         ensure!(events.next()? == (read.index()?.to_string(), read.json()?));
     }
@@ -104,8 +104,7 @@ fn a_stream_resumes_without_repeating_or_missing_a_state() -> Result<()> {
 
 #[test]
 fn large_responses_are_one_event_and_waiting_streams_take_no_space_from_others() -> Result<()> {
-    let server =
-        Launch::dev().args(&["-hcl", "limits { http_max_conns_per_client = 1000 }"]).start()?;
+    let server = Launch::dev().hcl("limits { http_max_conns_per_client = 1000 }").start()?;
     // Space for a piece of each would be more than a client may have.
     let idle =
         (0..300).map(|_| Events::open(&server, "kv/idle", None)).collect::<Result<Vec<_>>>()?;
@@ -199,13 +198,11 @@ fn a_stream_that_began_before_acls_ends_with_its_rights() -> Result<()> {
 #[test]
 fn an_agent_without_servers_sends_the_last_response_with_its_age() -> Result<()> {
     let server = Launch::durable().start()?;
-    let agent = Launch::client()
-        .args(&["-node", "c1", "-retry-join", &server.gossip.to_string()])
-        .listen()?;
-    eventually("a leader", || agent.client().get_json("/v1/catalog/nodes"))?;
+    let agent = Launch::client_of(&server, "c1")
+        .start_until("a leader", |agent| agent.client().get_json("/v1/catalog/nodes"))?;
     let mut events = Events::open(&agent, "catalog/service/web", None)?;
     events.data()?;
-    register(&server, "web", "passing")?;
+    register_with_status(&server, "web", "passing")?;
     let last = events.data()?;
     server.kill()?;
     eventually("the loss of the leader", || {

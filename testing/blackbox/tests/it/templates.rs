@@ -14,7 +14,7 @@ fn with_sink(launch: Launch, name: &str, keys: &str) -> Launch {
     let destination = launch.dir().join(name);
     let keys =
         format!("destination = {destination:?} wait = \"0s\" reload_interval = \"0s\" {keys}");
-    launch.args(&["-hcl", &format!("sink \"template\" {name:?} {{ {keys} }}")])
+    launch.hcl(&format!("sink \"template\" {name:?} {{ {keys} }}"))
 }
 
 /// Waits until a sink has a complaint with all these words.
@@ -32,8 +32,7 @@ fn put(server: &Server, key: &str, value: &str) -> Result<()> {
 
 fn register(server: &Server, service: &str, port: u16) -> Result<()> {
     let instance = json!({"ID": format!("{service}-{port}"), "Service": service, "Port": port});
-    let body = json!({"Node": "app", "Address": "127.0.0.1", "Service": instance});
-    server.client().put_ok("/v1/catalog/register", body.to_string()).map(drop)
+    server.client().register_on_node("app", "127.0.0.1", &instance)
 }
 
 /// Waits until all sinks match the catalog.

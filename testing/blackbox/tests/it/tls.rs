@@ -63,7 +63,7 @@ impl Authority {
             pair.cert,
             pair.key
         );
-        launch.args(&["-hcl", &format!("tls {{ defaults {{ {files} }} {more} }}")])
+        launch.hcl(&format!("tls {{ defaults {{ {files} }} {more} }}"))
     }
 }
 

@@ -39,7 +39,7 @@ fn register_both(server: &Server) -> Result<()> {
     for (id, address) in ["one", "two"].into_iter().zip(BOTH) {
         let check = json!({ "TTL": "1h", "Status": "passing" });
         let body = json!({ "Name": "web", "ID": id, "Address": address, "Check": check });
-        server.client().put_ok("/v1/agent/service/register", body.to_string())?;
+        server.client().register_service(&body)?;
     }
     resolves(server, WEB, &BOTH)
 }
@@ -58,7 +58,7 @@ fn a_drained_instance_is_withheld_and_explained() -> Result<()> {
 #[test]
 fn a_flapping_instance_is_withheld_until_it_is_released() -> Result<()> {
     let block = r#"flap_damping { failures = 2 window = "1h" stable_time = "1h" }"#;
-    let server = Launch::dev().args(&["-hcl", block]).start()?;
+    let server = Launch::dev().hcl(block).start()?;
     register_both(&server)?;
     let cli = Cli::of(server.http);
     until("the damping", SOON, || {
@@ -91,7 +91,7 @@ fn an_instance_of_cloud_map_is_found_by_dns_and_route_53() -> Result<()> {
 #[test]
 fn a_container_is_served_while_it_runs() -> Result<()> {
     let docker = Docker::start("127.0.0.1:0".parse()?, 1)?;
-    let source = Launch::dev().args(&["-hcl", r#"source "docker" "local" { networks = ["lan"] }"#]);
+    let source = Launch::dev().hcl(r#"source "docker" "local" { networks = ["lan"] }"#);
     let server = source.env("DOCKER_HOST", docker.host()).start()?;
     docker.run("one", "10.0.0.1:80".parse()?, &json!({ "SERVICE_NAME": "web" }));
     resolves(&server, WEB, &["10.0.0.1"])?;
@@ -103,8 +103,7 @@ fn a_container_is_served_while_it_runs() -> Result<()> {
 fn tasks_have_the_names_of_mesos_dns() -> Result<()> {
     let mesos = Mesos::recorded(1)?;
     let source = format!(r#"source "mesos" "main" {{ masters = [{:?}] }}"#, mesos.url());
-    let server =
-        Launch::dev().args(&["-hcl", &source, "-hcl", "mesos_dns { http_port = 0 }"]).start()?;
+    let server = Launch::dev().hcl(&source).hcl("mesos_dns { http_port = 0 }").start()?;
     resolves(&server, "redis-tutorial.marathon.mesos", &["10.0.1.95"])
 }
 
@@ -113,9 +112,9 @@ fn a_virtual_ip_leads_to_an_instance() -> Result<()> {
     let web = Web::start()?;
     let port = testkit::reserve_port();
     let sink = r#"sink "vip" "l4lb" { datapath = "user" range = "127.9.0.0/16" }"#;
-    let server = Launch::dev().args(&["-hcl", sink]).start()?;
+    let server = Launch::dev().hcl(sink).start()?;
     let body = json!({ "Name": "web", "Port": web.addr.port(), "Meta": { "VIP": format!("shop:{port}") } });
-    server.client().put_ok("/v1/agent/service/register", body.to_string())?;
+    server.client().register_service(&body)?;
     until("a response through the virtual IP", SOON, || {
         let found = addresses(&server, "shop.consul.l4lb.thisdcos.directory")?;
         let vip = SocketAddr::new(found.first().context("no address")?.parse()?, port);

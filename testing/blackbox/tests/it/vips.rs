@@ -58,13 +58,12 @@ impl Endpoint {
         let meta = json!({ "VIP_0": label, "VIP_1": format!("udp://{label}") });
         let service =
             json!({ "ID": self.0.to_string(), "Service": service, "Port": self.0, "Meta": meta });
-        let row = json!({ "Node": format!("n{}", self.0), "Address": "192.168.59.2", "Service": service });
-        server.client().put_ok("/v1/catalog/register", row.to_string()).map(drop)
+        server.client().register_on_node(&format!("n{}", self.0), "192.168.59.2", &service)
     }
 
     fn deregister(self, server: &Server) -> Result<()> {
         let row = json!({ "Node": format!("n{}", self.0) });
-        server.client().put_ok("/v1/catalog/deregister", row.to_string())?;
+        server.client().deregister_from_catalog(&row)?;
         converge(server)
     }
 }
@@ -101,7 +100,7 @@ fn shares(vip: SocketAddr, count: usize) -> Result<BTreeMap<Endpoint, usize>> {
 }
 
 fn with_sink(launch: Launch, keys: &str) -> Launch {
-    launch.args(&["-hcl", &format!("sink \"vip\" \"l4lb\" {{ {keys} }}")])
+    launch.hcl(&format!("sink \"vip\" \"l4lb\" {{ {keys} }}"))
 }
 
 fn on_path(datapath: &str) -> Launch {

@@ -55,13 +55,11 @@ fn protected(launch: Launch) -> Launch {
 }
 
 fn ready(launch: &Launch) -> Result<Server> {
-    let server = launch.listen()?;
-    eventually("the server's own service", || {
+    launch.start_until("the server's own service", |server| {
         let path = format!("/v1/health/service/consul?passing&token={ROOT}");
         ensure!(server.client().get_json(&path)?[0].is_object());
         Ok(())
-    })?;
-    Ok(server)
+    })
 }
 
 #[test]
@@ -73,7 +71,7 @@ fn the_page_alone_shows_why_a_service_is_not_served_and_mends_it() -> Result<()>
 #[test]
 #[ignore = "full tier: other programs"]
 fn each_action_shows_its_effect_before_it_is_taken() -> Result<()> {
-    browse("actions", Launch::dev().args(&["-hcl", "flap_damping {}"]), |_| Ok(()))
+    browse("actions", Launch::dev().hcl("flap_damping {}"), |_| Ok(()))
 }
 
 #[test]
@@ -106,7 +104,7 @@ fn five_thousand_services_are_a_small_first_view_that_stays_live() -> Result<()>
     browse("many", Launch::dev(), |server| {
         let mut http = server.client();
         let mut random = Rng::new(1);
-        http.put_ok("/v1/catalog/register", r#"{"Node": "big", "Address": "10.0.1.1"}"#)?;
+        http.register_in_catalog(r#"{"Node": "big", "Address": "10.0.1.1"}"#)?;
         for _ in 0..50 {
             let operation = |_| {
                 let name = format!("svc-payments-{:012x}", random.next() >> 16);
@@ -204,7 +202,7 @@ fn an_overview_with_an_index_has_only_the_rows_that_changed() -> Result<()> {
     let register = |node: &str, service: &str| {
         let body =
             json!({ "Node": node, "Address": "10.0.0.1", "Service": { "Service": service } });
-        server.client().put_ok("/v1/catalog/register", body.to_string()).map(drop)
+        server.client().register_in_catalog(&body)
     };
     [("a", "Web"), ("a", "gone"), ("b", "still")]
         .iter()
@@ -214,10 +212,10 @@ fn an_overview_with_an_index_has_only_the_rows_that_changed() -> Result<()> {
         whole["IsWhole"] == true && whole["Rows"][3] == json!(["web", 1, 0, 0, "Web"]),
         "{whole}"
     );
-    http.put_ok("/v1/catalog/deregister", r#"{"Node": "a", "ServiceID": "gone"}"#)?;
+    http.deregister_from_catalog(r#"{"Node": "a", "ServiceID": "gone"}"#)?;
     let check =
         r#"{"Node": "a", "SkipNodeUpdate": true, "Check": {"Name": "disk", "Status": "critical"}}"#;
-    http.put_ok("/v1/catalog/register", check)?;
+    http.register_in_catalog(check)?;
     let since = |list: &str| format!("/v1/rutter/overview/{list}?index={}", whole["Index"]);
     let changed = http.get_json(&since("services"))?;
     ensure!(changed["Rows"] == json!([["gone"], ["web", 0, 0, 1, "Web"]]), "{changed}");

@@ -43,7 +43,7 @@ fn a_program_is_served_from_its_first_check_and_drained_before_its_signal() -> R
     const TOKEN: &str = "0b0c0d0e-0000-4000-8000-000000000003";
     let acl =
         r#"acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
-    let server = Launch::dev().args(&["-hcl", acl]).listen()?;
+    let server = Launch::dev().hcl(acl).listen()?;
     let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", TOKEN);
     eventually("the token", || {
         cli.output(&[
@@ -193,7 +193,7 @@ fn three_instances_are_replaced_behind_haproxy_and_no_request_fails() -> Result<
         let sink = format!(
             r#"sink "haproxy" "edge" {{ groups = ["external"] config = "{directory}/haproxy.cfg" run_dir = "{directory}/run" }}"#
         );
-        let server = launch.args(&["-hcl", &sink]).start()?;
+        let server = launch.hcl(&sink).start()?;
 
         let start = |tag: &str| {
             let flags = [

@@ -353,7 +353,7 @@ fn a_wrong_block_or_flag_is_refused() -> Result<()> {
         ("xds { prot = 1 }", "port"),
         ("xds { listener = \"x\" }", "listener"),
     ] {
-        let (status, output) = Launch::dev().args(&["-hcl", block]).run()?;
+        let (status, output) = Launch::dev().hcl(block).run()?;
         ensure!(!status.success() && output.contains(cause), "{output}");
     }
     for (flag, cause) in

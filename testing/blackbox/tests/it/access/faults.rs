@@ -116,14 +116,14 @@ fn a_configuration_that_would_not_protect_is_refused_and_what_is_open_is_said() 
         (r#"acl { enabled = true down_policy = "open" }"#, "acl.down_policy must be extend-cache"),
         (r#"acl { enabled = "yes" }"#, "acl.enabled must be true or false"),
     ] {
-        let (status, output) = Launch::dev().args(&["-hcl", block]).run()?;
+        let (status, output) = Launch::dev().hcl(block).run()?;
         ensure!(
             !status.success() && output.contains(words) && !output.contains("hidden"),
             "{output}"
         );
     }
     let older = format!(r#"acl_datacenter = "dc1" acl_master_token = {ROOT:?}"#);
-    let server = start(&Launch::dev().args(&["-hcl", &older]))?;
+    let server = start(&Launch::dev().hcl(&older))?;
     server.process.wait_for_output(&["Access: ACLs, open where no rule denies"])?;
     server.client().put_ok("/v1/kv/a", "v")?;
     server.client().get("/v1/acl/tokens")?.expect_status(403).map(drop)

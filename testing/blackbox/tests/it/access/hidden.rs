@@ -200,8 +200,7 @@ fn by_others(server: &Server, reader: &Caller) -> Result<Vec<(String, String)>> 
 fn holds(seed: u64) -> Result<()> {
     let mut rng = Rng::new(seed);
     let server = start(&protected(Launch::dev(), ""))?;
-    let joining =
-        Launch::client().args(&["-node", "c1", "-retry-join", &server.gossip.to_string()]);
+    let joining = Launch::client_of(&server, "c1");
     let client = start(&joining)?;
     let root = Caller::new(&server, ROOT);
     let rows = fill(&root, &mut rng)?;

@@ -6,10 +6,8 @@ use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 
 fn server_and_agent(keys: &str) -> Result<[Server; 2]> {
-    let server =
-        Launch::durable().args(&["-hcl", "connect { enabled = true }", "-hcl", keys]).start()?;
-    let agent =
-        start(&Launch::client().args(&["-node=a", "-retry-join", &server.gossip.to_string()]))?;
+    let server = Launch::durable().hcl("connect { enabled = true }").hcl(keys).start()?;
+    let agent = start(&Launch::client_of(&server, "a"))?;
     Ok([server, agent])
 }
 

@@ -18,8 +18,7 @@ fn a_protected_snapshot_enters_an_open_cluster_only_by_force() -> Result<()> {
         ensure!(ran.code == 0 && ran.err.is_empty(), "{}", ran.err);
     }
     let new = Launch::durable().start()?;
-    let agent =
-        start(&Launch::client().args(&["-node=a", "-retry-join", &new.gossip.to_string()]))?;
+    let agent = start(&Launch::client_of(&new, "a"))?;
     for node in [&new, &agent] {
         let ran = Cli::of(node.http).run(&["snapshot", "restore", &file])?;
         ensure!(ran.code == 1 && ran.err.contains("was protected by ACLs"), "{}", ran.err);

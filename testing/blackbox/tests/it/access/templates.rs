@@ -18,7 +18,7 @@ fn a_template_reads_single_keys_without_other_rights_but_lists_none() -> Result<
     let sink = format!(
         r#"sink "template" "t" {{ destination = {out:?} wait = "0s" contents = {list:?} }}"#
     );
-    let server = start(&launch.args(&["-hcl", &sink]))?;
+    let server = start(&launch.hcl(&sink))?;
     let root = Caller::new(&server, ROOT);
     root.put("/v1/kv/app/7", &"live".into())?;
     let app = root.issue("app", READS)?;
@@ -45,7 +45,7 @@ fn the_pages_of_bamboo_need_the_right_for_its_keys() -> Result<()> {
     let launch = protected(Launch::dev(), "");
     let keys = format!("destination = {:?} token = {ROOT:?}", launch.dir().join("out"));
     let sink = format!(r#"sink "template" "t" {{ {keys} syntax = "bamboo" contents = "x" }}"#);
-    let server = start(&launch.args(&["-hcl", &sink]))?;
+    let server = start(&launch.hcl(&sink))?;
     let root = Caller::new(&server, ROOT);
     let path = "/v1/rutter/sinks/template/t/services";
     eventually("the page", || root.ok("GET", path, &Value::Null))?;
@@ -63,10 +63,10 @@ fn a_certificate_needs_the_right_for_its_service_and_follows_a_rotation() -> Res
         &source,
         r#"{{ range caRoots }}{{ .RootCertPEM }}{{ end }}{{ with caLeaf "web" }}{{ .CertPEM }}{{ .PrivateKeyPEM }}{{ end }}"#,
     )?;
-    let server = start(&launch.args(&[
-        "-hcl",
-        &format!(r#"sink "template" "t" {{ destination = {out:?} source = {source:?} }}"#),
-    ]))?;
+    let server =
+        start(&launch.hcl(&format!(
+            r#"sink "template" "t" {{ destination = {out:?} source = {source:?} }}"#
+        )))?;
     let root = Caller::new(&server, ROOT);
     let app = root.issue("app", r#"service "other" { policy = "write" }"#)?;
     root.assign("default", &app)?;

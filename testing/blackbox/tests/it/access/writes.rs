@@ -144,9 +144,8 @@ fn the_history_and_the_audit_file_say_who_did_what() -> Result<()> {
     let directory = launch.dir().join("audit");
     std::fs::create_dir(&directory)?;
     let sink = format!("path = {:?} rotate_bytes = 2000", directory.join("a.json"));
-    let server = start(
-        &launch.args(&["-hcl", &format!("audit {{ enabled = true sink \"f\" {{ {sink} }} }}")]),
-    )?;
+    let server =
+        start(&launch.hcl(&format!("audit {{ enabled = true sink \"f\" {{ {sink} }} }}")))?;
     let root = Caller::new(&server, ROOT);
     let app =
         root.issue("app", r#"key "a" { policy = "write" } service "web" { policy = "write" }"#)?;

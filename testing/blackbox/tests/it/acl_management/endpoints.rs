@@ -5,7 +5,7 @@ use blackbox::http::Response;
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 
-use super::{client_of, denying, server, with_leader};
+use super::{client_of, denying, server};
 
 const ABSENT: &str = "11111111-1111-1111-1111-111111111111";
 const MANAGEMENT: &str = "00000000-0000-0000-0000-000000000001";
@@ -226,7 +226,7 @@ fn only_a_file_on_a_server_allows_another_bootstrap() -> Result<()> {
         [&first, &second].map(|it| it.dir().join("data/acl-bootstrap-reset"));
     let agent = server(first)?;
     let arguments = ["-node", "client", "-retry-join", &agent.gossip.to_string()];
-    let client = with_leader(denying(second).args(&arguments).listen()?)?;
+    let client = denying(second).args(&arguments).start_until_leader()?;
     let token = Caller::anonymous(&client).ok("PUT bootstrap", "")?;
     let index = token["CreateIndex"].to_string();
     let refused = format!("PUT bootstrap | | 403 no longer allowed (reset index: {index})");

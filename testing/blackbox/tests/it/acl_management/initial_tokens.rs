@@ -11,7 +11,7 @@ fn start(launch: &Launch, blocks: &str) -> Result<Server> {
     let acl = format!(r#"acl {{ enabled = true default_policy = "deny" {tokens} {blocks} }}"#);
     std::fs::write(launch.dir().join("acl.hcl"), acl)?;
 
-    super::with_leader(launch.listen()?)
+    launch.start_until_leader()
 }
 
 fn token_for_key(key: &str) -> String {

@@ -18,14 +18,14 @@ fn config(zone: &str, prefer: &str, enough: u32) -> Value {
 }
 
 /// Registers the instance of `web` on the node `m{number}`, which has the address `10.0.0.{number}`.
-fn register(at: &Server, number: u8, zone: &str, status: &str) -> Result<()> {
+fn register_in_zone(at: &Server, number: u8, zone: &str, status: &str) -> Result<()> {
     let row = json!({
         "Node": format!("m{number}"), "Address": format!("10.0.0.{number}"),
         "NodeMeta": { "availability_zone": zone },
         "Service": { "Service": "web", "Port": 80 },
         "Check": { "CheckID": "up", "ServiceID": "web", "Status": status },
     });
-    at.client().put_ok("/v1/catalog/register", row.to_string()).map(drop)
+    at.client().register_in_catalog(&row)
 }
 
 /// The priority and the node of each SRV record, in order.
@@ -53,7 +53,7 @@ fn each_agent_prefers_its_own_zone_until_it_has_too_few_instances() -> Result<()
     let launch = client("c1", &server).config(&config("b", "availability_zone", 1));
     let agent = started(&launch)?;
     for (number, zone) in [(1, "a"), (2, "a"), (3, "b")] {
-        register(&server, number, zone, "passing")?;
+        register_in_zone(&server, number, zone, "passing")?;
     }
     let all = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
     resolves(&server, "web", &all[..2])?;
@@ -82,11 +82,11 @@ fn each_agent_prefers_its_own_zone_until_it_has_too_few_instances() -> Result<()
     let found = targets(&server, "sorted.query")?;
     ensure!(found.len() == 3 && found[0] == "1 m3", "{found:?}");
 
-    register(&server, 3, "b", "critical")?;
+    register_in_zone(&server, 3, "b", "critical")?;
     resolves(&agent, "web", &all[..2])?;
     let spills = "zone b has 0 usable instances (1 withheld) and needs 1: spills over to 2 far";
     explains(&agent, &["web"], &[spills])?;
-    register(&server, 3, "b", "passing")?;
+    register_in_zone(&server, 3, "b", "passing")?;
     resolves(&agent, "web", &all[2..])?;
 
     let reload = |config: Value| {

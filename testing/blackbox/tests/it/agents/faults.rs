@@ -3,13 +3,13 @@
 use anyhow::{Result, ensure};
 use blackbox::server::Launch;
 
-use super::{client, is_on, lone_client, nodes_of, register, server, started};
+use super::{client, is_on, lone_client, nodes_of, server, started};
 
 #[test]
 fn an_agent_that_does_not_fit_is_refused_and_keeps_its_registrations() -> Result<()> {
     let (_, server) = server()?;
     let first = started(&client("c1", &server))?;
-    register(&first, "web", "10.0.0.1")?;
+    first.client().register_instance("web", "10.0.0.1")?;
     is_on(&server, "web", &["c1"])?;
     let key = "MDEyMzQ1Njc4OWFiY2RlZg==";
     for (launch, reason) in [
@@ -18,7 +18,7 @@ fn an_agent_that_does_not_fit_is_refused_and_keeps_its_registrations() -> Result
         (lone_client("c1"), "name"),
     ] {
         let agent = launch.listen()?;
-        register(&agent, "web", "10.0.0.2")?;
+        agent.client().register_instance("web", "10.0.0.2")?;
         let path = format!("/v1/agent/join/{}", server.gossip);
         let refusal = agent.client().put(&path, "")?.expect_status(500)?.text();
         ensure!(refusal.contains(reason), "{refusal}");
@@ -40,7 +40,7 @@ fn an_agent_refuses_the_directory_of_a_server_or_of_another_agent() -> Result<()
             Launch::client().args(&["-data-dir"]).args(&[launch.dir().join("data")]).run()?;
         ensure!(status.code() == Some(1) && output.contains(reason), "{status}: {output}");
     }
-    let (status, output) = Launch::client().args(&["-hcl", r#"replica = "half""#]).run()?;
+    let (status, output) = Launch::client().hcl(r#"replica = "half""#).run()?;
     ensure!(status.code() == Some(1) && output.contains(r#"use "partial" or "full""#), "{output}");
     Ok(())
 }
@@ -48,8 +48,8 @@ fn an_agent_refuses_the_directory_of_a_server_or_of_another_agent() -> Result<()
 #[test]
 fn damaged_saved_rows_are_fetched_again() -> Result<()> {
     let (_, server) = server()?;
-    register(&server, "web", "10.0.0.1")?;
-    let launch = client("c1", &server).args(&["-hcl", "leave_on_terminate = false"]);
+    server.client().register_instance("web", "10.0.0.1")?;
+    let launch = client("c1", &server).hcl("leave_on_terminate = false");
     let agent = started(&launch)?;
     is_on(&agent, "web", &["s1"])?;
     agent.stop()?;

@@ -8,7 +8,7 @@ use blackbox::server::{Launch, Server};
 use blackbox::tools::require;
 use serde_json::json;
 
-use super::{client, is_on, register, server, started};
+use super::{client, is_on, server, started};
 
 const INSTANCES: &str = r#"rutter_catalog_rows{table="instances"}"#;
 
@@ -26,11 +26,11 @@ fn an_agent_holds_what_is_requested_until_nobody_needs_it() -> Result<()> {
     require(&["dig"]);
     let (_, server) = server()?;
     for (service, address) in [("web", "10.0.0.1"), ("web", "10.0.0.2"), ("db", "10.0.0.3")] {
-        register(&server, service, address)?;
+        server.client().register_instance(service, address)?;
     }
     let agent = started(&client("c1", &server))?;
-    let forgetful = started(&client("c2", &server).args(&["-hcl", r#"replica_idle_time = "1s""#]))?;
-    let full = started(&client("c3", &server).args(&["-hcl", r#"replica = "full""#]))?;
+    let forgetful = started(&client("c2", &server).hcl(r#"replica_idle_time = "1s""#))?;
+    let full = started(&client("c3", &server).hcl(r#"replica = "full""#))?;
     holds_instances(&full, 4)?;
     ensure!(agent.metric(INSTANCES)? == 0);
     resolves(&agent, "web", &["10.0.0.1", "10.0.0.2"])?;
@@ -39,8 +39,8 @@ fn an_agent_holds_what_is_requested_until_nobody_needs_it() -> Result<()> {
     // Only the rows of the new instance and the service's indexes are sent, and nothing of other services.
     let received = || agent.metric("rutter_replica_rows_received_total");
     let before = received()?;
-    register(&server, "db", "10.0.0.4")?;
-    register(&server, "web", "10.0.0.5")?;
+    server.client().register_instance("db", "10.0.0.4")?;
+    server.client().register_instance("web", "10.0.0.5")?;
     resolves(&agent, "web", &["10.0.0.1", "10.0.0.2", "10.0.0.5"])?;
     ensure!((1..=4).contains(&(received()? - before)), "{before}, then {}", received()?);
 
@@ -52,7 +52,7 @@ fn an_agent_holds_what_is_requested_until_nobody_needs_it() -> Result<()> {
         let mut http = forgetful.client();
         let waiting = scope.spawn(move || http.get_json(&path));
         holds_instances(&forgetful, 2)?;
-        register(&agent, "db", "10.0.0.6")?;
+        agent.client().register_instance("db", "10.0.0.6")?;
         let rows = waiting.join().expect("it does not panic")?;
         ensure!(rows[2].is_object(), "{rows}");
         Ok(())
@@ -79,7 +79,7 @@ fn a_default_read_on_one_agent_has_what_another_has_written() -> Result<()> {
 fn the_commands_of_an_operator_work_on_an_agent() -> Result<()> {
     let (_, server) = server()?;
     let agent = started(&client("c1", &server))?;
-    register(&server, "web", "10.0.0.1")?;
+    server.client().register_instance("web", "10.0.0.1")?;
     let cli = Cli::of(agent.http);
     for (words, expected) in [
         (&["members"][..], "client"),
@@ -102,11 +102,11 @@ fn the_commands_of_an_operator_work_on_an_agent() -> Result<()> {
 
 /// An agent without and with a source for a directory, which is empty.
 fn with_files(server: &Server) -> Result<(Launch, Launch)> {
-    let launch = client("c1", server).args(&["-hcl", "leave_on_terminate = false"]);
+    let launch = client("c1", server).hcl("leave_on_terminate = false");
     let files = launch.dir().join("services");
     std::fs::create_dir(&files)?;
     let block = format!("source \"file\" \"main\" {{ path = {:?} }}", files.display().to_string());
-    Ok((launch.clone(), launch.args(&["-hcl", &block])))
+    Ok((launch.clone(), launch.hcl(&block)))
 }
 
 /// Gives that source nine instances on other hosts, and waits until the server has them.
@@ -139,9 +139,9 @@ fn a_source_that_was_removed_is_withdrawn_although_the_saved_rows_are_older() ->
 #[test]
 fn a_source_that_was_removed_is_withdrawn_although_nobody_read_its_instances() -> Result<()> {
     let (_, server) = server()?;
-    register(&server, "web", "10.0.0.1")?;
+    server.client().register_instance("web", "10.0.0.1")?;
     let (without, with) = with_files(&server)?;
-    let agent = started(&with.clone().args(&["-hcl", r#"replica_idle_time = "1s""#]))?;
+    let agent = started(&with.clone().hcl(r#"replica_idle_time = "1s""#))?;
     list_nine(&with, &server)?;
     // What is read later is not released earlier.
     eventually("ten instances", || {

@@ -5,7 +5,7 @@ use blackbox::cluster::eventually;
 use blackbox::server::Server;
 use serde_json::json;
 
-use super::{client, register, server, started};
+use super::{client, server, started};
 
 const KEYS: &str = r#"rutter_catalog_rows{table="kv"}"#;
 const INSTANCES: &str = r#"rutter_catalog_rows{table="instances"}"#;
@@ -90,10 +90,10 @@ fn keys_that_an_agent_blocks_or_denies_are_not_listed_by_its_server_either() -> 
     put_values(&server, "app/secret/", 0..3)?;
     server.client().put_ok("/v1/kv/app/open", "1")?;
     let blocks = r#"http_config { block_endpoints = ["/v1/kv/app/secret"] }"#;
-    let agent = started(&client("c1", &server).args(&["-hcl", blocks]))?;
+    let agent = started(&client("c1", &server).hcl(blocks))?;
     ensure!(agent.client().get_json("/v1/kv/app/?keys")? == json!(["app/open"]));
     let denies = r#"acl { enabled = true default_policy = "deny" }"#;
-    let stricter = client("c2", &server).args(&["-hcl", denies]).listen()?;
+    let stricter = client("c2", &server).hcl(denies).listen()?;
     eventually("no key", || {
         let read = stricter.client().get("/v1/kv/app/?keys")?;
         assert!(!read.text().contains("app/"), "{}", read.text());
@@ -107,7 +107,7 @@ fn keys_that_an_agent_blocks_or_denies_are_not_listed_by_its_server_either() -> 
 fn beyond_its_limit_an_agent_releases_the_largest_rows_and_servers_answer() -> Result<()> {
     let (_, server) = server()?;
     put_values(&server, "large/", 0..3)?;
-    let agent = started(&client("c1", &server).args(&["-hcl", "replica_max_bytes = 4194304"]))?;
+    let agent = started(&client("c1", &server).hcl("replica_max_bytes = 4194304"))?;
     let mut http = agent.client();
     let mut count =
         |path| Ok::<_, anyhow::Error>(http.get_json(path)?.as_array().map_or(0, Vec::len));
@@ -128,7 +128,7 @@ fn beyond_its_limit_an_agent_releases_the_largest_rows_and_servers_answer() -> R
 #[test]
 fn a_query_for_the_list_of_services_returns_after_a_change_of_an_instance() -> Result<()> {
     let (_, server) = server()?;
-    register(&server, "web", "10.0.0.1")?;
+    server.client().register_instance("web", "10.0.0.1")?;
     let agent = started(&client("c1", &server))?;
     let before = agent.client().get("/v1/catalog/services")?;
 
@@ -139,7 +139,7 @@ fn a_query_for_the_list_of_services_returns_after_a_change_of_an_instance() -> R
         ensure!(agent.metric("rutter_http_blocked_queries")? == 1);
         Ok(())
     })?;
-    register(&server, "web", "10.0.0.2")?;
+    server.client().register_instance("web", "10.0.0.2")?;
 
     let after = waiting.join().expect("it does not panic")?;
     ensure!(after.body == before.body && after.index()? > before.index()?);
@@ -149,8 +149,8 @@ fn a_query_for_the_list_of_services_returns_after_a_change_of_an_instance() -> R
 #[test]
 fn the_list_of_services_needs_no_instance_and_outlives_a_restart_without_a_server() -> Result<()> {
     let (_, server) = server()?;
-    register(&server, "web", "10.0.0.1")?;
-    let launch = client("c1", &server).args(&["-hcl", "leave_on_terminate = false"]);
+    server.client().register_instance("web", "10.0.0.1")?;
+    let launch = client("c1", &server).hcl("leave_on_terminate = false");
     let agent = started(&launch)?;
     let mut http = agent.client();
     let path = "/v1/catalog/services";
@@ -158,13 +158,13 @@ fn the_list_of_services_needs_no_instance_and_outlives_a_restart_without_a_serve
 
     let received = || agent.metric("rutter_replica_rows_received_total");
     let before = received()?;
-    register(&server, "web", "10.0.0.2")?;
+    server.client().register_instance("web", "10.0.0.2")?;
     let index = http.get(path)?.index()?;
     ensure!(index == server.client().get(path)?.index()? && received()? == before);
     let waiting =
         std::thread::spawn(move || http.get_json(&format!("{path}?index={index}&wait=60s")));
     let tagged = json!({ "ID": "web-3", "Name": "web", "Tags": ["v2", "a"] });
-    server.client().put_ok("/v1/agent/service/register", tagged.to_string())?;
+    server.client().register_service(&tagged)?;
     let expected = json!({ "consul": [], "web": ["v2", "a"] });
     ensure!(waiting.join().expect("it does not panic")? == expected);
     ensure!(agent.metric(INSTANCES)? == 0);

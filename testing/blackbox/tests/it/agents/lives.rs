@@ -7,7 +7,7 @@ use blackbox::wait::SOON;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
-use super::{client, has_liveness, is_on, lone_client, register, server, started};
+use super::{client, has_liveness, is_on, lone_client, server, started};
 
 fn joined(launch: &Launch, server: &Server) -> Result<Server> {
     let agent = launch.listen()?;
@@ -20,7 +20,7 @@ fn an_agent_that_leaves_is_removed_and_returns_only_with_rejoin() -> Result<()> 
     let (_, server) = server()?;
     let launch = lone_client("c1");
     let agent = joined(&launch, &server)?;
-    register(&agent, "web", "10.0.0.1")?;
+    agent.client().register_instance("web", "10.0.0.1")?;
     is_on(&server, "web", &["c1"])?;
     agent.stop()?;
     has_liveness(&server, "c1", None)?;
@@ -44,7 +44,7 @@ fn a_killed_agent_is_critical_until_it_returns_by_itself() -> Result<()> {
     let (_, server) = server()?;
     let launch = lone_client("c1");
     let agent = joined(&launch, &server)?;
-    register(&agent, "web", "10.0.0.1")?;
+    agent.client().register_instance("web", "10.0.0.1")?;
     is_on(&server, "web", &["c1"])?;
     agent.kill()?;
     has_liveness(&server, "c1", Some("critical"))?;
@@ -62,7 +62,7 @@ fn a_renamed_host_keeps_its_services_and_leaves_no_rows_behind() -> Result<()> {
     let (_, server) = server()?;
     let launch = client("before", &server);
     let agent = started(&launch)?;
-    register(&agent, "web", "10.0.0.1")?;
+    agent.client().register_instance("web", "10.0.0.1")?;
     is_on(&server, "web", &["before"])?;
     agent.kill()?;
     let _renamed = started(&launch.args(&["-node", "after"]))?;
@@ -75,11 +75,11 @@ fn a_renamed_host_keeps_its_services_and_leaves_no_rows_behind() -> Result<()> {
 fn a_new_machine_takes_over_the_name_of_a_dead_one() -> Result<()> {
     let (_, server) = server()?;
     let old = started(&client("c1", &server))?;
-    register(&old, "old", "10.0.0.1")?;
+    old.client().register_instance("old", "10.0.0.1")?;
     is_on(&server, "old", &["c1"])?;
     old.kill()?;
     let new = client("c1", &server).args(&["-retry-interval", "1s"]).listen()?;
-    register(&new, "new", "10.0.0.2")?;
+    new.client().register_instance("new", "10.0.0.2")?;
     is_on(&server, "new", &["c1"])?;
     is_on(&server, "old", &[])?;
     has_liveness(&server, "c1", Some("passing"))?;

@@ -9,7 +9,7 @@ use blackbox::tools::{require, run};
 use nix::sys::signal::Signal;
 use serde_json::json;
 
-use super::{QUICK_GOSSIP, client, has_liveness, is_on, register, server, started};
+use super::{QUICK_GOSSIP, client, has_liveness, is_on, server, started};
 
 /// All that `dig` prints for a service.
 fn dig(at: &Server, service: &str) -> Result<String> {
@@ -46,16 +46,16 @@ fn serves_the_last_known(agent: &Server) -> Result<()> {
 fn without_servers_an_agent_serves_what_it_served_and_loses_no_registration() -> Result<()> {
     require(&["dig"]);
     let (again, server) = server()?;
-    register(&server, "web", "10.0.0.1")?;
-    register(&server, "db", "10.0.0.2")?;
+    server.client().register_instance("web", "10.0.0.1")?;
+    server.client().register_instance("db", "10.0.0.2")?;
     server.client().put_ok("/v1/kv/motto", "onward")?;
-    let launch = client("c1", &server).args(&["-hcl", "leave_on_terminate = false"]);
+    let launch = client("c1", &server).hcl("leave_on_terminate = false");
     let agent = started(&launch)?;
     resolves(&agent, "web", &["10.0.0.1"])?;
     ensure!(agent.client().get("/v1/kv/motto?stale")?.header("x-rutter-age").is_none());
     server.kill()?;
     serves_the_last_known(&agent)?;
-    register(&agent, "late", "10.0.0.3")?;
+    agent.client().register_instance("late", "10.0.0.3")?;
     // What needs a leader fails, and what was never requested is not taken for absent.
     ensure!(agent.client().get("/v1/kv/motto")?.expect_status(500)?.text() == "No cluster leader");
     ensure!(
@@ -72,7 +72,7 @@ fn without_servers_an_agent_serves_what_it_served_and_loses_no_registration() ->
 
     let server = again.start()?;
     is_on(&server, "late", &["c1"])?;
-    register(&server, "web", "10.0.0.4")?;
+    server.client().register_instance("web", "10.0.0.4")?;
     resolves(&agent, "web", &["10.0.0.1", "10.0.0.4"])?;
     eventually("no age", || {
         ensure!(!dig(&agent, "web")?.contains("EDE"));
@@ -85,9 +85,9 @@ fn without_servers_an_agent_serves_what_it_served_and_loses_no_registration() ->
 #[test]
 fn an_agent_follows_a_cluster_that_was_created_again() -> Result<()> {
     let (again, server) = server()?;
-    register(&server, "old", "10.0.0.1")?;
+    server.client().register_instance("old", "10.0.0.1")?;
     let agent = started(&client("c1", &server))?;
-    register(&agent, "web", "10.0.0.2")?;
+    agent.client().register_instance("web", "10.0.0.2")?;
     is_on(&agent, "old", &["s1"])?;
     server.kill()?;
     std::fs::remove_dir_all(again.dir().join("data"))?;
@@ -109,7 +109,7 @@ fn followed(agent: &Server, servers: &[Server]) -> Result<usize> {
 
 #[test]
 fn checks_sessions_locks_and_blocking_queries_go_on_when_a_server_falls_silent() -> Result<()> {
-    let timing = |launch: Launch| launch.args(&["-hcl", "performance { raft_multiplier = 1 }"]);
+    let timing = |launch: Launch| launch.hcl("performance { raft_multiplier = 1 }");
     let servers = three_on_loopback_with(timing)?;
     eventually("three votes", || {
         let listed = servers[0].client().get_json("/v1/operator/raft/configuration")?;
@@ -120,7 +120,7 @@ fn checks_sessions_locks_and_blocking_queries_go_on_when_a_server_falls_silent()
         started(&Launch::client().args(&["-join", &servers[0].gossip.to_string(), "-node", "c1"]))?;
     let mut http = agent.client();
     let check = json!({ "ID": "alive", "Name": "alive", "TTL": "5m", "Status": "passing" });
-    http.put_ok("/v1/agent/check/register", check.to_string())?;
+    http.register_check(&check)?;
     let session = json!({ "TTL": "60s", "Checks": ["alive"], "LockDelay": "1ms" }).to_string();
     let session =
         eventually("a session", || http.put_ok("/v1/session/create", &session))?.json()?;
@@ -162,14 +162,14 @@ fn an_agent_that_was_cut_off_is_critical_and_returns_with_what_has_changed() -> 
             let server = cluster.nodes[0].server();
             let agent = cluster.nodes[1].server();
             has_liveness(agent, "n2", Some("passing"))?;
-            register(agent, "near", "10.0.0.1")?;
-            register(server, "web", "10.0.0.2")?;
+            agent.client().register_instance("near", "10.0.0.1")?;
+            server.client().register_instance("web", "10.0.0.2")?;
             resolves(agent, "web", &["10.0.0.2"])?;
             resolves(server, "near", &["10.0.0.1"])?;
             cluster.cut(0, 1).and(cluster.cut(1, 0))?;
             resolves(server, "near", &[])?;
-            register(server, "web", "10.0.0.3")?;
-            register(agent, "near", "10.0.0.4")?;
+            server.client().register_instance("web", "10.0.0.3")?;
+            agent.client().register_instance("near", "10.0.0.4")?;
             ensure!(agent.dig("web.service.consul")?.data() == ["10.0.0.2"]);
             cluster.heal()?;
             resolves(agent, "web", &["10.0.0.2", "10.0.0.3"])?;

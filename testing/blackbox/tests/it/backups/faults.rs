@@ -127,7 +127,7 @@ fn the_archive_of_another_cluster_replaces_data_only_by_force() -> Result<()> {
 fn saving_and_restoring_need_the_right_to_write_acls() -> Result<()> {
     let acl =
         r#"acl { enabled = true default_policy = "allow" tokens { initial_management = "root" } }"#;
-    let server = Launch::dev().args(&["-hcl", acl]).start()?;
+    let server = Launch::dev().hcl(acl).start()?;
     let mut http = server.client();
     let archive = http.get("/v1/snapshot?token=root")?.expect_status(200)?.body;
     http.get("/v1/snapshot")?.expect_status(403)?;

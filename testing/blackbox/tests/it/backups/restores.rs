@@ -32,8 +32,7 @@ fn start_agent(server: &Server) -> Result<(Launch, Server)> {
     let launch =
         Launch::client().args(&["-node", "c1", "-join", &join, "-hcl", blocks, "-hcl", SHORT_TTL]);
     fs::create_dir(launch.dir().join("services.d"))?;
-    let agent = launch.listen()?;
-    eventually("the agent's node", || {
+    let agent = launch.start_until("the agent's node", |agent| {
         ensure!(agent.client().get_json("/v1/health/node/c1")?[0].is_object(), "no check");
         Ok(())
     })?;
@@ -66,12 +65,12 @@ fn restore_while_waiting(at: &Server, nodes: &[&Server], archive: &[u8]) -> Resu
 #[ignore = "full tier: other programs"]
 fn queries_dns_sinks_sources_sessions_and_agents_follow_a_restore() -> Result<()> {
     require(&["dig"]);
-    let servers = three_on_loopback_with(|launch| launch.args(&["-hcl", SHORT_TTL]))?;
+    let servers = three_on_loopback_with(|launch| launch.hcl(SHORT_TTL))?;
     let (launch, agent) = start_agent(&servers[0])?;
     let nodes = [&servers[0], &servers[1], &agent];
     let register = |at: &Server, name: &str| {
         let service = json!({ "Name": name, "Address": "10.0.0.7" }).to_string();
-        at.client().put_ok("/v1/agent/service/register", service)
+        at.client().register_service(service)
     };
     put(&agent, "colour", "red")?;
     register_web(&agent, "10.0.0.1")?;
@@ -83,7 +82,7 @@ fn queries_dns_sinks_sources_sessions_and_agents_follow_a_restore() -> Result<()
     put(&agent, "colour", "blue")?;
     put(&agent, "later", "1")?;
     register_web(&agent, "10.0.0.2")?;
-    agent.client().put_ok("/v1/agent/service/deregister/removed", "")?;
+    agent.client().deregister_service("removed")?;
     register(&agent, "of-agent")?;
     register(&servers[1], "of-server")?;
     fs::write(launch.dir().join("services.d/list"), "of-source 10.0.0.7:1\n")?;

@@ -33,7 +33,7 @@ fn the_newest_files_are_kept_and_failures_are_counted() -> Result<()> {
     let directory = launch.dir().join("backups");
     let every = |interval| {
         let block = format!(r#"snapshot {{ path = "backups" interval = "{interval}" keep = 2 }}"#);
-        launch.clone().args(&["-hcl", &block]).start()
+        launch.clone().hcl(&block).start()
     };
     fs::write(&directory, "not a directory")?;
     let server = every("1s")?;

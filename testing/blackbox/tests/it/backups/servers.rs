@@ -53,7 +53,7 @@ fn the_servers_of_peers_json_go_on_with_the_data_of_the_first() -> Result<()> {
 }
 
 fn older(node: &Node) -> Result<Launch> {
-    Ok(node.launch()?.args(&["-hcl", "max_format = 9"]))
+    Ok(node.launch()?.hcl("max_format = 9"))
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn refuses_a_restore(cluster: &Cluster) -> Result<()> {
 #[test]
 fn a_new_format_is_used_once_all_servers_read_it_and_then_keeps_older_ones_out() -> Result<()> {
     let newer = Launch::durable().args(&["-node", "s1"]);
-    let pinned = |launch: &Launch| launch.clone().args(&["-hcl", "max_format = 9"]);
+    let pinned = |launch: &Launch| launch.clone().hcl("max_format = 9");
     let server = pinned(&newer).start()?;
     let archive = save(&server)?;
     let refused = server.client().put("/v1/snapshot", &archive)?.text();

@@ -155,7 +155,7 @@ fn fill(agent: &Node) -> Result<()> {
     put(agent.server(), "lock", "free")?;
     register_web(agent.server(), "10.0.0.1")?;
     let own = json!({ "Name": "own", "Check": { "TTL": "1h" } });
-    http.put_ok("/v1/agent/service/register", own.to_string())?;
+    http.register_service(&own)?;
     http.put_ok("/v1/agent/check/pass/service:own", "")?;
     let session = http.create_session(&json!({ "Node": "outside", "NodeChecks": [] }))?;
     ensure!(http.put_ok(&format!("/v1/kv/lock?acquire={session}"), "held")?.json()? == true);

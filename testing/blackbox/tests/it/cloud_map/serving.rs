@@ -79,9 +79,7 @@ fn its_instances_are_services_of_consul_and_can_be_drained() -> Result<()> {
     ensure!(why.contains("owner: cloud_map/shop.local"), "{why}");
     Cli::of(server.http).output(&["drain", &format!("a@{web}")])?;
     ensure!(api.discover("shop.local", "web", json!({}))? == ["b"]);
-    server
-        .client()
-        .put_ok("/v1/catalog/deregister", json!({ "Node": web, "ServiceID": "b" }).to_string())?;
+    server.client().deregister_from_catalog(json!({ "Node": web, "ServiceID": "b" }))?;
     let service = api.call("GetService", json!({ "Id": web }))?;
     ensure!(service["Service"]["InstanceCount"] == 1, "{service}");
     Ok(())
@@ -122,7 +120,7 @@ fn services_of_consul_are_in_the_namespace_that_the_configuration_names() -> Res
         let check = json!({ "TTL": "1h", "Status": status });
         let body =
             json!({ "Name": name, "ID": id, "Port": 5432, "Meta": { "role": id }, "Check": check });
-        server.client().put_ok("/v1/agent/service/register", body.to_string())?;
+        server.client().register_service(&body)?;
     }
     let names = json!({ "NamespaceName": "consul", "ServiceName": "db" });
     until("the healthy instance", SOON, || {

@@ -60,7 +60,7 @@ fn cut_and_heal(nodes: &[Node]) -> Result<()> {
     let far = &nodes[FAR];
     let askers = [&nodes[1], &nodes[AGENT]];
     lose(far, 100)?;
-    far.http().put_ok("/v1/catalog/register", instance("redis", "10.2.0.2").to_string())?;
+    far.http().register_in_catalog(instance("redis", "10.2.0.2"))?;
     askers.into_iter().try_for_each(serves_last_known)?;
     let refused =
         nodes[1].http().send_with("PUT", "/v1/kv/lost?dc=dc2", &[], b"x")?.expect_status(500)?;
@@ -109,9 +109,7 @@ fn k13_two_datacenters_go_on_while_their_link_is_cut_and_heals() -> Result<()> {
                 FAST,
             ])?;
             let nodes = &cluster.nodes;
-            nodes[FAR]
-                .http()
-                .put_ok("/v1/catalog/register", instance("redis", "10.2.0.1").to_string())?;
+            nodes[FAR].http().register_in_catalog(instance("redis", "10.2.0.1"))?;
             for node in [&nodes[1], &nodes[AGENT]] {
                 knows(node.server(), &["dc1", "dc2"])?;
                 resolves(node.server(), "redis.service.dc2.consul", "10.2.0.1")?;

@@ -44,7 +44,7 @@ fn use_far(at: &Server, far: &Server, key: &str) -> Result<()> {
     let mut http = at.client();
     let mut body = instance(key, "10.2.0.7");
     body["Datacenter"] = "dc2".into();
-    http.put_ok("/v1/catalog/register", body.to_string())?;
+    http.register_in_catalog(&body)?;
     ensure!(
         http.get_json(&format!("/v1/health/service/{key}?dc=dc2"))?[0]["Node"]["Datacenter"]
             == "dc2"
@@ -102,8 +102,7 @@ fn use_far(at: &Server, far: &Server, key: &str) -> Result<()> {
 fn every_kind_of_request_reaches_another_datacenter() -> Result<()> {
     let near = site("dc1", "n1").start()?;
     let far = site("dc2", "f1").start()?;
-    let agent =
-        Launch::client().args(&["-node", "c1", "-retry-join", &near.gossip.to_string()]).start()?;
+    let agent = Launch::client_of(&near, "c1").start()?;
     join(&far, &near)?;
     for (at, key) in [(&near, "by-server"), (&agent, "by-agent")] {
         knows(at, &["dc1", "dc2"])?;
@@ -163,9 +162,8 @@ fn a_query_fails_over_to_the_first_datacenter_that_has_an_instance() -> Result<(
         })
     };
     finds("dc3", 2, "")?;
-    let register = |at: &Server, address| {
-        at.client().put_ok("/v1/catalog/register", instance("redis", address).to_string())
-    };
+    let register =
+        |at: &Server, address| at.client().register_in_catalog(instance("redis", address));
     register(&three, "10.3.0.1")?;
     finds("dc3", 2, "10.3.0.1")?;
     resolves(&one, "nearest.query.consul", "10.3.0.1")?;

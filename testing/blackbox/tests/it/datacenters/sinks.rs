@@ -27,10 +27,7 @@ fn a_template_follows_another_datacenter_and_outlives_it() -> Result<()> {
     let text = r#"{{ keyOrDefault "a" "-" }}{{ range datacenters }} {{ . }}{{ range service (print "redis@" .) }}={{ .Address }}/{{ .Checks.AggregatedStatus }}{{ end }}{{ end }}"#;
     std::fs::write(&source, text)?;
     let near = launch
-        .args(&[
-            "-hcl",
-            &format!("sink \"template\" \"t\" {{ source = {source:?} destination = {out:?} }}"),
-        ])
+        .hcl(&format!("sink \"template\" \"t\" {{ source = {source:?} destination = {out:?} }}"))
         .start()?;
     let becomes = |expected: &str| {
         eventually(expected, || {
@@ -42,7 +39,7 @@ fn a_template_follows_another_datacenter_and_outlives_it() -> Result<()> {
     becomes("- dc1")?;
     let far = far_from(&near)?;
     for address in ["10.2.0.1", "10.2.0.2"] {
-        far.client().put_ok("/v1/catalog/register", instance("redis", address).to_string())?;
+        far.client().register_in_catalog(instance("redis", address))?;
         becomes(&format!("- dc1 dc2={address}/passing"))?;
     }
     becomes(&Cli::of(near.http).output(&["template", &source.display().to_string()])?)?;
@@ -77,14 +74,12 @@ fn haproxy_takes_a_service_from_the_first_datacenter_that_has_it() -> Result<()>
         let backends = [Backend::start("far")?, Backend::start("near")?];
         for (server, backend) in [&far, near].into_iter().zip(&backends) {
             let service = json!({ "Service": "web", "Port": backend.addr.port(), "Tags": ["HAPROXY_GROUP=external", "HAPROXY_0_PORT=10000"] });
-            server.client().put_ok(
-                "/v1/catalog/register",
-                json!({ "Node": "n", "Address": backend.addr.ip(), "Service": service })
-                    .to_string(),
+            server.client().register_in_catalog(
+                json!({ "Node": "n", "Address": backend.addr.ip(), "Service": service }),
             )?;
             serves(port, &backend.name)?;
         }
-        near.client().put_ok("/v1/catalog/deregister", r#"{"Node": "n"}"#)?;
+        near.client().deregister_from_catalog(r#"{"Node": "n"}"#)?;
         serves(port, "far")?;
         eventually("the server in why", || {
             let why = near.client().get_json("/v1/rutter/why/web?dc=dc2")?;

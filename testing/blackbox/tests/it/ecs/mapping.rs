@@ -5,7 +5,7 @@ use fakes::ecs::CallFault;
 
 use super::*;
 
-fn register(ecs: &Ecs, id: &str) {
+fn set_service_registry(ecs: &Ecs, id: &str) {
     let arn = format!("arn:aws:servicediscovery:us-east-1:123456789012:service/{id}");
     ecs.account().services.entry("web".into()).or_default()["serviceRegistries"] =
         json!([{ "registryArn": arn }]);
@@ -31,7 +31,7 @@ fn t8_c19_instances_move_when_the_registry_of_their_service_changes() -> Result<
     ecs.account()
         .cloud_map
         .insert("ns-real".into(), json!({ "Name": "aws.test", "Type": "DNS_PRIVATE" }));
-    register(&ecs, "srv-table");
+    set_service_registry(&ecs, "srv-table");
     let keys = r#"map = ["registry"] read_cloud_map = true registries { "srv-table" = ["shop.test/old"] }"#;
     let server = start(&ecs, keys)?;
     let are_all_in = |name: &str, ttl: &str| {
@@ -53,15 +53,15 @@ fn t8_c19_instances_move_when_the_registry_of_their_service_changes() -> Result<
         })
     };
 
-    register(&ecs, "srv-real");
+    set_service_registry(&ecs, "srv-real");
     are_all_in("twin.aws.test", " 77 IN A ")?;
     is_moved_from("old.shop.test")?;
 
-    register(&ecs, old.as_str().unwrap_or_default());
+    set_service_registry(&ecs, old.as_str().unwrap_or_default());
     are_all_in("old.shop.test", " 10 IN A ")?;
     is_moved_from("twin.aws.test")?;
 
-    register(&ecs, "srv-nowhere");
+    set_service_registry(&ecs, "srv-nowhere");
     complains(&server, &["registry is unknown", "srv-nowhere"])?;
     is_moved_from("old.shop.test")
 }

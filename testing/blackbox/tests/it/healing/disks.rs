@@ -30,14 +30,14 @@ fn id(number: usize) -> String {
     format!("web-{number:0200}")
 }
 
-fn register(agent: &Server, number: usize) -> Result<()> {
+fn register_web(agent: &Server, number: usize) -> Result<()> {
     let definition =
         json!({ "ID": id(number), "Name": "web", "Address": format!("10.1.0.{number}") });
-    agent.client().put_ok("/v1/agent/service/register", definition.to_string()).map(drop)
+    agent.client().register_service(&definition)
 }
 
 fn withdraw(agent: &Server, number: usize) -> Result<()> {
-    agent.client().put_ok(&format!("/v1/agent/service/deregister/{}", id(number)), "").map(drop)
+    agent.client().deregister_service(&id(number))
 }
 
 fn serves(node: &Server, count: usize) -> Result<()> {
@@ -56,20 +56,20 @@ fn an_agent_withdraws_on_a_full_disk_and_stores_that_when_it_has_room() -> Resul
     let server = Launch::durable().start()?;
     let launch = agent_on(&disk, &server);
     let agent = launch.start()?;
-    (0..30).try_for_each(|number| register(&agent, number))?;
+    (0..30).try_for_each(|number| register_web(&agent, number))?;
     serves(&server, 30)?;
 
     disk.fill(0)?;
     (1..30).try_for_each(|number| withdraw(&agent, number))?;
     serves(&server, 1)?;
-    ensure!(register(&agent, 40).is_err(), "a restart would lose this registration");
+    ensure!(register_web(&agent, 40).is_err(), "a restart would lose this registration");
 
     let finding = Finding::wait_for(&Cli::of(server.http), "agent-disk", &["c1"])?;
     finding.ends_by("free space on the file system of its data directory", || disk.empty())?;
 
     agent.kill()?;
     let agent = launch.start()?;
-    register(&agent, 40)?;
+    register_web(&agent, 40)?;
     serves(&server, 2)
 }
 
@@ -80,7 +80,7 @@ fn an_agent_starts_serves_and_withdraws_on_a_read_only_disk() -> Result<()> {
     let server = Launch::durable().start()?;
     let launch = agent_on(&disk, &server);
     let agent = launch.start()?;
-    (0..2).try_for_each(|number| register(&agent, number))?;
+    (0..2).try_for_each(|number| register_web(&agent, number))?;
     serves(&server, 2)?;
     agent.kill()?;
 
@@ -91,7 +91,7 @@ fn an_agent_starts_serves_and_withdraws_on_a_read_only_disk() -> Result<()> {
 
     let finding = Finding::wait_for(&Cli::of(server.http), "agent-disk", &["c1", "ead-only"])?;
     finding.ends_by("mount that for writing", || disk.remount("rw"))?;
-    register(&agent, 2)?;
+    register_web(&agent, 2)?;
     serves(&server, 2)
 }
 
@@ -100,9 +100,8 @@ fn an_agent_starts_serves_and_withdraws_on_a_read_only_disk() -> Result<()> {
 fn a_server_accepts_withdrawals_within_its_reserve() -> Result<()> {
     let disk = disk_of(48 * MIB)?;
     let server = server_on(&disk).start()?;
-    let agent =
-        Launch::client().args(&["-node=c1", "-retry-join", &server.gossip.to_string()]).start()?;
-    (0..3).try_for_each(|number| register(&agent, number))?;
+    let agent = Launch::client_of(&server, "c1").start()?;
+    (0..3).try_for_each(|number| register_web(&agent, number))?;
     serves(&server, 3)?;
 
     disk.fill(RESERVE / 2)?;

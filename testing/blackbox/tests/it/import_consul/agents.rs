@@ -36,10 +36,6 @@ fn put_consuls_files(data: &Path) -> Result<()> {
     Ok(())
 }
 
-fn start_in(data: &Path, flags: &[&str]) -> Result<Server> {
-    Launch::durable_at(data).args(flags).start()
-}
-
 fn ids(agent: &Server, list: &str) -> Result<Vec<String>> {
     let all = agent.client().get_json(&format!("/v1/agent/{list}"))?;
     Ok(all.as_object().into_iter().flat_map(|all| all.keys().cloned()).collect())
@@ -52,7 +48,7 @@ fn consuls_registrations_are_adopted_once_and_its_files_stay() -> Result<()> {
     fs::write(data.path().join("services/damaged"), r#"{"Service": {"ID": "#)?;
     let before = files_in(data.path())?;
 
-    let agent = start_in(data.path(), &["-enable-script-checks"])?;
+    let agent = Launch::durable_at(data.path()).args(&["-enable-script-checks"]).start()?;
     ensure!(ids(&agent, "services")? == ["shop-1", "shop-1-sidecar-proxy"]);
     let checks = agent.client().get_json("/v1/agent/checks")?;
     ensure!(checks.as_object().is_some_and(|all| all.len() == 7), "{checks}");
@@ -63,9 +59,9 @@ fn consuls_registrations_are_adopted_once_and_its_files_stay() -> Result<()> {
     has(agent.client(), "/v1/catalog/service/shop", "/0/ServiceMeta", &json!({ "k": "v" }))?;
     prints(&agent.process, &["services/damaged"])?;
 
-    agent.client().put_ok("/v1/agent/service/deregister/shop-1-sidecar-proxy", "")?;
+    agent.client().deregister_service("shop-1-sidecar-proxy")?;
     agent.kill()?;
-    let agent = start_in(data.path(), &["-enable-script-checks"])?;
+    let agent = Launch::durable_at(data.path()).args(&["-enable-script-checks"]).start()?;
     ensure!(ids(&agent, "services")? == ["shop-1"]);
     ensure!(files_in(data.path())? == before);
     Ok(())
@@ -76,7 +72,7 @@ fn an_adopted_script_needs_the_same_permission_as_a_registered_one() -> Result<(
     let data = tempfile::tempdir()?;
     put_consuls_files(data.path())?;
 
-    let agent = start_in(data.path(), &[])?;
+    let agent = Launch::durable_at(data.path()).start()?;
     ensure!(!ids(&agent, "checks")?.contains(&"disk".to_owned()));
     ensure!(ids(&agent, "services")?.len() == 2);
     prints(&agent.process, &["not adopted", "disk"])
@@ -88,7 +84,9 @@ fn a_service_of_the_configuration_stays_in_maintenance() -> Result<()> {
     put_consuls_files(data.path())?;
     fs::remove_dir_all(data.path().join("services"))?;
 
-    let agent = start_in(data.path(), &[r#"-hcl=service { id = "shop-1" name = "shop" }"#])?;
+    let agent = Launch::durable_at(data.path())
+        .args(&[r#"-hcl=service { id = "shop-1" name = "shop" }"#])
+        .start()?;
     ensure!(ids(&agent, "checks")?.contains(&"_service_maintenance:shop-1".to_owned()));
     Ok(())
 }

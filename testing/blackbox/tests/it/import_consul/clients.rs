@@ -39,7 +39,7 @@ fn py_consul_watches_through_the_switch_and_back() -> Result<()> {
     let both = Move::new()?;
     let change = |mut http: blackbox::http::Http, step: u16| {
         http.put_ok("/v1/kv/step", step.to_string())?;
-        http.put_ok("/v1/catalog/register", api("d", step, "passing")).map(drop)
+        http.register_in_catalog(api("d", step, "passing"))
     };
     change(both.in_consul(), 1)?;
     let _follower = both.follow(&[])?;

@@ -108,9 +108,9 @@ fn changes_are_followed_and_only_what_was_brought_is_removed() -> Result<()> {
     let mut rutter = both.in_rutter();
     rutter.put_ok("/v1/kv/a", "a")?;
     let follower = both.follow(&[])?;
-    consul.put_ok("/v1/catalog/register", api("d", 80, "passing"))?;
+    consul.register_in_catalog(api("d", 80, "passing"))?;
     both.rutter_has("/v1/health/service/api?passing", "/0/Checks/0/Interval", json!("10s"))?;
-    consul.put_ok("/v1/catalog/register", api("d", 81, "critical"))?;
+    consul.register_in_catalog(api("d", 81, "critical"))?;
     both.rutter_has("/v1/health/service/api", "/0/Service/Port", json!(81))?;
     ensure!(rutter.get_json("/v1/health/service/api?passing")? == json!([]));
     consul.put_ok("/v1/kv/web/a", "new")?;
@@ -122,13 +122,13 @@ fn changes_are_followed_and_only_what_was_brought_is_removed() -> Result<()> {
 
     drop(follower);
     let own = json!({ "Node": "d", "SkipNodeUpdate": true, "Service": { "Service": "own" } });
-    rutter.put_ok("/v1/catalog/register", own.to_string())?;
+    rutter.register_in_catalog(&own)?;
     rutter.put_ok("/v1/kv/web/b", "changed here")?;
     for key in ["a", "web/a", "web/b"] {
         consul.delete(&format!("/v1/kv/{key}"))?;
     }
     for node in ["c", "d"] {
-        consul.put_ok("/v1/catalog/deregister", json!({ "Node": node }).to_string())?;
+        consul.deregister_from_catalog(json!({ "Node": node }))?;
     }
     prints(&both.follow(&[])?, &["other rows of rutter depend on it\n    node d"])?;
     for (path, status) in [("a", 200), ("web/a", 404), ("web/b", 200)] {
@@ -147,10 +147,7 @@ fn a_comparison_names_each_different_answer() -> Result<()> {
     let mut rutter = both.in_rutter();
     let check =
         json!({ "CheckID": "wa", "Name": "web", "ServiceID": "web2", "Status": "critical" });
-    rutter.put_ok(
-        "/v1/catalog/register",
-        json!({ "Node": "a", "SkipNodeUpdate": true, "Check": check }).to_string(),
-    )?;
+    rutter.register_in_catalog(json!({ "Node": "a", "SkipNodeUpdate": true, "Check": check }))?;
     rutter.put_ok("/v1/kv/a", "s3cret")?;
     rutter.put_ok("/v1/kv/own", "")?;
     rutter.delete("/v1/config/proxy-defaults/global")?;
@@ -178,7 +175,7 @@ fn a_comparison_names_each_different_answer() -> Result<()> {
 fn names_are_compared_in_dns() -> Result<()> {
     let source = Launch::dev().args(&["-node", "old"]).start()?;
     let target = Launch::dev().start()?;
-    source.client().put_ok("/v1/catalog/register", api("d", 80, "passing"))?;
+    source.client().register_in_catalog(api("d", 80, "passing"))?;
     let url = source.http.to_string();
     let theirs = source.dns.to_string();
     let ours = target.dns.to_string();
@@ -193,7 +190,7 @@ fn names_are_compared_in_dns() -> Result<()> {
         &url,
     ];
     contains(&Cli::of(target.http).output(&words)?, &["Compared 11 answers: all are the same"])?;
-    target.client().put_ok("/v1/catalog/register", api("d", 81, "passing"))?;
+    target.client().register_in_catalog(api("d", 81, "passing"))?;
     let record = "DNS api.service.consul SRV\n  SRV 1 1 80 d.node.dc1.consul.: present in Consul, missing in rutter";
     contains(&Cli::of(target.http).run(&words)?.out, &[record])
 }
@@ -222,13 +219,13 @@ fn many_rows_go_in_batches_and_a_selection_is_respected() -> Result<()> {
     let _follower = both.follow(&["-prefix=web/"])?;
     let requests = both.consul.server.requests("/v1/health/service/s7");
     let check = json!({ "Node": "a", "SkipNodeUpdate": true, "Checks": [{ "CheckID": "na", "Status": "warning" }] });
-    both.in_consul().put_ok("/v1/catalog/register", check.to_string())?;
+    both.in_consul().register_in_catalog(&check)?;
     both.rutter_has("/v1/health/node/a", "/0/Status", json!("warning"))?;
     ensure!(
         both.consul.server.requests("/v1/health/service/s7") == requests,
         "a check's change reads no service"
     );
     let moved = json!({ "Node": "a", "SkipNodeUpdate": true, "Service": { "ID": "s7", "Service": "s7", "Port": 7 } });
-    both.in_consul().put_ok("/v1/catalog/register", moved.to_string())?;
+    both.in_consul().register_in_catalog(&moved)?;
     both.rutter_has("/v1/catalog/service/s7", "/0/ServicePort", json!(7))
 }

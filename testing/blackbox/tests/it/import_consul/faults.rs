@@ -109,13 +109,13 @@ fn nodes_may_change_their_id_and_their_name() -> Result<()> {
         let alive =
             json!({ "CheckID": "serfHealth", "Name": "Serf Health Status", "Status": "passing" });
         let body = json!({ "Node": name, "ID": id, "Address": "10.0.0.5", "Checks": [alive] });
-        both.in_consul().put_ok("/v1/catalog/register", body.to_string())?;
+        both.in_consul().register_in_catalog(&body)?;
         both.import("-only=catalog", 0)?;
         both.rutter_has(&format!("/v1/catalog/node/{name}"), "/Node/ID", id.into())
     };
     register("e", 1)?;
     register("e", 2)?;
-    both.in_consul().put_ok("/v1/catalog/deregister", r#"{"Node": "e"}"#)?;
+    both.in_consul().deregister_from_catalog(r#"{"Node": "e"}"#)?;
     register("f", 2)
 }
 
@@ -155,7 +155,7 @@ fn wrong_uses_change_nothing() -> Result<()> {
 fn the_record_needs_a_management_token() -> Result<()> {
     let acl = json!({ "acl": { "enabled": true, "default_policy": "allow", "tokens": { "initial_management": "root" } } });
     let both = Move { consul: fakes::Consul::live()?, rutter: Launch::dev().config(&acl).start()? };
-    both.in_consul().put_ok("/v1/catalog/register", api("d", 80, "passing"))?;
+    both.in_consul().register_in_catalog(api("d", 80, "passing"))?;
     contains(&both.import("", 1)?, &["acl:write", "management token"])?;
     // The token that this query has captured in Consul does not exist here.
     contains(&both.import("-token=root", 2)?, &["GET /v1/query/x/execute", "1 are different"])?;

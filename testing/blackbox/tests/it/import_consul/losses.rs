@@ -9,13 +9,13 @@ fn set_liveness(both: &Move, node: &str, status: &str) -> Result<()> {
     let check = json!({ "CheckID": "serfHealth", "Name": "Serf Health Status", "Status": status });
     let body = json!({ "Node": node, "Address": "10.0.0.9", "Checks": [check] });
 
-    both.in_consul().put_ok("/v1/catalog/register", body.to_string()).map(drop)
+    both.in_consul().register_in_catalog(&body)
 }
 
 #[test]
 fn an_instance_that_the_new_agent_lacks_is_withheld_and_prevents_the_switch() -> Result<()> {
     let both = Move { consul: Consul::live()?, rutter: Launch::durable().start()? };
-    both.in_consul().put_ok("/v1/catalog/register", api("d", 80, "passing"))?;
+    both.in_consul().register_in_catalog(api("d", 80, "passing"))?;
     set_liveness(&both, "d", "passing")?;
     let follower = both.follow(&[])?;
 
@@ -32,7 +32,7 @@ fn an_instance_that_the_new_agent_lacks_is_withheld_and_prevents_the_switch() ->
         &["before the move\n  service api on d", "Not switched"],
     )?;
 
-    agent.client().put_ok("/v1/agent/service/register", r#"{"Name": "api", "ID": "api-2"}"#)?;
+    agent.client().register_service(r#"{"Name": "api", "ID": "api-2"}"#)?;
     both.rutter_has("/v1/health/service/api?passing", "/0/Service/ID", json!("api-2"))?;
     contains(&both.import("-switch", 0)?, &["all are the same"])
 }
@@ -43,7 +43,7 @@ fn a_service_of_consul_k8s_is_left_out_and_needs_a_source() -> Result<()> {
     let meta = json!({ "external-source": "kubernetes", "external-k8s-ns": "default" });
     let pod = json!({ "ID": "shop-1", "Service": "shop", "Meta": meta });
     let body = json!({ "Node": "k8s-sync", "Address": "127.0.0.1", "Service": pod });
-    both.in_consul().put_ok("/v1/catalog/register", body.to_string())?;
+    both.in_consul().register_in_catalog(&body)?;
 
     let report = both.import("-switch", 2)?;
     contains(&report, &["synced by consul-k8s", "instance shop-1 on k8s-sync"])?;
@@ -58,7 +58,7 @@ fn an_instance_with_an_unknown_field_is_copied_without_it() -> Result<()> {
     let both = Move::new()?;
     let mut body: Value = api("d", 80, "warning").parse()?;
     body["Service"]["Novelty"] = json!({ "Role": "a" });
-    both.in_consul().put_ok("/v1/catalog/register", body.to_string())?;
+    both.in_consul().register_in_catalog(&body)?;
 
     contains(&both.import("-switch", 0)?, &["the field \"Novelty\"", "instance api on d"])?;
     both.rutter_has("/v1/health/service/api", "/0/Checks/0/Status", json!("warning"))

@@ -32,7 +32,7 @@ fn a_switch_needs_equal_answers_and_ends_following() -> Result<()> {
     contains(&both.import("-switch -overwrite -only=keys", 0)?, &["Switched: keys."])?;
     prints(&follower, &["keys: switched to rutter; following ends"])?;
     both.in_consul().put_ok("/v1/kv/a", "too late")?;
-    both.in_consul().put_ok("/v1/catalog/register", api("d", 80, "passing"))?;
+    both.in_consul().register_in_catalog(api("d", 80, "passing"))?;
     both.rutter_has("/v1/catalog/service/api", "/0/Node", json!("d"))?;
 
     contains(
@@ -59,8 +59,8 @@ fn changes_since_the_switch_flow_back() -> Result<()> {
     let mut rutter = both.in_rutter();
     rutter.put_ok("/v1/kv/a?flags=3", "new")?;
     rutter.delete("/v1/kv/web/a")?;
-    rutter.put_ok("/v1/catalog/register", api("d", 80, "warning"))?;
-    rutter.put_ok("/v1/catalog/deregister", r#"{"Node": "c"}"#)?;
+    rutter.register_in_catalog(api("d", 80, "warning"))?;
+    rutter.deregister_from_catalog(r#"{"Node": "c"}"#)?;
     rutter
         .send("POST", "/v1/query", br#"{"Name": "api", "Service": {"Service": "api"}}"#)?
         .expect_status(200)?;
@@ -105,8 +105,8 @@ fn an_agent_of_rutter_takes_over_an_imported_machine() -> Result<()> {
         json!({ "Node": "d", "ID": "dddddddd-1111-4111-8111-111111111111", "Address": "10.0.0.9", "Checks": [check] })
     };
     let mut consul = both.in_consul();
-    consul.put_ok("/v1/catalog/register", api("d", 80, "passing"))?;
-    consul.put_ok("/v1/catalog/register", liveness("passing").to_string())?;
+    consul.register_in_catalog(api("d", 80, "passing"))?;
+    consul.register_in_catalog(liveness("passing"))?;
     let follower = both.follow(&[])?;
 
     let agent = Launch::client()
@@ -117,18 +117,18 @@ fn an_agent_of_rutter_takes_over_an_imported_machine() -> Result<()> {
     })?;
     both.rutter_has("/v1/catalog/node/d", "/Node/Address", json!("127.0.0.2"))?;
     let own = json!({ "Name": "api", "Port": 80, "Check": { "TTL": "1h", "Status": "passing" } });
-    agent.client().put_ok("/v1/agent/service/register", own.to_string())?;
+    agent.client().register_service(&own)?;
     both.rutter_has("/v1/health/checks/api", "/0/Type", json!("ttl"))?;
     let index = both.in_rutter().get("/v1/health/checks/api")?.json()?[0]["CreateIndex"].clone();
 
     // Consul's agent fails, and its node is removed later. Another node shows when a round has seen each.
-    consul.put_ok("/v1/catalog/register", liveness("critical").to_string())?;
-    consul.put_ok("/v1/catalog/register", api("e", 80, "critical"))?;
+    consul.register_in_catalog(liveness("critical"))?;
+    consul.register_in_catalog(api("e", 80, "critical"))?;
     both.rutter_has("/v1/catalog/node/e", "/Node/Node", json!("e"))?;
     ensure!(both.in_rutter().get_json("/v1/health/service/api?passing")?[0]["Node"]["Node"] == "d");
     both.import("-compare", 0)?;
     for node in ["d", "e"] {
-        consul.put_ok("/v1/catalog/deregister", json!({ "Node": node }).to_string())?;
+        consul.deregister_from_catalog(json!({ "Node": node }))?;
     }
     both.rutter_has("/v1/catalog/node/e", "", Value::Null)?;
     ensure!(

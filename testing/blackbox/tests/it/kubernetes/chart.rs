@@ -398,10 +398,10 @@ fn start_external_server(cluster: &ControlPlane) -> Result<Server> {
     }
     fs::copy(launch.dir().join("consul-agent-ca.pem"), cluster.file("consul-agent-ca.pem"))?;
 
-    let server = launch.listen()?;
-    let root = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", "root");
-    eventually("a leader", || root.output(&["operator", "agents", "-require-tokens=true"]))?;
-    Ok(server)
+    launch.start_until("a leader", |server| {
+        let root = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", "root");
+        root.output(&["operator", "agents", "-require-tokens=true"])
+    })
 }
 
 #[test]

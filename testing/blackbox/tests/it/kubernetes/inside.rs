@@ -173,7 +173,7 @@ fn a_pod_logs_in_with_the_token_of_its_account_as_the_manual_says() -> Result<()
     let cluster = ControlPlane::start()?;
     let acl =
         r#"acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
-    let server = Launch::dev().args(&["-hcl", acl]).env("NO_PROXY", "*").listen()?;
+    let server = Launch::dev().hcl(acl).env("NO_PROXY", "*").listen()?;
     let root = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", "root");
     let page = std::fs::read_to_string(workspace().join("docs/manual/kubernetes.md"))?;
     let mut config: Value = serde_json::from_str(

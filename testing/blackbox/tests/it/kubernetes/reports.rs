@@ -10,9 +10,8 @@ const BOTH: &str = "10.1.0.1:8080 10.1.0.2:8080";
 
 /// The servers of a cluster with a source, first the one that runs it.
 fn three_with(block: &str) -> Result<Vec<Server>> {
-    let mut servers = Vec::from(three_on_loopback_with(|launch| {
-        launch.args(&["-hcl", block]).env("NO_PROXY", "*")
-    })?);
+    let mut servers =
+        Vec::from(three_on_loopback_with(|launch| launch.hcl(block).env("NO_PROXY", "*"))?);
     let running = eventually("one that runs it", || {
         let states = servers.iter().map(|it| {
             Ok(text(&it.client().get_json("/v1/rutter/sources")?[0]["State"]).to_owned())

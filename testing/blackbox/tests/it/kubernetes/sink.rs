@@ -20,15 +20,11 @@ fn cluster_with(keys: &str) -> Result<(ControlPlane, String)> {
 
 fn register(server: &Server, service: &str, address: &str, port: u16) -> Result<()> {
     let instance = json!({ "ID": format!("{service}-{address}"), "Service": service, "Address": address, "Port": port });
-    let row = json!({ "Node": "m1", "Address": "10.2.0.1", "Service": instance }).to_string();
-    eventually("a leader", || server.client().put_ok("/v1/catalog/register", &row)).map(drop)
+    eventually("a leader", || server.client().register_on_node("m1", "10.2.0.1", &instance))
 }
 
 fn deregister(server: &Server, id: &str) -> Result<()> {
-    server
-        .client()
-        .put_ok("/v1/catalog/deregister", json!({ "Node": "m1", "ServiceID": id }).to_string())
-        .map(drop)
+    server.client().deregister_from_catalog(json!({ "Node": "m1", "ServiceID": id }))
 }
 
 fn slices(cluster: &ControlPlane, service: &str) -> Result<Value> {
@@ -136,7 +132,7 @@ fn services_follow_the_catalog_without_a_loop_and_foreign_objects_stay() -> Resu
         "{before:?} {after:?}"
     );
 
-    server.client().put_ok("/v1/catalog/deregister", r#"{"Node":"m1"}"#)?;
+    server.client().deregister_from_catalog(r#"{"Node":"m1"}"#)?;
     reports(&server, "sinks", &["endpoints are held", "Service many"])?;
     ensure!(versions(&cluster)? == after);
     Cli::of(server.http).output(&["converge", "-timeout=2m"])?;

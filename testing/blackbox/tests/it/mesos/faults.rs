@@ -41,7 +41,7 @@ fn an_app_without_ports_and_a_host_without_an_address_do_not_affect_other_tasks(
             }
         }
     });
-    let launch = Launch::dev().args(&["-hcl", &blocks(Some(&marathon), &[])]);
+    let launch = Launch::dev().hcl(&blocks(Some(&marathon), &[]));
     let server = without_dns(launch)?.start()?;
     becomes(&server, "redis", &["192.168.59.3:31379"])?;
     complains(&server, "marathon", &[host, "/nginx2"])?;
@@ -79,7 +79,7 @@ fn an_invalid_value_does_not_affect_other_tasks() -> Result<()> {
             let app = apps.iter_mut().find(|app| app["id"] == "/nginx2").expect("recorded");
             *app["tasks"][0].pointer_mut(field).expect("a field of the task") = value.clone();
         });
-        let launch = Launch::dev().args(&["-hcl", &blocks(Some(&marathon), &[])]);
+        let launch = Launch::dev().hcl(&blocks(Some(&marathon), &[]));
         let server = without_dns(launch)?.start()?;
         becomes(&server, "redis", &["192.168.59.3:31379"])?;
         becomes(&server, "nginx1", &["192.168.59.2:31575"])?;
@@ -98,7 +98,7 @@ fn any_node_of_marathon_is_enough_and_one_that_is_down_is_skipped() -> Result<()
     let closed = ClosedPort::take()?;
     let urls = format!("[\"http://{}\", \"http://{}\"]", closed.addr, standby.addr);
     let block = blocks(Some(&marathon), &[]).replace(&format!("[{:?}]", marathon.url()), &urls);
-    let server = Launch::dev().args(&["-hcl", &block]).start()?;
+    let server = Launch::dev().hcl(&block).start()?;
     becomes(&server, "redis", &["192.168.59.3:31379"])?;
     marathon.edit(|apps| apps.retain(|app| app["id"] != "/redis"));
     marathon.send(json!({ "eventType": "app_terminated_event", "appId": "/redis" }));
@@ -143,7 +143,7 @@ fn credentials_are_sent_and_missing_ones_are_reported() -> Result<()> {
     marathon.http.require("Basic cnV0dGVyOmEgc2VjcmV0");
     mesos.http.require("Basic cnV0dGVyOmEgc2VjcmV0");
     let without = blocks(Some(&marathon), &[&mesos]);
-    let server = Launch::dev().args(&["-hcl", &without]).start()?;
+    let server = Launch::dev().hcl(&without).start()?;
     complains(&server, "marathon", &["401"])?;
     complains(&server, "mesos", &["401"])?;
     let launch = Launch::dev();
@@ -151,7 +151,7 @@ fn credentials_are_sent_and_missing_ones_are_reported() -> Result<()> {
     std::fs::write(&file, "a secret\n")?;
     let login =
         format!("user = \"rutter\" password_file = {:?} resync", file.display().to_string());
-    let server = launch.args(&["-hcl", &without.replace("resync", &login)]).start()?;
+    let server = launch.hcl(&without.replace("resync", &login)).start()?;
     becomes(&server, "broker-0", &["192.168.59.2:9092"])?;
     becomes(&server, "redis", &["192.168.59.3:31379"])?;
     let output = server.process.output();
@@ -174,7 +174,7 @@ fn a_list_of_apps_that_never_ends_removes_nothing() -> Result<()> {
 fn a_master_that_still_recovers_its_agents_removes_nothing() -> Result<()> {
     let first = Mesos::recorded(90)?;
     let second = Mesos::recorded(91)?;
-    let server = Launch::dev().args(&["-hcl", &blocks(None, &[&first, &second])]).start()?;
+    let server = Launch::dev().hcl(&blocks(None, &[&first, &second])).start()?;
     becomes(&server, "redis", &["192.168.59.3:31379"])?;
     let lost = "d34d0b5b-c3b1-4020-9bb2-bb8582252bf3-S2";
     let port = "[31271-31271]";
@@ -202,7 +202,7 @@ fn silence_keeps_the_last_set_with_its_age_and_a_mass_loss_is_held() -> Result<(
     let marathon = Marathon::recorded_at((own_loopback(), 0).into(), 95)?;
     let address = marathon.http.addr;
     let mesos = Mesos::recorded(96)?;
-    let server = Launch::dev().args(&["-hcl", &blocks(Some(&marathon), &[&mesos])]).start()?;
+    let server = Launch::dev().hcl(&blocks(Some(&marathon), &[&mesos])).start()?;
     becomes(&server, "broker-0", &["192.168.59.2:9092"])?;
     becomes(&server, "redis", &["192.168.59.3:31379"])?;
     for kind in ["marathon", "mesos"] {

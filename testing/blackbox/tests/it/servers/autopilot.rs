@@ -77,7 +77,7 @@ fn the_limit_of_an_agents_check_is_not_shown_in_the_catalog() -> Result<()> {
     let server = Launch::dev().start()?;
     let check = json!({ "TTL": "1m", "DeregisterCriticalServiceAfter": "5m" });
     let mut http = server.client();
-    http.put_ok("/v1/agent/service/register", json!({ "Name": "db", "Check": check }).to_string())?;
+    http.register_service(json!({ "Name": "db", "Check": check }))?;
     eventually("the check", || {
         let checks = http.get_json("/v1/health/checks/db")?;
         ensure!(checks[0]["Definition"] == json!({}), "{checks}");

@@ -136,7 +136,7 @@ fn an_agent_moves_to_three_rebuilt_servers_with_its_services() -> Result<()> {
             cluster.nodes[3].use_client_agent();
             cluster.start_all()?;
             write(&cluster.nodes[3], "key", "first")?;
-            cluster.nodes[3].http().put_ok("/v1/agent/service/register", r#"{"Name": "web"}"#)?;
+            cluster.nodes[3].http().register_service(r#"{"Name": "web"}"#)?;
             (0..3).try_for_each(|nth| cluster.nodes[nth].wipe())?;
             cluster.start_all()?;
             logs(&cluster.nodes[3], &[MOVES, "-retry-join"])?;

@@ -45,7 +45,7 @@ fn create(client: usize, mut http: Http) -> Result<Vec<String>> {
         |id| json!({ "CheckID": id, "Name": "beat", "TTL": CHECK_TTL, "Status": "passing" });
     let checks: Vec<Value> = ids().map(check).collect();
     let service = json!({ "Name": format!("service-{client}"), "Checks": checks });
-    http.put_ok("/v1/agent/service/register", service.to_string())?;
+    http.register_service(&service)?;
     let mut paths = Vec::new();
     for id in ids() {
         let made = http.put_ok("/v1/session/create", json!({ "TTL": SESSION_TTL }).to_string())?;

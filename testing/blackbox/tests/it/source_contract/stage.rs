@@ -208,13 +208,13 @@ impl Stage {
 
 /// A client agent of a server.
 pub fn agent_of(server: &Server, name: &str) -> Launch {
-    Launch::client().args(&["-node", name, "-retry-join", &server.gossip.to_string()])
+    Launch::client_of(server, name)
 }
 
 /// Adds the source `main`, and keeps its clients away from anything but the system.
 pub fn with_source(launch: Launch, kind: &str, keys: &str) -> Launch {
     launch
-        .args(&["-hcl", &format!(r#"source "{kind}" "main" {{ {keys} }}"#)])
+        .hcl(&format!(r#"source "{kind}" "main" {{ {keys} }}"#))
         .env("AWS_EC2_METADATA_DISABLED", "true")
         .env("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true")
         .env("NO_PROXY", "127.0.0.1")

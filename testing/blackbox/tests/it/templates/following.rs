@@ -110,7 +110,7 @@ fn a_client_agent_holds_only_what_its_templates_read() -> Result<()> {
     register(&server, "web", 80)?;
     put(&server, "name", "web")?;
     let text = "{{ range service (key `name`) }}{{ .Port }} {{ end }}";
-    let launch = Launch::client().args(&["-node", "c1", "-retry-join", &server.gossip.to_string()]);
+    let launch = Launch::client_of(&server, "c1");
     let launch = with_sink(launch, "out", &format!("contents = {text:?}"));
     let agent = launch.listen()?;
     comes_to(&launch.dir().join("out"), "80 ")?;

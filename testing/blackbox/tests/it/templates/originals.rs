@@ -44,7 +44,7 @@ fn with_marathon(launch: Launch, host: Option<&str>) -> Result<Launch> {
         }
     });
     let block = format!("source \"marathon\" \"main\" {{ urls = [\"http://{address}\"] }}");
-    Ok(launch.args(&["-hcl", &block]))
+    Ok(launch.hcl(&block))
 }
 
 fn has_apps(server: &Server) -> Result<()> {
@@ -80,7 +80,7 @@ fn templates_of_consul_template_give_its_texts() -> Result<()> {
     let server = Launch::dev().start()?;
     let data: Value = serde_json::from_slice(&std::fs::read(fixture("catalog.json"))?)?;
     for body in data["registrations"].as_array().context("a list")? {
-        server.client().put_ok("/v1/catalog/register", body.to_string())?;
+        server.client().register_in_catalog(&body)?;
     }
     for (key, value) in data["keys"].as_object().context("a map")? {
         put(&server, key, value.as_str().context("a text")?)?;
@@ -286,10 +286,8 @@ fn no_app_makes_nginx_reject_a_built_in_template() -> Result<()> {
         let portless = json!({ "id": "/batch", "tasks": [{ "id": "b", "appId": "/batch", "host": "127.0.0.1", "state": "TASK_RUNNING" }] });
         let marathon = fakes::Marathon::recorded(1)?;
         marathon.edit(|all| *all = apps.chain([portless]).collect());
-        let mut launch = Launch::dev().args(&[
-            "-hcl",
-            &format!("source \"marathon\" \"m\" {{ urls = [{:?}] }}", marathon.url()),
-        ]);
+        let mut launch = Launch::dev()
+            .hcl(&format!("source \"marathon\" \"m\" {{ urls = [{:?}] }}", marathon.url()));
         let flags =
             nginx_flags(launch.dir(), &format!("include {}/*.inc;", launch.dir().display()))?;
         let nginx = find("nginx").context("not installed")?;

@@ -28,7 +28,7 @@ fn every_port_for_clients_serves_tls() -> Result<()> {
     let ca = authority.file();
     let launch = with_https(&authority, &pair, r#"dialects = ["mesos_dns", "cloud_map"]"#);
     let server = launch
-        .args(&["-hcl", "ports { dns_tls = 0 } mesos_dns { http_port = 0 } cloud_map { port = 0 }"])
+        .hcl("ports { dns_tls = 0 } mesos_dns { http_port = 0 } cloud_map { port = 0 }")
         .start()?;
     let https = server.address_of("https")?;
     let trusted = ["--cacert", &ca];
@@ -88,7 +88,7 @@ fn clients_need_a_certificate_a_version_and_a_suite_as_configured() -> Result<()
     let settings = r#"https { verify_incoming = true tls_cipher_suites = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384" }
         dns { tls_min_version = "TLSv1_3" } "#;
     let launch = with_https(&authority, &authority.issue(&["-server"])?, settings);
-    let server = launch.args(&["-hcl", "ports { dns_tls = 0 }"]).start()?;
+    let server = launch.hcl("ports { dns_tls = 0 }").start()?;
     let leader = url(&server, "/v1/status/leader")?;
     let with = |pair: &Pair, url: &str, more: &[&str]| {
         curl(url, &[&["--cacert", &ca, "--cert", &pair.cert, "--key", &pair.key], more].concat())

@@ -31,10 +31,7 @@ fn use_once(http: &mut Http, dns: SocketAddr, round: usize) -> Result<()> {
     let value = round.to_string();
     http.put_ok(&key, &*value)?;
     ensure!(http.get(&format!("{key}?raw"))?.expect_status(200)?.text() == value, "an old value");
-    http.put_ok(
-        "/v1/agent/service/register",
-        format!(r#"{{"Name":"web","Port":{}}}"#, round % 1000 + 1),
-    )?;
+    http.register_service(format!(r#"{{"Name":"web","Port":{}}}"#, round % 1000 + 1))?;
     ensure!(http.get_json("/v1/catalog/service/consul")?[0].is_object(), "servers are missing");
     if round.is_multiple_of(8) {
         let dug = dig(dns, "n1.node.consul")?;

@@ -92,7 +92,7 @@ fn bad_labels_ports_in_use_and_dead_endpoints_cost_only_themselves() -> Result<(
         ensure!(unknown.code == 1 && unknown.err.contains("did you mean"), "{unknown:?}");
         let named =
             json!({ "Name": "db", "Address": "db.example", "Port": 1, "Meta": { "vip": "db:1" } });
-        server.client().put_ok("/v1/agent/service/register", named.to_string())?;
+        server.client().register_service(&named)?;
         complains(&server, &["instance has no address"])?;
         let why = cli.run(&["why", "db.consul.l4lb.thisdcos.directory"])?;
         ensure!(why.code == 2 && why.out.contains("db on "), "{why:?}");

@@ -71,7 +71,7 @@ fn the_golden_vips_and_records_match_before_and_after_the_recorded_events() -> R
             mesos.url()
         );
         let launch = with_sink(Launch::dev(), r#"datapath = "none" cluster_id = "c1""#);
-        let server = launch.args(&["-hcl", &source]).start()?;
+        let server = launch.hcl(&source).start()?;
         until("the first record", SOON, || has_vips(&server, &golden["snapshot"]))?;
         until("its names", SOON, || has_records(&server, &golden, "snapshot"))?;
         for (name, expected) in [
@@ -105,7 +105,7 @@ fn a_task_that_marathon_and_mesos_list_is_one_endpoint() -> Result<()> {
             marathon.url(),
             mesos.url()
         );
-        let server = on_path("none").args(&["-hcl", &sources]).start()?;
+        let server = on_path("none").hcl(&sources).start()?;
         until("the endpoint of Marathon", SOON, || {
             server.client().get_json("/v1/rutter/vips/broker.devkafka-prod.eu-1")?;
             let redis = server.client().get_json("/v1/rutter/vips/redis.marathon:6379")?;

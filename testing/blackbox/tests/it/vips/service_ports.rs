@@ -11,8 +11,7 @@ fn start() -> Result<(Apps, Server)> {
     let agents = [2, 3].map(|last| Agent::at([192, 168, 59, last]));
     let apps = Apps::start("127.0.0.1:0".parse()?, agents.into())?;
     let source = format!("source \"marathon\" \"main\" {{ urls = [{:?}] }}", apps.marathon.url());
-    let server =
-        with_sink(Launch::dev(), "service_ports = true").args(&["-hcl", &source]).start()?;
+    let server = with_sink(Launch::dev(), "service_ports = true").hcl(&source).start()?;
     Ok((apps, server))
 }
 

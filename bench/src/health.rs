@@ -34,7 +34,9 @@ pub fn run() -> Result<()> {
         let name = path(size).trim_end_matches("?passing").to_owned();
         files.push((name, ask_once(&rutters[0].process, &path(size))?));
     }
-    let nginx = entrants::peers("nginx", peers::NGINX, |settings| Server::nginx(&files, settings))?;
+    let nginx = entrants::peers("nginx", peers::NGINX, |(workers, directives)| {
+        Server::nginx(&files, workers, directives)
+    })?;
 
     for (size, (_, body)) in SIZES.into_iter().zip(&files) {
         let operation = format!("read of {size} instances, {} bytes", body.len());

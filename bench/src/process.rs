@@ -91,7 +91,7 @@ impl Server {
     }
 
     /// nginx with these files, given by path and content, this number of workers, and more directives for its server.
-    pub fn nginx(files: &[(String, Vec<u8>)], (workers, directives): (&str, &str)) -> Result<Self> {
+    pub fn nginx(files: &[(String, Vec<u8>)], workers: &str, directives: &str) -> Result<Self> {
         let directory = private_directory()?;
         let http_port = free_port()?;
         for (path, content) in files {

@@ -125,7 +125,9 @@ fn rollout(kind: &str, has_events: bool) -> Result<()> {
     let server = start(kind, &*system, INTERVAL_S, TASKS)?;
     let mut change = |tasks: &[Task]| {
         system.apply(tasks);
-        tasks.iter().filter(|_| has_events).for_each(|task| system.announce(task));
+        if has_events {
+            tasks.iter().for_each(|task| system.announce(task));
+        }
     };
     let mut longest = Duration::ZERO;
     let mut fewest = usize::MAX;

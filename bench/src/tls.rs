@@ -63,7 +63,7 @@ pub fn run() -> Result<()> {
              ssl_certificate {cert:?}; ssl_certificate_key {key:?}; ssl_ecdh_curve X25519; \
              ssl_session_tickets off;"
         );
-        let server = Server::nginx(&[(PATH.to_owned(), body.clone())], (workers, &directives))?;
+        let server = Server::nginx(&[(PATH.to_owned(), body.clone())], workers, &directives)?;
         Ok(Https { server, port })
     })?;
 

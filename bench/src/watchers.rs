@@ -123,7 +123,8 @@ async fn watch(
     let turn = opening.acquire().await?;
     let mut stream = socket.connect(([127, 0, 0, 1], port).into()).await.context("connect")?;
     let mut before = None;
-    let mut turn = Some(turn).filter(|_| index == 0);
+    // A query with an index blocks, so its client releases the permit now, or others could not connect.
+    let mut turn = (index == 0).then_some(turn);
     loop {
         let sign = if path.contains('?') { '&' } else { '?' };
         let question = match index {

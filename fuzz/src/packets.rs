@@ -45,7 +45,7 @@ pub fn packet(bytes: &[u8]) {
                 sound(&rig.out[..hot.length], packet);
                 fits(&hot, channel, packet);
                 let header_only = hot.length == dnswire::HEADER;
-                if let (Ok(plain), false) = (&plain, header_only) {
+                if !header_only && let Ok(plain) = &plain {
                     let Outcome::Reply(slow) = answer(rig, channel, plain) else {
                         panic!("the slow path returned no response")
                     };

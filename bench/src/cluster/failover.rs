@@ -64,8 +64,10 @@ fn kill_one(ours: &mut Members, leader: usize, kill: usize, reads: &AtomicU64) -
         .collect();
     let over = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let readers: Vec<_> =
-            others.iter().map(|ports| scope.spawn(|| read_until(*ports, &over, reads))).collect();
+        let readers: Vec<_> = others
+            .iter()
+            .map(|(http, dns)| scope.spawn(|| read_until(*http, *dns, &over, reads)))
+            .collect();
         let key = format!("/v1/kv/failover/{kill}");
         let mut connection = Connection::open(others[kill % others.len()].0)?;
         connection.put(&key, b"before")?;
@@ -82,7 +84,7 @@ fn kill_one(ours: &mut Members, leader: usize, kill: usize, reads: &AtomicU64) -
 }
 
 /// Reads from a server by HTTP and DNS until `over`. Any failure is an error.
-fn read_until((http, dns): (u16, u16), over: &AtomicBool, reads: &AtomicU64) -> Result<()> {
+fn read_until(http: u16, dns: u16, over: &AtomicBool, reads: &AtomicU64) -> Result<()> {
     let mut connection = Connection::open(http)?;
     let mut socket = UdpClient::open(dns)?;
     let labels = ["consul", "service", "consul"].map(str::to_owned);

@@ -28,7 +28,8 @@ pub fn run() -> Result<()> {
     println!("  {APPS} apps with {TASKS} tasks each, a response of {} KB", body.len() / 1000);
     let marathon = serve(body)?;
     let directory = private_directory()?;
-    let (directory, file) = (directory.path(), directory.path().join("haproxy.cfg"));
+    let directory = directory.path();
+    let file = directory.join("haproxy.cfg");
     std::fs::write(directory.join("cert.pem"), CERTIFICATE)?;
     let mut written = Vec::new();
     let mut unchanged = Vec::new();

@@ -132,7 +132,9 @@ fn blocks(text: &str) -> Vec<Block<'_>> {
         if let Some(language) = line.trim_start().strip_prefix("```") {
             let lines = rest.by_ref().take_while(|line| line.trim() != "```").collect();
             blocks.push(Block { language, section, lines });
-        } else if let Some(first) = line.strip_prefix("    ").filter(|_| previous.is_empty()) {
+        } else if previous.is_empty()
+            && let Some(first) = line.strip_prefix("    ")
+        {
             let mut lines = vec![first];
             while let Some(line) = rest.next_if(|line| line.is_empty() || line.starts_with("    "))
             {

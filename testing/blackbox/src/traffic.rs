@@ -41,7 +41,9 @@ impl Backend {
         let listener = TcpListener::bind(addr).with_context(|| addr.to_string())?;
         let addr = listener.local_addr()?;
         let ended = Arc::new(AtomicBool::new(false));
-        let (name, flag, body) = (name.to_owned(), ended.clone(), name.to_owned());
+
+        let flag = ended.clone();
+        let body = name.to_owned();
         let serve = move || {
             for stream in listener.incoming().flatten() {
                 let _ = answer(&stream, &body);
@@ -50,7 +52,8 @@ impl Backend {
                 }
             }
         };
-        Ok(Backend { name, addr, ended, thread: Some(std::thread::spawn(serve)) })
+
+        Ok(Backend { name: name.to_owned(), addr, ended, thread: Some(std::thread::spawn(serve)) })
     }
 
     /// Ends it as a crash would: its port then refuses connections.

@@ -71,10 +71,11 @@ impl Consul {
             };
             let query: Vec<String> = request.query.iter().map(parameter).collect();
             let url = format!("{}?{}", request.path, query.join("&"));
-            match responses.get(url.trim_end_matches('?')).filter(|_| request.method == Method::GET)
-            {
-                Some((index, body)) => Reply::json(200, body).header("x-consul-index", index),
-                None => not_found(),
+            match responses.get(url.trim_end_matches('?')) {
+                Some((index, body)) if request.method == Method::GET => {
+                    Reply::json(200, body).header("x-consul-index", index)
+                }
+                _ => not_found(),
             }
         };
         let server = Server::start(any_port(), 0, Box::new(handler))?;

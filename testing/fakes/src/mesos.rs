@@ -91,7 +91,9 @@ impl Mesos {
         let of = shared.clone();
         let http = Server::start(addr, seed, Box::new(move |request| of.answer(request)))?;
         let mut reported = http.addr;
-        if let (true, State::Live(cluster)) = (reported.ip().is_unspecified(), &shared.state) {
+        if reported.ip().is_unspecified()
+            && let State::Live(cluster) = &shared.state
+        {
             reported.set_ip(cluster.world().master);
         }
         shared.addr.get_or_init(|| reported);

@@ -17,6 +17,13 @@ const TRICKLE: Duration = Duration::from_millis(20);
 
 type Pieces = mpsc::Sender<Result<Bytes, Broken>>;
 
+/// What an idle stream sends, and how often.
+#[derive(Debug, Clone)]
+struct Heartbeat {
+    bytes: Bytes,
+    every: Duration,
+}
+
 /// The next action of a stream.
 #[derive(Debug, Clone)]
 enum Next {
@@ -32,20 +39,23 @@ enum Next {
 pub struct Subscription {
     first: Bytes,
     rest: mpsc::UnboundedReceiver<Next>,
-    heartbeat: (Bytes, Duration),
+    heartbeat: Heartbeat,
 }
 
 /// An event stream with any number of subscribers.
 #[derive(Debug)]
 pub struct Hub {
     subscribers: Mutex<Vec<mpsc::UnboundedSender<Next>>>,
-    heartbeat: (Bytes, Duration),
+    heartbeat: Heartbeat,
 }
 
 impl Hub {
     /// A stream with these heartbeats.
     pub fn new(heartbeat: impl Into<Bytes>, every: Duration) -> Hub {
-        Hub { subscribers: Mutex::default(), heartbeat: (heartbeat.into(), every) }
+        Hub {
+            subscribers: Mutex::default(),
+            heartbeat: Heartbeat { bytes: heartbeat.into(), every },
+        }
     }
 
     /// Adds a subscriber, which receives `first` and then everything that is sent after this call.
@@ -142,12 +152,12 @@ pub(crate) async fn send_all(
 /// Sends a stream until its client disconnects.
 pub(crate) async fn send_stream(mut events: Subscription, seed: u64, to: Pieces) {
     let mut cutter = Cutter::new(seed, to);
-    let (heartbeat, every) = events.heartbeat;
+    let heartbeat = events.heartbeat;
     let mut open = cutter.send(events.first).await;
     while open {
         let next = tokio::select! {
             next = events.rest.recv() => next.unwrap_or(Next::Cut),
-            () = tokio::time::sleep(every) => Next::Bytes(heartbeat.clone()),
+            () = tokio::time::sleep(heartbeat.every) => Next::Bytes(heartbeat.bytes.clone()),
             () = cutter.to.closed() => return,
         };
         open = match next {

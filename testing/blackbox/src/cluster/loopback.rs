@@ -20,7 +20,8 @@ pub fn three_on_loopback_with(configure: impl Fn(Launch) -> Launch) -> Result<[S
     };
     let first = start("n1", &[])?;
     let join = ["-join", &first.gossip.to_string()];
-    let [second, third] = [start("n2", &join)?, start("n3", &join)?];
+    let second = start("n2", &join)?;
+    let third = start("n3", &join)?;
     let mut servers = [first, second, third];
     let leader = eventually("a cluster", || {
         let mut http = servers[0].client();

@@ -51,12 +51,17 @@ fn usage(key: u32) -> Usage {
 impl<'w> Workload<'w> {
     /// No client runs yet.
     pub fn new(consistency: &'w str, sessions: &'w [String]) -> Workload<'w> {
-        let (histories, begun, answered) = Default::default();
-        Workload { consistency, sessions, histories, begun, answered }
+        Workload {
+            consistency,
+            sessions,
+            histories: Histories::default(),
+            begun: AtomicU32::new(0),
+            answered: Default::default(),
+        }
     }
 
     /// Runs the client with this number at a node until `stop`.
-    pub fn run(&self, (number, node): (u32, SocketAddr), mut rng: Rng, stop: &AtomicBool) {
+    pub fn run(&self, number: u32, node: SocketAddr, mut rng: Rng, stop: &AtomicBool) {
         let mut http = Http::new(node).timeout(TIMEOUT);
         let mut client = self.histories.new_client();
         let mut seen = (0, None, 0);
@@ -72,7 +77,7 @@ impl<'w> Workload<'w> {
                 (_, 1) => Op::Swap(old, value),
                 _ => Op::Read,
             };
-            match self.record((&mut http, &mut client), key, &op, index) {
+            match self.record(&mut http, &mut client, key, &op, index) {
                 Ok((Response::Saw(value), index)) => seen = (key, value, index),
                 Ok(_) => {}
                 Err(_) => {
@@ -91,7 +96,7 @@ impl<'w> Workload<'w> {
         let mut client = self.histories.new_client();
         for key in 0..=self.begun.load(SeqCst) / OPERATIONS_PER_KEY {
             let op = if usage(key) == Usage::Lock { Op::ReadHolder } else { Op::Read };
-            self.record((http, &mut client), key, &op, 0)?;
+            self.record(http, &mut client, key, &op, 0)?;
         }
         Ok(answered)
     }
@@ -103,7 +108,8 @@ impl<'w> Workload<'w> {
 
     fn record(
         &self,
-        (http, client): (&mut Http, &mut u32),
+        http: &mut Http,
+        client: &mut u32,
         key: u32,
         op: &Op,
         index: u64,

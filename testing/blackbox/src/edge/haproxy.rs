@@ -67,7 +67,8 @@ impl Haproxy {
         let rows = text.lines().filter(|line| !line.starts_with('#'));
         let used = rows.filter_map(|line| {
             let fields: Vec<&str> = line.split(' ').collect();
-            let [state, admin] = [fields.get(5)?, fields.get(6)?];
+            let state = fields.get(5)?;
+            let admin = fields.get(6)?;
             // Running, and neither in maintenance nor drained.
             let is_used = *state == "2" && *admin == "0";
             is_used.then(|| Some(format!("{}:{}", fields.get(4)?, fields.get(18)?)))?

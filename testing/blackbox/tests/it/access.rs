@@ -61,8 +61,12 @@ struct Caller {
 
 impl Caller {
     fn new(server: &Server, secret: &str) -> Caller {
-        let (accessor, policy) = Default::default();
-        Caller { at: server.http, secret: secret.to_owned(), accessor, policy }
+        Caller {
+            at: server.http,
+            secret: secret.to_owned(),
+            accessor: String::new(),
+            policy: String::new(),
+        }
     }
 
     /// The same token at another agent.
@@ -125,7 +129,9 @@ impl Caller {
     /// Sends a request that must be refused with this status and a text with these words.
     fn refused(
         &self,
-        (method, path, body): (&str, &str, &Value),
+        method: &str,
+        path: &str,
+        body: &Value,
         status: u16,
         words: &str,
     ) -> Result<()> {

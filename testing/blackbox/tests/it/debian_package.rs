@@ -137,7 +137,8 @@ fn package() -> Result<PathBuf> {
 
 /// The same package with a later version.
 fn later(package: &Path, directory: &Path) -> Result<PathBuf> {
-    let (files, control) = (directory.join("files"), directory.join("files/DEBIAN/control"));
+    let files = directory.join("files");
+    let control = files.join("DEBIAN/control");
     let dpkg_deb = |words: &[&str], from: &Path, to: &Path| {
         let mut command = Command::new("dpkg-deb");
         command.args(words).arg(from).arg(to);

@@ -65,7 +65,8 @@ impl Site {
     /// Makes the init script start HAProxy, or replace it by the tutorial's command.
     fn with_haproxy(&self) -> Result<()> {
         let haproxy = find("haproxy").context("HAProxy")?;
-        let (haproxy, directory) = (haproxy.display(), self.path("etc/haproxy"));
+        let haproxy = haproxy.display();
+        let directory = self.path("etc/haproxy");
         self.on_reload(&format!(
             "cd {}; {haproxy} -D -f haproxy.cfg -p haproxy.pid -sf $(cat haproxy.pid 2>/dev/null)",
             directory.display()

@@ -152,7 +152,8 @@ fn t9_a_task_on_a_bridge_has_the_address_and_port_of_its_host() -> Result<()> {
     drop(sidecar);
 
     metadata.change(|task| {
-        (task["DesiredStatus"], task["Containers"][0]["Ports"]) = ("RUNNING".into(), mappings)
+        task["DesiredStatus"] = "RUNNING".into();
+        task["Containers"][0]["Ports"] = mappings;
     });
     let by_ec2 = launch.clone().env("AWS_EC2_METADATA_DISABLED", "false").spawn()?;
     has(&mut api, &["10.0.0.9:32768 HEALTHY"])?;

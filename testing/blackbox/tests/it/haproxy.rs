@@ -48,13 +48,13 @@ fn question_for_large_answers(id: u16) -> Vec<u8> {
 }
 
 /// Restarts the server at the same address, and requires that no response has fewer instances while it reads its log.
-fn restarted(launch: &Launch, before: (SocketAddr, SocketAddr), instances: u16) -> Result<Server> {
-    let http = before.0.port().to_string();
-    let dns = before.1.port().to_string();
-    let launch = launch.clone().args(&["-http-port", &http, "-dns-port", &dns]);
+fn restarted(launch: &Launch, http: SocketAddr, dns: SocketAddr, instances: u16) -> Result<Server> {
+    let http_port = http.port().to_string();
+    let dns_port = dns.port().to_string();
+    let launch = launch.clone().args(&["-http-port", &http_port, "-dns-port", &dns_port]);
     let (stop, stopped) = mpsc::channel::<()>();
     let watch = std::thread::spawn(move || -> Result<usize> {
-        let socket = packet::udp(before.1, SOON)?;
+        let socket = packet::udp(dns, SOON)?;
         let mut answers = 0;
         for id in 0.. {
             let last = stopped.recv_timeout(Duration::from_millis(5));
@@ -114,10 +114,11 @@ fn haproxy_follows_srv_records_and_loses_no_request() -> Result<()> {
     traffic.comes_to(&healthy)?;
     traffic.unharmed("one became critical")?;
 
-    let addresses = (server.http, server.dns);
+    let http = server.http;
+    let dns = server.dns;
     server.stop()?;
     traffic.round(10 * ROUND)?;
-    let server = restarted(&launch, addresses, 4)?;
+    let server = restarted(&launch, http, dns, 4)?;
     traffic.comes_to(&healthy)?;
     traffic.unharmed("a restart of rutter")?;
     report(&web[4], &server, "pass")?;

@@ -43,7 +43,7 @@ impl Plan {
             words: words(definition, task, agent)?,
             env: environment(definition, &ports, task, agent),
             sandbox: task.sandbox.path().to_owned(),
-            listens: first.filter(|_| is_tcp),
+            listens: if is_tcp { first } else { None },
             is_container: definition["container"]["docker"].is_object(),
             checks: checks(definition, task, agent),
         })

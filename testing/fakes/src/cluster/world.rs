@@ -209,12 +209,15 @@ impl World {
     /// The surplus tasks of an app: the youngest ones, and those of an older definition once all new ones are ready.
     pub fn superfluous(&self, app: &str) -> Vec<watch::Sender<Order>> {
         let Some(app) = self.apps.get(app) else { return Vec::new() };
+        let mut surplus: Vec<&Task> = app.current().skip(app.instances()).collect();
+
         let ready = app.current().filter(|task| task.is_ready()).count();
-        let old = app.tasks.iter().filter(|task| task.is_active() && task.version != app.version());
-        let old = old.filter(|_| ready >= app.instances());
-        let current: Vec<&Task> = app.current().collect();
-        let young = current.into_iter().skip(app.instances());
-        young.chain(old).map(|task| task.orders.clone()).collect()
+        if ready >= app.instances() {
+            let active = app.tasks.iter().filter(|task| task.is_active());
+            surplus.extend(active.filter(|task| task.version != app.version()));
+        }
+
+        surplus.iter().map(|task| task.orders.clone()).collect()
     }
 
     /// Places a task on the agent that has the fewest tasks of the app, and if possible not where the last one ended.

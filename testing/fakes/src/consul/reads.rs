@@ -27,7 +27,7 @@ pub(super) fn respond(data: &Data, request: &Request) -> Reply {
                 rows => Reply::json(200, &rows.into()),
             }
         }
-        (family, path) => match visible.read(family, path, request) {
+        (family, (endpoint, name)) => match visible.read(family, endpoint, name, request) {
             Some(body) => Reply::json(200, &body),
             None => return not_found(),
         },
@@ -41,9 +41,9 @@ pub(super) fn respond(data: &Data, request: &Request) -> Reply {
 }
 
 impl Data {
-    fn read(&self, family: &str, path: (&str, &str), request: &Request) -> Option<Value> {
+    fn read(&self, family: &str, endpoint: &str, name: &str, request: &Request) -> Option<Value> {
         let tags: Vec<String> = request.all("tag").map(str::to_owned).collect();
-        Some(match (family, path) {
+        Some(match (family, (endpoint, name)) {
             ("agent", ("self", "")) => {
                 json!({ "Config": { "Datacenter": "dc1", "NodeName": "n1" } })
             }

@@ -37,7 +37,9 @@ pub(super) fn xml(account: &Account, operation: &str, form: &Value) -> Result<St
             format!("<reservationSet>{}</reservationSet>", items.collect::<String>())
         }
         "DescribeTargetHealth" if form["TargetGroupArn"].is_string() => {
-            let members = account.targets.iter().filter(|_| name(&form["TargetGroupArn"]) != "empty").map(|(id, port, state)| {
+            let is_empty = name(&form["TargetGroupArn"]) == "empty";
+            let targets = if is_empty { &[] } else { account.targets.as_slice() };
+            let members = targets.iter().map(|(id, port, state)| {
                 let target = format!("<Target><Id>{id}</Id><Port>{port}</Port></Target>");
                 format!(
                     "<member>{target}<TargetHealth><State>{state}</State></TargetHealth></member>"

@@ -34,7 +34,8 @@ impl System for Containers {
                 "Config": { "Image": task.service, "ExposedPorts": { format!("{}/tcp", task.port()): {} } },
                 "NetworkSettings": { "Networks": { "lan": { "IPAddress": task.host() } } },
             });
-            self.0.put(&id(task), Some(inspection).filter(|_| task.state != State::Stopped));
+            let is_running = task.state != State::Stopped;
+            self.0.put(&id(task), is_running.then_some(inspection));
         }
     }
 

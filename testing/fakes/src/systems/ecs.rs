@@ -56,12 +56,13 @@ impl System for Clusters {
             match task.state {
                 State::Starting => {}
                 State::Ready => {
-                    (it["healthStatus"], it["containers"][0]["healthStatus"]) =
-                        (json!("HEALTHY"), json!("HEALTHY"))
+                    it["healthStatus"] = json!("HEALTHY");
+                    it["containers"][0]["healthStatus"] = json!("HEALTHY");
                 }
                 State::Stopped => {
-                    (it["lastStatus"], it["desiredStatus"], it["version"]) =
-                        (json!("STOPPED"), json!("STOPPED"), json!(6))
+                    it["lastStatus"] = json!("STOPPED");
+                    it["desiredStatus"] = json!("STOPPED");
+                    it["version"] = json!(6);
                 }
             }
         }

@@ -79,7 +79,8 @@ impl System for Apps {
 
     fn announce(&self, task: &Task) {
         let mut event = fields(task);
-        (event["taskId"], event["taskStatus"]) = (event["id"].take(), event["state"].take());
+        event["taskId"] = event["id"].take();
+        event["taskStatus"] = event["state"].take();
         event["eventType"] = json!("status_update_event");
         if task.state != State::Ready {
             self.fake.send(event);

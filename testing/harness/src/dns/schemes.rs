@@ -33,7 +33,8 @@ impl Scheme for Ids {
         match of {
             Subject::Instance(node, instance) => {
                 let own = instance.address.parse().or(node.address.parse());
-                let (id, Ok(ip)) = (instance.id.as_str(), own) else { return };
+                let Ok(ip) = own else { return };
+                let id = instance.id.as_str();
                 rows.put(Folded::new(id), |_| Entry::address(ip));
                 for port in &instance.ports {
                     let Some(target) = self.0.below(id) else { continue };

@@ -8,7 +8,7 @@ use blackbox::server::Launch;
 use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt;
 
-const STALE: (&str, &str, &Value) = ("GET", "/v1/health/service/web?stale", &Value::Null);
+const STALE: &str = "/v1/health/service/web?stale";
 
 #[test]
 #[ignore = "full tier: other programs"]
@@ -27,7 +27,7 @@ fn agents_enforce_acls_and_follow_their_down_policy() -> Result<()> {
     for agent in [&plain, &strict, &lax] {
         ensure!(app.at(agent).get("/v1/health/service/web")?.text().contains("10.0.0.1"));
         ensure!(
-            agent.client().get_json(STALE.1)? == json!([]),
+            agent.client().get_json(STALE)? == json!([]),
             "the servers' default policy applies"
         );
         agent
@@ -37,31 +37,35 @@ fn agents_enforce_acls_and_follow_their_down_policy() -> Result<()> {
     }
     let db = root.issue("db", r#"service "db" { policy = "write" }"#)?.at(&plain);
     let take_over = json!([{ "Service": { "Verb": "set", "Node": "n1", "Service": { "ID": "web", "Service": "db" } } }]);
-    db.refused(("PUT", "/v1/txn", &take_over), 409, "'service:write' on \\\"web\\\"")?;
+    db.refused("PUT", "/v1/txn", &take_over, 409, "'service:write' on \\\"web\\\"")?;
     root.revoke(&db)?;
-    eventually("the deletion to reach the agent", || db.refused(STALE, 403, "ACL not found"))?;
+    eventually("the deletion to reach the agent", || {
+        db.refused("GET", STALE, &Value::Null, 403, "ACL not found")
+    })?;
     ensure!(root.at(&plain).get("/v1/acl/tokens")?.text().contains(&app.secret));
     root.at(&plain).assign("dns", &app)?;
     resolves(&plain, "web", &["10.0.0.1"])?;
 
     server.kill()?;
     let unconfirmed = "no leader can confirm the token";
-    eventually("down_policy deny", || app.at(&strict).refused(STALE, 403, unconfirmed))?;
+    eventually("down_policy deny", || {
+        app.at(&strict).refused("GET", STALE, &Value::Null, 403, unconfirmed)
+    })?;
     eventually("down_policy allow", || {
-        ensure!(lax.client().get(STALE.1)?.text().contains("10.0.0.1"));
+        ensure!(lax.client().get(STALE)?.text().contains("10.0.0.1"));
         Ok(())
     })?;
     // Only a server has the list.
     lax.client().get("/v1/acl/tokens?stale")?.expect_status(500)?;
     plain.stop()?;
     let plain = kept.listen()?;
-    ensure!(app.at(&plain).get(STALE.1)?.text().contains("10.0.0.1"));
-    ensure!(plain.client().get_json(STALE.1)? == json!([]));
-    db.at(&plain).refused(STALE, 403, unconfirmed)?;
+    ensure!(app.at(&plain).get(STALE)?.text().contains("10.0.0.1"));
+    ensure!(plain.client().get_json(STALE)? == json!([]));
+    db.at(&plain).refused("GET", STALE, &Value::Null, 403, unconfirmed)?;
     resolves(&plain, "web", &["10.0.0.1"])?;
     let rescue = Caller::new(&plain, "rescue");
     rescue.ok("GET", "/v1/agent/self", &Value::Null)?;
-    ensure!(rescue.get(STALE.1)?.json()? == json!([]));
+    ensure!(rescue.get(STALE)?.json()? == json!([]));
     let data = kept.dir().join("data");
     let held = String::from_utf8_lossy(&std::fs::read(data.join("held"))?).into_owned();
     ensure!(held.contains("10.0.0.1") && !held.contains(ROOT) && !held.contains(&app.secret));

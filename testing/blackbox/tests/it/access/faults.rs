@@ -28,8 +28,10 @@ fn while_waiting(
 fn before_the_first_token_every_token_is_refused_with_the_remedy() -> Result<()> {
     let server = Launch::dev().args(&["-hcl=acl { enabled = true }"]).listen()?;
     let early = Caller::new(&server, "early");
-    let read = ("GET", "/v1/kv/a", &Value::Null);
-    eventually("the refusal", || early.refused(read, 403, "ACL system must be bootstrapped"))?;
+    let path = "/v1/kv/a";
+    eventually("the refusal", || {
+        early.refused("GET", path, &Value::Null, 403, "ACL system must be bootstrapped")
+    })?;
     eventually("the first token", || server.client().put_ok("/v1/acl/bootstrap", ""))?;
     ensure!(early.get("/v1/kv/a")?.expect_status(403)?.text() == "ACL not found");
     Ok(())
@@ -52,13 +54,13 @@ fn an_id_that_the_agent_does_not_have_is_not_found_with_any_token() -> Result<()
         "service/maintenance/ID?enable=true",
     ] {
         let path = |id| format!("/v1/agent/{}", action.replace("ID", id));
-        other.refused(("PUT", &path("lost"), &Value::Null), 404, "Unknown")?;
-        other.refused(("PUT", &path("known"), &Value::Null), 403, "Permission denied")?;
+        other.refused("PUT", &path("lost"), &Value::Null, 404, "Unknown")?;
+        other.refused("PUT", &path("known"), &Value::Null, 403, "Permission denied")?;
     }
 
     for read in ["/v1/agent/service", "/v1/agent/health/service/id"] {
-        other.refused(("GET", &format!("{read}/lost"), &Value::Null), 404, "")?;
-        other.refused(("GET", &format!("{read}/known"), &Value::Null), 403, "Permission denied")?;
+        other.refused("GET", &format!("{read}/lost"), &Value::Null, 404, "")?;
+        other.refused("GET", &format!("{read}/known"), &Value::Null, 403, "Permission denied")?;
     }
     Ok(())
 }
@@ -75,7 +77,7 @@ fn a_blocking_query_follows_the_rights_of_its_token() -> Result<()> {
     let ended = while_waiting(&root, &app, path, || root.revoke(&app))?.expect_status(403)?;
     ensure!(ended.text() == "ACL not found");
     ensure!(ended.header("x-rutter-reason").is_some_and(|reason| reason.contains("was deleted")));
-    app.refused(("PUT", "/v1/kv/a", &json!("v")), 403, "ACL not found")?;
+    app.refused("PUT", "/v1/kv/a", &json!("v"), 403, "ACL not found")?;
     app.ok("GET", "/v1/status/leader", &Value::Null)?;
     has_metric(&root, r#"rutter_acl_denied_total{reason="unknown_token"} 2"#)
 }
@@ -91,14 +93,16 @@ fn an_expired_token_is_refused_and_removed_and_a_jump_of_the_clock_removes_none(
     let root = Caller::new(&server, ROOT);
     let long = root.issue_with("long", &finds("web"), json!({ "ExpirationTTL": "1h" }))?;
     let short = root.issue_with("short", &finds("web"), json!({ "ExpirationTTL": "2s" }))?;
-    let read = ("GET", "/v1/catalog/services", &Value::Null);
+    let path = "/v1/catalog/services";
     clock.set(DAY)?;
-    long.refused(read, 403, "ACL not found")?;
+    long.refused("GET", path, &Value::Null, 403, "ACL not found")?;
     clock.set(-DAY)?;
-    eventually("the token to expire", || short.refused(read, 403, "ACL not found"))?;
+    eventually("the token to expire", || {
+        short.refused("GET", path, &Value::Null, 403, "ACL not found")
+    })?;
     let removal = root.ok("GET", "/v1/rutter/audit?accessor=leader&limit=1", &Value::Null)?;
     ensure!(removal[0]["Changed"] == json!([format!("acl/token/{}", short.accessor)]), "{removal}");
-    long.ok(read.0, read.1, read.2).map(drop)
+    long.ok("GET", path, &Value::Null).map(drop)
 }
 
 #[test]

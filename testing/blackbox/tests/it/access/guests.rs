@@ -39,7 +39,7 @@ fn only_its_own_token_changes_the_guest_of_another_server() -> Result<()> {
                 let stranger = stranger.at(node.server());
 
                 eventually(change, || {
-                    stranger.refused(("PUT", &path, &Value::Null), 403, "service:write")
+                    stranger.refused("PUT", &path, &Value::Null, 403, "service:write")
                 })?;
                 owner.at(node.server()).put(&path, &Value::Null)?;
             }

@@ -50,7 +50,7 @@ fn what_cannot_be_applied_fails_closed() -> Result<()> {
     for node in &nodes {
         ensure!(!allows(node, "web")?);
         for path in ["/v1/connect/ca/roots", "/v1/agent/connect/ca/leaf/web"] {
-            Caller::new(node, "").refused(("GET", path, &Value::Null), 500, "ca_provider")?;
+            Caller::new(node, "").refused("GET", path, &Value::Null, 500, "ca_provider")?;
         }
     }
     Ok(())

@@ -27,13 +27,9 @@ fn keys_and_bytes_are_limited_also_for_concurrent_writes() -> Result<()> {
     app.ok("DELETE", "/v1/kv/a/?recurse", &Value::Null)?;
     (0..5).try_for_each(|n| app.put(&format!("/v1/kv/a/{n}"), &json!("v")).map(drop))?;
     let full = r#"Quota exceeded: quota "a" allows 5 keys below "a/", of which 5 are used. Nothing changed"#;
-    app.refused(("PUT", "/v1/kv/a/5", &json!("v")), 403, full)?;
-    app.refused(
-        ("PUT", "/v1/txn", &json!([{ "KV": { "Verb": "set", "Key": "a/5" } }])),
-        403,
-        full,
-    )?;
-    app.refused(("PUT", "/v1/kv/a/0", &json!("v".repeat(82))), 403, "allows 100 bytes")?;
+    app.refused("PUT", "/v1/kv/a/5", &json!("v"), 403, full)?;
+    app.refused("PUT", "/v1/txn", &json!([{ "KV": { "Verb": "set", "Key": "a/5" } }]), 403, full)?;
+    app.refused("PUT", "/v1/kv/a/0", &json!("v".repeat(82)), 403, "allows 100 bytes")?;
     app.put("/v1/kv/a/0", &json!("v".repeat(81)))?;
     app.put("/v1/kv/b", &json!("v".repeat(200)))?;
     root.put("/v1/kv/a/5", &json!("v"))?;
@@ -55,7 +51,7 @@ fn instances_and_the_rate_of_writes_are_limited() -> Result<()> {
     app.register("n1", "a-1", "10.0.0.1")?;
     app.put("/v1/agent/service/register", &json!({ "Name": "a-2" }))?;
     let full = r#"quota "i" allows 2 instances of services that begin with "a-""#;
-    app.refused(("PUT", "/v1/agent/service/register", &json!({ "Name": "A-3" })), 403, full)?;
+    app.refused("PUT", "/v1/agent/service/register", &json!({ "Name": "A-3" }), 403, full)?;
     ensure!(
         app.register("n2", "a-1", "10.0.0.2")
             .is_err_and(|error| format!("{error:#}").contains(full))

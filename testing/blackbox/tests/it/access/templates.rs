@@ -51,7 +51,7 @@ fn the_pages_of_bamboo_need_the_right_for_its_keys() -> Result<()> {
     eventually("the page", || root.ok("GET", path, &Value::Null))?;
     let rules =
         ["agent", "node", "service"].map(|it| format!(r#"{it}_prefix "" {{ policy = "read" }}"#));
-    root.issue("monitor", &rules.join("\n"))?.refused(("GET", path, &Value::Null), 403, "key:read")
+    root.issue("monitor", &rules.join("\n"))?.refused("GET", path, &Value::Null, 403, "key:read")
 }
 
 #[test]

@@ -61,7 +61,7 @@ fn a_token_cannot_replace_the_rows_of_another_service() -> Result<()> {
         ("/v1/agent/token/default", json!({ "Token": "x" }), "agent:write"),
     ] {
         let words = format!("token with AccessorID '{}' lacks permission '{right}'", web.accessor);
-        web.refused(("PUT", path, &body), 403, &words)?;
+        web.refused("PUT", path, &body, 403, &words)?;
     }
     web.put("/v1/catalog/deregister", &json!({ "Node": "n1", "ServiceID": "web" })).map(drop)
 }
@@ -78,10 +78,10 @@ fn lists_of_keys_need_the_right_to_list_where_that_is_enabled() -> Result<()> {
         .try_for_each(|key| root.put(&format!("/v1/kv/{key}"), &json!("v")).map(drop))?;
     reader.ok("GET", "/v1/kv/a/1", &Value::Null)?;
     ensure!(reader.ok("GET", "/v1/kv/b/?keys", &Value::Null)? == json!(["b/1"]));
-    reader.refused(("GET", "/v1/kv/a/?recurse", &Value::Null), 403, "'key:list'")?;
+    reader.refused("GET", "/v1/kv/a/?recurse", &Value::Null, 403, "'key:list'")?;
     let tree = json!([{ "KV": { "Verb": "get-tree", "Key": "a/" } }]);
-    reader.refused(("PUT", "/v1/txn", &tree), 409, "'key:list'")?;
-    reader.refused(("DELETE", "/v1/kv/b/?recurse", &Value::Null), 403, "'key:write'")
+    reader.refused("PUT", "/v1/txn", &tree, 409, "'key:list'")?;
+    reader.refused("DELETE", "/v1/kv/b/?recurse", &Value::Null, 403, "'key:write'")
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn the_history_and_the_audit_file_say_who_did_what() -> Result<()> {
     let request = written.header("x-rutter-request-id").unwrap_or_default();
     app.put("/v1/agent/service/register", &json!({ "Name": "web" }))?;
     for _ in 0..10 {
-        app.refused(("PUT", "/v1/kv/b", &json!("v")), 403, "Permission denied")?;
+        app.refused("PUT", "/v1/kv/b", &json!("v"), 403, "Permission denied")?;
     }
     let entries =
         root.ok("GET", &format!("/v1/rutter/audit?accessor={}", app.accessor), &Value::Null)?;
@@ -166,7 +166,7 @@ fn the_history_and_the_audit_file_say_who_did_what() -> Result<()> {
         "{entries}"
     );
     ensure!(entries[1]["Address"].as_str().is_some_and(|from| from.starts_with("127.0.0.1:")));
-    app.refused(("GET", "/v1/rutter/audit", &Value::Null), 403, "'acl:write'")?;
+    app.refused("GET", "/v1/rutter/audit", &Value::Null, 403, "'acl:write'")?;
     let files =
         std::fs::read_dir(directory)?.map(|file| Ok(std::fs::read_to_string(file?.path())?));
     let files: Vec<String> = files.collect::<Result<_>>()?;

@@ -76,7 +76,8 @@ fn queries_dns_sinks_sources_sessions_and_agents_follow_a_restore() -> Result<()
     register_web(&agent, "10.0.0.1")?;
     register(&agent, "removed")?;
     resolves(&servers[1], "removed", &["10.0.0.7"])?;
-    let [lasting, short] = [create_session(&agent, "1h")?, create_session(&agent, "1s")?];
+    let lasting = create_session(&agent, "1h")?;
+    let short = create_session(&agent, "1s")?;
     let archive = save(&agent)?;
 
     put(&agent, "colour", "blue")?;

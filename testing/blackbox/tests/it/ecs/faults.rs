@@ -94,11 +94,13 @@ fn t13_one_server_polls_and_another_takes_over_without_a_change() -> Result<()> 
             let is_current: Vec<bool> = states.iter().map(|state| state == "current").collect();
             let standbys = states.iter().filter(|state| *state == "standby").count();
             ensure!(standbys == servers.len() - 1, "{states:?}");
-            let at = is_current
-                .iter()
-                .position(|is| *is)
-                .filter(|_| !has_polled.iter().zip(&is_current).any(|(has, is)| *has && !is));
-            at.ok_or_else(|| anyhow::anyhow!("{states:?} {has_polled:?}"))
+
+            let has_standby_polled =
+                has_polled.iter().zip(&is_current).any(|(has, is)| *has && !is);
+            match is_current.iter().position(|is| *is) {
+                Some(at) if !has_standby_polled => Ok(at),
+                _ => anyhow::bail!("{states:?} {has_polled:?}"),
+            }
         })
     };
     let rows = |server: &Server| {

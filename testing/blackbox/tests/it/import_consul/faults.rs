@@ -37,7 +37,10 @@ fn the_data_stays_while_consul_fails_or_the_token_has_no_rights() -> Result<()> 
         &follower,
         &["catalog: Consul GET /v1/catalog/nodes: status 403 (ACL not found: <hidden>)"],
     )?;
-    both.consul.change(|data| (data.token, data.is_filtering) = (None, true));
+    both.consul.change(|data| {
+        data.token = None;
+        data.is_filtering = true;
+    });
     let incomplete =
         ["catalog: incomplete", "keys: incomplete", "queries: incomplete", "config: incomplete"];
     prints(&follower, &incomplete)?;
@@ -76,7 +79,8 @@ fn a_consul_that_restarts_without_its_data_does_not_empty_rutter() -> Result<()>
     drop(follower);
 
     both.consul.change(|data| {
-        (data.index, data.services_index) = (u64::from(u32::MAX), u64::from(u32::MAX))
+        data.index = u64::from(u32::MAX);
+        data.services_index = u64::from(u32::MAX);
     });
     contains(&both.import("", 2)?, &["Not removed: ", "-allow-removals"])?;
     ensure!(sizes(&both)? == before);

@@ -25,6 +25,12 @@ pub enum Kind {
 /// Registers or withdraws the instance of a service.
 type Step = fn(&Client<'_>, &Service) -> Result<()>;
 
+/// How a way in adds an instance and removes it again.
+struct Steps {
+    register: Step,
+    withdraw: Step,
+}
+
 /// A way in.
 pub struct WayIn {
     /// Its heading in the manual.
@@ -34,7 +40,7 @@ pub struct WayIn {
     node: Node,
     /// The rules of its token; `NAME` is the service. Sources need none.
     rules: &'static str,
-    steps: (Step, Step),
+    steps: Steps,
 }
 
 const SERVICE: &str = r#"service "NAME" { policy = "write" }"#;
@@ -65,7 +71,7 @@ const fn way(
     kind: Kind,
     node: Node,
     rules: &'static str,
-    steps: (Step, Step),
+    steps: Steps,
 ) -> WayIn {
     WayIn { title, kind, node, rules, steps }
 }
@@ -106,15 +112,15 @@ impl Service {
     }
 
     pub fn register(&self, site: &Site) -> Result<()> {
-        self.take(site, self.way.steps.0)
+        self.run_step(site, self.way.steps.register)
     }
 
     pub fn withdraw(&self, site: &Site) -> Result<()> {
-        self.take(site, self.way.steps.1)
+        self.run_step(site, self.way.steps.withdraw)
     }
 
-    /// Takes a step with the token of this way in. If it has one, the step must be refused without it.
-    fn take(&self, site: &Site, step: Step) -> Result<()> {
+    /// Runs a step with the token of this way in. If it has one, the step must be refused without it.
+    fn run_step(&self, site: &Site, step: Step) -> Result<()> {
         let title = self.way.title;
         let node = self.way.node;
         if !self.way.rules.is_empty() {
@@ -146,15 +152,15 @@ impl Service {
     }
 }
 
-const AGENT_API: (Step, Step) = (
-    |client, service| client.put("/v1/agent/service/register", &service.definition()),
-    |client, service| {
+const AGENT_API: Steps = Steps {
+    register: |client, service| client.put("/v1/agent/service/register", &service.definition()),
+    withdraw: |client, service| {
         client.put(&format!("/v1/agent/service/deregister/{}", service.name), &json!({}))
     },
-);
+};
 
-const CATALOG: (Step, Step) = (
-    |client, service| {
+const CATALOG: Steps = Steps {
+    register: |client, service| {
         let node = &service.name;
         let address = service.endpoint.ip();
         client.put(
@@ -162,13 +168,13 @@ const CATALOG: (Step, Step) = (
             &json!({ "Node": node, "Address": address, "Service": service.row() }),
         )
     },
-    |client, Service { name, .. }| {
+    withdraw: |client, Service { name, .. }| {
         client.put("/v1/catalog/deregister", &json!({ "Node": name, "ServiceID": name }))
     },
-);
+};
 
-const TRANSACTION: (Step, Step) = (
-    |client, service| {
+const TRANSACTION: Steps = Steps {
+    register: |client, service| {
         let node = json!({ "Node": service.name, "Address": service.endpoint.ip() });
         let row = json!({ "Verb": "set", "Node": service.name, "Service": service.row() });
         client.put(
@@ -176,36 +182,36 @@ const TRANSACTION: (Step, Step) = (
             &json!([{ "Node": { "Verb": "set", "Node": node } }, { "Service": row }]),
         )
     },
-    |client, Service { name, .. }| {
+    withdraw: |client, Service { name, .. }| {
         let row =
             json!({ "Verb": "delete", "Node": name, "Service": { "ID": name, "Service": name } });
         client.put("/v1/txn", &json!([{ "Service": row }]))
     },
-);
+};
 
-const DEFINITION: (Step, Step) = (
-    |client, service| {
+const DEFINITION: Steps = Steps {
+    register: |client, service| {
         define(client, "config.d", &[service.definition()])?;
         command(client, &["reload"])
     },
-    |client, _| {
+    withdraw: |client, _| {
         define(client, "config.d", &[])?;
         command(client, &["reload"])
     },
-);
+};
 
-const FILE: (Step, Step) = (
-    |client, service| define(client, "services.d", &[service.definition()]),
-    |client, _| define(client, "services.d", &[]),
-);
+const FILE: Steps = Steps {
+    register: |client, service| define(client, "services.d", &[service.definition()]),
+    withdraw: |client, _| define(client, "services.d", &[]),
+};
 
 fn define(client: &Client<'_>, directory: &str, services: &[Value]) -> Result<()> {
     let file = client.site.path(client.node, directory).join("services.json");
     Ok(std::fs::write(file, json!({ "services": services }).to_string())?)
 }
 
-const COMMAND: (Step, Step) = (
-    |client, service| {
+const COMMAND: Steps = Steps {
+    register: |client, service| {
         let name = &service.name;
         let address = service.endpoint.ip();
         let port = service.endpoint.port();
@@ -215,8 +221,8 @@ const COMMAND: (Step, Step) = (
         }
         command(client, &words.split(' ').collect::<Vec<_>>())
     },
-    |client, service| command(client, &["services", "deregister", "-id", &service.name]),
-);
+    withdraw: |client, service| command(client, &["services", "deregister", "-id", &service.name]),
+};
 
 fn command(client: &Client<'_>, words: &[&str]) -> Result<()> {
     let ran = client.rutter(words)?;
@@ -224,8 +230,8 @@ fn command(client: &Client<'_>, words: &[&str]) -> Result<()> {
     Ok(())
 }
 
-const DOCKER: (Step, Step) = (
-    |client, service| {
+const DOCKER: Steps = Steps {
+    register: |client, service| {
         let mut labels = service.labels();
         labels["rutter.name"] = json!(service.name);
         labels["rutter.check_tcp"] = json!("true");
@@ -233,14 +239,14 @@ const DOCKER: (Step, Step) = (
         client.site.docker.run(&service.name, service.endpoint, &labels);
         Ok(())
     },
-    |client, service| {
+    withdraw: |client, service| {
         client.site.docker.remove(&service.name);
         Ok(())
     },
-);
+};
 
-const KUBERNETES: (Step, Step) = (
-    |client, service| {
+const KUBERNETES: Steps = Steps {
+    register: |client, service| {
         let cluster = &client.site.kubernetes;
         let mut object = kubernetes::service(&service.name);
         for (key, value) in service.labels().as_object().into_iter().flatten() {
@@ -252,24 +258,24 @@ const KUBERNETES: (Step, Step) = (
         let slice = kubernetes::slice(&service.name, service.endpoint.port(), [pod]);
         cluster.post(&path_of("endpointslices", "default"), &slice).map(drop)
     },
-    |client, service| {
+    withdraw: |client, service| {
         let path = path_of(&format!("endpointslices/{}", service.name), "default");
         client.site.kubernetes.delete(&path).map(drop)
     },
-);
+};
 
 /// An app in one of the clusters of Mesos. The web server of the test has the port of its task.
-const fn app<const CLUSTER: usize>() -> (Step, Step) {
-    (
-        |client, service| post_app(&client.site.apps[CLUSTER], service),
-        |client, service| {
+const fn app<const CLUSTER: usize>() -> Steps {
+    Steps {
+        register: |client, service| post_app(&client.site.apps[CLUSTER], service),
+        withdraw: |client, service| {
             let marathon = client.site.apps[CLUSTER].marathon.http.addr;
             let (body, status) =
                 curl(marathon, &format!("/v2/apps/{}", service.name), &["-X", "DELETE"])?;
             ensure!(status == 200, "{body}");
             Ok(())
         },
-    )
+    }
 }
 
 fn post_app(apps: &Apps, service: &Service) -> Result<()> {
@@ -282,8 +288,8 @@ fn post_app(apps: &Apps, service: &Service) -> Result<()> {
     apps.post(&app.to_string()).map(drop)
 }
 
-const CLOUD_MAP: (Step, Step) = (
-    |client, service| {
+const CLOUD_MAP: Steps = Steps {
+    register: |client, service| {
         let mut input = records(&["A", "SRV"]);
         input["Name"] = json!(service.name);
         input["NamespaceId"] = json!(client.site.namespace);
@@ -295,15 +301,15 @@ const CLOUD_MAP: (Step, Step) = (
             json!({ "ServiceId": id, "InstanceId": service.name, "Attributes": attributes });
         client.cloud_map("register_instance", input).map(drop)
     },
-    |client, service| {
+    withdraw: |client, service| {
         let listed = client.cloud_map("list_services", json!({}))?;
         let input = json!({ "ServiceId": listed["Services"][0]["Id"], "InstanceId": service.name });
         client.cloud_map("deregister_instance", input).map(drop)
     },
-);
+};
 
-const ECS: (Step, Step) = (
-    |client, service| {
+const ECS: Steps = Steps {
+    register: |client, service| {
         let mut account = client.site.ecs.account();
         let name = &service.name;
         account.service(name, "awsvpc");
@@ -313,8 +319,8 @@ const ECS: (Step, Step) = (
         account.task(name, name, &service.endpoint.ip().to_string());
         Ok(())
     },
-    |client, service| {
+    withdraw: |client, service| {
         client.site.ecs.account().change(&service.name, "lastStatus", "STOPPED");
         Ok(())
     },
-);
+};

@@ -19,13 +19,13 @@ fn reports(cli: &Cli, text: &str) -> Result<()> {
 }
 
 /// Waits until the log has so many servers with a vote and without one.
-fn votes(at: &Server, expected: (usize, usize)) -> Result<()> {
+fn votes(at: &Server, voters: usize, non_voters: usize) -> Result<()> {
     eventually("the servers of the log", || {
         let listed = at.client().get_json("/v1/operator/raft/configuration")?["Servers"].take();
         let with = |vote: bool| {
             listed.as_array().into_iter().flatten().filter(|it| it["Voter"] == vote).count()
         };
-        ensure!((with(true), with(false)) == expected, "{listed}");
+        ensure!(with(true) == voters && with(false) == non_voters, "{listed}");
         Ok(())
     })
 }
@@ -55,15 +55,15 @@ fn a_failed_server_is_replaced_and_no_removal_loses_the_majority() -> Result<()>
         let ran = cli.run(words)?;
         ensure!(ran.code == 1 && ran.err.contains("would not be a majority"), "{ran:?}");
     }
-    votes(&second, (3, 0))?;
+    votes(&second, 3, 0)?;
 
     let join = ["-bootstrap-expect=3", "-node=n4", FAST, "-retry-join", &first.gossip.to_string()];
     let _new = Launch::durable().args(&join).listen()?;
     reports(&cli, "Server n4 has no vote yet")?;
-    votes(&second, (3, 1))?;
+    votes(&second, 3, 1)?;
     let changed = ["operator", "autopilot", "set-config", "-server-stabilization-time=500ms"];
     cli.prints(&changed, "Configuration updated!\n")?;
-    votes(&second, (3, 0))?;
+    votes(&second, 3, 0)?;
     eventually("a healthy cluster", || {
         let health = second.client().get_json("/v1/operator/autopilot/health")?;
         ensure!(health["FailureTolerance"] == 1, "{health}");

@@ -122,9 +122,10 @@ fn run(cluster: &mut Cluster, mut rng: Rng, time: Duration) -> Result<()> {
     let mut count = 0;
     std::thread::scope(|scope| {
         for workload in [&judged, &control] {
-            for client in (0..).zip(cluster.nodes.iter().map(|node| node.server().http)) {
+            for (number, address) in (0..).zip(cluster.nodes.iter().map(|node| node.server().http))
+            {
                 let rng = Rng::new(rng.next());
-                scope.spawn(move || workload.run(client, rng, stop));
+                scope.spawn(move || workload.run(number, address, rng, stop));
             }
         }
         let mut result = Ok(());

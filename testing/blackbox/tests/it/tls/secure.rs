@@ -70,16 +70,25 @@ fn under_load(nodes: &[Node], work: impl FnOnce() -> Result<()>) -> Result<()> {
     })
 }
 
+/// A command of the manual.
+#[derive(Debug)]
+struct Example {
+    /// The arguments after `rutter`.
+    words: String,
+    /// The output that the manual shows.
+    expected: String,
+}
+
 /// The commands of a section of the manual, each with its output.
-fn examples(heading: &str) -> Result<Vec<(String, String)>> {
+fn examples(heading: &str) -> Result<Vec<Example>> {
     let page = std::fs::read_to_string(workspace().join("docs/manual/secure.md"))?;
     let section =
         page.split("\n## ").find(|section| section.starts_with(heading)).context("no section")?;
     let lines: Vec<_> = section.lines().filter_map(|line| line.strip_prefix("    ")).collect();
     let text = format!("\n{}\n", lines.join("\n"));
     let example = |text: &str| {
-        text.split_once('\n')
-            .map_or((text.to_owned(), String::new()), |(it, out)| (it.to_owned(), out.to_owned()))
+        let (words, expected) = text.split_once('\n').unwrap_or((text, ""));
+        Example { words: words.to_owned(), expected: expected.to_owned() }
     };
     Ok(text.split("\n$ rutter ").skip(1).map(example).collect())
 }
@@ -90,7 +99,8 @@ fn run_in(directory: &Path, cli: &Cli, words: &str) -> Result<String> {
     printed(command)
 }
 
-fn play(directory: &Path, cli: &Cli, (words, expected): &(String, String)) -> Result<()> {
+fn play(directory: &Path, cli: &Cli, example: &Example) -> Result<()> {
+    let Example { words, expected } = example;
     let output = run_in(directory, cli, words)?;
     let lines = |text: &str| {
         text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect::<Vec<_>>()
@@ -163,8 +173,8 @@ fn a_run_goes_on_after_each_step_also_if_nodes_restart() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {
             let directory = tempfile::tempdir()?;
-            let (here, [server, agent, newcomer]) = (directory.path(), &mut cluster.nodes[..])
-            else {
+            let here = directory.path();
+            let [server, agent, newcomer] = &mut cluster.nodes[..] else {
                 unreachable!("three hosts")
             };
             server.start_with(&["-bootstrap"])?;

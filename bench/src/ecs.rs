@@ -22,7 +22,7 @@ const POLL_LIMIT_MS: f64 = 300.0;
 /// How many polls of each kind are measured.
 const POLLS: usize = 7;
 /// How long a poll may be waited for.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Measures polls that find nothing new, and polls that find one changed task.
 pub fn run() -> Result<()> {
@@ -67,7 +67,7 @@ fn next_poll(ecs: &Ecs) -> Result<()> {
     let before = begun();
     let began = Instant::now();
     while begun() == before {
-        ensure!(began.elapsed() < PATIENCE, "the source does not poll");
+        ensure!(began.elapsed() < TIMEOUT, "the source does not poll");
         std::thread::sleep(Duration::from_millis(1));
     }
     Ok(())

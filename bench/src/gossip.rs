@@ -6,7 +6,7 @@
 //!
 //! Each state machine has 160 bytes for each member, and filling its foca is quadratic. So of 10,000 members, 1,000 are
 //! state machines that know all 10,000, and the figures are theirs. The other 9,000 are stand-ins that probe, respond to
-//! probes and pass news on; they suspect only killed members, declare none failed and exchange no state.
+//! probes and pass changes on; they suspect only killed members, declare none failed and exchange no state.
 
 use anyhow::{Context, Result, ensure};
 use std::process::Command;

@@ -140,8 +140,8 @@ fn main() -> Result<()> {
         let all: Vec<_> = BENCHES.iter().map(|held| held.name).collect();
         bail!("no benchmark {unknown}; there are {}", all.join(", "));
     }
-    let wanted = |name: &str| names.is_empty() || names.iter().any(|wanted| wanted == name);
-    let chosen: Vec<&Bench> = BENCHES.iter().filter(|held| wanted(held.name)).collect();
+    let is_chosen = |name: &str| names.is_empty() || names.iter().any(|given| given == name);
+    let chosen: Vec<&Bench> = BENCHES.iter().filter(|held| is_chosen(held.name)).collect();
     refuse_without_peers(&chosen)?;
     let seconds: u64 = chosen.iter().map(|held| held.seconds).sum();
     println!("machine: {}", measure::machine());

@@ -31,7 +31,7 @@ const MEMORY_LIMIT: f64 = 400e6;
 /// How many unchanged states are read.
 const POLLS: u64 = 5;
 /// How long a read may be waited for; the source reads every 5 s.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A master whose state can be replaced.
 pub struct Master {
@@ -76,7 +76,7 @@ fn served(master: &Master, server: &Server) -> Result<()> {
     let last = format!("/v1/catalog/service/app-{}", TASKS / PER_SERVICE - 1);
     let began = Instant::now();
     while connection.read(&last)?.1.len() < 10 {
-        ensure!(began.elapsed() < PATIENCE, "the tasks are not served");
+        ensure!(began.elapsed() < TIMEOUT, "the tasks are not served");
     }
     let served = master.sent_at.lock().expect("no holder panics").elapsed().as_secs_f64() * 1e3;
     let cpu = (measure::cpu_seconds(server.pid())? - cpu) * 1e3;
@@ -117,7 +117,7 @@ impl Master {
         let target = self.sent.load(Ordering::SeqCst) + count;
         let began = Instant::now();
         while self.sent.load(Ordering::SeqCst) < target {
-            ensure!(began.elapsed() < PATIENCE, "the source does not read the state");
+            ensure!(began.elapsed() < TIMEOUT, "the source does not read the state");
             std::thread::sleep(Duration::from_millis(1));
         }
         Ok(())

@@ -40,16 +40,16 @@ impl UdpClient {
 
     /// Sends up to a batch of packets. Returns how many the kernel accepted.
     pub fn send(&self, packets: &[&[u8]]) -> Result<usize> {
-        let mut pieces: Vec<libc::iovec> = packets
+        let mut iovecs: Vec<libc::iovec> = packets
             .iter()
             .map(|packet| libc::iovec {
                 iov_base: packet.as_ptr().cast_mut().cast(),
                 iov_len: packet.len(),
             })
             .collect();
-        let mut headers = headers_over(&mut pieces);
+        let mut headers = headers_over(&mut iovecs);
         let count = u32::try_from(headers.len()).expect("a batch is small");
-        // SAFETY: each header points to one piece and each piece to a packet, all alive until the
+        // SAFETY: each header points to one iovec and each iovec to a packet, all alive until the
         // call returns; the kernel only reads the packets.
         let sent =
             unsafe { libc::sendmmsg(self.socket.as_raw_fd(), headers.as_mut_ptr(), count, 0) };
@@ -59,16 +59,16 @@ impl UdpClient {
     /// Waits for one response and receives all that are there, up to `most`. Returns 0 after the time limit.
     pub fn receive(&mut self, most: usize) -> Result<usize> {
         let most = most.min(BATCH);
-        let mut pieces: Vec<libc::iovec> = self.buffers[..most]
+        let mut iovecs: Vec<libc::iovec> = self.buffers[..most]
             .iter_mut()
             .map(|buffer| libc::iovec {
                 iov_base: buffer.as_mut_ptr().cast(),
                 iov_len: ANSWER_BYTES,
             })
             .collect();
-        let mut headers = headers_over(&mut pieces);
+        let mut headers = headers_over(&mut iovecs);
         let count = u32::try_from(most).expect("a batch is small");
-        // SAFETY: each header points to one piece and each piece to a buffer of its own, all alive
+        // SAFETY: each header points to one iovec and each iovec to a buffer of its own, all alive
         // and not otherwise used until the call returns; without a timeout none is read.
         let received = unsafe {
             libc::recvmmsg(
@@ -102,13 +102,13 @@ impl UdpClient {
     }
 }
 
-fn headers_over(pieces: &mut [libc::iovec]) -> Vec<libc::mmsghdr> {
-    pieces
+fn headers_over(iovecs: &mut [libc::iovec]) -> Vec<libc::mmsghdr> {
+    iovecs
         .iter_mut()
-        .map(|piece| {
-            // SAFETY: a header of zeros is a header without address, pieces or control data.
+        .map(|iovec| {
+            // SAFETY: a header of zeros is a header without address, iovecs or control data.
             let mut header: libc::mmsghdr = unsafe { std::mem::zeroed() };
-            header.msg_hdr.msg_iov = piece;
+            header.msg_hdr.msg_iov = iovec;
             header.msg_hdr.msg_iovlen = 1;
             header
         })

@@ -37,8 +37,8 @@ fn file(text: &str, read: Result<Tree, SyntaxError>) {
             if text.len() <= WRITTEN {
                 survives(&tree);
             }
-            for complaint in config::complaints_about(tree) {
-                assert!(!complaint.is_empty());
+            for diagnostic in config::complaints_about(tree) {
+                assert!(!diagnostic.is_empty());
             }
         }
     }

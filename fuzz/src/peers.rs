@@ -10,7 +10,7 @@ pub fn received(bytes: &[u8]) {
     let (first, second) = bytes.split_at(bytes.len() / 2);
     assert_eq!(read(&[first, second]), whole, "the parts matter");
     let (mut frames, _) = whole;
-    // A number is used once, or the pieces of two messages would be mixed.
+    // A number is used once, or the chunks of two messages would be mixed.
     let mut numbers = BTreeSet::new();
     frames.retain(
         |frame| !matches!(frame, Frame::Message { request, .. } if !numbers.insert(*request)),

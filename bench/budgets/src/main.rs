@@ -44,12 +44,12 @@ fn measured(mut work: impl FnMut()) {
 }
 
 fn main() -> Result<()> {
-    let Some(wanted) = std::env::args().nth(1) else {
+    let Some(requested) = std::env::args().nth(1) else {
         TASKS.iter().for_each(|(name, _)| println!("{name}"));
         return Ok(());
     };
-    let task = TASKS.iter().find(|(name, _)| *name == wanted);
-    let (_, run) = task.with_context(|| format!("no task {wanted}"))?;
+    let task = TASKS.iter().find(|(name, _)| *name == requested);
+    let (_, run) = task.with_context(|| format!("no task {requested}"))?;
     println!("{}", run()?);
     Ok(())
 }

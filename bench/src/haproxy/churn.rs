@@ -17,7 +17,7 @@ const MOVES: usize = 300;
 const TRAFFIC_LIMIT_MS: f64 = 50.0;
 
 /// How long clients may see the old instance.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The load: how long, by how many connections, with how many changes.
 const SECONDS: u64 = 60;
@@ -43,7 +43,7 @@ pub fn one_instance() -> Result<()> {
         let began = Instant::now();
         router.register(&mut catalog, 0, 0, port)?;
         while client.read("/")?.1 != port.to_string().as_bytes() {
-            ensure!(began.elapsed() < PATIENCE, "requests do not arrive at port {port}");
+            ensure!(began.elapsed() < TIMEOUT, "requests do not arrive at port {port}");
         }
         took.push(began.elapsed().as_secs_f64() * 1e3);
     }

@@ -19,7 +19,7 @@ static NEXT_HOST: AtomicU8 = AtomicU8::new(1);
 pub const FIRST_PORT: usize = 10_000;
 
 /// How long HAProxy may need for thousands of new apps.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A server with the sink.
 pub struct Router {
@@ -73,7 +73,7 @@ impl Router {
             if status == 200 && state.contains("\"State\":\"current\"") {
                 return Ok(());
             }
-            ensure!(began.elapsed() < PATIENCE, "HAProxy does not follow: {state}");
+            ensure!(began.elapsed() < TIMEOUT, "HAProxy does not follow: {state}");
             std::thread::sleep(Duration::from_millis(20));
         }
     }

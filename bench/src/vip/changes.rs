@@ -25,7 +25,7 @@ const EVENTS: u64 = 200;
 /// Fixed ports are free in a new namespace.
 const HTTP_PORT: u16 = 8500;
 const DNS_PORT: u16 = 8600;
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client agent with the sink.
 struct Node {
@@ -119,11 +119,7 @@ impl Node {
     fn until(&self, condition: impl Fn() -> Result<bool>) -> Result<()> {
         let began = Instant::now();
         while !self.namespace.within(&condition)? {
-            ensure!(
-                began.elapsed() < PATIENCE,
-                "the table does not follow:\n{}",
-                self.agent.log()?
-            );
+            ensure!(began.elapsed() < TIMEOUT, "the table does not follow:\n{}", self.agent.log()?);
             std::thread::sleep(Duration::from_micros(500));
         }
         Ok(())

@@ -13,7 +13,7 @@ use super::Load;
 /// The kinds of traffic, each with its unit.
 pub const LOADS: [(&str, Load); 2] = [("MB", download), ("connection", connections)];
 
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// How many clients connect at the same time, and how many threads of the endpoint accept.
 const CLIENTS: usize = 8;
 const CHUNK_BYTES: usize = 256 << 10;
@@ -73,8 +73,8 @@ pub fn exchange(address: SocketAddr) -> Result<()> {
 }
 
 fn request(address: SocketAddr, kind: u8) -> Result<TcpStream> {
-    let mut stream = TcpStream::connect_timeout(&address, PATIENCE).context("connect")?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT).context("connect")?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     stream.write_all(&[kind])?;
     Ok(stream)
 }

@@ -19,7 +19,7 @@ pub struct ClosedPort {
 
 impl ClosedPort {
     /// Binds a port without listening on it.
-    pub fn take() -> Result<ClosedPort> {
+    pub fn reserve() -> Result<ClosedPort> {
         let held = socket(AddressFamily::Inet, SockType::Stream, SockFlag::SOCK_CLOEXEC, None)?;
         bind(held.as_raw_fd(), &SockaddrIn::new(127, 0, 0, 1, 0))?;
         let addr: SockaddrIn = getsockname(held.as_raw_fd())?;
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn a_closed_port_refuses_connections_and_stays_reserved() {
-        let closed = ClosedPort::take().unwrap();
+        let closed = ClosedPort::reserve().unwrap();
         let refused = TcpStream::connect(closed.addr).unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
         assert!(std::net::TcpListener::bind(closed.addr).is_err(), "another process could bind it");

@@ -58,7 +58,7 @@ fn build() -> PathBuf {
     cargo.args(profile_dir.ends_with("release").then_some("--release"));
     let built =
         cargo.current_dir(workspace()).output().expect("cargo runs the tests, so it is here");
-    let complaint = String::from_utf8_lossy(&built.stderr);
-    assert!(built.status.success(), "rutter does not build:\n{complaint}");
+    let stderr = String::from_utf8_lossy(&built.stderr);
+    assert!(built.status.success(), "rutter does not build:\n{stderr}");
     profile_dir.join("rutter")
 }

@@ -124,9 +124,9 @@ impl Cli {
     }
 
     /// Requires this exit code, no output, and exactly this text on stderr.
-    pub fn fails(&self, words: &[&str], code: i32, complaint: &str) -> Result<()> {
+    pub fn fails(&self, words: &[&str], code: i32, diagnostic: &str) -> Result<()> {
         let ran = self.run(words)?;
-        let expected = Ran { code, out: String::new(), err: complaint.to_owned() };
+        let expected = Ran { code, out: String::new(), err: diagnostic.to_owned() };
         ensure!(ran == expected, "{words:?}: {ran:?}\ninstead of {expected:?}");
         Ok(())
     }

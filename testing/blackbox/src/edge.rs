@@ -70,8 +70,8 @@ impl Edge {
         Ok(sinks[0].clone())
     }
 
-    /// All complaints of the sink as `CAUSE: DETAIL`.
-    pub fn complaints(&self) -> Result<Vec<String>> {
+    /// All diagnostics of the sink as `CAUSE: DETAIL`.
+    pub fn diagnostics(&self) -> Result<Vec<String>> {
         let state = self.state()?;
         let causes = state["Complaints"].as_array().into_iter().flatten();
         let details = causes.flat_map(|one| {
@@ -82,10 +82,10 @@ impl Edge {
         Ok(details.collect())
     }
 
-    /// Waits for a complaint that has all these words.
-    pub fn complains(&self, words: &[&str]) -> Result<String> {
-        until(&format!("a complaint with {words:?}"), FOLLOWED, || {
-            let all = self.complaints()?;
+    /// Waits for a diagnostic that has all these words.
+    pub fn wait_for_diagnostic(&self, words: &[&str]) -> Result<String> {
+        until(&format!("a diagnostic with {words:?}"), FOLLOWED, || {
+            let all = self.diagnostics()?;
             let found = all.iter().find(|one| words.iter().all(|word| one.contains(word)));
             found.cloned().with_context(|| format!("{all:#?}"))
         })

@@ -216,31 +216,31 @@ impl Example {
     /// order.
     pub fn fits(&self, printed: &str) -> bool {
         let squeezed = |line: &str| line.split_whitespace().collect::<String>();
-        let wanted: Vec<String> = self.prints.iter().map(|line| squeezed(line)).collect();
-        let wanted: Vec<&String> = wanted.iter().filter(|line| !line.is_empty()).collect();
-        let whole: String = wanted.iter().map(|line| line.as_str()).collect();
+        let expected: Vec<String> = self.prints.iter().map(|line| squeezed(line)).collect();
+        let expected: Vec<&String> = expected.iter().filter(|line| !line.is_empty()).collect();
+        let whole: String = expected.iter().map(|line| line.as_str()).collect();
         if fits(&whole, &squeezed(printed)) {
             return true;
         }
         let mut lines: Vec<String> = printed.lines().map(squeezed).collect();
         lines.retain(|line| !line.is_empty());
-        let found = wanted.iter().all(|wanted| {
-            let at = lines.iter().position(|line| fits(wanted, line));
+        let found = expected.iter().all(|expected| {
+            let at = lines.iter().position(|line| fits(expected, line));
             at.map(|at| lines.remove(at)).is_some()
         });
         self.command.starts_with("dig ") && found && lines.is_empty()
     }
 }
 
-/// Whether the text has the pieces between `…` in this order, and additional text only at `…`.
-pub(crate) fn fits(wanted: &str, text: &str) -> bool {
-    let pieces: Vec<&str> = wanted.split('…').collect();
-    let [first, rest @ ..] = &pieces[..] else { return false };
+/// Whether the text has the chunks between `…` in this order, and additional text only at `…`.
+pub(crate) fn fits(expected: &str, text: &str) -> bool {
+    let chunks: Vec<&str> = expected.split('…').collect();
+    let [first, rest @ ..] = &chunks[..] else { return false };
     let Some(mut left) = text.strip_prefix(first) else { return false };
     let Some((last, middle)) = rest.split_last() else { return left.is_empty() };
-    for piece in middle {
-        let Some(at) = left.find(piece) else { return false };
-        left = &left[at + piece.len()..];
+    for chunk in middle {
+        let Some(at) = left.find(chunk) else { return false };
+        left = &left[at + chunk.len()..];
     }
     left.ends_with(last)
 }
@@ -279,7 +279,7 @@ mod tests {
 
     #[test]
     fn an_ellipsis_matches_any_text() {
-        for (wanted, text, fit) in [
+        for (expected, text, fit) in [
             ("true", "true", true),
             ("true", "truer", false),
             ("[…\"a\": 1,…]", "[{\"z\":0,\"a\":1,\"b\":2}]", true),
@@ -287,7 +287,7 @@ mod tests {
             ("a…a", "a", false),
             ("", "error", false),
         ] {
-            assert_eq!(example("curl x", &[wanted]).fits(text), fit, "{wanted} {text}");
+            assert_eq!(example("curl x", &[expected]).fits(text), fit, "{expected} {text}");
         }
     }
 

@@ -108,7 +108,7 @@ mod tests {
     #[ignore = "full tier: other programs"]
     fn clients_are_counted_until_their_end() -> Result<()> {
         require(&["nginx", "wrk"]);
-        let addr = ClosedPort::take()?.addr;
+        let addr = ClosedPort::reserve()?.addr;
         let _nginx = nginx(&[addr])?;
         for headers in [&[][..], &["Connection: close"]] {
             ensure!(Wrk::start(addr, 10, headers)?.lost_nothing()? > 0);

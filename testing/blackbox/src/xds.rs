@@ -64,7 +64,7 @@ impl Stream {
     }
 
     /// Requests the resources of a type with these names.
-    pub fn want<R: Name>(&mut self, names: &[&str]) -> Result<()> {
+    pub fn subscribe<R: Name>(&mut self, names: &[&str]) -> Result<()> {
         let first = || DiscoveryRequest {
             type_url: R::type_url(),
             version_info: self.version.clone(),
@@ -79,7 +79,7 @@ impl Stream {
 
     /// The same for endpoints.
     pub fn follow(&mut self, names: &[&str]) -> Result<()> {
-        self.want::<ClusterLoadAssignment>(names)
+        self.subscribe::<ClusterLoadAssignment>(names)
     }
 
     /// Answers the last response with endpoints.
@@ -123,7 +123,7 @@ impl Stream {
     pub fn clusters(&mut self) -> Result<String> {
         let names =
             Vec::from_iter(self.receive::<Cluster>()?.into_iter().map(|it| it.name)).join(" ");
-        self.want::<Cluster>(&[]).map(|()| names)
+        self.subscribe::<Cluster>(&[]).map(|()| names)
     }
 
     /// The code with which the stream ends, without a further response.

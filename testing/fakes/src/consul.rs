@@ -46,7 +46,7 @@ pub struct Data {
     pub namespaces: Vec<String>,
     /// The token that requests must have.
     pub token: Option<String>,
-    /// Whether the token has lost its rights, so that lists are empty and marked as filtered.
+    /// Whether the token has lost its permissions, so that lists are empty and marked as filtered.
     pub is_filtering: bool,
     /// Whether it rejects the `Interval` of a check, as Consul 1.7 does.
     pub is_old: bool,

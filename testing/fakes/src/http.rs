@@ -1,4 +1,4 @@
-//! The HTTP server of all fakes. It sends bodies in pieces of random length, and injects faults.
+//! The HTTP server of all fakes. It sends bodies in chunks of random length, and injects faults.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -210,7 +210,7 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
 }
 
 async fn serve(stream: TcpStream, shared: Arc<Shared>) {
-    // Otherwise the kernel would join the pieces.
+    // Otherwise the kernel would join the chunks.
     let _ = stream.set_nodelay(true);
     let service = service_fn(move |request| {
         let shared = shared.clone();
@@ -225,7 +225,7 @@ async fn serve(stream: TcpStream, shared: Arc<Shared>) {
 async fn respond(
     request: hyper::Request<Incoming>,
     shared: &Arc<Shared>,
-) -> Result<Response<Pieces>, Infallible> {
+) -> Result<Response<Chunks>, Infallible> {
     let path = request.uri().path().to_owned();
     *shared.requests.lock().expect("no holder panics").entry(path.clone()).or_default() += 1;
     let reply = match shared.faults.of(&path) {
@@ -265,20 +265,20 @@ impl Shared {
     }
 
     /// The fault of a body is chosen after its content, so that it applies to all changes that were made after it.
-    fn response(self: &Arc<Self>, reply: Reply, path: String) -> Response<Pieces> {
+    fn response(self: &Arc<Self>, reply: Reply, path: String) -> Response<Chunks> {
         let shared = Arc::clone(self);
         let fault = move || shared.faults.of(&path);
         let mut response = Response::builder().status(reply.status);
         for (name, value) in &reply.headers {
             response = response.header(*name, value);
         }
-        // One piece at a time, so that a client that does not read blocks its sender.
-        let (sender, pieces) = mpsc::channel(1);
+        // One chunk at a time, so that a client that does not read blocks its sender.
+        let (sender, chunks) = mpsc::channel(1);
         match reply.content {
             Content::Whole(body) => drop(tokio::spawn(send_all(body, fault, self.seed, sender))),
             Content::Stream(events) => drop(tokio::spawn(send_stream(events, self.seed, sender))),
         }
-        response.body(Pieces(pieces)).expect("the fakes' headers are valid")
+        response.body(Chunks(chunks)).expect("the fakes' headers are valid")
     }
 }
 
@@ -294,10 +294,10 @@ impl std::fmt::Display for Broken {
 
 impl std::error::Error for Broken {}
 
-/// A body that arrives piece by piece, each a chunk of its own.
-pub(crate) struct Pieces(mpsc::Receiver<Result<Bytes, Broken>>);
+/// A body that is sent chunk by chunk, as the channel delivers them.
+pub(crate) struct Chunks(mpsc::Receiver<Result<Bytes, Broken>>);
 
-impl Body for Pieces {
+impl Body for Chunks {
     type Data = Bytes;
     type Error = Broken;
 
@@ -305,6 +305,6 @@ impl Body for Pieces {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Broken>>> {
-        self.0.poll_recv(context).map(|piece| piece.map(|piece| piece.map(Frame::data)))
+        self.0.poll_recv(context).map(|chunk| chunk.map(|chunk| chunk.map(Frame::data)))
     }
 }

@@ -5,7 +5,7 @@
 //! | recorded | the bytes of `testing/fixtures/{marathon,mesos}`, edited where a test needs another cluster |
 //! | live | a [`Cluster`]: apps that clients post, whose tasks are real `nginx` and `redis-server` processes |
 //!
-//! In both modes a body is sent in pieces of random length, which a seed reproduces. A test can inject a [`Fault`] for
+//! In both modes a body is sent in chunks of random length, which a seed reproduces. A test can inject a [`Fault`] for
 //! a path: its responses are then cut, endless, or errors. Callers need no `async`, since the servers have a runtime of
 //! their own.
 

@@ -280,7 +280,7 @@ impl Shared {
         if request.header("accept") == Some("text/plain") {
             return Reply::of(200, "text/plain", render::text(&self.apps()));
         }
-        let wanted: Vec<&str> = request.all("status").chain(request.all("status[]")).collect();
+        let statuses: Vec<&str> = request.all("status").chain(request.all("status[]")).collect();
         let of = |task: &Value| match task["state"].as_str() {
             Some("TASK_RUNNING") => "running",
             Some("TASK_STAGING") => "staging",
@@ -289,7 +289,7 @@ impl Shared {
         let tasks = self.apps().into_iter().flat_map(|mut app| {
             app["tasks"].as_array_mut().map(std::mem::take).unwrap_or_default()
         });
-        let tasks = tasks.filter(|task| wanted.is_empty() || wanted.contains(&of(task)));
+        let tasks = tasks.filter(|task| statuses.is_empty() || statuses.contains(&of(task)));
         Reply::json(200, &json!({ "tasks": tasks.collect::<Vec<_>>() }))
     }
 

@@ -1,4 +1,4 @@
-//! Bodies in pieces of random length, and streams of events that many clients read.
+//! Bodies in chunks of random length, and streams of events that many clients read.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -9,13 +9,13 @@ use tokio::sync::mpsc;
 use crate::faults::Fault;
 use crate::http::Broken;
 
-/// The longest piece. Most are far shorter, so that records, lines and characters are cut.
-const LONGEST_PIECE_BITS: u32 = 14;
+/// The longest chunk. Most are far shorter, so that records, lines and characters are cut.
+const LONGEST_CHUNK_BITS: u32 = 14;
 
-/// The pause between two pieces of a body that never ends.
+/// The pause between two chunks of a body that never ends.
 const TRICKLE: Duration = Duration::from_millis(20);
 
-type Pieces = mpsc::Sender<Result<Bytes, Broken>>;
+type Chunks = mpsc::Sender<Result<Bytes, Broken>>;
 
 /// What an idle stream sends, and how often.
 #[derive(Debug, Clone)]
@@ -94,23 +94,23 @@ impl Hub {
     }
 }
 
-/// Sends pieces, each of random length.
+/// Sends chunks, each of random length.
 struct Cutter {
     random: fastrand::Rng,
-    to: Pieces,
+    to: Chunks,
 }
 
 impl Cutter {
-    fn new(seed: u64, to: Pieces) -> Cutter {
+    fn new(seed: u64, to: Chunks) -> Cutter {
         Cutter { random: fastrand::Rng::with_seed(seed), to }
     }
 
     /// Returns false if the client has disconnected.
     async fn send(&mut self, mut bytes: Bytes) -> bool {
         while !bytes.is_empty() {
-            let most = 1 << self.random.u32(0..=LONGEST_PIECE_BITS);
-            let piece = bytes.split_to(self.random.usize(1..=most).min(bytes.len()));
-            if self.to.send(Ok(piece)).await.is_err() {
+            let most = 1 << self.random.u32(0..=LONGEST_CHUNK_BITS);
+            let chunk = bytes.split_to(self.random.usize(1..=most).min(bytes.len()));
+            if self.to.send(Ok(chunk)).await.is_err() {
                 return false;
             }
             // The server sends its buffer when there is nothing more to add.
@@ -125,7 +125,7 @@ pub(crate) async fn send_all(
     body: Bytes,
     fault: impl Fn() -> Option<Fault>,
     seed: u64,
-    to: Pieces,
+    to: Chunks,
 ) {
     let mut cutter = Cutter::new(seed, to);
     let first = fault();
@@ -150,7 +150,7 @@ pub(crate) async fn send_all(
 }
 
 /// Sends a stream until its client disconnects.
-pub(crate) async fn send_stream(mut events: Subscription, seed: u64, to: Pieces) {
+pub(crate) async fn send_stream(mut events: Subscription, seed: u64, to: Chunks) {
     let mut cutter = Cutter::new(seed, to);
     let heartbeat = events.heartbeat;
     let mut open = cutter.send(events.first).await;

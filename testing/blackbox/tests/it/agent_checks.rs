@@ -231,7 +231,7 @@ fn each_kind_of_check_passes_and_fails_with_its_server() -> Result<()> {
     wait_result(&server, "critical", &format!("Get \"{https}\": {no_tls}"))?;
     check(&server, &json!({ "Name": "c", "TCP": web.addr.to_string(), "Interval": "1s" }))?;
     wait_result(&server, "passing", &format!("TCP connect {}: Success", web.addr))?;
-    let closed = ClosedPort::take()?;
+    let closed = ClosedPort::reserve()?;
     check(&server, &json!({ "Name": "c", "TCP": closed.addr.to_string(), "Interval": "1s" }))?;
     let refused = format!("dial tcp {}: connect: connection refused", closed.addr);
     wait_result(&server, "critical", &refused)?;

@@ -157,11 +157,11 @@ fn join_prints_how_many_nodes_were_contacted() -> Result<()> {
     ensure!(ran.err.ends_with("Failed to join any nodes.\n"), "{ran:?}");
     cli.fails(&["join"], 1, "At least one address to join must be specified.\n")?;
     cli.prints(&["force-leave", "n1"], "")?;
-    let complaint = "Error force leaving: Unexpected response code: 500 (agent: No node found with \
+    let diagnostic = "Error force leaving: Unexpected response code: 500 (agent: No node found with \
                      name 'nobody')\n";
-    cli.fails(&["force-leave", "nobody"], 1, complaint)?;
-    let complaint = "A single node name must be specified to force leave.\n";
-    cli.fails(&["force-leave"], 1, complaint)?;
+    cli.fails(&["force-leave", "nobody"], 1, diagnostic)?;
+    let diagnostic = "A single node name must be specified to force leave.\n";
+    cli.fails(&["force-leave"], 1, diagnostic)?;
     server.stop()
 }
 
@@ -179,11 +179,11 @@ fn a_single_server_is_neither_removed_nor_replaced() -> Result<()> {
     removing(&["-id=a"], &refused("id \"a\" was not found in the Raft configuration"))?;
     let only = format!("address \"{}\" is the only server, which cannot be removed", server.server);
     removing(&[&format!("-address={}", server.server)], &refused(&only))?;
-    let complaint = format!(
+    let diagnostic = format!(
         "Error transfering leadership: Failed to transfer leadership {}\n",
         refused("cannot find peer")
     );
-    cli.fails(&["operator", "raft", "transfer-leader"], 1, &complaint)?;
+    cli.fails(&["operator", "raft", "transfer-leader"], 1, &diagnostic)?;
     cli.prints(&["operator", "allow-join"], "Other servers may join this one\n")?;
     server.stop()
 }
@@ -197,8 +197,8 @@ fn an_event_is_fired_and_its_id_printed() -> Result<()> {
     ensure!(output.contains(events[0]["ID"].as_str().unwrap_or("none")), "{events}");
     ensure!(events[0]["Payload"] == "MS4yLjM=", "{events}");
     cli.fails(&["event"], 1, "Event name must be specified\n")?;
-    let complaint = "Cannot provide tag filter without service filter.\n";
-    cli.fails(&["event", "-name=x", "-tag=y"], 1, complaint)?;
+    let diagnostic = "Cannot provide tag filter without service filter.\n";
+    cli.fails(&["event", "-name=x", "-tag=y"], 1, diagnostic)?;
     cli.fails(&["event", "-name=x", "a", "b"], 1, "Too many command line arguments.\n")?;
     server.stop()
 }

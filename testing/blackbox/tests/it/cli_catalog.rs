@@ -36,8 +36,8 @@ fn nodes_are_a_table() -> Result<()> {
     ensure!(output.lines().any(|l| l.starts_with("other") && l.ends_with("rack=r1")), "{output}");
     ensure!(output.contains("lan=127.0.0.1, "), "{output}");
     let ran = cli.run(&["catalog", "nodes", "-node-meta=rack=none"])?;
-    let complaint = "No nodes match the given query - try expanding your search.\n";
-    ensure!(ran.code == 0 && ran.out.is_empty() && ran.err == complaint, "{ran:?}");
+    let diagnostic = "No nodes match the given query - try expanding your search.\n";
+    ensure!(ran.code == 0 && ran.out.is_empty() && ran.err == diagnostic, "{ran:?}");
     let rows: Value = serde_json::from_str(&cli.output(&["catalog", "nodes", "-format=json"])?)?;
     ensure!(rows[0]["Node"] == "n1", "{rows}");
     server.stop()
@@ -55,8 +55,8 @@ fn services_are_listed_with_their_tags() -> Result<()> {
     cli.prints(&["catalog", "services", "-node", "other", "-tags"], "web      v1,v2\n")?;
     cli.prints(&["catalog", "services", "-node-meta=rack=r1"], "web\n")?;
     let ran = cli.run(&["catalog", "services", "-node=nobody"])?;
-    let complaint = "No services match the given query - try expanding your search.\n";
-    ensure!(ran.code == 0 && ran.out.is_empty() && ran.err == complaint, "{ran:?}");
+    let diagnostic = "No services match the given query - try expanding your search.\n";
+    ensure!(ran.code == 0 && ran.out.is_empty() && ran.err == diagnostic, "{ran:?}");
     server.stop()
 }
 
@@ -139,8 +139,8 @@ fn maintenance_is_enabled_shown_and_disabled() -> Result<()> {
     cli.prints(&words, "Service maintenance is now disabled for \"web\"\n")?;
     cli.prints(&["maint", "-disable"], "Node maintenance is now disabled\n")?;
     cli.prints(&["maint"], "")?;
-    let complaint = "Only one of -enable or -disable may be provided\n";
-    cli.fails(&["maint", "-enable", "-disable"], 1, complaint)?;
+    let diagnostic = "Only one of -enable or -disable may be provided\n";
+    cli.fails(&["maint", "-enable", "-disable"], 1, diagnostic)?;
     cli.fails(&["maint", "-reason=x"], 1, "Reason may only be provided with -enable\n")?;
     cli.fails(&["maint", "-service=web"], 1, "Service requires either -enable or -disable\n")?;
     let ran = cli.run(&["maint", "-enable", "-service=nobody"])?;

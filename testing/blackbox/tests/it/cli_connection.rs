@@ -11,7 +11,7 @@ use blackbox::server::Launch;
 
 #[test]
 fn a_refused_connection_has_gos_error_message() -> Result<()> {
-    let closed = ClosedPort::take()?;
+    let closed = ClosedPort::reserve()?;
     let at = closed.addr.to_string();
     let cli = Cli::new().env("CONSUL_HTTP_ADDR", &at);
     let refused = format!("dial tcp {at}: connect: connection refused\n");
@@ -60,8 +60,8 @@ fn a_flag_overrides_the_environment() -> Result<()> {
     let flag = format!("-http-addr={}", other.addr);
     cli.prints(&["catalog", "datacenters", &flag], "two\n")?;
     cli.prints(&["catalog", "datacenters", &format!("-http-addr=http://{}", other.addr)], "two\n")?;
-    let complaint = "Error connecting to Consul agent: Unknown protocol scheme: ftp\n";
-    cli.fails(&["catalog", "datacenters", "-http-addr=ftp://x"], 1, complaint)
+    let diagnostic = "Error connecting to Consul agent: Unknown protocol scheme: ftp\n";
+    cli.fails(&["catalog", "datacenters", "-http-addr=ftp://x"], 1, diagnostic)
 }
 
 #[test]
@@ -142,8 +142,8 @@ fn a_failed_tls_connection_has_a_clear_message() -> Result<()> {
     let begins = "Error connecting to Consul agent: Error loading missing.pem: ";
     ensure!(ran.code == 1 && ran.err.starts_with(begins), "{ran:?}");
     let ran = cli.run(&["kv", "get", "-client-cert=a.pem", "a"])?;
-    let wanted = "-client-cert and -client-key must be given together";
-    ensure!(ran.code == 1 && ran.err.contains(wanted), "{ran:?}");
+    let expected = "-client-cert and -client-key must be given together";
+    ensure!(ran.code == 1 && ran.err.contains(expected), "{ran:?}");
     server.stop()
 }
 

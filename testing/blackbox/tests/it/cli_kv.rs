@@ -46,18 +46,18 @@ fn failed_reads_and_writes_have_consuls_messages() -> Result<()> {
     let words = ["kv", "put", "a", "b", "c"];
     cli.fails(&words, 1, "Error! Too many arguments (expected 1 or 2, got 3)\n")?;
     let words = ["kv", "put", "a", "@missing"];
-    let complaint = "Error! Failed to read file: open missing: no such file or directory\n";
-    cli.fails(&words, 1, complaint)?;
+    let diagnostic = "Error! Failed to read file: open missing: no such file or directory\n";
+    cli.fails(&words, 1, diagnostic)?;
     let ran = cli.run(&["kv", "put", "-base64", "odd", "not base 64"])?;
     let begins = "Error! Cannot base 64 decode data: ";
     ensure!(ran.code == 1 && ran.err.starts_with(begins), "{ran:?}");
     cli.fails(&["kv", "get", "odd"], 1, "Error! No key exists at: odd\n")?;
     cli.fails(&["kv", "put", "-cas", "a", "b"], 1, "Must specify -modify-index with -cas!\n")?;
-    let complaint = "Error! Missing -session (required with -acquire and -release)\n";
-    cli.fails(&["kv", "put", "-acquire", "a", "b"], 1, complaint)?;
-    let complaint =
+    let diagnostic = "Error! Missing -session (required with -acquire and -release)\n";
+    cli.fails(&["kv", "put", "-acquire", "a", "b"], 1, diagnostic)?;
+    let diagnostic =
         "Error! Failed writing data: Unexpected response code: 500 (No path to datacenter)\n";
-    cli.fails(&["kv", "put", "-datacenter=nowhere", "a", "b"], 1, complaint)?;
+    cli.fails(&["kv", "put", "-datacenter=nowhere", "a", "b"], 1, diagnostic)?;
     server.stop()
 }
 
@@ -104,10 +104,10 @@ fn a_key_is_written_and_removed_only_at_the_given_index() -> Result<()> {
     let row = server.client().get_json("/v1/kv/a")?[0].clone();
     let index = format!("-modify-index={}", row["ModifyIndex"]);
     cli.prints(&["kv", "put", "-cas", &index, "a", "2"], "Success! Data written to: a\n")?;
-    let complaint = "Error! Did not write to a: CAS failed\n";
-    cli.fails(&["kv", "put", "-cas", &index, "a", "3"], 1, complaint)?;
-    let complaint = "Error! Did not delete key a: CAS failed\n";
-    cli.fails(&["kv", "delete", "-cas", &index, "a"], 1, complaint)?;
+    let diagnostic = "Error! Did not write to a: CAS failed\n";
+    cli.fails(&["kv", "put", "-cas", &index, "a", "3"], 1, diagnostic)?;
+    let diagnostic = "Error! Did not delete key a: CAS failed\n";
+    cli.fails(&["kv", "delete", "-cas", &index, "a"], 1, diagnostic)?;
     cli.prints(&["kv", "get", "a"], "2\n")?;
     let row = server.client().get_json("/v1/kv/a")?[0].clone();
     let index = format!("-modify-index={}", row["ModifyIndex"]);

@@ -74,9 +74,9 @@ fn a_program_runs_with_the_lock_and_leaves_nothing_behind() -> Result<()> {
 #[test]
 fn the_exit_code_is_the_programs_only_with_its_flag() -> Result<()> {
     let (server, cli) = dev_agent()?;
-    let complaint = "Error running handler: exit status 3\n";
-    cli.fails(&["lock", "a", "exit 3"], 0, complaint)?;
-    cli.fails(&["lock", "-child-exit-code", "a", "exit 3"], 2, complaint)?;
+    let diagnostic = "Error running handler: exit status 3\n";
+    cli.fails(&["lock", "a", "exit 3"], 0, diagnostic)?;
+    cli.fails(&["lock", "-child-exit-code", "a", "exit 3"], 2, diagnostic)?;
     cli.fails(&["lock", "-child-exit-code", "a", "exit 0"], 0, "")?;
     let missing = "Key prefix and child command must be specified\n";
     cli.fails(&["lock", "a"], 1, missing)?;

@@ -87,8 +87,8 @@ fn a_redirected_write_is_repeated_with_its_body() -> Result<()> {
     );
     let round = Recorder::start("307 Temporary Redirect\r\nLocation: /v1/kv/a", "")?;
     let at = round.addr;
-    let complaint = format!(
+    let diagnostic = format!(
         "Error querying Consul agent: Get \"http://{at}/v1/kv/a\": stopped after 10 redirects\n"
     );
-    Cli::of(at).fails(&["kv", "get", "a"], 1, &complaint)
+    Cli::of(at).fails(&["kv", "get", "a"], 1, &diagnostic)
 }

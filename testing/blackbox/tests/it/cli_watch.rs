@@ -97,7 +97,7 @@ fn each_type_is_shown_once() -> Result<()> {
 #[test]
 fn a_missing_flag_has_consuls_message() -> Result<()> {
     let cli = Cli::new();
-    for (words, complaint) in [
+    for (words, diagnostic) in [
         (&["watch"][..], "Watch type must be specified\n"),
         (&["watch", "-type=nonsense"], "Unsupported watch type: nonsense\n"),
         (&["watch", "-type=connect_roots"], "Unsupported watch type: connect_roots\n"),
@@ -110,7 +110,7 @@ fn a_missing_flag_has_consuls_message() -> Result<()> {
             "Cannot specify service and state\n",
         ),
     ] {
-        cli.fails(words, 1, complaint)?;
+        cli.fails(words, 1, diagnostic)?;
     }
     let ran = cli.run(&["watch", "-type=service", "-service=a", "-passingonly=maybe"])?;
     let begins = "Failed to parse passingonly flag: ";

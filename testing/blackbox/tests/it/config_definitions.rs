@@ -206,11 +206,11 @@ fn a_reload_changes_dns_settings() -> Result<()> {
     let files = Files::of(Launch::dev());
     files.write("web.hcl", WEB);
     let server = files.launch.start()?;
-    let ttl = |wanted: &str| {
-        until(&format!("TTL {wanted}"), SOON, || {
+    let ttl = |expected: &str| {
+        until(&format!("TTL {expected}"), SOON, || {
             let dug = server.dig("web.service.consul A")?;
             let ttl = dug.answer.first().and_then(|line| line.split(' ').nth(1));
-            ensure!(ttl == Some(wanted), "{dug:?}");
+            ensure!(ttl == Some(expected), "{dug:?}");
             Ok(())
         })
     };

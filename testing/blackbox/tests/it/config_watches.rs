@@ -181,11 +181,11 @@ fn an_invalid_watch_fails_validation_but_not_the_start() -> Result<()> {
     let watches =
         [json!({ "type": "key", "keys": "k" }), recorded("seen", json!({ "type": "nodes" }))];
     let launch = Launch::dev().config(&json!({ "data_dir": "unused", "watches": watches }));
-    let complaint = "watches: invalid config key keys in a watch of type key; did you mean key?";
+    let diagnostic = "watches: invalid config key keys in a watch of type key; did you mean key?";
     let ran = Cli::new().run(&["validate", &launch.dir().join("config.json").to_string_lossy()])?;
-    ensure!(ran.code == 1 && ran.err.contains(complaint), "{ran:?}");
+    ensure!(ran.code == 1 && ran.err.contains(diagnostic), "{ran:?}");
     let server = launch.start()?;
-    server.process.wait_for_output(&["a watch is not run", complaint])?;
+    server.process.wait_for_output(&["a watch is not run", diagnostic])?;
     last_has(&launch, "seen", "Address")?;
     Cli::of(server.http).output(&["reload"]).map(drop)
 }

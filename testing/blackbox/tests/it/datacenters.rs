@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 const FAST: &str = r#"-hcl=gossip_wan { probe_interval = "400ms" probe_timeout = "300ms" gossip_interval = "100ms" }"#;
 
 /// A single server of a datacenter.
-fn site(name: &str, node: &str) -> Launch {
+fn server_in(name: &str, node: &str) -> Launch {
     Launch::durable().args(&["-datacenter", name, "-node", node, FAST])
 }
 

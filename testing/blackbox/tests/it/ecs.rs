@@ -100,8 +100,8 @@ fn reports(server: &Server, member: &str, value: impl Into<Value> + Copy) -> Res
 }
 
 /// Waits until the source's report contains all these texts.
-fn complains(server: &Server, texts: &[&str]) -> Result<()> {
-    wait("a complaint", || {
+fn wait_for_diagnostic(server: &Server, texts: &[&str]) -> Result<()> {
+    wait("a diagnostic", || {
         let report = report(server)?.to_string();
         ensure!(texts.iter().all(|text| report.contains(text)), "{texts:?} is not in {report}");
         Ok(())
@@ -171,7 +171,7 @@ fn t2_c21_each_network_mode_has_its_address_and_its_port() -> Result<()> {
     resolves(&server, "a1.anywhere.prod.local A", &["192.168.7.7"])?;
     resolves(&server, "dual.prod.local AAAA", &["fd00::1"])?;
     ensure!(server.dig("quiet.prod.local A")?.status == "NXDOMAIN");
-    complains(&server, &["task has no address", "container instance lost", "sd.ip"])?;
+    wait_for_diagnostic(&server, &["task has no address", "container instance lost", "sd.ip"])?;
 
     let instance = server.client().get_json("/v1/catalog/service/host")?[0].take();
     ensure!(

@@ -188,7 +188,7 @@ fn e5_an_app_with_a_bad_label_is_reported_and_harms_no_other() -> Result<()> {
             tutorial.new_tasks(&format!("/{id}"), 1, &[])?;
         }
         for (id, _, reason) in &bad {
-            tutorial.edge.complains(&[id, reason])?;
+            tutorial.edge.wait_for_diagnostic(&[id, reason])?;
         }
         // The others are updated as before: by moves, and by a reload.
         let moved = tutorial.moves("/nginx2")?;

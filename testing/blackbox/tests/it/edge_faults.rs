@@ -132,7 +132,7 @@ fn e10_a_haproxy_that_hangs_is_reported_and_updated_afterwards() -> Result<()> {
         let worker = tutorial.edge.haproxy.worker()?;
         [master, worker].into_iter().try_for_each(|pid| kill(pid, Signal::SIGSTOP))?;
         let moved = tutorial.moves("/nginx2")?;
-        tutorial.edge.complains(&["HAProxy"])?;
+        tutorial.edge.wait_for_diagnostic(&["HAProxy"])?;
         [worker, master].into_iter().try_for_each(|pid| kill(pid, Signal::SIGCONT))?;
         serves(NGINX2, &moved[0].id)?;
         tutorial.edge.is_current()
@@ -183,7 +183,7 @@ fn e10_a_missing_certificate_costs_only_its_port_until_it_is_there() -> Result<(
         tutorial.nginx2()?;
         let missing = json!({ "HAPROXY_0_SSL_CERT": "/etc/ssl/missing.pem" });
         tutorial.nginx("secure", 10001, &missing)?;
-        tutorial.edge.complains(&["/etc/ssl/missing.pem"])?;
+        tutorial.edge.wait_for_diagnostic(&["/etc/ssl/missing.pem"])?;
         let moved = tutorial.moves("/nginx2")?;
         serves(NGINX2, &moved[0].id)?;
         std::fs::copy("/etc/ssl/cert.pem", "/etc/ssl/missing.pem")?;
@@ -212,7 +212,7 @@ fn e10_in_a_read_only_directory_only_reloads_have_to_wait() -> Result<()> {
         let moved = tutorial.moves("/nginx2")?;
         serves(NGINX2, &moved[0].id)?;
         tutorial.nginx("other", 10001, &json!({}))?;
-        tutorial.edge.complains(&["/etc/haproxy", "ead-only"])?;
+        tutorial.edge.wait_for_diagnostic(&["/etc/haproxy", "ead-only"])?;
         serves(NGINX2, &moved[0].id)?;
         run(&["mount", "-o", "remount,rw", "/etc/haproxy"])?;
         serves((ROUTER, 10001).into(), "other.")?;

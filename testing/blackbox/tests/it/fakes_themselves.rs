@@ -33,7 +33,7 @@ fn live(agents: usize) -> Result<(Cluster, Marathon)> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn bodies_arrive_whole_in_pieces_or_go_wrong_on_command() -> Result<()> {
+fn bodies_arrive_whole_in_chunks_or_go_wrong_on_command() -> Result<()> {
     require(&["curl"]);
     let expected = fixtures::bytes("marathon/apps.json");
     for seed in 0..3 {

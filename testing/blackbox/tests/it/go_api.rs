@@ -27,8 +27,8 @@ fn walk(launch: Launch) -> Result<()> {
     let output = walk.arg(server.http.to_string()).output()?;
     let printed = String::from_utf8_lossy(&output.stdout);
     let passed: BTreeSet<&str> = printed.lines().filter_map(|l| l.strip_prefix("PASS ")).collect();
-    let complaints = String::from_utf8_lossy(&output.stderr);
-    ensure!(passed == scenarios, "of {scenarios:#?}\nonly some passed:\n{printed}\n{complaints}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(passed == scenarios, "of {scenarios:#?}\nonly some passed:\n{printed}\n{stderr}");
     Ok(())
 }
 

@@ -257,7 +257,7 @@ fn descriptions_of_authors_and_suggestions_need_the_right_to_read_them() -> Resu
 }
 
 #[test]
-fn the_past_is_read_with_the_rights_of_the_present() -> Result<()> {
+fn the_past_is_read_with_the_permissions_of_the_present() -> Result<()> {
     let acl = json!({ "enabled": true, "default_policy": "deny", "tokens": { "initial_management": "root" } });
     let server = Launch::dev().config(&json!({ "acl": acl })).listen()?;
     let root = |path: &str, body: String| {

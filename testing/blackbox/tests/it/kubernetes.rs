@@ -74,7 +74,7 @@ fn reports(server: &Server, of: &str, texts: &[&str]) -> Result<()> {
     })
 }
 
-/// Waits until the only source is current, without complaints.
+/// Waits until the only source is current, without diagnostics.
 fn is_current(server: &Server) -> Result<()> {
     reports(server, "sources", &[r#""State":"current""#, r#""Complaints":[]"#])
 }

@@ -16,9 +16,9 @@ fn lines(server: &Server) -> Vec<Value> {
 }
 
 /// Waits for a line with these fields and values.
-fn line(server: &Server, wanted: &Value) -> Result<Value> {
-    let fields = wanted.as_object().context("an object of fields")?;
-    until(&format!("a line with {wanted}"), SOON, || {
+fn line(server: &Server, expected: &Value) -> Result<Value> {
+    let fields = expected.as_object().context("an object of fields")?;
+    until(&format!("a line with {expected}"), SOON, || {
         let found = lines(server)
             .into_iter()
             .find(|line| fields.iter().all(|(name, value)| line.get(name) == Some(value)));

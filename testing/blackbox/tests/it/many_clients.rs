@@ -125,11 +125,11 @@ fn idle_dns_connections_are_limited_and_closed() -> Result<()> {
 
 /// Whether the server has closed a non-blocking connection; the data read before is added to `received`.
 fn has_ended(stream: &mut TcpStream, received: &mut Vec<u8>) -> bool {
-    let mut piece = [0; 512];
+    let mut chunk = [0; 512];
     loop {
-        match stream.read(&mut piece) {
+        match stream.read(&mut chunk) {
             Ok(0) => return true,
-            Ok(read) => received.extend_from_slice(&piece[..read]),
+            Ok(read) => received.extend_from_slice(&chunk[..read]),
             Err(error) => return error.kind() != ErrorKind::WouldBlock,
         }
     }

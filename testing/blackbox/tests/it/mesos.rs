@@ -86,12 +86,12 @@ fn report(server: &Server, kind: &str) -> Result<Value> {
     all.find(|one| one["Kind"] == kind).cloned().with_context(|| format!("no source {kind}"))
 }
 
-/// Waits until a source reports a complaint with all these words.
-fn complains(server: &Server, kind: &str, words: &[&str]) -> Result<Value> {
-    until(&format!("a complaint of {words:?}"), SOON, || {
+/// Waits until a source reports a diagnostic with all these words.
+fn wait_for_diagnostic(server: &Server, kind: &str, words: &[&str]) -> Result<Value> {
+    until(&format!("a diagnostic of {words:?}"), SOON, || {
         let report = report(server, kind)?;
-        let complaints = report["Complaints"].as_array().into_iter().flatten();
-        let mut texts = complaints.map(|one| one.to_string());
+        let diagnostics = report["Complaints"].as_array().into_iter().flatten();
+        let mut texts = diagnostics.map(|one| one.to_string());
         ensure!(texts.any(|text| words.iter().all(|word| text.contains(word))), "{report}");
         Ok(report.clone())
     })
@@ -304,7 +304,7 @@ fn m5_service_ports_that_two_apps_claim_are_reported_with_the_later_one() -> Res
             redis["tasks"][0]["servicePorts"] = json!([10000]);
         });
     })?;
-    complains(&recorded.server, "marathon", &["/redis", "10000"])?;
+    wait_for_diagnostic(&recorded.server, "marathon", &["/redis", "10000"])?;
     recorded.becomes("nginx2", &["192.168.59.2:31270"])
 }
 

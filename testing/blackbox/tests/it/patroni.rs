@@ -258,8 +258,8 @@ impl Pair {
     fn is_named(&self, name: &str, member: &str) -> Result<()> {
         let dug = self.server()?.dig(&format!("{name} SRV"))?;
         let ports: Vec<_> = dug.answer.iter().filter_map(|r| r.split(' ').nth(6)).collect();
-        let wanted = self.member(member)?.port.to_string();
-        ensure!(ports == [&wanted], "{name}: {dug:?}, but {member} is at {wanted}");
+        let expected = self.member(member)?.port.to_string();
+        ensure!(ports == [&expected], "{name}: {dug:?}, but {member} is at {expected}");
         Ok(())
     }
 

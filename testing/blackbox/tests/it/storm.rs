@@ -230,7 +230,7 @@ impl Crowd {
         self.lists[list].read(server, |_| LISTS[list].to_owned(), over)
     }
 
-    fn look(&self, server: SocketAddr, first: usize, over: &AtomicBool) -> Result<()> {
+    fn query_services(&self, server: SocketAddr, first: usize, over: &AtomicBool) -> Result<()> {
         let path = |n: usize| {
             let service = (first * (CHECKS / LOOKERS) + n) % CHECKS;
             format!("/v1/health/service/s{service}?index=1&wait=60s")
@@ -247,8 +247,8 @@ fn storm(server: &Server, beats: &Beats, readers: usize, rounds: usize) -> Resul
         let crowd = &crowd;
         let over = &over;
         let list = |n| scope.spawn(move || crowd.list(server.http, n, over));
-        let look = |n| scope.spawn(move || crowd.look(server.http, n, over));
-        let readers: Vec<_> = (0..readers).map(list).chain((0..LOOKERS).map(look)).collect();
+        let query = |n| scope.spawn(move || crowd.query_services(server.http, n, over));
+        let readers: Vec<_> = (0..readers).map(list).chain((0..LOOKERS).map(query)).collect();
         let raged = beats.rounds(rounds);
         over.store(true, Ordering::SeqCst);
         let read = readers.into_iter().map(|reader| reader.join().expect("reading does not panic"));

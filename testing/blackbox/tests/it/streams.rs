@@ -105,7 +105,7 @@ fn a_stream_resumes_without_repeating_or_missing_a_state() -> Result<()> {
 #[test]
 fn large_responses_are_one_event_and_waiting_streams_take_no_space_from_others() -> Result<()> {
     let server = Launch::dev().hcl("limits { http_max_conns_per_client = 1000 }").start()?;
-    // Space for a piece of each would be more than a client may have.
+    // Space for a chunk of each would be more than a client may have.
     let idle =
         (0..300).map(|_| Events::open(&server, "kv/idle", None)).collect::<Result<Vec<_>>>()?;
     let mut events = Events::open(&server, "kv/big/", None)?;
@@ -171,7 +171,7 @@ fn a_stream_ends_with_its_token() -> Result<()> {
 }
 
 #[test]
-fn a_stream_that_began_before_acls_ends_with_its_rights() -> Result<()> {
+fn a_stream_that_began_before_acls_ends_with_its_permissions() -> Result<()> {
     let launch = Launch::durable();
     let server = launch.start()?;
     let file = launch.dir().join("management.token");

@@ -17,9 +17,9 @@ fn with_sink(launch: Launch, name: &str, keys: &str) -> Launch {
     launch.hcl(&format!("sink \"template\" {name:?} {{ {keys} }}"))
 }
 
-/// Waits until a sink has a complaint with all these words.
-fn complains(server: &Server, words: &[&str]) -> Result<()> {
-    until(&format!("a complaint with {words:?}"), SOON, || {
+/// Waits until a sink has a diagnostic with all these words.
+fn wait_for_diagnostic(server: &Server, words: &[&str]) -> Result<()> {
+    until(&format!("a diagnostic with {words:?}"), SOON, || {
         let sinks = server.client().get("/v1/rutter/sinks")?.text();
         ensure!(words.iter().all(|word| sinks.contains(word)), "{sinks}");
         Ok(())

@@ -202,7 +202,7 @@ fn v4_the_address_stays_while_all_endpoints_are_gone_and_over_a_restart() -> Res
         let [second] = endpoints(&server)?;
         ensure!(resolve(&server)? == vip && Connection::open(vip)?.endpoint()? == second);
         Endpoint::start(Duration::ZERO)?.register(&server, "third", "/third:80")?;
-        faults::complains(&server, &["range is full", "third.consul"])
+        faults::wait_for_diagnostic(&server, &["range is full", "third.consul"])
     })
 }
 

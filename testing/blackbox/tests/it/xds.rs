@@ -133,9 +133,9 @@ fn a_name_has_the_instances_of_dns_and_only_a_change_of_them_is_sent() -> Result
 fn envoy_gets_a_cluster_for_each_service_and_no_listener() -> Result<()> {
     let server = Launch::dev().args(&[XDS]).start()?;
     let mut envoy = Stream::open(server.address_of("xds")?, "envoy", &[])?;
-    envoy.want::<Cluster>(&[])?;
+    envoy.subscribe::<Cluster>(&[])?;
     ensure!(envoy.clusters()? == "consul");
-    envoy.want::<Listener>(&[])?;
+    envoy.subscribe::<Listener>(&[])?;
     ensure!(envoy.receive::<Listener>()?.is_empty());
     (1..3).try_for_each(|number| register(&server, "web", number, json!({})))?;
     ensure!(envoy.clusters()? == "consul web");
@@ -200,7 +200,7 @@ fn a_client_that_rejects_or_is_silent_delays_nobody_and_is_named() -> Result<()>
 }
 
 #[test]
-fn a_stream_at_a_client_agent_has_the_rights_of_its_token_now() -> Result<()> {
+fn a_stream_at_a_client_agent_has_the_permissions_of_its_token_now() -> Result<()> {
     let server = Launch::durable().args(&[ACL]).listen()?;
     register(&server, "web", 1, json!({}))?;
     let agent = Launch::client()
@@ -234,7 +234,7 @@ fn a_stream_at_a_client_agent_has_the_rights_of_its_token_now() -> Result<()> {
         secret,
     ])?;
     gets(&mut with(&[], "")?, "web: 10.0.0.1:80")?;
-    streams[0].want::<Cluster>(&[])?;
+    streams[0].subscribe::<Cluster>(&[])?;
     ensure!(streams[0].clusters()? == "web");
 
     for (node, expected) in [("other", "web:"), ("m1", "web: 10.0.0.1:80")] {

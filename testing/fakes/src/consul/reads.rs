@@ -80,7 +80,7 @@ impl Data {
     }
 
     /// The instances of a service that have all tags, and no check with one of the statuses.
-    fn entries(&self, name: &str, tags: &[String], unwanted: &[&str]) -> Vec<Value> {
+    fn entries(&self, name: &str, tags: &[String], excluded: &[&str]) -> Vec<Value> {
         let mut found = Vec::new();
         for ((node, id), row) in &self.instances {
             let has =
@@ -92,7 +92,7 @@ impl Data {
                 check["Node"] == *node && ["", id].contains(&&*text(&check["ServiceID"]))
             };
             let checks: Vec<&Value> = self.checks.values().filter(applies).collect();
-            if !checks.iter().any(|check| unwanted.contains(&&*text(&check["Status"]))) {
+            if !checks.iter().any(|check| excluded.contains(&&*text(&check["Status"]))) {
                 found.push(
                     json!({ "Node": self.nodes.get(node), "Service": row, "Checks": checks }),
                 );
@@ -105,9 +105,9 @@ impl Data {
     fn execute(&self, query: &Value) -> Value {
         let of = &query["Service"];
         let tags: Vec<String> = items(&of["Tags"]).map(text).collect();
-        let unwanted: &[&str] =
+        let excluded: &[&str] =
             if of["OnlyPassing"] == true { &["warning", "critical"] } else { &["critical"] };
-        let mut nodes = self.entries(&text(&of["Service"]), &tags, unwanted);
+        let mut nodes = self.entries(&text(&of["Service"]), &tags, excluded);
         nodes.retain(|_| of["Connect"] != true);
         json!({ "Service": of["Service"], "Nodes": nodes, "DNS": query["DNS"], "Datacenter": "dc1", "Failovers": 0 })
     }

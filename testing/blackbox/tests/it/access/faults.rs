@@ -66,7 +66,7 @@ fn an_id_that_the_agent_does_not_have_is_not_found_with_any_token() -> Result<()
 }
 
 #[test]
-fn a_blocking_query_follows_the_rights_of_its_token() -> Result<()> {
+fn a_blocking_query_follows_the_permissions_of_its_token() -> Result<()> {
     let server = start(&protected(Launch::dev(), ""))?;
     let root = Caller::new(&server, ROOT);
     root.register("n1", "web", "10.0.0.1")?;

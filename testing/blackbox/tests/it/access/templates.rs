@@ -1,4 +1,4 @@
-//! Templates need the rights for what they read, and no others.
+//! Templates need the permissions for what they read, and no others.
 
 use super::{Caller, ROOT, protected, start};
 use anyhow::{Result, ensure};
@@ -10,7 +10,7 @@ use serde_json::Value;
 const READS: &str = r#"key_prefix "app/" { policy = "read" }"#;
 
 #[test]
-fn a_template_reads_single_keys_without_other_rights_but_lists_none() -> Result<()> {
+fn a_template_reads_single_keys_without_other_permissions_but_lists_none() -> Result<()> {
     let launch = protected(Launch::dev(), "enable_key_list_policy = true");
     let out = launch.dir().join("out");
     let source = launch.dir().join("many.ctmpl");
@@ -29,7 +29,7 @@ fn a_template_reads_single_keys_without_other_rights_but_lists_none() -> Result<
     )?;
     let ran = Cli::of(server.http).run(&["template", &source.display().to_string()])?;
     ensure!(ran.out == "live" && ran.err.is_empty(), "{}", ran.err);
-    eventually("the complaint", || {
+    eventually("the diagnostic", || {
         ensure!(root.get("/v1/rutter/sinks")?.text().contains("key:list") && !out.exists());
         Ok(())
     })?;
@@ -70,7 +70,7 @@ fn a_certificate_needs_the_right_for_its_service_and_follows_a_rotation() -> Res
     let root = Caller::new(&server, ROOT);
     let app = root.issue("app", r#"service "other" { policy = "write" }"#)?;
     root.assign("default", &app)?;
-    eventually("the complaint", || {
+    eventually("the diagnostic", || {
         ensure!(
             root.get("/v1/rutter/sinks")?.text().contains("needs service:write") && !out.exists()
         );

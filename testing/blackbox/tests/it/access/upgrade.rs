@@ -18,7 +18,7 @@ fn agents_of_an_upgraded_cluster_are_trusted_until_that_is_ended() -> Result<()>
     copy_directory(&fixture(11).join("data"), &launch.dir().join("data"))?;
     let server = start(&launch)?;
     let root = Caller::new(&server, ROOT);
-    // Released versions ignored this token, so it may lack rights.
+    // Released versions ignored this token, so it may lack permissions.
     let own = root.issue("own", r#"node "c1" { policy = "write" }"#)?;
     let blocks =
         format!(r#"service {{ name = "web" }} acl {{ tokens {{ agent = {:?} }} }}"#, own.secret);

@@ -207,11 +207,11 @@ fn reading_and_managing_need_their_rights() -> Result<()> {
          GET templated-policies | | 403 acl:read\nGET token/self | | 403 ACL not found\n\
          GET token/self?token=anonymous | | 200 Anonymous Token\nPOST logout | | 401 does not exist",
     )?;
-    let rights = json!([
+    let permissions = json!([
         {"Resource": "key", "Segment": "a", "Access": "read"},
         {"Resource": "operator", "Access": "write"},
     ]);
-    let decided = reader.ok("POST /v1/internal/acl/authorize", rights)?;
+    let decided = reader.ok("POST /v1/internal/acl/authorize", permissions)?;
     ensure!(decided[0]["Allow"] == true && decided[1]["Allow"] == false, "{decided}");
     reader.check(
         r#"POST /v1/internal/acl/authorize | [{"Resource": "x"}] | 400 Invalid ACL resource"#,

@@ -133,7 +133,7 @@ fn saving_and_restoring_need_the_right_to_write_acls() -> Result<()> {
     http.get("/v1/snapshot")?.expect_status(403)?;
     http.put("/v1/snapshot", &archive)?.expect_status(403)?;
     http.put_ok("/v1/snapshot?token=root", &archive)?;
-    // The restored token has its rights.
+    // The restored token has its permissions.
     http.get("/v1/snapshot")?.expect_status(403)?;
     http.get("/v1/snapshot?token=root")?.expect_status(200).map(drop)
 }

@@ -79,7 +79,7 @@ fn c8_a_health_check_is_refused_in_a_private_namespace_and_run_in_a_public_one()
     let web = api.service(&public, "web", http)?;
     let tcp = api.service(&public, "tcp", json!({ "HealthCheckConfig": { "Type": "TCP" } }))?;
     let program = Web::start()?;
-    let closed = ClosedPort::take()?;
+    let closed = ClosedPort::reserve()?;
     program.answer(429);
     for service in [&web, &tcp] {
         for (id, address) in [("open", program.addr), ("closed", closed.addr)] {

@@ -1,6 +1,6 @@
 //! ACLs, gossip keys and TLS across datacenters.
 
-use super::{instance, knows, site};
+use super::{instance, knows, server_in};
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
@@ -29,8 +29,8 @@ fn field(output: &str, name: &str) -> Result<String> {
 fn two_with_acls() -> Result<(Server, Server)> {
     let acl = r#"-hcl=primary_datacenter = "dc1" acl { enabled = true default_policy = "deny" }"#;
     let first = format!("-hcl=acl {{ tokens {{ initial_management = {ROOT:?} }} }}");
-    let primary = site("dc1", "n1").args(&[acl, &first]).listen()?;
-    let secondary = site("dc2", "f1")
+    let primary = server_in("dc1", "n1").args(&[acl, &first]).listen()?;
+    let secondary = server_in("dc2", "f1")
         .args(&[
             acl,
             "-retry-interval-wan=200ms",
@@ -154,8 +154,8 @@ fn the_key_is_replaced_in_all_datacenters_over_tls() -> Result<()> {
         );
         launch.args(&["-encrypt", OLD, &tls])
     };
-    let one = protect(site("dc1", "n1"), "dc1").start()?;
-    let two = protect(site("dc2", "f1"), "dc2")
+    let one = protect(server_in("dc1", "n1"), "dc1").start()?;
+    let two = protect(server_in("dc2", "f1"), "dc2")
         .args(&["-retry-join-wan", &one.address_of("wan")?.to_string()])
         .start()?;
     knows(&one, &["dc1", "dc2"])?;
@@ -173,7 +173,7 @@ fn the_key_is_replaced_in_all_datacenters_over_tls() -> Result<()> {
         format!("dc2 (LAN):\n  {NEW} [1/1]"),
     ];
     ensure!(parts.iter().all(|part| listed.contains(part)) && !listed.contains(OLD), "{listed}");
-    let unprotected = site("dc3", "x1").start()?;
+    let unprotected = server_in("dc3", "x1").start()?;
     ensure!(
         Cli::of(unprotected.http).run(&["join", "-wan", &one.address_of("wan")?.to_string()])?.code
             == 1

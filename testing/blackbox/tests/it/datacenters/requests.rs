@@ -1,6 +1,6 @@
 //! Requests for another datacenter, at a server and at a client agent.
 
-use super::{instance, knows, reports, resolves, site};
+use super::{instance, knows, reports, resolves, server_in};
 use anyhow::{Result, ensure};
 use blackbox::clock::WallClock;
 use blackbox::cluster::eventually;
@@ -100,8 +100,8 @@ fn use_far(at: &Server, far: &Server, key: &str) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn every_kind_of_request_reaches_another_datacenter() -> Result<()> {
-    let near = site("dc1", "n1").start()?;
-    let far = site("dc2", "f1").start()?;
+    let near = server_in("dc1", "n1").start()?;
+    let far = server_in("dc2", "f1").start()?;
     let agent = Launch::client_of(&near, "c1").start()?;
     join(&far, &near)?;
     for (at, key) in [(&near, "by-server"), (&agent, "by-agent")] {
@@ -133,8 +133,11 @@ fn every_kind_of_request_reaches_another_datacenter() -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn a_query_fails_over_to_the_first_datacenter_that_has_an_instance() -> Result<()> {
-    let [one, two, three] =
-        [site("dc1", "n1").start()?, site("dc2", "n1").start()?, site("dc3", "n1").start()?];
+    let [one, two, three] = [
+        server_in("dc1", "n1").start()?,
+        server_in("dc2", "n1").start()?,
+        server_in("dc3", "n1").start()?,
+    ];
     join(&two, &one).and(join(&three, &one))?;
     knows(&one, &["dc1", "dc2", "dc3"])?;
     let mut http = one.client();
@@ -184,9 +187,9 @@ fn a_second_cluster_of_one_name_and_a_wrong_clock_are_reported() -> Result<()> {
     let ahead = clock
         .env()?
         .into_iter()
-        .fold(site("dc2", "f1"), |launch, (name, value)| launch.env(name, value));
-    let own = site("dc1", "n1").start()?;
-    let twin = site("dc1", "t1").start()?;
+        .fold(server_in("dc2", "f1"), |launch, (name, value)| launch.env(name, value));
+    let own = server_in("dc1", "n1").start()?;
+    let twin = server_in("dc1", "t1").start()?;
     let far = ahead.start()?;
     join(&far, &own).and(join(&twin, &own))?;
     knows(&own, &["dc1", "dc2"])?;

@@ -1,6 +1,6 @@
 //! Templates and HAProxy with the services of another datacenter.
 
-use super::{instance, knows, site};
+use super::{instance, knows, server_in};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
@@ -14,14 +14,14 @@ use serde_json::json;
 fn far_from(near: &Server) -> Result<Server> {
     let member = near.client().get_json("/v1/agent/members?wan=1")?[0].take();
     let address = format!("{}:{}", member["Addr"].as_str().unwrap_or_default(), member["Port"]);
-    let far = site("dc2", "far").args(&["-retry-join-wan", &address]).start()?;
+    let far = server_in("dc2", "far").args(&["-retry-join-wan", &address]).start()?;
     knows(near, &["dc1", "dc2"])?;
     Ok(far)
 }
 
 #[test]
 fn a_template_follows_another_datacenter_and_outlives_it() -> Result<()> {
-    let launch = site("dc1", "near");
+    let launch = server_in("dc1", "near");
     let out = launch.dir().join("out");
     let source = launch.dir().join("in.ctmpl");
     let text = r#"{{ keyOrDefault "a" "-" }}{{ range datacenters }} {{ . }}{{ range service (print "redis@" .) }}={{ .Address }}/{{ .Checks.AggregatedStatus }}{{ end }}{{ end }}"#;
@@ -87,7 +87,7 @@ fn haproxy_takes_a_service_from_the_first_datacenter_that_has_it() -> Result<()>
             Ok(())
         })?;
         far.kill()?;
-        edge.complains(&["dc2: no server responds"])?;
+        edge.wait_for_diagnostic(&["dc2: no server responds"])?;
         serves(port, "far")
     })
 }

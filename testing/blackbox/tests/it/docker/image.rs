@@ -34,7 +34,7 @@ fn k1(docker: &Docker) -> Result<()> {
     docker.sh("docker rm -f one other").map(drop)
 }
 
-/// The variables of Consul's image, a volume, and a container with the fewest rights.
+/// The variables of Consul's image, a volume, and a container with the fewest permissions.
 fn settings(docker: &Docker) -> Result<()> {
     let run = r#"docker run -d --name two -h node2 -v data:/consul/data --user 1000 --read-only --cap-drop ALL \
         -v "$HOME/config:/consul/config" -e CONSUL_BIND_INTERFACE=eth0 -e CONSUL_CLIENT_INTERFACE=eth0 \

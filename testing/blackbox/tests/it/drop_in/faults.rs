@@ -32,7 +32,7 @@ fn without_a_readable_marathon_the_last_file_stays() -> Result<()> {
         }
         Ok(())
     };
-    let closed = ClosedPort::take()?;
+    let closed = ClosedPort::reserve()?;
     let away = closed.addr.to_string();
     fails(&away, "refused")?;
     for (fault, cause) in [(Fault::Status(503), "503"), (Fault::Cut { after: 5 }, "/v2/")] {

@@ -149,9 +149,9 @@ fn deploy(site: &Site, apps: &[Value]) {
     site.marathon.send(json!({ "eventType": "api_post_event" }));
 }
 
-/// Waits until the complaints about an app satisfy a condition.
-fn complaints(app: &str, hold: impl Fn(&str) -> bool) -> Result<()> {
-    until(&format!("the complaints about {app}"), FOLLOWED, || {
+/// Waits until the diagnostics about an app satisfy a condition.
+fn diagnostics(app: &str, hold: impl Fn(&str) -> bool) -> Result<()> {
+    until(&format!("the diagnostics about {app}"), FOLLOWED, || {
         let all = Http::new(at(9090)).get("/_haproxy_getcomplaints")?.expect_status(200)?.text();
         ensure!(
             hold(&String::from_iter(all.lines().filter(|it| it.contains(&format!("app {app}:"))))),
@@ -173,7 +173,7 @@ fn all_are_served(is_sink: bool) -> Result<()> {
         &site,
         &Vec::from_iter(Good::all().iter().chain([&late]).map(|it| it.app(&[TASKS, TASKS + 1]))),
     );
-    complaints("/late", |it| {
+    diagnostics("/late", |it| {
         it.contains("refuses it: label HAPROXY_0_BACKEND_HTTP_OPTIONS: ") && it.contains("denied")
     })?;
     until("a check of each server", FOLLOWED, || {
@@ -187,7 +187,7 @@ fn all_are_served(is_sink: bool) -> Result<()> {
     Good::all().iter().try_for_each(|it| it.answers(TASKS + 1))?;
     site.write("denied", "192.0.2.1\n")?;
     late.answers(TASKS)?;
-    complaints("/late", |it| {
+    diagnostics("/late", |it| {
         it.contains("HAPROXY_0_BACKEND_HSTS_OPTIONS: this template is not used")
             && !it.contains("refuses")
     })

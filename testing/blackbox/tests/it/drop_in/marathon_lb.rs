@@ -54,7 +54,7 @@ fn h15_marathon_lb_gives_all_fixtures_their_meaning() -> Result<()> {
 #[test]
 fn flags_have_the_spellings_of_argparse() -> Result<()> {
     let site = Site::new(&[web(31000)])?;
-    let closed = ClosedPort::take()?;
+    let closed = ClosedPort::reserve()?;
     let url = site.marathon.url();
     let away = closed.addr.to_string();
     let lb = |words: &str| {

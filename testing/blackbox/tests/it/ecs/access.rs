@@ -19,12 +19,12 @@ fn a_key_in_a_file_counts_before_the_environment_and_is_read_again_when_it_is_re
     let file = launch.dir().join("key");
     let keys = format!(r#"access_key_id = "{ACCESS_KEY_ID}" secret_access_key_file = {file:?}"#);
     let server = with_wrong_environment(&ecs, launch, &keys).args(&["-log-level=trace"]).start()?;
-    complains(&server, &["no credentials for AWS", "No such file"])?;
+    wait_for_diagnostic(&server, &["no credentials for AWS", "No such file"])?;
     std::fs::write(&file, SECRET_ACCESS_KEY)?;
     web_has(&server, &[1])?;
 
     ecs.account().secret = Some("the-next-secret");
-    complains(&server, &["AWS rejects the credentials", "InvalidSignatureException"])?;
+    wait_for_diagnostic(&server, &["AWS rejects the credentials", "InvalidSignatureException"])?;
     ecs.account().task("web", "t2", "10.0.0.2");
     std::fs::write(&file, "the-next-secret\n")?;
     web_has(&server, &[1, 2])?;
@@ -64,7 +64,7 @@ fn a_profile_has_the_key_with_which_a_role_is_assumed() -> Result<()> {
         !output.contains(SECRET_ACCESS_KEY) && !output.contains("the-token-of-the-role"),
         "a secret was logged"
     );
-    complains(&start(&ecs, "")?, &["AWS denies access", "ListClusters"])
+    wait_for_diagnostic(&start(&ecs, "")?, &["AWS denies access", "ListClusters"])
 }
 
 #[test]

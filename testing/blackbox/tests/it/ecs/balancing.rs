@@ -38,7 +38,7 @@ fn haproxy_balances_over_the_tasks_that_have_its_labels() -> Result<()> {
             edge.agent.client().get_json("/v1/catalog/service/web")?[0]["ServiceMeta"].take();
         ensure!(meta["HAPROXY_GROUP"] == "external" && meta["team"].is_null(), "{meta}");
         ensure!(meta["VIP_0"] == "/web:80", "{meta}");
-        complains(&edge.agent, &["labels for HAProxy are ignored", "more than 100"])?;
+        wait_for_diagnostic(&edge.agent, &["labels for HAProxy are ignored", "more than 100"])?;
 
         ecs.account().change("one", "desiredStatus", "STOPPED");
         wait("only the task that runs", || {

@@ -135,10 +135,10 @@ fn a_message_that_cannot_be_parsed_is_deleted_and_a_broken_queue_is_replaced_by_
 
     ecs.account().task("web", "t2", "10.0.0.2");
     ecs.account().faults.insert("ReceiveMessage", CallFault::Fails);
-    complains(&server, &["queue cannot be read", "ServerException"])?;
+    wait_for_diagnostic(&server, &["queue cannot be read", "ServerException"])?;
     web_has(&server, &[1, 2])?;
     ecs.account().faults.clear();
-    wait("no complaint", || {
+    wait("no diagnostic", || {
         let report = report(&server)?;
         ensure!(report["Complaints"] == json!([]), "{report}");
         Ok(())

@@ -16,7 +16,7 @@ fn t6_a_poll_that_is_not_complete_removes_nothing() -> Result<()> {
     web_has(&server, &all)?;
     let index = || server.client().get("/v1/catalog/service/web")?.index();
     let before = index()?;
-    // Two faults in a row have different texts, so that the complaint about one is not taken for that of the next.
+    // Two faults in a row have different texts, so that the diagnostic about one is not taken for that of the next.
     for (operation, fault, text) in [
         ("ListTasks", CallFault::FailsLater, "ListTasks: ServerException"),
         ("DescribeTasks", CallFault::Throttled(1), "AWS throttles the calls"),
@@ -26,11 +26,11 @@ fn t6_a_poll_that_is_not_complete_removes_nothing() -> Result<()> {
         ("DescribeServices", CallFault::Empty, "cluster prod: DescribeServices"),
     ] {
         ecs.account().faults = [(operation, fault)].into();
-        complains(&server, &["failing", text])?;
+        wait_for_diagnostic(&server, &["failing", text])?;
     }
     ecs.http.fault("/", Fault::Cut { after: 10 });
     ecs.account().faults.clear();
-    complains(&server, &["failing", "AWS cannot be read"])?;
+    wait_for_diagnostic(&server, &["failing", "AWS cannot be read"])?;
     ensure!(index()? == before, "the instances were changed");
 
     // The source repeats the calls that are throttled now and then.
@@ -46,7 +46,7 @@ fn t6_a_poll_that_is_not_complete_removes_nothing() -> Result<()> {
 fn a_cluster_that_cannot_be_read_holds_up_no_other() -> Result<()> {
     let ecs = web(1)?;
     let server = start(&ecs, r#"clusters = ["gone", "prod"]"#)?;
-    complains(&server, &["cluster gone", "ClusterNotFoundException"])?;
+    wait_for_diagnostic(&server, &["cluster gone", "ClusterNotFoundException"])?;
     web_has(&server, &[1])?;
     ecs.account().tasks.clear();
     ecs.account().task("web", "t2", "10.0.0.2");

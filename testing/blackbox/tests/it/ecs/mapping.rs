@@ -62,7 +62,7 @@ fn t8_c19_instances_move_when_the_registry_of_their_service_changes() -> Result<
     is_moved_from("twin.aws.test")?;
 
     set_service_registry(&ecs, "srv-nowhere");
-    complains(&server, &["registry is unknown", "srv-nowhere"])?;
+    wait_for_diagnostic(&server, &["registry is unknown", "srv-nowhere"])?;
     is_moved_from("old.shop.test")
 }
 
@@ -81,7 +81,7 @@ fn t10_c18_a_task_that_its_load_balancer_does_not_use_is_not_served() -> Result<
     web_has(&server, &[1, 3])?;
 
     ecs.account().faults.insert("DescribeTargetHealth", CallFault::Truncated);
-    complains(&server, &["response of AWS is incomplete", "DescribeTargetHealth"])?;
+    wait_for_diagnostic(&server, &["response of AWS is incomplete", "DescribeTargetHealth"])?;
     ensure!(
         answers(&server, "web.prod.local A")? == ["10.0.0.1", "10.0.0.3"],
         "the last result stays"

@@ -20,7 +20,7 @@ fn sizes(both: &Move) -> Result<Vec<usize>> {
 }
 
 #[test]
-fn the_data_stays_while_consul_fails_or_the_token_has_no_rights() -> Result<()> {
+fn the_data_stays_while_consul_fails_or_the_token_has_no_permissions() -> Result<()> {
     let both = Move::new()?;
     both.consul.change(|data| data.token = Some("s3cret".into()));
     contains(&both.import("", 1)?, &["403", "ACL not found"])?;

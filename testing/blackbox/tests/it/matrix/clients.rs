@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::site::{Node, Site};
 use super::ways_in::WAYS_IN;
 
-/// A token, and the access key of AWS that has its rights.
+/// A token, and the access key of AWS that has its permissions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Caller(usize);
 
@@ -51,7 +51,7 @@ impl Caller {
     }
 }
 
-/// The error of a request that a node has refused for want of rights, or because it does not have what was named.
+/// The error of a request that a node has refused for lack of permissions, or because it does not have what was named.
 #[derive(Debug)]
 pub struct Refused(pub String);
 

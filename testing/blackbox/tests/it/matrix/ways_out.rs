@@ -26,7 +26,7 @@ pub struct WayOut {
     pub title: &'static str,
     /// The instances that have a name in it.
     pub shows: &'static [Kind],
-    /// Whether each caller has its own rights. If not, all have those of the reader.
+    /// Whether each caller has its own permissions. If not, all have those of the reader.
     pub has_tokens: bool,
     pub find: fn(&Client<'_>, &Service) -> Found,
 }

@@ -8,7 +8,7 @@ use blackbox::wait::{SOON, until};
 use fakes::{Fault, Marathon, Mesos};
 use serde_json::{Value, json};
 
-use super::{Recorded, becomes, blocks, complains, report};
+use super::{Recorded, becomes, blocks, report, wait_for_diagnostic};
 
 /// The same launch with a system resolver that reads /etc/hosts only, so that no query leaves this machine.
 fn without_dns(launch: Launch) -> Result<Launch> {
@@ -44,7 +44,7 @@ fn an_app_without_ports_and_a_host_without_an_address_do_not_affect_other_tasks(
     let launch = Launch::dev().hcl(&blocks(Some(&marathon), &[]));
     let server = without_dns(launch)?.start()?;
     becomes(&server, "redis", &["192.168.59.3:31379"])?;
-    complains(&server, "marathon", &[host, "/nginx2"])?;
+    wait_for_diagnostic(&server, "marathon", &[host, "/nginx2"])?;
     // DNS may follow the HTTP API a moment later.
     until("the address without a port", SOON, || {
         let dug = server.dig("redis-tutorial.marathon.mesos")?;
@@ -58,7 +58,7 @@ fn an_app_without_ports_and_a_host_without_an_address_do_not_affect_other_tasks(
 #[test]
 #[ignore = "full tier: other programs"]
 fn an_invalid_value_does_not_affect_other_tasks() -> Result<()> {
-    // A field of nginx2's task, its value, and a part of the complaint, which is empty if the value is not used.
+    // A field of nginx2's task, its value, and a part of the diagnostic, which is empty if the value is not used.
     let wrong: &[(&str, Value, &str)] = &[
         ("/ports/0", json!(70000), "70000 is no port"),
         ("/ports/0", json!(-1), "-1 is no port"),
@@ -73,7 +73,7 @@ fn an_invalid_value_does_not_affect_other_tasks() -> Result<()> {
         ("/ipAddresses", json!([{ "ipAddress": "300.1.1.1" }]), ""),
         ("/servicePorts", json!([null]), ""),
     ];
-    for (seed, (field, value, complaint)) in (100..).zip(wrong) {
+    for (seed, (field, value, diagnostic)) in (100..).zip(wrong) {
         let marathon = Marathon::recorded(seed)?;
         marathon.edit(|apps| {
             let app = apps.iter_mut().find(|app| app["id"] == "/nginx2").expect("recorded");
@@ -83,9 +83,9 @@ fn an_invalid_value_does_not_affect_other_tasks() -> Result<()> {
         let server = without_dns(launch)?.start()?;
         becomes(&server, "redis", &["192.168.59.3:31379"])?;
         becomes(&server, "nginx1", &["192.168.59.2:31575"])?;
-        match *complaint {
+        match *diagnostic {
             "" => becomes(&server, "nginx2", &["192.168.59.2:31270"])?,
-            words => drop(complains(&server, "marathon", &["/nginx2", words])?),
+            words => drop(wait_for_diagnostic(&server, "marathon", &["/nginx2", words])?),
         }
     }
     Ok(())
@@ -95,7 +95,7 @@ fn an_invalid_value_does_not_affect_other_tasks() -> Result<()> {
 fn any_node_of_marathon_is_enough_and_one_that_is_down_is_skipped() -> Result<()> {
     let marathon = Marathon::recorded(35)?;
     let standby = marathon.standby(36)?;
-    let closed = ClosedPort::take()?;
+    let closed = ClosedPort::reserve()?;
     let urls = format!("[\"http://{}\", \"http://{}\"]", closed.addr, standby.addr);
     let block = blocks(Some(&marathon), &[]).replace(&format!("[{:?}]", marathon.url()), &urls);
     let server = Launch::dev().hcl(&block).start()?;
@@ -144,8 +144,8 @@ fn credentials_are_sent_and_missing_ones_are_reported() -> Result<()> {
     mesos.http.require("Basic cnV0dGVyOmEgc2VjcmV0");
     let without = blocks(Some(&marathon), &[&mesos]);
     let server = Launch::dev().hcl(&without).start()?;
-    complains(&server, "marathon", &["401"])?;
-    complains(&server, "mesos", &["401"])?;
+    wait_for_diagnostic(&server, "marathon", &["401"])?;
+    wait_for_diagnostic(&server, "mesos", &["401"])?;
     let launch = Launch::dev();
     let file = launch.dir().join("password");
     std::fs::write(&file, "a secret\n")?;

@@ -5,7 +5,7 @@ use blackbox::commands::Cli;
 use blackbox::expect::comes_to;
 use blackbox::server::Launch;
 
-use super::{complains, converge, put, with_sink};
+use super::{converge, put, wait_for_diagnostic, with_sink};
 
 const VALUE: &str = r#"contents = "{{ keyOrDefault `a` `1` }}""#;
 
@@ -51,7 +51,7 @@ fn the_last_good_file_stays_if_a_template_or_a_command_fails() -> Result<()> {
     all_have("1")?;
     converge(&server)?;
     put(&server, "a", "bad")?;
-    complains(&server, &sinks.each_ref().map(|sink| sink.2))?;
+    wait_for_diagnostic(&server, &sinks.each_ref().map(|sink| sink.2))?;
     all_have("1")?;
     put(&server, "a", "2")?;
     all_have("2")?;
@@ -71,7 +71,7 @@ fn two_sinks_cannot_write_one_file() -> Result<()> {
     ensure!(!status.success() && output.contains("give each its own"), "{output}");
     let launch = with_sink(first(), "link", r#"contents = "b""#);
     std::os::unix::fs::symlink("a", launch.dir().join("link"))?;
-    complains(&launch.start()?, &["another sink writes this file"])
+    wait_for_diagnostic(&launch.start()?, &["another sink writes this file"])
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_destination_may_be_a_link_to_another_file_system() -> Result<()> {
     let server = launch.start()?;
     comes_to(&other.path().join("new/file"), "1")?;
     ensure!(launch.dir().join("link").is_symlink());
-    complains(&server, &["not a regular file"])
+    wait_for_diagnostic(&server, &["not a regular file"])
 }
 
 #[test]

@@ -8,7 +8,7 @@ use blackbox::expect::comes_to;
 use blackbox::server::Launch;
 use blackbox::wait::{SOON, until};
 
-use super::{complains, converge, put, register, status, with_sink};
+use super::{converge, put, register, status, wait_for_diagnostic, with_sink};
 
 #[test]
 fn a_file_follows_the_service_that_a_key_names() -> Result<()> {
@@ -25,7 +25,7 @@ fn a_file_follows_the_service_that_a_key_names() -> Result<()> {
         log.display()
     );
     let server = with_sink(launch, "out", &keys).start()?;
-    complains(&server, &["waits for a key", "name"])?;
+    wait_for_diagnostic(&server, &["waits for a key", "name"])?;
     ensure!(!dir.join("out").exists());
     register(&server, "web", 80)?;
     register(&server, "db", 5432)?;

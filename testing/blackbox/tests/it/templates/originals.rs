@@ -15,7 +15,7 @@ use blackbox::tools::{curl, find, require};
 use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};
 
-use super::{complains, put, register, status, with_sink};
+use super::{put, register, status, wait_for_diagnostic, with_sink};
 
 /// Two tests use the ports of the same tasks, and addresses of loopback are given out again.
 static TASK_PORTS: Mutex<()> = Mutex::new(());
@@ -179,7 +179,7 @@ fn h8_nginx_serves_a_template_of_nixy_and_the_built_in_ones() -> Result<()> {
     routes(at(27101), "canary.shop.example.com", "/", 31011)?;
     routes(at(27102), "any", "/shop/canary/x", 31011)?;
     routes(at(27103), "blog", "/", 31005)?;
-    complains(
+    wait_for_diagnostic(
         &server,
         &["invalid subdomain label", "bad_name", "duplicate subdomain label", "/other-blog"],
     )?;
@@ -246,7 +246,7 @@ fn h8_haproxy_serves_a_template_of_bamboo_with_the_acls_of_its_api() -> Result<(
     );
 
     bamboo.put_ok("/api/services//blog", r#"{"id": "/blog", "acl": "no_such_fetch x"}"#)?;
-    complains(&server, &["check rejected the new file", "no_such_fetch"])?;
+    wait_for_diagnostic(&server, &["check rejected the new file", "no_such_fetch"])?;
     ensure!(std::fs::read_to_string(&file)?.contains("a.example"));
     ensure!(bamboo.get_json("/api/services")?["/blog"]["Acl"] == "no_such_fetch x");
     bamboo.delete("/api/services/%2Fblog")?.expect_status(200)?;
@@ -301,7 +301,7 @@ fn no_app_makes_nginx_reject_a_built_in_template() -> Result<()> {
         }
         let ports = r#"syntax = "nixy" contents = "{{ range .Apps }}{{ range .PortDefinitions }}{{ .Port }}{{ .Labels }}{{ end }}{{ end }}""#;
         let server = with_sink(launch.clone(), "ports", ports).start()?;
-        complains(&server, &["host name does not resolve", "gone.invalid"])?;
+        wait_for_diagnostic(&server, &["host name does not resolve", "gone.invalid"])?;
         let files = names.map(|it| (format!("{it}.inc"), "server 127.0.0.1:30004;")).into_iter();
         files.chain([("ports".into(), "10000map[]")]).try_for_each(|(name, expected)| {
             until(&name, SOON, || {

@@ -1,11 +1,11 @@
-//! Restarts, foreign changes, missing rights, and labels that cannot be served.
+//! Restarts, foreign changes, missing permissions, and labels that cannot be served.
 
 use super::*;
 use blackbox::tools::run;
 
 /// Waits until `rutter sinks` has all these words.
-pub fn complains(server: &Server, words: &[&str]) -> Result<()> {
-    until(&format!("a complaint of {words:?}"), SOON, || {
+pub fn wait_for_diagnostic(server: &Server, words: &[&str]) -> Result<()> {
+    until(&format!("a diagnostic of {words:?}"), SOON, || {
         let ran = Cli::of(server.http).run(&["sinks"])?;
         ensure!(ran.code == 2 && words.iter().all(|word| ran.out.contains(word)), "{ran:?}");
         Ok(())
@@ -31,7 +31,7 @@ fn the_kernels_table_outlives_a_kill_and_is_repaired_after_a_flush() -> Result<(
         ensure!(connection.endpoint()? == endpoint);
         ensure!(run(&["nft", "list", "ruleset"])?.contains("numgen inc mod 1"));
         run(&["nft", "flush", "ruleset"])?;
-        complains(&server, &["kernel's table was changed"])?;
+        wait_for_diagnostic(&server, &["kernel's table was changed"])?;
         ensure!(Connection::open(vip)?.endpoint()? == endpoint);
         Ok(())
     })
@@ -39,7 +39,8 @@ fn the_kernels_table_outlives_a_kill_and_is_repaired_after_a_flush() -> Result<(
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn without_rights_only_loopback_addresses_are_served_and_the_cause_is_reported() -> Result<()> {
+fn without_permissions_only_loopback_addresses_are_served_and_the_cause_is_reported() -> Result<()>
+{
     on_own_machine(TOOLS, || {
         let without =
             ["setpriv", "--bounding-set=-net_admin", "--inh-caps=-net_admin"].map(String::from);
@@ -51,7 +52,7 @@ fn without_rights_only_loopback_addresses_are_served_and_the_cause_is_reported()
             endpoints::<1>(&server)?;
             let endpoint = Endpoint::start(Duration::ZERO)?;
             endpoint.register(&server, "local", "127.9.0.1:80")?;
-            complains(&server, &[cause, "CAP_NET_ADMIN", "127.0.0.0/8"])?;
+            wait_for_diagnostic(&server, &[cause, "CAP_NET_ADMIN", "127.0.0.0/8"])?;
             until(keys, SOON, || Connection::open("127.9.0.1:80".parse()?)?.endpoint())?;
             let tested = Cli::of(server.http).run(&["vip", "test", NAME])?;
             ensure!(tested.code == 2 && tested.out.contains("not served"), "{tested:?}");
@@ -76,7 +77,7 @@ fn bad_labels_ports_in_use_and_dead_endpoints_cost_only_themselves() -> Result<(
         later.register(&server, "later", "127.9.0.1:81")?;
         Endpoint(1).register(&server, "portless", "/redis")?;
         Endpoint(2).register(&server, "dead", "web:80")?;
-        complains(
+        wait_for_diagnostic(
             &server,
             &["port cannot be opened", "127.9.0.1:81", "\"/redis\"", "VIP is shared"],
         )?;
@@ -93,7 +94,7 @@ fn bad_labels_ports_in_use_and_dead_endpoints_cost_only_themselves() -> Result<(
         let named =
             json!({ "Name": "db", "Address": "db.example", "Port": 1, "Meta": { "vip": "db:1" } });
         server.client().register_service(&named)?;
-        complains(&server, &["instance has no address"])?;
+        wait_for_diagnostic(&server, &["instance has no address"])?;
         let why = cli.run(&["why", "db.consul.l4lb.thisdcos.directory"])?;
         ensure!(why.code == 2 && why.out.contains("db on "), "{why:?}");
         let address = taken.local_addr()?;

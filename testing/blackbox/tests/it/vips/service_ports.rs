@@ -62,7 +62,7 @@ fn v6_v7_a_service_port_leads_to_the_app_wherever_it_moves() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn v8_an_assigned_port_works_and_a_taken_one_is_a_complaint_for_the_later_app() -> Result<()> {
+fn v8_an_assigned_port_works_and_a_taken_one_is_a_diagnostic_for_the_later_app() -> Result<()> {
     on_own_machine(NGINX, || {
         let (apps, server) = start()?;
         let port = post(&apps, "first", 0)?;
@@ -71,7 +71,7 @@ fn v8_an_assigned_port_works_and_a_taken_one_is_a_complaint_for_the_later_app() 
         let _taken = TcpListener::bind("0.0.0.0:15000")?;
         post(&apps, "blocked", 15_000)?;
         post(&apps, "duplicate", port.try_into()?)?;
-        faults::complains(
+        faults::wait_for_diagnostic(
             &server,
             &["app /blocked at 0.0.0.0:15000", "app /duplicate: /first has"],
         )?;

@@ -32,7 +32,7 @@ fn an_agent_without_a_leader_sends_nothing_older_and_then_sends_its_clients_else
     ahead.follow(&["web"])?;
     // Without endpoints there is no listener either, so that gRPC takes the end of the stream for an error.
     let mut unroutable = Stream::open(agent.address_of("xds")?, "unroutable", &[])?;
-    unroutable.want::<Listener>(&["web.service.dc9.consul"])?;
+    unroutable.subscribe::<Listener>(&["web.service.dc9.consul"])?;
     ahead.end()?;
     unroutable.end()?;
 

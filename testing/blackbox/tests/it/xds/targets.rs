@@ -111,7 +111,7 @@ fn no_name_of_a_service_stops_envoy_and_an_instance_encodes_no_cluster() -> Resu
     }
 
     let mut envoy = Stream::open(server.address_of("xds")?, "envoy", &[])?;
-    envoy.want::<Cluster>(&[])?;
+    envoy.subscribe::<Cluster>(&[])?;
     ensure!(envoy.clusters()? == "a.b consul web");
     envoy.follow(&["a.b", "web"])?;
     gets(&mut envoy, "a.b: 10.0.0.1:80; web: 10.0.0.1:80")?;

@@ -24,7 +24,7 @@ fn a_bad_app_costs_only_itself(is_sink: bool, seed: u64) -> Result<()> {
                 &Vec::from_iter(goods.iter().map(|it| it.app(&[task])).chain(bad.clone())),
             );
             let is_named = |it: &str| it.contains(&format!("HAPROXY_0_{label}"));
-            complaints(&id, |it| if bad.is_some() { is_named(it) } else { it.is_empty() })
+            diagnostics(&id, |it| if bad.is_some() { is_named(it) } else { it.is_empty() })
                 .with_context(|| labels.to_string())?;
             goods
                 .iter()

@@ -5,8 +5,7 @@ mod commands;
 mod endpoints;
 mod initial_tokens;
 
-use anyhow::{Result, ensure};
-use blackbox::cluster::eventually;
+use anyhow::Result;
 use blackbox::server::{Launch, Server};
 use serde_json::json;
 

@@ -208,7 +208,7 @@ fn follow(server: &Server, path: &str, done: impl Fn(&Response) -> bool) -> Resu
         let next = answer.index()?;
         ensure!(next > index, "{path}: index {index}, then {next}: {}", answer.text());
         index = next;
-        answers = answers + 1;
+        answers += 1;
         if done(&answer) {
             return Ok(answers);
         }

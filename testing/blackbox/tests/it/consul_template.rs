@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::golang;
-use blackbox::http::Http;
 use blackbox::server::{Launch, Process, Server};
 use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};

@@ -6,7 +6,6 @@ use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::workspace;
-use blackbox::cluster::eventually;
 use blackbox::rng::Rng;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{find, installed, require};

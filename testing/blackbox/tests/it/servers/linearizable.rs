@@ -133,7 +133,7 @@ fn run(cluster: &mut Cluster, mut rng: Rng, time: Duration) -> Result<()> {
             let fault = FAULTS[count % FAULTS.len()];
             println!("{:.0?}: {fault:?}", began.elapsed());
             result = inject(cluster, fault, &mut rng);
-            count = count + 1;
+            count += 1;
         }
         stop.store(true, SeqCst);
         result

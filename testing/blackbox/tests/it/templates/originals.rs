@@ -80,7 +80,7 @@ fn templates_of_consul_template_give_its_texts() -> Result<()> {
     let server = Launch::dev().start()?;
     let data: Value = serde_json::from_slice(&std::fs::read(fixture("catalog.json"))?)?;
     for body in data["registrations"].as_array().context("a list")? {
-        server.client().register_in_catalog(&body)?;
+        server.client().register_in_catalog(body)?;
     }
     for (key, value) in data["keys"].as_object().context("a map")? {
         put(&server, key, value.as_str().context("a text")?)?;

@@ -20,6 +20,9 @@ const TOOLS: &[&str] = &["python3=python3", "pip3=python3-pip", "npm=npm", "shel
 /// The directory with the pinned versions and the settings of the linters.
 const PINNED_IN: &str = "xtask/linters";
 
+/// The JavaScript below this directory is that of the web page, and is formatted with Prettier.
+const WEB_PAGE: &str = "integrations/admin/";
+
 const PYTHON: Set = Set { name: "python", pins: &["requirements.txt"], install: pip };
 const NODE: Set = Set {
     name: "node",
@@ -96,6 +99,12 @@ fn check_java_script(files: &[&str], installed: &Path, fix: bool) -> Result<()> 
     let programs = installed.join("node_modules/.bin");
     let mut oxlint = Command::new(programs.join("oxlint"));
     run(oxlint.args(["--deny-warnings"]).args(fix.then_some("--fix")).args(files))?;
+
+    let mut prettier = Command::new(programs.join("prettier"));
+    prettier.args([if fix { "--write" } else { "--check" }, "--log-level=warn"]);
+    prettier.arg("--config").arg(Path::new(PINNED_IN).join("node/prettier.json"));
+    run(prettier.args(files.iter().filter(|file| file.starts_with(WEB_PAGE))))?;
+
     // With files as arguments, the compiler would ignore its settings.
     let root = std::env::current_dir().context("find the current directory")?;
     let files: Vec<_> = files.iter().map(|file| root.join(file)).collect();
@@ -110,7 +119,7 @@ fn language_of(path: &str, text: &str) -> Option<Language> {
     let name = path.rsplit('/').next().unwrap_or(path);
     match name.rsplit_once('.') {
         Some((_, "py")) => Some(Language::Python),
-        Some((_, "js" | "cjs" | "mjs")) => Some(Language::JavaScript),
+        Some((_, "js" | "cjs" | "mjs" | "ts")) => Some(Language::JavaScript),
         Some((_, "sh")) => Some(Language::Shell),
         Some(_) => None,
         None => {
@@ -137,6 +146,7 @@ mod tests {
         };
         check("a.b/walk.py", "", Some(Language::Python));
         check("walk.js", "", Some(Language::JavaScript));
+        check("responses.d.ts", "", Some(Language::JavaScript));
         check("own.sh", "", Some(Language::Shell));
         check("a.b/play", "#!/usr/bin/env python3\n", Some(Language::Python));
         check("a.b/play", "#!/usr/bin/env -S node\n", Some(Language::JavaScript));

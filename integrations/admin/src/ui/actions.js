@@ -7,7 +7,7 @@ import { button, h, notice, short, update } from "./dom.js";
  * @typedef {object} Request
  * @property {string} method
  * @property {string} target
- * @property {any} [json] The body as JSON.
+ * @property {unknown} [json] The body as JSON.
  * @property {Uint8Array<ArrayBuffer>} [bytes] The body as it is.
  */
 
@@ -24,7 +24,17 @@ import { button, h, notice, short, update } from "./dom.js";
 
 /** @type {(title: string, onsubmit: () => void, ...children: import("./dom.js").Children) => HTMLDialogElement} */
 function open(title, onsubmit, ...children) {
-  const form = h("form", { onsubmit: (/** @type {Event} */ event) => { event.preventDefault(); onsubmit(); } }, h("h2", {}, title), children);
+  const form = h(
+    "form",
+    {
+      onsubmit: (/** @type {Event} */ event) => {
+        event.preventDefault();
+        onsubmit();
+      },
+    },
+    h("h2", {}, title),
+    children,
+  );
   const dialog = h("dialog", { "aria-label": title, onclose: () => dialog.remove() }, form);
   document.body.append(dialog);
   dialog.showModal();
@@ -33,17 +43,38 @@ function open(title, onsubmit, ...children) {
 
 /** Lets the user enter the token for all requests of this tab. */
 export function enterToken() {
-  const secret = h("input", { type: "password", autocomplete: "off", pattern: "\\s*[!-~]*\\s*", title: "The SecretID of a token" });
+  const secret = h("input", {
+    type: "password",
+    autocomplete: "off",
+    pattern: "\\s*[!-~]*\\s*",
+    title: "The SecretID of a token",
+  });
   const use = (/** @type {string} */ token) => {
     tab.set("token", token || null);
     dialog.close();
     changed();
   };
-  const dialog = open("Token", () => use(secret.value.trim()),
+  const dialog = open(
+    "Token",
+    () => use(secret.value.trim()),
     h("label", { class: "field" }, "SecretID", secret),
     h("p", { class: "muted" }, "It is kept until this tab is closed, and sent only to this agent."),
-    h("div", { class: "row" }, h("button", { class: "primary" }, "Use token"), button("Cancel", () => dialog.close()),
-      tab.get("token") && button("Forget the token", () => { tab.set("token", null); location.reload(); }, "end")));
+    h(
+      "div",
+      { class: "row" },
+      h("button", { class: "primary" }, "Use token"),
+      button("Cancel", () => dialog.close()),
+      tab.get("token") &&
+        button(
+          "Forget the token",
+          () => {
+            tab.set("token", null);
+            location.reload();
+          },
+          "end",
+        ),
+    ),
+  );
 }
 
 /** @type {(request: Request) => string} */
@@ -55,7 +86,9 @@ function written({ method, target, json, bytes }) {
 function refusal({ status, message }) {
   // After these, the write may have been applied.
   const isUnknown = status === 0 || status === 502 || status === 504 || /unknown/i.test(message);
-  const outcome = isUnknown ? "It is not known whether the change was made; check before you repeat it." : "Nothing was changed.";
+  const outcome = isUnknown
+    ? "It is not known whether the change was made; check before you repeat it."
+    : "Nothing was changed.";
   return notice("critical", `${short(message)}. ${outcome} `, status === 403 && button("Enter a token", enterToken));
 }
 
@@ -64,7 +97,8 @@ function refusal({ status, message }) {
  * @type {(plan: Plan) => void}
  */
 export function propose(plan) {
-  const [requests, error] = [h("pre", { tabindex: 0 }), h("div", { role: "alert" })];
+  const requests = h("pre", { tabindex: 0 });
+  const error = h("div", { role: "alert" });
   const show = () => update(requests, plan.requests(input.value).map(written).join("\n"));
   const input = h("input", { oninput: show, autofocus: true });
   const confirm = h("button", { class: "primary" }, plan.verb);
@@ -85,13 +119,24 @@ export function propose(plan) {
     }
   };
   const isPossible = plan.requests("").length > 0;
-  const cancel = h("button", { type: "button", autofocus: !plan.field, onclick: () => dialog.close() }, isPossible ? "Cancel" : "Close");
-  const dialog = open(plan.title, submit,
-    h("ul", {}, plan.effects.filter(Boolean).map((effect) => h("li", {}, effect))),
+  const cancel = h(
+    "button",
+    { type: "button", autofocus: !plan.field, onclick: () => dialog.close() },
+    isPossible ? "Cancel" : "Close",
+  );
+  const dialog = open(
+    plan.title,
+    submit,
+    h(
+      "ul",
+      {},
+      plan.effects.filter(Boolean).map((effect) => h("li", {}, effect)),
+    ),
     plan.details,
     plan.field && h("label", { class: "field" }, plan.field, input),
     isPossible && [h("p", { class: "muted" }, "This is sent:"), requests],
     error,
-    h("div", { class: "row" }, isPossible && confirm, cancel));
+    h("div", { class: "row" }, isPossible && confirm, cancel),
+  );
   show();
 }

@@ -52,7 +52,10 @@ export const tab = {
 /** What the last read has said about the cluster. */
 export const contact = { hasLeader: true, ageSeconds: 0 };
 
-/** For each endpoint that the view has read, why its last response may be incomplete. @type {Map<string, string | null>} */
+/**
+ * For each endpoint that the view has read, why its last response may be incomplete.
+ * @type {Map<string, string | null>}
+ */
 export const hidden = new Map();
 
 /** The datacenter in the address; empty for that of the agent. */
@@ -63,7 +66,9 @@ function query(parameters) {
   /** @type {Parameters} */
   const all = { dc: datacenter() || null, ...parameters };
   const given = Object.entries(all).filter(([, value]) => value !== undefined && value !== null && value !== false);
-  const pairs = given.flatMap(([name, value]) => (value === true ? name : [value].flat().map((it) => `${name}=${encodeURIComponent(String(it))}`)));
+  const pairs = given.flatMap(([name, value]) =>
+    value === true ? name : [value].flat().map((it) => `${name}=${encodeURIComponent(String(it))}`),
+  );
   return pairs.length ? `?${pairs.join("&")}` : "";
 }
 
@@ -111,8 +116,8 @@ function withToken() {
 }
 
 /**
- * The lines of JSON of a response without an end. They end with any error, and after a long silence.
- * @type {(target: string, signal: AbortSignal) => AsyncGenerator<any>}
+ * The updates of a followed overview, one for each line. They end with any error, and after a long silence.
+ * @type {(target: string, signal: AbortSignal) => AsyncGenerator<Api.Overview, void>}
  */
 export async function* lines(target, signal) {
   const silence = new AbortController();
@@ -144,20 +149,29 @@ export async function send(method, target, body, signal) {
   const limit = AbortSignal.timeout(TIME_LIMIT_MS);
   let response, text;
   try {
-    response = await fetch(ROOT + target, { ...withToken(), method, body, signal: signal ? AbortSignal.any([signal, limit]) : limit });
+    response = await fetch(ROOT + target, {
+      ...withToken(),
+      method,
+      body,
+      signal: signal ? AbortSignal.any([signal, limit]) : limit,
+    });
     text = await response.text();
   } catch {
     throw new Failure(0, "The agent does not respond");
   }
   const { ok, status, headers } = response;
   if (status === 404 && method === "GET") return { text: "null", headers };
-  if (!ok) throw new Failure(status, headers.get("X-Rutter-Reason") ?? (text || `The agent rejects the request with status ${status}`));
+  if (!ok)
+    throw new Failure(
+      status,
+      headers.get("X-Rutter-Reason") ?? (text || `The agent rejects the request with status ${status}`),
+    );
   return { text, headers };
 }
 
 /**
  * Reads what the agent has, also without a leader. The result is `null` if there is no such thing.
- * @type {(path: string, name: string, parameters: Parameters, signal?: AbortSignal) => Promise<{ data: any, text: string, index: number }>}
+ * @type {<P extends keyof Api.Reads>(path: P, name: string, parameters: Parameters, signal?: AbortSignal) => Promise<{ data: Api.Reads[P], text: string, index: number }>}
  */
 export async function read(path, name, parameters, signal) {
   const { text, headers } = await send("GET", url(path, name, { stale: true, ...parameters }), undefined, signal);
@@ -171,7 +185,7 @@ export async function read(path, name, parameters, signal) {
 
 /**
  * The update of a view that shows one read, as a blocking query.
- * @type {(path: string, name: string, parameters: Parameters, show: (data: any, signal: AbortSignal) => void | Promise<void>) => NonNullable<View["update"]>}
+ * @type {<P extends keyof Api.Reads>(path: P, name: string, parameters: Parameters, show: (data: Api.Reads[P], signal: AbortSignal) => void | Promise<void>) => NonNullable<View["update"]>}
  */
 export function following(path, name, parameters, show) {
   let index = 0;

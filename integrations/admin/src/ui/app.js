@@ -11,7 +11,10 @@ import { nodes, services } from "./lists.js";
 
 const SECTIONS = ["services", "nodes", "keys", "sessions", "access", "history", "doctor", "cluster"];
 
-/** The views besides the two lists. They are loaded after the first view, which they would delay. @type {typeof import("./views.js") | undefined} */
+/**
+ * The views besides the two lists. They are loaded after the first view, which they would delay.
+ * @type {typeof import("./views.js") | undefined}
+ */
 let views;
 
 const loadViews = async () => void (views ??= await import("./views.js").catch(() => undefined));
@@ -38,7 +41,14 @@ function located() {
   const [first, ...rest] = location.hash.slice(2).split("?")[0].split("/").map(decoded);
   if (SECTIONS.includes(first)) return [first, rest.join("/")];
   if (rest[0] === "acls") return ["access", rest.slice(1).join("/")];
-  if (rest[0] === "kv") return ["keys", rest.slice(1).join("/").replace(/\/edit$/, "")];
+  if (rest[0] === "kv")
+    return [
+      "keys",
+      rest
+        .slice(1)
+        .join("/")
+        .replace(/\/edit$/, ""),
+    ];
   return rest[0] === "services" || rest[0] === "nodes" ? [rest[0], rest[1] ?? ""] : ["services", ""];
 }
 
@@ -57,7 +67,15 @@ function loading() {
   const load = async (_, signal) => {
     await loadViews();
     // A browser does not try again to load a module.
-    if (!views) update(content, notice("critical", "This part of the page could not be loaded. ", button("Reload", () => location.reload())));
+    if (!views)
+      update(
+        content,
+        notice(
+          "critical",
+          "This part of the page could not be loaded. ",
+          button("Reload", () => location.reload()),
+        ),
+      );
     else if (!signal.aborted) navigate();
   };
   return { title: "Loading", content, update: load, pause: Infinity };
@@ -67,7 +85,8 @@ function navigate() {
   const [section, name] = located();
   view = viewOf(section, name) ?? loading();
   document.title = `${short(view.title)} · rutter`;
-  const link = (/** @type {string} */ it) => h("a", { href: place(it), "aria-current": it === section && "page" }, capital(it));
+  const link = (/** @type {string} */ it) =>
+    h("a", { href: place(it), "aria-current": it === section && "page" }, capital(it));
   update(find("nav"), SECTIONS.map(link));
   find("#view").replaceChildren(h("div", {}, view.content));
   choice.value = datacenter();
@@ -110,7 +129,10 @@ async function follow(signal) {
 
 /** @type {(failure?: Failure) => void} */
 function report(failure) {
-  const kept = updatedAt && failure ? ` What you see is from ${new Date(updatedAt).toLocaleTimeString()}; nothing that you typed is lost.` : "";
+  const kept =
+    updatedAt && failure
+      ? ` What you see is from ${new Date(updatedAt).toLocaleTimeString()}; nothing that you typed is lost.`
+      : "";
   let message;
   if (failure?.status === 403) {
     const what = tab.get("token") ? "The token is not accepted for this" : "This needs a token";
@@ -118,7 +140,10 @@ function report(failure) {
   } else if (failure) {
     message = notice("critical", `${short(failure.message)}.${kept} The page keeps trying.`);
   } else if (updatedAt && !contact.hasLeader) {
-    message = notice("warning", `There is no leader. This is the last known state, ${duration(contact.ageSeconds)} old, and changes will fail.`);
+    message = notice(
+      "warning",
+      `There is no leader. This is the last known state, ${duration(contact.ageSeconds)} old, and changes will fail.`,
+    );
   }
   document.body.classList.toggle("is-old", Boolean(message && updatedAt));
   update(find("#state"), message);
@@ -128,9 +153,17 @@ function report(failure) {
 
 /** @type {(signal: AbortSignal) => Promise<void>} */
 async function listDatacenters(signal) {
-  const names = await read("catalog/datacenters", "", { dc: null }, signal).then((found) => found.data, () => null);
+  const names = await read("catalog/datacenters", "", { dc: null }, signal).then(
+    (found) => found.data,
+    () => null,
+  );
   // The agent's own is the first.
-  update(choice, (names ?? [""]).map((/** @type {string} */ name, /** @type {number} */ at) => h("option", { value: at ? name : "" }, name)));
+  update(
+    choice,
+    (names ?? [""]).map((/** @type {string} */ name, /** @type {number} */ at) =>
+      h("option", { value: at ? name : "" }, name),
+    ),
+  );
   if (signal.aborted) return update(choice);
   choice.options[0].value = "";
   choice.value = datacenter();
@@ -156,10 +189,12 @@ addEventListener("hashchange", () => {
   find("main").focus({ preventScroll: true });
 });
 addEventListener("keydown", (event) => {
-  const isTyping = event.target instanceof Element && event.target.matches("input:not([type=checkbox]), textarea, select");
+  const isTyping =
+    event.target instanceof Element && event.target.matches("input:not([type=checkbox]), textarea, select");
   if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey || document.querySelector("dialog")) return;
   event.preventDefault();
-  const search = () => [...document.querySelectorAll("input")].find((it) => it.type === "search" && it.checkVisibility());
+  const search = () =>
+    [...document.querySelectorAll("input")].find((it) => it.type === "search" && it.checkVisibility());
   if (!search()) {
     history.pushState(null, "", place("services"));
     navigate();

@@ -21,7 +21,8 @@ export function h(tag, attributes = {}, ...children) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) {
     if (name.startsWith("on")) Object.assign(element, { [name]: value });
-    else if (value || value === 0) element.setAttribute(name === "key" ? "data-key" : name, value === true ? "" : value);
+    else if (value || value === 0)
+      element.setAttribute(name === "key" ? "data-key" : name, value === true ? "" : value);
   }
   element.append(...nodes(children));
   return element;
@@ -52,7 +53,8 @@ export function grouped(items, keyOf) {
  * @type {(parent: Element, ...children: Children) => void}
  */
 export function update(parent, ...children) {
-  const keyOf = (/** @type {Node} */ node) => node.nodeName + (node instanceof Element ? (node.getAttribute("data-key") ?? "") : "");
+  const keyOf = (/** @type {Node} */ node) =>
+    node.nodeName + (node instanceof Element ? (node.getAttribute("data-key") ?? "") : "");
   const unused = grouped(parent.childNodes, keyOf);
   const wanted = nodes(children).map((fresh) => {
     const old = unused.get(keyOf(fresh))?.shift();
@@ -71,7 +73,8 @@ export function update(parent, ...children) {
 
 /** @type {(old: HTMLElement, fresh: HTMLElement) => void} */
 function adapt(old, fresh) {
-  for (const name of old.getAttributeNames()) if (name !== "open" && !fresh.hasAttribute(name)) old.removeAttribute(name);
+  for (const name of old.getAttributeNames())
+    if (name !== "open" && !fresh.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of fresh.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   old.onclick = fresh.onclick;
   update(old, ...fresh.childNodes);
@@ -97,7 +100,8 @@ export const STATUSES = ["passing", "warning", "critical"];
  * @type {(text: string) => string}
  */
 export function short(text) {
-  const cut = text.length > LONGEST_NAME ? `${text.slice(0, LONGEST_NAME)}… (${counted(text.length, "character")})` : text;
+  const cut =
+    text.length > LONGEST_NAME ? `${text.slice(0, LONGEST_NAME)}… (${counted(text.length, "character")})` : text;
   return cut.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
 
@@ -121,8 +125,18 @@ export const severity = (status) => (status === "passing" || status === "critica
  * @type {(columns: string[], rows: [string, ...Children][], kind?: string) => HTMLElement}
  */
 export function table(columns, rows, kind) {
-  const head = h("tr", {}, columns.map((name) => h("th", { scope: "col" }, name)));
-  const body = rows.map(([key, ...cells]) => h("tr", { key }, cells.map((cell, at) => h("td", { "data-column": columns[at] }, cell))));
+  const head = h(
+    "tr",
+    {},
+    columns.map((name) => h("th", { scope: "col" }, name)),
+  );
+  const body = rows.map(([key, ...cells]) =>
+    h(
+      "tr",
+      { key },
+      cells.map((cell, at) => h("td", { "data-column": columns[at] }, cell)),
+    ),
+  );
   return h("table", { class: kind }, h("thead", {}, head), h("tbody", {}, body));
 }
 
@@ -143,17 +157,34 @@ export function time(text) {
 }
 
 /** Tags or other short texts of users. @type {(texts: string[], more?: number) => Child} */
-export const chips = (texts, more = 0) => [texts.map((text) => h("span", { class: "chip" }, short(text))), more > 0 && muted(`and ${digits(more)} more`)];
+export const chips = (texts, more = 0) => [
+  texts.map((text) => h("span", { class: "chip" }, short(text))),
+  more > 0 && muted(`and ${digits(more)} more`),
+];
 
 /** Named values; those without a value are omitted. @type {(pairs: [string, Child][]) => HTMLElement} */
-export const facts = (pairs) => h("dl", {}, pairs.map(([name, value]) => (value || value === 0) && h("div", { key: name }, h("dt", {}, short(name)), h("dd", {}, value))));
+export const facts = (pairs) =>
+  h(
+    "dl",
+    {},
+    pairs.map(
+      ([name, value]) =>
+        (value || value === 0) && h("div", { key: name }, h("dt", {}, short(name)), h("dd", {}, value)),
+    ),
+  );
 
 /** @type {ReturnType<typeof setTimeout> | undefined} */
 let copiedTimer;
 
 /** @type {(text: string) => Promise<boolean>} */
 async function copy(text) {
-  if (await navigator.clipboard?.writeText(text).then(() => true, () => false)) return true;
+  if (
+    await navigator.clipboard?.writeText(text).then(
+      () => true,
+      () => false,
+    )
+  )
+    return true;
   // Over HTTP, browsers have `navigator.clipboard` only for the local host.
   const oncopy = (/** @type {ClipboardEvent} */ event) => {
     event.clipboardData?.setData("text/plain", text);
@@ -165,7 +196,10 @@ async function copy(text) {
   return isCopied;
 }
 
-/** A button that copies a text whole, also if it is shown cut off. @type {(what: string, text: string) => HTMLElement} */
+/**
+ * A button that copies a text whole, also if it is shown cut off.
+ * @type {(what: string, text: string) => HTMLElement}
+ */
 export function copier(what, text) {
   const onclick = async (/** @type {Event} */ event) => {
     event.stopPropagation();
@@ -174,7 +208,13 @@ export function copier(what, text) {
     clearTimeout(copiedTimer);
     copiedTimer = setTimeout(() => update(status), COPIED_MS);
   };
-  return h("button", { type: "button", class: "copy", "aria-label": `Copy the ${what}`, title: `Copy the ${what}`, onclick });
+  return h("button", {
+    type: "button",
+    class: "copy",
+    "aria-label": `Copy the ${what}`,
+    title: `Copy the ${what}`,
+    onclick,
+  });
 }
 
 /** A text with a button that copies it; nothing if it is empty. @type {(what: string, text?: string) => Child} */

@@ -26,19 +26,24 @@ import { timeline } from "./timeline.js";
 const drafts = new Set();
 addEventListener("beforeunload", (event) => void (drafts.size && event.preventDefault()));
 
-/** @type {(entry: any, json: string) => Version} */
+/** @type {(entry: Api.KeyEntry | undefined, json: string) => Version} */
 function version(entry, json) {
   // Flags have 64 bits, which a number does not hold.
-  const known = { index: entry?.ModifyIndex ?? 0, flags: /[{,]\s*"Flags":\s*(\d+)/.exec(json)?.[1] ?? "0", session: entry?.Session };
+  const known = {
+    index: entry?.ModifyIndex ?? 0,
+    flags: /[{,]\s*"Flags":\s*(\d+)/.exec(json)?.[1] ?? "0",
+    session: entry?.Session,
+  };
   const bytes = Uint8Array.from(atob(entry?.Value ?? ""), (it) => it.charCodeAt(0));
   try {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
     if (!text.includes("\r") && !bytes.includes(0)) return { ...known, text, form: "text" };
-    if (!/\r(?!\n)|(?<!\r)\n/.test(text) && !bytes.includes(0)) return { ...known, text: text.replaceAll("\r\n", "\n"), form: "crlf" };
+    if (!/\r(?!\n)|(?<!\r)\n/.test(text) && !bytes.includes(0))
+      return { ...known, text: text.replaceAll("\r\n", "\n"), form: "crlf" };
   } catch {
     // It is not UTF-8.
   }
-  return { ...known, text: entry.Value, form: "base64" };
+  return { ...known, text: entry?.Value ?? "", form: "base64" };
 }
 
 /** @type {(text: string, form: Version["form"]) => Uint8Array<ArrayBuffer>} */
@@ -47,13 +52,23 @@ function encoded(text, form) {
   return new TextEncoder().encode(form === "crlf" ? text.replaceAll("\n", "\r\n") : text);
 }
 
+const succeeded = (/** @type {string} */ text) => ({ status: "passing", text });
+const failed = (/** @type {string} */ text) => ({ status: "warning", text });
+
 class Editor {
-  code = codeArea("Value", () => this.isJson, () => this.remember());
+  code = codeArea(
+    "Value",
+    () => this.isJson,
+    () => this.remember(),
+  );
   area = Object.assign(this.code.area, { readOnly: true });
   notices = h("div", { role: "status" });
   buttons = h("div", { class: "row" });
-  /** What has happened to the last change, if that is worth a sentence. */
-  outcome = "";
+  /**
+   * What has happened to the last change, if that is worth a sentence.
+   * @type {{ status: string, text: string } | undefined}
+   */
+  outcome;
   /** @type {Version | undefined} The key as it is now. */
   latest;
   /** @type {Version | undefined} The version that the text was begun from. */
@@ -63,7 +78,11 @@ class Editor {
     this.name = name;
     this.slot = `draft:${datacenter()}:${name}`;
     const draft = JSON.parse(tab.get(this.slot) ?? "null");
-    if (draft) [this.base, this.area.value, this.area.readOnly] = [draft.base, draft.text, false];
+    if (draft) {
+      this.base = draft.base;
+      this.area.value = draft.text;
+      this.area.readOnly = false;
+    }
   }
 
   get isEdited() {
@@ -72,8 +91,14 @@ class Editor {
 
   /** Whether the text is meant to be JSON. @returns {boolean} */
   get isJson() {
-    const isMeant = this.name.endsWith(".json") || looksLikeJson(this.area.value) || looksLikeJson(this.base?.text ?? "");
-    return isMeant && !/\.(ya?ml|hcl|toml|ini|tpl|ctmpl)$/.test(this.name) && this.area.value !== "" && this.base?.form !== "base64";
+    const isMeant =
+      this.name.endsWith(".json") || looksLikeJson(this.area.value) || looksLikeJson(this.base?.text ?? "");
+    return (
+      isMeant &&
+      !/\.(ya?ml|hcl|toml|ini|tpl|ctmpl)$/.test(this.name) &&
+      this.area.value !== "" &&
+      this.base?.form !== "base64"
+    );
   }
 
   /** What is wrong with the text as JSON: `null` if nothing, `undefined` if it is not meant to be JSON. */
@@ -86,7 +111,8 @@ class Editor {
     this.remember();
   }
 
-  remember(outcome = "") {
+  /** @param {Editor["outcome"]} [outcome] */
+  remember(outcome) {
     tab.set(this.slot, this.isEdited ? JSON.stringify({ base: this.base, text: this.area.value }) : null);
     drafts[this.isEdited ? "add" : "delete"](this.slot);
     this.outcome = outcome;
@@ -111,40 +137,89 @@ class Editor {
     this.code.show(error ? error.line : 0);
     if (!latest || !base) return;
     const hasConflict = latest.index !== base.index;
-    const theirs = latest.index ? ["Someone else has changed this key since you began. Your text is kept and not saved. Their change:", comparison(base.text, latest.text)] : "Someone else has deleted this key since you began. Your text is kept and not saved.";
-    update(this.notices,
+    const theirs = latest.index
+      ? [
+          "Someone else has changed this key since you began. Your text is kept and not saved. Their change:",
+          comparison(base.text, latest.text),
+        ]
+      : "Someone else has deleted this key since you began. Your text is kept and not saved.";
+    update(
+      this.notices,
       hasConflict && notice("warning", theirs),
-      !hasConflict && this.outcome && notice(this.outcome.includes("not") ? "warning" : "passing", this.outcome),
-      latest.session && notice("warning", `This key is locked by session ${latest.session}. Its program may rely on the value.`),
+      !hasConflict && this.outcome && notice(this.outcome.status, this.outcome.text),
+      latest.session &&
+        notice("warning", `This key is locked by session ${latest.session}. Its program may rely on the value.`),
       base.form === "base64" && notice("", "This value is not plain text, so it is shown and edited in Base64."),
-      h("p", {}, error === null && badge("passing", "Valid JSON"), error && badge("critical", `Not valid JSON: ${error.text}`),
-        muted(latest.index ? `Index ${latest.index} · flags ${latest.flags}` : "This key does not exist.", this.isEdited && " · edited, not saved"), copier("value", this.area.value)));
-    update(this.buttons,
+      h(
+        "p",
+        {},
+        error === null && badge("passing", "Valid JSON"),
+        error && badge("critical", `Not valid JSON: ${error.text}`),
+        muted(
+          latest.index ? `Index ${latest.index} · flags ${latest.flags}` : "This key does not exist.",
+          this.isEdited && " · edited, not saved",
+        ),
+        copier("value", this.area.value),
+      ),
+    );
+    update(
+      this.buttons,
       button(hasConflict ? "Overwrite their change…" : "Save…", () => this.save(latest, base.form), "primary"),
       error === null && h("button", { type: "button", key: "format", onclick: () => this.format() }, "Format JSON"),
-      this.isEdited && h("button", { type: "button", key: "discard", onclick: () => { this.reset(); this.remember(); } }, "Discard my text"),
-      latest.index > 0 && h("button", { type: "button", key: "delete", class: "danger end", onclick: () => this.remove(latest) }, "Delete…"));
+      this.isEdited &&
+        h(
+          "button",
+          {
+            type: "button",
+            key: "discard",
+            onclick: () => {
+              this.reset();
+              this.remember();
+            },
+          },
+          "Discard my text",
+        ),
+      latest.index > 0 &&
+        h(
+          "button",
+          { type: "button", key: "delete", class: "danger end", onclick: () => this.remove(latest) },
+          "Delete…",
+        ),
+    );
   }
 
   /** @type {(latest: Version, form: Version["form"]) => void} */
   save(latest, form) {
-    const [text, error] = [this.area.value, this.jsonError];
+    const text = this.area.value;
+    const error = this.jsonError;
     let bytes;
     try {
       bytes = encoded(text, form);
     } catch {
-      return this.remember("The text is not Base64, and was not saved.");
+      return this.remember(failed("The text is not Base64, and was not saved."));
     }
     propose({
       title: `${latest.index ? "Change" : "Create"} ${short(this.name)}`,
-      effects: [`The value will have ${counted(bytes.length, "byte")}. Programs that watch the key get it at once.`, "It is saved only if nobody changes the key meanwhile.",
-        latest.index > 0 && "The old value cannot be restored: history keeps only its hash."],
-      details: [error && notice("warning", `The value is not valid JSON: ${error.text}.`), comparison(latest.text, text)],
+      effects: [
+        `The value will have ${counted(bytes.length, "byte")}. Programs that watch the key get it at once.`,
+        "It is saved only if nobody changes the key meanwhile.",
+        latest.index > 0 && "The old value cannot be restored: history keeps only its hash.",
+      ],
+      details: [
+        error && notice("warning", `The value is not valid JSON: ${error.text}.`),
+        comparison(latest.text, text),
+      ],
       verb: "Save",
-      requests: () => [{ method: "PUT", target: url("kv/", this.name, { cas: latest.index, flags: latest.flags }), bytes }],
+      requests: () => [
+        { method: "PUT", target: url("kv/", this.name, { cas: latest.index, flags: latest.flags }), bytes },
+      ],
       done: (response) => {
         if (response === "true") this.base = { ...latest, text, form };
-        this.remember(response === "true" ? "Saved." : "Your text was not saved, because the key has changed meanwhile.");
+        this.remember(
+          response === "true"
+            ? succeeded("Saved.")
+            : failed("Your text was not saved, because the key has changed meanwhile."),
+        );
       },
     });
   }
@@ -153,24 +228,44 @@ class Editor {
   remove(latest) {
     propose({
       title: `Delete ${short(this.name)}`,
-      effects: ["The key is deleted, if nobody changes it meanwhile. Keys below it stay.", "Its value cannot be restored: history keeps only its hash."],
+      effects: [
+        "The key is deleted, if nobody changes it meanwhile. Keys below it stay.",
+        "Its value cannot be restored: history keeps only its hash.",
+      ],
       details: comparison(latest.text, ""),
       verb: "Delete",
       requests: () => [{ method: "DELETE", target: url("kv/", this.name, { cas: latest.index }) }],
-      done: (response) => this.remember(response === "true" ? "Deleted." : "The key was not deleted, because it has changed meanwhile."),
+      done: (response) =>
+        this.remember(
+          response === "true"
+            ? succeeded("Deleted.")
+            : failed("The key was not deleted, because it has changed meanwhile."),
+        ),
     });
   }
 }
 
 /** @type {(name: string) => View} */
 export function key(name) {
-  const [editor, changes] = [new Editor(name), timeline({ key: name })];
+  const editor = new Editor(name);
+  const changes = timeline({ key: name });
   /** @type {View["update"]} */
   const refresh = async (isFirst, signal) => {
     if (!isFirst && !(await changes.next(false, signal))) return;
     if (isFirst) await changes.next(true, signal);
     const { data, text } = await read("kv/", name, {}, signal);
-    editor.receive(version(data?.[0], text));
+    editor.receive(version(/** @type {Api.KeyEntry[] | null} */ (data)?.[0], text));
   };
-  return { title: name, content: [crumbs(name), editor.notices, editor.code.element, editor.buttons, h("h2", {}, "Time line"), changes.element], update: refresh };
+  return {
+    title: name,
+    content: [
+      crumbs(name),
+      editor.notices,
+      editor.code.element,
+      editor.buttons,
+      h("h2", {}, "Time line"),
+      changes.element,
+    ],
+    update: refresh,
+  };
 }

@@ -7,7 +7,8 @@ import { notice, short } from "./dom.js";
 const REFRESH_MS = 5000;
 
 /** The most names in a request, and the length of their text at which no more are added. */
-const [MOST_NAMES, MOST_CHARACTERS] = [100, 2000];
+const MOST_NAMES = 100;
+const MOST_CHARACTERS = 2000;
 
 /**
  * One request is open at a time, so typing sends no more of them than the agent responds to.
@@ -15,14 +16,18 @@ const [MOST_NAMES, MOST_CHARACTERS] = [100, 2000];
  * @param {() => void} show Called when more is known.
  */
 export function labels(list, show) {
-  /** The labels of the shown names. @type {Map<string, any>} */
+  /** The labels of the shown names. @type {Map<string, Api.Labels>} */
   const known = new Map();
-  /** The names whose labels are up to date, and those that will not be after the next refresh. @type {Set<string>[]} */
-  const [current, changed] = [new Set(), new Set()];
+  /** The names whose labels are up to date. @type {Set<string>} */
+  const current = new Set();
+  /** The names whose labels the next refresh reads again. @type {Set<string>} */
+  const changed = new Set();
   /** @type {{ words: string[], names: string[] }} */
   const wanted = { words: [], names: [] };
   let found = { words: "", names: new Set(), isOld: false };
-  let [isBusy, failure, signal] = [false, "", AbortSignal.abort()];
+  let isBusy = false;
+  let failure = "";
+  let signal = AbortSignal.abort();
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   let timer;
 
@@ -33,14 +38,15 @@ export function labels(list, show) {
     if (isSearching() || (found.isOld && wanted.words.length)) {
       const { words } = wanted;
       const { data } = await read("rutter/labels/", list, { word: words }, signal);
-      found = { words: words.join(" "), names: new Set(data.Rows), isOld: false };
+      found = { words: words.join(" "), names: new Set(/** @type {string[]} */ (data.Rows)), isOld: false };
       return true;
     }
     let length = 0;
     const missing = wanted.names.filter((name) => !current.has(name) && name.length < MOST_CHARACTERS);
     const name = missing.slice(0, MOST_NAMES).filter((it) => (length += it.length) < MOST_CHARACTERS);
     if (!name.length) return false;
-    for (const row of (await read("rutter/labels/", list, { name }, signal)).data.Rows) known.set(row.Name, row);
+    const { data } = await read("rutter/labels/", list, { name }, signal);
+    for (const row of /** @type {Api.Labels[]} */ (data.Rows)) known.set(row.Name, row);
     for (const it of name) current.add(it);
     return true;
   };
@@ -65,7 +71,9 @@ export function labels(list, show) {
   const refresh = () => {
     for (const name of changed) current.delete(name);
     changed.clear();
-    [timer, failure, found.isOld] = [undefined, "", true];
+    timer = undefined;
+    failure = "";
+    found.isOld = true;
     void readAll();
   };
 
@@ -73,7 +81,8 @@ export function labels(list, show) {
     isSearching: () => isSearching() && !failure,
     of: (/** @type {string} */ name) => known.get(name),
     matches: (/** @type {string} */ name) => found.names.has(name) && !isSearching(),
-    failure: () => failure && notice("warning", `Tags and metadata are neither up to date nor searched: ${short(failure)}.`),
+    failure: () =>
+      failure && notice("warning", `Tags and metadata are neither up to date nor searched: ${short(failure)}.`),
     search: (/** @type {string[]} */ words) => void (wanted.words = words),
     /** Sets the shown names. */
     request(/** @type {string[]} */ names) {
@@ -82,12 +91,16 @@ export function labels(list, show) {
       for (const name of known.keys()) if (!shown.has(name) && known.delete(name)) current.delete(name);
       void readAll();
     },
-    /** Notes that these rows have changed; `null` for all. @type {(names: string[] | null, running: AbortSignal) => void} */
+    /**
+     * Notes that these rows have changed; `null` for all.
+     * @type {(names: string[] | null, running: AbortSignal) => void}
+     */
     outdate(names, running) {
       signal = running;
       if (!names) {
         current.clear();
-        [failure, found.isOld] = ["", true];
+        failure = "";
+        found.isOld = true;
       } else if (names.length) {
         for (const name of names) changed.add(name);
         timer ??= setTimeout(refresh, REFRESH_MS);

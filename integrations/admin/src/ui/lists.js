@@ -19,32 +19,49 @@ import { searchable } from "./search.js";
  * @param {(row: Row) => string} how.text
  * @param {(row: Row) => number} how.severity 0 if it is healthy.
  * @param {string[]} how.columns
- * @param {(row: Row, labels: any) => import("./dom.js").Children} how.cells
+ * @param {(row: Row, labels: Api.Labels | undefined) => import("./dom.js").Children} how.cells
  * @param {URLSearchParams} parameters
  * @returns {View}
  */
 function overview(title, { word, hint, text, severity, columns, cells }, parameters) {
   const list = `${word}s`;
   const more = labels(list, () => shown.show());
-  const shown = searchable({
-    word,
-    hint,
-    text,
-    isUnhealthy: (row) => severity(row) > 0,
-    severity,
-    hasLabels: (row) => more.matches(row[0]),
-    onsearch: more.search,
-    render: (found, typed) => {
-      more.request(found.map((row) => row[0]));
-      const rows = found.map((row) => /** @type {[string, ...import("./dom.js").Children]} */ ([row[0], link(list, row), ...cells(row, more.of(row[0]))]));
-      return [more.failure(), rows.length ? table(columns, rows, list) : more.isSearching() ? h("p", {}, "Searching…") : nothing(list, word, typed)];
+  const shown = searchable(
+    {
+      word,
+      hint,
+      text,
+      isUnhealthy: (row) => severity(row) > 0,
+      severity,
+      hasLabels: (row) => more.matches(row[0]),
+      onsearch: more.search,
+      render: (found, typed) => {
+        more.request(found.map((row) => row[0]));
+        const rows = found.map(
+          (row) =>
+            /** @type {[string, ...import("./dom.js").Children]} */ ([
+              row[0],
+              link(list, row),
+              ...cells(row, more.of(row[0])),
+            ]),
+        );
+        return [
+          more.failure(),
+          rows.length
+            ? table(columns, rows, list)
+            : more.isSearching()
+              ? h("p", {}, "Searching…")
+              : nothing(list, word, typed),
+        ];
+      },
     },
-  }, parameters);
+    parameters,
+  );
   /** @type {Map<string, Row>} */
   const rows = new Map();
   /** @type {string[]} */
   let order = [];
-  /** @type {AsyncGenerator<any> | undefined} */
+  /** @type {AsyncGenerator<Api.Overview, void> | undefined} */
   let changes;
   /** @type {View["update"]} */
   const update = async (isFirst, signal) => {
@@ -52,16 +69,20 @@ function overview(title, { word, hint, text, severity, columns, cells }, paramet
     if (!data) {
       if (!isFirst) await new Promise((resolve) => setTimeout(resolve, 1000));
       data = (await read("rutter/overview/", list, {}, signal)).data;
-      void changes?.return(null);
+      void changes?.return();
       changes = lines(url("rutter/overview/", list, { stale: true, index: data.Index, follow: true }), signal);
     }
-    [contact.hasLeader, contact.ageSeconds] = [data.KnownLeader, data.AgeSeconds];
-    more.outdate(data.IsWhole ? null : data.Rows.map((/** @type {Row} */ row) => row[0]), signal);
+    contact.hasLeader = data.KnownLeader;
+    contact.ageSeconds = data.AgeSeconds;
+
+    const received = /** @type {Row[]} */ (data.Rows);
+    more.outdate(data.IsWhole ? null : received.map((row) => row[0]), signal);
     let hasOtherNames = data.IsWhole;
     if (data.IsWhole) rows.clear();
-    for (const row of data.Rows) {
-      hasOtherNames ||= row.length === 1 || !rows.has(row[0]);
-      if (row.length === 1) rows.delete(row[0]);
+    for (const row of received) {
+      const isRemoved = row[1] === undefined;
+      hasOtherNames ||= isRemoved || !rows.has(row[0]);
+      if (isRemoved) rows.delete(row[0]);
       else rows.set(row[0], row);
     }
     if (hasOtherNames) order = [...rows.keys()].sort();
@@ -80,34 +101,46 @@ function nothing(section, word, typed) {
 }
 
 /** @type {(parameters: URLSearchParams) => View} */
-export const services = (parameters) => overview("Services", {
-  word: "service",
-  hint: "name, tag or key=value",
-  text: (row) => row[0],
-  severity: (row) => (row[3] ? (row[1] + row[2] ? 2 : 3) : Math.sign(row[2])),
-  columns: ["Service", "Health", "Instances", "Tags", "Source"],
-  cells: (row, found) => [
-    STATUSES.map((status, at) => Number(row[at + 1]) > 0 && badge(status, `${digits(Number(row[at + 1]))} ${status}`)),
-    digits(row[1] + row[2] + row[3]),
-    found && chips(found.Tags, found.MoreTags),
-    found && short(found.Sources.join(", ")),
-  ],
-}, parameters);
+export const services = (parameters) =>
+  overview(
+    "Services",
+    {
+      word: "service",
+      hint: "name, tag or key=value",
+      text: (row) => row[0],
+      severity: (row) => (row[3] ? (row[1] + row[2] ? 2 : 3) : Math.sign(row[2])),
+      columns: ["Service", "Health", "Instances", "Tags", "Source"],
+      cells: (row, found) => [
+        STATUSES.map(
+          (status, at) => Number(row[at + 1]) > 0 && badge(status, `${digits(Number(row[at + 1]))} ${status}`),
+        ),
+        digits(row[1] + row[2] + row[3]),
+        found && chips(found.Tags, found.MoreTags),
+        found && short(found.Sources.join(", ")),
+      ],
+    },
+    parameters,
+  );
 
 /** Agents add metadata with this prefix to each node. */
 const BUILT_IN = "consul-";
 
 /** @type {(parameters: URLSearchParams) => View} */
-export const nodes = (parameters) => overview("Nodes", {
-  word: "node",
-  hint: "name, address or key=value",
-  text: (row) => `${row[0]} ${row[1].toLowerCase()}`,
-  severity: (row) => row[3],
-  columns: ["Node", "Health", "Instances", "Address", "Metadata"],
-  cells: (row, found) => [
-    badge(STATUSES[row[3]], STATUSES[row[3]]),
-    digits(row[2]),
-    copyable("address", row[1]),
-    found && chips(found.Meta.filter((/** @type {string} */ pair) => !pair.startsWith(BUILT_IN))),
-  ],
-}, parameters);
+export const nodes = (parameters) =>
+  overview(
+    "Nodes",
+    {
+      word: "node",
+      hint: "name, address or key=value",
+      text: (row) => `${row[0]} ${row[1].toLowerCase()}`,
+      severity: (row) => row[3],
+      columns: ["Node", "Health", "Instances", "Address", "Metadata"],
+      cells: (row, found) => [
+        badge(STATUSES[row[3]], STATUSES[row[3]]),
+        digits(row[2]),
+        copyable("address", row[1]),
+        found && chips(found.Meta.filter((/** @type {string} */ pair) => !pair.startsWith(BUILT_IN))),
+      ],
+    },
+    parameters,
+  );

@@ -12,7 +12,12 @@ export const wordsOf = (typed) => typed.toLowerCase().split(/\s+/).filter(Boolea
 /** @type {(word: string, hint: string | undefined, value?: string | null) => HTMLInputElement} */
 export function searchBox(word, hint, value) {
   const label = `Search ${plural(word)}`;
-  return h("input", { type: "search", "aria-label": label, placeholder: `${label}${hint ? ` by ${hint}` : ""} (press /)`, value });
+  return h("input", {
+    type: "search",
+    "aria-label": label,
+    placeholder: `${label}${hint ? ` by ${hint}` : ""} (press /)`,
+    value,
+  });
 }
 
 /**
@@ -33,18 +38,32 @@ export function searchable({ word, hint, text, render, isUnhealthy, severity, on
   let all;
   let most = PAGE;
   const search = searchBox(word, hint, parameters?.get("q"));
-  const [only, worst] = ["unhealthy", "worst"].map((name) => h("input", { type: "checkbox", checked: parameters?.has(name) }));
-  const [count, rows] = [muted(), h("div")];
+  const [only, worst] = ["unhealthy", "worst"].map((name) =>
+    h("input", { type: "checkbox", checked: parameters?.has(name) }),
+  );
+  const count = muted();
+  const rows = h("div");
   const show = () => {
     if (!all) return;
     const words = wordsOf(search.value);
     onsearch?.(words);
     const matches = (/** @type {T} */ item) => words.every((it) => text(item).includes(it));
     const chosen = only.checked && isUnhealthy ? all.filter(isUnhealthy) : all;
-    const found = chosen.filter(matches).concat(hasLabels && words.length ? chosen.filter((it) => hasLabels(it) && !matches(it)) : []);
+    const found = chosen
+      .filter(matches)
+      .concat(hasLabels && words.length ? chosen.filter((it) => hasLabels(it) && !matches(it)) : []);
     if (severity && worst.checked) found.sort((one, other) => severity(other) - severity(one));
     update(count, found.length < all.length && `${digits(found.length)} of `, counted(all.length, word));
-    const more = found.length > most && h("p", { key: "more" }, button(`Show ${Math.min(PAGE, found.length - most)} more`, () => { most += PAGE; show(); }));
+    const more =
+      found.length > most &&
+      h(
+        "p",
+        { key: "more" },
+        button(`Show ${Math.min(PAGE, found.length - most)} more`, () => {
+          most += PAGE;
+          show();
+        }),
+      );
     update(rows, render(found.slice(0, most), search.value.trim()), more);
   };
   const oninput = () => {
@@ -53,7 +72,20 @@ export function searchable({ word, hint, text, render, isUnhealthy, severity, on
     show();
   };
   search.onkeydown = (event) => void (event.key === "Enter" && rows.querySelector("a")?.click());
-  const controls = h("div", { class: "row", oninput }, search,
-    isUnhealthy && h("label", {}, only, " Only unhealthy"), severity && h("label", {}, worst, " Worst first"), count);
-  return { element: h("div", {}, controls, rows), show, set: (/** @type {T[]} */ items) => { all = items; show(); } };
+  const controls = h(
+    "div",
+    { class: "row", oninput },
+    search,
+    isUnhealthy && h("label", {}, only, " Only unhealthy"),
+    severity && h("label", {}, worst, " Worst first"),
+    count,
+  );
+  return {
+    element: h("div", {}, controls, rows),
+    show,
+    set: (/** @type {T[]} */ items) => {
+      all = items;
+      show();
+    },
+  };
 }

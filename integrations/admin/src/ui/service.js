@@ -18,13 +18,22 @@ const MOST_FAILING = 3;
 /** The most removed instances that are named for a service without any. */
 const MOST_GONE = 3;
 
-/** @type {(why: any) => Child} */
+/** @type {(why: Ui.Why) => Child} */
 function notices(why) {
-  const nearest = why.Nearest && [" Did you mean ", h("a", { href: place(`${why.Kind}s`, why.Nearest) }, short(why.Nearest)), "?"];
+  const nearest = why.Nearest && [
+    " Did you mean ",
+    h("a", { href: place(`${why.Kind}s`, why.Nearest) }, short(why.Nearest)),
+    "?",
+  ];
   return [
     why.Absence && notice("critical", `${capital(why.Absence.Text)}.`, nearest),
-    why.Absence && why.Gone.slice(0, MOST_GONE).map((/** @type {any} */ it) => h("p", {}, `${short(it.ID)} on ${short(it.Node)} was removed `, traced(it.Removed), ".")),
-    (why.Denied ?? []).map((/** @type {any} */ it) => notice("warning", `The token of ${it.Protocol.toUpperCase()} lacks ${short(it.Right)}. ${it.Reason}`)),
+    why.Absence &&
+      why.Gone.slice(0, MOST_GONE).map((it) =>
+        h("p", {}, `${short(it.ID)} on ${short(it.Node)} was removed `, traced(it.Removed), "."),
+      ),
+    (why.Denied ?? []).map((it) =>
+      notice("warning", `The token of ${it.Protocol.toUpperCase()} lacks ${short(it.Right)}. ${it.Reason}`),
+    ),
     (why.Warnings ?? []).map((/** @type {string} */ it) => notice("warning", it)),
   ];
 }
@@ -32,23 +41,41 @@ function notices(why) {
 /**
  * What a protocol of this agent returns. The colour shows how many instances are `healthy`, because HTTP also returns
  * unhealthy ones, and this agent's DNS may lack a token.
- * @type {(protocol: any, healthy: number) => HTMLElement}
+ * @type {(protocol: Api.Protocol, healthy: number) => HTMLElement}
  */
 function answer({ Door, Asked, Served, Instances, Reason }, healthy) {
   const status = healthy === 0 ? "critical" : Math.min(healthy, Served) < Instances ? "warning" : "passing";
   const counts = Asked && badge(status, `serves ${digits(Served)} of ${digits(Instances)}`);
-  const query = Asked && copier(Door === "dns" ? "DNS name" : "URL", Door === "dns" ? Asked.replace(/\.? \w+$/, "") : Asked.replace("GET ", ROOT));
+  const query =
+    Asked &&
+    copier(
+      Door === "dns" ? "DNS name" : "URL",
+      Door === "dns" ? Asked.replace(/\.? \w+$/, "") : Asked.replace("GET ", ROOT),
+    );
 
   const all = Door === "http" && Asked && !Asked.includes("passing") && "with unhealthy ones";
   const note = [Door === "dns" && Served < healthy && "at this agent", Reason || all].filter(Boolean).join(": ");
 
-  return h("p", { key: Door }, h("b", { class: "protocol" }, Door.toUpperCase()), " ", counts, h("code", {}, short(Asked)), query, muted(note));
+  return h(
+    "p",
+    { key: Door },
+    h("b", { class: "protocol" }, Door.toUpperCase()),
+    " ",
+    counts,
+    h("code", {}, short(Asked)),
+    query,
+    muted(note),
+  );
 }
 
-/** Panels of which one is shown. @type {(panels: Record<string, Child>, parameters: URLSearchParams, onchange: () => void) => { element: Child, shown: () => string, count: (counts: Record<string, number | undefined>) => void }} */
+/**
+ * Panels of which one is shown.
+ * @type {(panels: Record<string, Child>, parameters: URLSearchParams, onchange: () => void) => { element: Child, shown: () => string, count: (counts: Record<string, number | undefined>) => void }}
+ */
 function tabs(panels, parameters, onchange) {
   const names = Object.keys(panels);
-  const [bar, sections] = [h("nav", { class: "tabs", "aria-label": "Views" }), names.map((name) => h("section", { "aria-label": capital(name) }, panels[name]))];
+  const bar = h("nav", { class: "tabs", "aria-label": "Views" });
+  const sections = names.map((name) => h("section", { "aria-label": capital(name) }, panels[name]));
   let shown = names.find((name) => name === parameters.get("tab")) ?? names[0];
   /** @type {Record<string, number | undefined>} */
   const counts = {};
@@ -58,88 +85,161 @@ function tabs(panels, parameters, onchange) {
       show();
       onchange();
     };
-    update(bar, names.map((name) => h("button", { type: "button", "aria-current": name === shown && "true", onclick: () => choose(name) },
-      capital(name), counts[name] !== undefined && muted(` ${digits(counts[name])}`))));
+    update(
+      bar,
+      names.map((name) =>
+        h(
+          "button",
+          { type: "button", "aria-current": name === shown && "true", onclick: () => choose(name) },
+          capital(name),
+          counts[name] !== undefined && muted(` ${digits(counts[name])}`),
+        ),
+      ),
+    );
     sections.forEach((section, at) => (section.hidden = names[at] !== shown));
   };
   show();
-  return { element: [bar, sections], shown: () => shown, count: (more) => { Object.assign(counts, more); show(); } };
+  return {
+    element: [bar, sections],
+    shown: () => shown,
+    count: (more) => {
+      Object.assign(counts, more);
+      show();
+    },
+  };
 }
 
 /**
  * The explanation of a name, with all its instances as `Rows` and the registration of a node as `Registration`.
- * @type {(kind: "service" | "node", name: string, options: import("./api.js").Parameters, signal: AbortSignal) => Promise<any>}
+ * @type {(kind: "service" | "node", name: string, options: import("./api.js").Parameters, signal: AbortSignal) => Promise<Ui.Why>}
  */
 async function explain(kind, name, options, signal) {
   const [{ data: why }, { data: table }] = await Promise.all([
     read("rutter/why/", kind === "node" ? `@${name}` : "", { ...options, service: kind === "service" && name }, signal),
     read("rutter/instances", "", { ...options, [kind]: name }, signal),
   ]);
-  const unsynced = why.Unsynced.map((/** @type {any} */ it) => ({ ...it, Meta: {}, Checks: [0, 0, 0], Causes: causes(it), Withheld: causes(it)[0] }));
-  return { ...why, Rows: [...unsynced, ...table.Rows], More: table.More + (why.MoreUnsynced ?? 0), Registration: table.Node };
+  const unsynced = why.Unsynced.map((it) => ({
+    ...it,
+    Meta: {},
+    Checks: [0, 0, 0],
+    Causes: causes(it),
+    Withheld: causes(it)[0],
+  }));
+  return {
+    ...why,
+    Rows: [...unsynced, ...table.Rows],
+    More: table.More + (why.MoreUnsynced ?? 0),
+    Registration: table.Node,
+  };
 }
 
 /** @type {(kind: string, name: string, at: string | null, tools?: HTMLElement) => Child} */
 const heading = (kind, name, at, tools) => [
   h("div", { class: "row title" }, h("h1", {}, muted(`${capital(kind)} `), short(name)), copier("name", name), tools),
-  at && notice("warning", `This is the state at ${/^\d+$/.test(at) ? "index " : ""}${short(at)}. `, h("a", { href: place(`${kind}s`, name) }, "Show the present")),
+  at &&
+    notice(
+      "warning",
+      `This is the state at ${/^\d+$/.test(at) ? "index " : ""}${short(at)}. `,
+      h("a", { href: place(`${kind}s`, name) }, "Show the present"),
+    ),
 ];
 
 /** @type {(name: string, parameters: URLSearchParams) => View} */
 export function service(name, parameters) {
   const at = parameters.get("at");
   const past = (/** @type {number} */ index) => place("services", name, { at: index });
-  const [changes, picture, table] = [timeline({ service: name, at }, past), trend(name, at, past), new InstanceTable("service", parameters)];
-  const [tag, passing] = [h("input", { size: 10, value: parameters.get("tag") }), h("input", { type: "checkbox" })];
-  const [problems, answers] = [h("div"), h("div")];
+  const changes = timeline({ service: name, at }, past);
+  const picture = trend(name, at, past);
+  const table = new InstanceTable("service", parameters);
+  const tag = h("input", { size: 10, value: parameters.get("tag") });
+  const passing = h("input", { type: "checkbox" });
+  const problems = h("div");
+  const answers = h("div");
   const panels = tabs({ instances: table.element, "time line": changes.element }, parameters, () => table.draw(true));
-  const query = h("div", { class: "row query", onchange: changed }, muted("Explain a query"), h("label", {}, "with the tag ", tag), h("label", {}, passing, " for passing instances only"));
+  const query = h(
+    "div",
+    { class: "row query", onchange: changed },
+    muted("Explain a query"),
+    h("label", {}, "with the tag ", tag),
+    h("label", {}, passing, " for passing instances only"),
+  );
   /** @type {View["update"]} */
   const refresh = async (isFirst, signal) => {
     if (await changes.next(isFirst, signal)) {
       const options = { at, tag: tag.value.trim() || null, passing: passing.checked };
       const [why] = await Promise.all([explain("service", name, options, signal), picture.next(isFirst, signal)]);
       update(problems, notices(why));
-      const healthy = why.Rows.filter((/** @type {any} */ it) => !it.Withheld).length + why.More;
-      update(answers, why.Doors.map((/** @type {any} */ protocol) => answer(protocol, healthy)));
+      const healthy = why.Rows.filter((it) => !it.Withheld).length + why.More;
+      update(
+        answers,
+        why.Doors.map((protocol) => answer(protocol, healthy)),
+      );
       panels.count({ instances: why.Rows.length + why.More });
       picture.show();
       await table.set(why, options, signal);
     } else picture.show();
   };
-  const content = [heading("service", name, at), problems, h("div", { class: "columns summary" }, h("div", { class: "card" }, answers, query), picture.element), panels.element];
+  const content = [
+    heading("service", name, at),
+    problems,
+    h("div", { class: "columns summary" }, h("div", { class: "card" }, answers, query), picture.element),
+    panels.element,
+  ];
   return { title: name, content, update: refresh, pause: at ? Infinity : undefined };
 }
 
-/** @type {(why: any) => Child} */
-function aboutNode(why) {
-  const { Address, Datacenter, Meta, Checks } = why.Registration;
+/** @type {(why: Ui.Why, node: Api.Node) => Child} */
+function aboutNode(why, node) {
+  const { Address, Datacenter, Meta, Checks } = node;
   const [dns] = why.Doors;
-  const failing = Checks.filter((/** @type {any} */ it) => it.Status !== "passing");
-  return h("div", { class: "card node", key: "node" },
+  const failing = Checks.filter((it) => it.Status !== "passing");
+  return h(
+    "div",
+    { class: "card node", key: "node" },
     facts([
       ["Address", copyable("address", Address)],
       ["Datacenter", short(Datacenter)],
       ["API version", short(Meta?.["consul-version"] ?? "")],
       ["DNS", dns && [copyable("DNS name", dns.Asked.replace(/\.? \w+$/, "")), dns.Reason && muted(dns.Reason)]],
     ]),
-    failing.length > 0 && checkList(failing.slice(0, MOST_FAILING), failing.length - MOST_FAILING));
+    failing.length > 0 && checkList(failing.slice(0, MOST_FAILING), failing.length - MOST_FAILING),
+  );
 }
 
-/** @type {(why: any) => Child} */
-function registration(why) {
-  const { ID, TaggedAddresses, Meta } = why.Registration;
-  const [pairs, addresses] = [metadata(Meta), metadata(TaggedAddresses)];
-  return h("div", { class: "card" }, pairs || h("p", {}, muted("No metadata")), addresses && [h("h2", {}, "Tagged addresses"), addresses],
-    h("h2", {}, "Registration"), facts([["ID", copyable("node's ID", ID)], ["Owner", short(why.Owner)], ["Registered", traced(why.Registered)]]));
+/** @type {(why: Ui.Why, node: Api.Node) => Child} */
+function registration(why, node) {
+  const { ID, TaggedAddresses, Meta } = node;
+  const pairs = metadata(Meta);
+  const addresses = metadata(TaggedAddresses);
+  return h(
+    "div",
+    { class: "card" },
+    pairs || h("p", {}, muted("No metadata")),
+    addresses && [h("h2", {}, "Tagged addresses"), addresses],
+    h("h2", {}, "Registration"),
+    facts([
+      ["ID", copyable("node's ID", ID)],
+      ["Owner", short(why.Owner ?? "")],
+      ["Registered", traced(why.Registered)],
+    ]),
+  );
 }
 
 /** @type {(name: string, parameters: URLSearchParams) => View} */
 export function node(name, parameters) {
   const at = parameters.get("at");
-  const [changes, table, sessions] = [timeline({ node: name, at }, (index) => place("nodes", name, { at: index })), new InstanceTable("node", parameters), sessionList(null, !at)];
-  const [tools, summary, checks, meta] = [h("span", { class: "row end" }), h("div"), h("div"), h("div")];
-  const panels = tabs({ instances: table.element, checks, sessions: sessions.element, metadata: meta, "time line": changes.element }, parameters, changed);
+  const changes = timeline({ node: name, at }, (index) => place("nodes", name, { at: index }));
+  const table = new InstanceTable("node", parameters);
+  const sessions = sessionList(null, !at);
+  const tools = h("span", { class: "row end" });
+  const summary = h("div");
+  const checks = h("div");
+  const meta = h("div");
+  const panels = tabs(
+    { instances: table.element, checks, sessions: sessions.element, metadata: meta, "time line": changes.element },
+    parameters,
+    changed,
+  );
   const nextSessions = following("session/node/", name, { at }, (rows) => {
     sessions.set(rows ?? []);
     panels.count({ sessions: rows?.length ?? 0 });
@@ -153,7 +253,10 @@ export function node(name, parameters) {
     const follows = !isFirst && panels.shown() === "sessions";
     await Promise.race([ofNode, ...(follows ? [nextSessions(false, either)] : [])]).finally(() => ended.abort());
     // The sessions are only a part of the view, unless they are shown.
-    if (!follows) await nextSessions(true, signal).catch((error) => { if (!(error instanceof Failure) || panels.shown() === "sessions") throw error; });
+    if (!follows)
+      await nextSessions(true, signal).catch((error) => {
+        if (!(error instanceof Failure) || panels.shown() === "sessions") throw error;
+      });
   };
   /** @type {View["update"]} */
   const refresh = async (isFirst, signal) => {
@@ -163,11 +266,16 @@ export function node(name, parameters) {
     const why = await explain("node", name, { at }, signal);
     const known = !why.Absence && why.Registration;
     update(tools, known && !at && nodeButtons(why));
-    update(summary, notices(why), known && aboutNode(why));
+    update(summary, notices(why), known && aboutNode(why, known));
     update(checks, known && h("div", { class: "card" }, checkList(known.Checks, known.MoreChecks)));
-    update(meta, known && registration(why));
+    update(meta, known && registration(why, known));
     panels.count({ instances: why.Rows.length + why.More, checks: known ? known.Checks.length + known.MoreChecks : 0 });
     await table.set(why, { at }, signal);
   };
-  return { title: name, content: [heading("node", name, at, tools), summary, panels.element], update: refresh, pause: at ? Infinity : undefined };
+  return {
+    title: name,
+    content: [heading("node", name, at, tools), summary, panels.element],
+    update: refresh,
+    pause: at ? Infinity : undefined,
+  };
 }

@@ -6,30 +6,44 @@ import { badge, button, grouped, h, muted, severity, short, time, update } from 
 /** The changes that are shown at first, and added with each click. */
 const STEP = 30;
 
-/** @type {(entry: any) => string} */
+/** @type {(entry: Api.Trace) => string} */
 export function author(entry) {
   const through = entry.Door === "http" && entry.Remote ? " through HTTP" : "";
   const token = entry.ActorDescription ? ` (“${short(entry.ActorDescription)}”)` : "";
-  return `by ${short(entry.Actor) || "its agent"}${token}${through}${entry.Remote && ` from ${entry.Remote}`}`;
+  return `by ${short(entry.Actor ?? "") || "its agent"}${token}${through}${entry.Remote && ` from ${entry.Remote}`}`;
 }
 
-/** @type {(change: any) => import("./dom.js").Child} */
+/** @type {(change: Api.Change) => import("./dom.js").Child} */
 function subject({ Kind, Name, Service, Node }) {
-  const link = (/** @type {string} */ section, /** @type {string} */ name) => h("a", { href: place(section, name) }, short(name));
+  const link = (/** @type {string} */ section, /** @type {string} */ name) =>
+    h("a", { href: place(section, name) }, short(name));
   const own = Kind === "node" || Kind === "key" ? link(`${Kind}s`, Name) : h("b", {}, short(Name));
   return [`${Kind} `, own, Service && [" of ", link("services", Service)], Node && [" on ", link("nodes", Node)]];
 }
 
-/** @type {(change: any) => HTMLElement} */
+/** @type {(change: Api.Change) => HTMLElement} */
 function row(change) {
   /** @type {(name: string, text: string | null) => import("./dom.js").Child} */
-  const value = (name, text) => (text === null ? muted("none") : name === "Status" ? badge(severity(text), short(text)) : short(text));
-  /** @type {(field: any) => HTMLElement} */
+  const value = (name, text) =>
+    text === null ? muted("none") : name === "Status" ? badge(severity(text), short(text)) : short(text);
+  /** @type {(field: Api.ChangedField) => HTMLElement} */
   const field = ({ Name, Before, After }) =>
-    h("li", {}, muted(`${short(Name)}: `), change.Action === "changed" ? [value(Name, Before), " → ", value(Name, After)] : value(Name, Before ?? After));
+    h(
+      "li",
+      {},
+      muted(`${short(Name)}: `),
+      change.Action === "changed" ? [value(Name, Before), " → ", value(Name, After)] : value(Name, Before ?? After),
+    );
   const fields = h("ul", {}, change.Fields.map(field));
   const title = [subject(change), ` ${change.Action} `];
-  return h("div", {}, title, change.Action === "changed" ? fields : change.Fields.length > 0 && h("details", {}, h("summary", { class: "muted" }, "fields"), fields));
+  return h(
+    "div",
+    {},
+    title,
+    change.Action === "changed"
+      ? fields
+      : change.Fields.length > 0 && h("details", {}, h("summary", { class: "muted" }, "fields"), fields),
+  );
 }
 
 /**
@@ -40,19 +54,34 @@ function row(change) {
  */
 export function timeline(parameters, past) {
   const element = h("div");
-  /** @type {any[]} */
+  /** @type {Api.Change[]} */
   let changes = [];
-  let [index, most, hasMore, oldest] = [0, STEP, false, ""];
+  let index = 0;
+  let most = STEP;
+  let hasMore = false;
+  let oldest = "";
   const older = () => {
     most += STEP;
     changed();
   };
   const show = () => {
     const items = [...grouped(changes, (change) => change.Index)].map(([at, rows]) => {
-      const number = past ? h("a", { href: past(at), title: "Show the state after this change" }, `index ${at}`) : `index ${at}`;
-      return h("li", { key: at }, h("div", {}, h("b", {}, time(rows[0].Time)), muted(` ${author(rows[0])} · `, number)), rows.map(row));
+      const number = past
+        ? h("a", { href: past(at), title: "Show the state after this change" }, `index ${at}`)
+        : `index ${at}`;
+      return h(
+        "li",
+        { key: at },
+        h("div", {}, h("b", {}, time(rows[0].Time)), muted(` ${author(rows[0])} · `, number)),
+        rows.map(row),
+      );
     });
-    const end = hasMore ? button("Show older changes", older) : muted(changes.length ? "No older changes" : "No changes", oldest && [" since ", time(oldest), ", where the history begins"]);
+    const end = hasMore
+      ? button("Show older changes", older)
+      : muted(
+          changes.length ? "No older changes" : "No changes",
+          oldest && [" since ", time(oldest), ", where the history begins"],
+        );
     update(element, items.length > 0 && h("ol", { class: "timeline" }, items), h("p", {}, end));
   };
   /** @type {(isFirst: boolean, signal: AbortSignal) => Promise<boolean>} */
@@ -60,11 +89,15 @@ export function timeline(parameters, past) {
     const waiting = isFirst ? {} : { since: index, index, wait: WAIT };
     const { data } = await read("rutter/history", "", { ...parameters, ...waiting, limit: most }, signal);
     const isWhole = isFirst || data.More || data.OldestIndex > index;
-    if (data.More || isWhole) [changes, hasMore] = [[], data.More];
+    if (data.More || isWhole) {
+      changes = [];
+      hasMore = data.More;
+    }
     changes = [...data.Rows, ...changes];
     hasMore ||= changes.length > most;
     changes = changes.slice(0, most);
-    [index, oldest] = [Math.max(data.Index, 1), data.OldestIndex > 0 ? data.OldestTime : ""];
+    index = Math.max(data.Index, 1);
+    oldest = data.OldestIndex > 0 ? data.OldestTime : "";
     show();
     return isWhole || data.Rows.length > 0;
   };

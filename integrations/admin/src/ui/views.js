@@ -12,7 +12,8 @@ import { everything } from "./timeline.js";
 export const SECTIONS = {
   services: service,
   nodes: node,
-  keys: (name, parameters) => (parameters.has("edit") || (name && !name.endsWith("/")) ? key(name) : folder(name, parameters)),
+  keys: (name, parameters) =>
+    parameters.has("edit") || (name && !name.endsWith("/")) ? key(name) : folder(name, parameters),
   sessions: (_, parameters) => sessions(parameters),
   access,
   history: everything,

@@ -13,11 +13,14 @@ pub(crate) use super::values::{Tokens, millis};
 
 /// A sweep happens early when this many interests are shown. So an agent holds at most twice as many.
 pub(crate) const MAX_SHOWN: usize = 16_384;
+
 /// The most tokens of clients. Beyond them, the half that was not used for longest is dropped.
 pub(crate) const MAX_TOKENS: usize = 65_536;
+
 /// After this time without a change, an agent gets the present position. Its connection rests for a little longer.
 pub(crate) const HEARTBEAT: Duration = Duration::from_secs(4);
 const _: () = assert!(HEARTBEAT.as_millis() + 250 < net::peers::REST.as_millis());
+
 /// The rows of an interest are large from this estimated size on. They are fetched apart from all other requests.
 pub(crate) const LARGE_BYTES: u64 = 1 << 20;
 
@@ -71,6 +74,7 @@ pub(crate) struct Relayed {
     pub services: Vec<String>,
 }
 
+/// What an agent requests. `agents/permissions` has the permissions that each request needs.
 #[derive(Clone, PartialEq, Oneof)]
 pub(crate) enum Operation {
     #[prost(message, tag = "1")]
@@ -111,7 +115,7 @@ pub(crate) enum Operation {
     Sites(crate::protocol::federation::Request),
     #[prost(message, tag = "30")]
     Save(Save),
-    /// The next piece of the backup or the response with this number.
+    /// The next chunk of the backup or the response with this number.
     #[prost(fixed64, tag = "31")]
     NextSaved(u64),
     /// Checks whether a backup of the cluster with this ID may be restored.
@@ -122,7 +126,7 @@ pub(crate) enum Operation {
 /// Begins a backup.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Save {
-    /// A random number, with which its pieces are requested.
+    /// A random number, with which its chunks are requested.
     #[prost(fixed64, tag = "1")]
     pub id: u64,
     #[prost(bool, tag = "2")]
@@ -199,22 +203,34 @@ pub(crate) struct Follow {
 }
 
 impl Follow {
+    /// Whether a writer or a consistent reader waits for the response, even if no row has changed.
+    pub fn is_awaited(&self) -> bool {
+        self.confirms || self.at_least > 0
+    }
+
+    /// Whether it adds or releases any interest.
+    pub fn changes_interests(&self) -> bool {
+        !self.wanted.is_empty() || !self.added.is_empty() || !self.released.is_empty()
+    }
+
+    /// The position in the history that the agent's rows are from.
     pub fn position(&self) -> Position {
         let changed_at = Timestamp(self.changed_at);
         Position { index: Index(self.index), changed: Index(self.changed), changed_at }
     }
 }
 
-/// Encodes interests.
+/// Encodes interests in the catalog's format.
 pub(crate) fn encode_interests<'i>(all: impl IntoIterator<Item = &'i Interest>) -> Vec<Vec<u8>> {
     all.into_iter().map(format::encode_interest).collect()
 }
 
-/// Decodes interests.
+/// Decodes interests. An unreadable one is taken to be from a newer version.
 pub(crate) fn decode_interests(all: &[Vec<u8>]) -> Result<Vec<Interest>, Failure> {
     all.iter().map(|bytes| format::decode_interest(bytes).ok_or_else(Failure::too_new)).collect()
 }
 
+/// A write for the server to pass to the leader.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Write {
     /// The entry, with the time before which no attempt was applied.

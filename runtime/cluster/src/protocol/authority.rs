@@ -7,7 +7,7 @@ use model::acl::Secret;
 use prost::{Message, Oneof};
 use rutter_core::{AuthorityChange, CertificateError};
 
-/// A request.
+/// A request to the authority; `operation` is `None` if this version does not know it.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
     #[prost(oneof = "Operation", tags = "1, 2, 3, 4")]
@@ -64,6 +64,7 @@ pub(crate) struct Change {
     unchanged: Option<u64>,
 }
 
+// Not derived, because a change may contain a private key.
 impl std::fmt::Debug for Change {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         out.write_str("Change")

@@ -40,7 +40,7 @@ pub(crate) fn encode_followers(names: Vec<u64>) -> Bytes {
     Followers { names }.encode_to_vec().into()
 }
 
-/// Decodes them.
+/// Decodes the keys of followers; `None` if the message is unreadable.
 pub(crate) fn decode_followers(bytes: Bytes) -> Option<Vec<u64>> {
     Followers::decode(bytes).ok().map(|followers| followers.names)
 }
@@ -56,7 +56,7 @@ pub(crate) fn encode(conditions: Vec<Condition>) -> Bytes {
     Report { conditions: conditions.into_iter().map(listed).collect() }.encode_to_vec().into()
 }
 
-/// Decodes those of the kinds that this version knows.
+/// Decodes conditions, and skips the kinds that this version does not know.
 pub(crate) fn decode(bytes: Bytes) -> Vec<Condition> {
     let known = |Listed { kind, node, text, remedy }| {
         Some(Condition { kind: ConditionKind::named(&kind)?, node, text, remedy })

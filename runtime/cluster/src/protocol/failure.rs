@@ -17,7 +17,7 @@ pub(crate) struct Failure {
     amount: u64,
     #[prost(uint64, tag = "4")]
     limit: u64,
-    /// The lacking right and its name, or the limit and its quota.
+    /// The lacking permission and its name, or the limit and its quota.
     #[prost(string, repeated, tag = "5")]
     details: Vec<String>,
 }
@@ -61,6 +61,12 @@ impl Failure {
             (Cause::AgentDenied, _) => Denied::Agent(self.text.clone()),
             _ => return None,
         })
+    }
+
+    /// Whether this is [`Failure::too_new`]. Older servers send no cause of its own for that failure,
+    /// so its text is a part of the protocol and must not change.
+    pub fn is_too_new(&self) -> bool {
+        *self == Failure::too_new()
     }
 
     /// The request is from a newer version.
@@ -122,9 +128,10 @@ impl From<Failure> for WriteError {
                 WriteError::DiskFull { free: failure.amount, reserve: failure.limit }
             }
             Cause::Unsupported => WriteError::Unsupported(failure.text),
-            _ => failure
-                .denied()
-                .map_or(WriteError::Unknown(failure.text), |it| WriteError::Denied(it.into())),
+            _ => match failure.denied() {
+                Some(denied) => WriteError::Denied(denied.into()),
+                None => WriteError::Unknown(failure.text),
+            },
         }
     }
 }

@@ -7,9 +7,9 @@ use model::Index;
 use prost::{Message, Oneof};
 use rutter_core::{KeyReport, Replication};
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-/// A request.
+/// A request about datacenters; `operation` is `None` if this version does not know it.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
     #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5")]
@@ -45,7 +45,7 @@ pub(crate) struct Relay {
     pub request: Bytes,
 }
 
-/// Lists the keys (0), or installs (1), uses (2) or removes (3) one.
+/// A request about the gossip keys of a datacenter; `action` is one of the constants below.
 #[derive(Clone, PartialEq, Message)]
 #[prost(skip_debug)]
 pub(crate) struct KeyChange {
@@ -53,6 +53,13 @@ pub(crate) struct KeyChange {
     pub action: u32,
     #[prost(bytes = "vec", tag = "2")]
     pub key: Vec<u8>,
+}
+
+impl KeyChange {
+    pub const LIST: u32 = 0;
+    pub const INSTALL: u32 = 1;
+    pub const USE: u32 = 2;
+    pub const REMOVE: u32 = 3;
 }
 
 impl std::fmt::Debug for KeyChange {
@@ -82,6 +89,7 @@ pub(crate) struct Listed {
     error: Option<String>,
 }
 
+/// A status is sent as its position in this list.
 const STATUSES: [Status; 4] = [Status::Alive, Status::Leaving, Status::Left, Status::Failed];
 
 impl Listed {
@@ -148,9 +156,16 @@ impl From<gossip::KeyReport> for Keyrings {
 
 impl From<Keyrings> for KeyReport {
     fn from(all: Keyrings) -> KeyReport {
-        let one = |it: Listed| Some((shown(&it.member()?), it.error.map_or(Ok(it.keys), Err)));
+        let read = |listed: Listed| {
+            let member = shown(&listed.member()?);
+            match listed.error {
+                Some(error) => Some((member, Err(error))),
+                None => Some((member, Ok(listed.keys))),
+            }
+        };
+
         KeyReport {
-            members: all.members.into_iter().filter_map(one).collect(),
+            members: all.members.into_iter().filter_map(read).collect(),
             is_sent: all.is_sent,
         }
     }
@@ -176,15 +191,22 @@ pub(crate) fn millis(time: SystemTime) -> u64 {
 
 impl From<Replication> for Replicated {
     fn from(Replication { success, error }: Replication) -> Replicated {
-        let (index, succeeded_at) = success.map_or((0, 0), |(index, at)| (index.0, millis(at)));
-        let (error, failed_at) = error.map(|(text, at)| (text, millis(at))).unwrap_or_default();
-        Replicated { index, succeeded_at, error, failed_at }
+        let mut message = Replicated::default();
+        if let Some((index, at)) = success {
+            message.index = index.0;
+            message.succeeded_at = millis(at);
+        }
+        if let Some((text, at)) = error {
+            message.error = text;
+            message.failed_at = millis(at);
+        }
+        message
     }
 }
 
 impl From<Replicated> for Replication {
     fn from(it: Replicated) -> Replication {
-        let time = |ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms)).filter(|_| ms > 0);
+        let time = |ms| if ms == 0 { None } else { super::values::after_epoch(ms) };
         let success = time(it.succeeded_at).map(|at| (Index(it.index), at));
         Replication { success, error: time(it.failed_at).map(|at| (it.error, at)) }
     }

@@ -33,10 +33,8 @@ pub(crate) struct Header {
 }
 
 impl Forwarded {
-    pub fn new(
-        id: u64,
-        ApiRequest { method, target, headers, body, client, .. }: ApiRequest,
-    ) -> Forwarded {
+    pub fn new(id: u64, request: ApiRequest) -> Forwarded {
+        let ApiRequest { method, target, headers, body, client, .. } = request;
         Forwarded {
             id,
             method,
@@ -79,6 +77,7 @@ impl Header {
     }
 }
 
+// Not derived, because the headers, the target and the body may contain secrets.
 impl std::fmt::Debug for Forwarded {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         out.write_str("Forwarded")

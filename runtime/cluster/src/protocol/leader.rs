@@ -21,6 +21,21 @@ const VERSION: u8 = 1;
 /// The part of a request before its body.
 const HEAD_BYTES: usize = 1 + 8;
 
+/// The part of a response that is always there: a tag and two numbers.
+const RESPONSE_HEAD_BYTES: usize = 1 + 2 * 8;
+
+/// The first byte of a response.
+mod tag {
+    pub const DONE: u8 = 0;
+    pub const TOO_LARGE: u8 = 1;
+    pub const QUEUE_FULL: u8 = 2;
+    pub const DISK_FULL: u8 = 3;
+    pub const NO_LEADER: u8 = 4;
+    pub const UNKNOWN: u8 = 5;
+    pub const STOPPED: u8 = 6;
+    pub const UNREADABLE: u8 = 7;
+}
+
 /// What the leader confirmed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Done {
@@ -57,8 +72,12 @@ pub(crate) fn body(mut request: Bytes, own: u64) -> Result<Bytes, Failure> {
         return Err(Failure::Unreadable(problem.to_owned()));
     }
     request.advance(1);
-    // Another server has this address now, so this one is not the leader that the sender knows.
-    if request.get_u64() != own { Err(ProposeError::NoLeader.into()) } else { Ok(request) }
+
+    if request.get_u64() != own {
+        // This server has taken over the address of the leader that the sender knows.
+        return Err(ProposeError::NoLeader.into());
+    }
+    Ok(request)
 }
 
 /// Reads the body of a renewal.
@@ -78,20 +97,26 @@ pub(crate) fn response(result: &Result<Done, Failure>) -> Bytes {
     let mut bytes = BytesMut::new();
     let mut put = |tag: u8, fields: [u64; 2]| {
         bytes.put_u8(tag);
-        fields.into_iter().for_each(|field| bytes.put_u64(field));
+        for field in fields {
+            bytes.put_u64(field);
+        }
     };
+
     match result {
-        Ok(done) => put(0, [done.index, done.time.0]),
+        Ok(done) => put(tag::DONE, [done.index, done.time.0]),
         Err(Failure::Log(error)) => match error {
-            ProposeError::TooLarge { bytes, limit } => put(1, [*bytes as u64, *limit as u64]),
-            ProposeError::QueueFull => put(2, [0, 0]),
-            ProposeError::DiskFull { free, needed } => put(3, [*free, *needed]),
-            ProposeError::NoLeader => put(4, [0, 0]),
-            ProposeError::Unknown => put(5, [0, 0]),
-            ProposeError::Stopped => put(6, [0, 0]),
+            ProposeError::TooLarge { bytes, limit } => {
+                put(tag::TOO_LARGE, [*bytes as u64, *limit as u64])
+            }
+            ProposeError::QueueFull => put(tag::QUEUE_FULL, [0, 0]),
+            ProposeError::DiskFull { free, needed } => put(tag::DISK_FULL, [*free, *needed]),
+            ProposeError::NoLeader => put(tag::NO_LEADER, [0, 0]),
+            ProposeError::Unknown => put(tag::UNKNOWN, [0, 0]),
+            ProposeError::Stopped => put(tag::STOPPED, [0, 0]),
         },
-        Err(Failure::Unreadable(_)) => put(7, [0, 0]),
+        Err(Failure::Unreadable(_)) => put(tag::UNREADABLE, [0, 0]),
     }
+
     match result {
         Ok(done) => bytes.put_slice(&done.rest),
         Err(Failure::Unreadable(problem)) => bytes.put_slice(problem.as_bytes()),
@@ -102,24 +127,29 @@ pub(crate) fn response(result: &Result<Done, Failure>) -> Bytes {
 
 /// Decodes a response. One that cannot be read leaves the outcome unknown.
 pub(crate) fn result(mut response: Bytes) -> Result<Done, Failure> {
-    if response.len() < 1 + 2 * 8 {
+    if response.len() < RESPONSE_HEAD_BYTES {
         return Err(ProposeError::Unknown.into());
     }
+
     let tag = response.get_u8();
     let first = response.get_u64();
     let second = response.get_u64();
+
     let size = |field| usize::try_from(field).unwrap_or(usize::MAX);
-    Err(match tag {
-        0 => return Ok(Done { index: first, time: Timestamp(second), rest: response }),
-        1 => ProposeError::TooLarge { bytes: size(first), limit: size(second) },
-        2 => ProposeError::QueueFull,
-        3 => ProposeError::DiskFull { free: first, needed: second },
-        4 => ProposeError::NoLeader,
-        6 => ProposeError::Stopped,
-        7 => return Err(Failure::Unreadable(String::from_utf8_lossy(&response).into_owned())),
+    let error = match tag {
+        tag::DONE => return Ok(Done { index: first, time: Timestamp(second), rest: response }),
+        tag::UNREADABLE => {
+            return Err(Failure::Unreadable(String::from_utf8_lossy(&response).into_owned()));
+        }
+        tag::TOO_LARGE => ProposeError::TooLarge { bytes: size(first), limit: size(second) },
+        tag::QUEUE_FULL => ProposeError::QueueFull,
+        tag::DISK_FULL => ProposeError::DiskFull { free: first, needed: second },
+        tag::NO_LEADER => ProposeError::NoLeader,
+        tag::STOPPED => ProposeError::Stopped,
+        // `tag::UNKNOWN`, or a tag of a newer version.
         _ => ProposeError::Unknown,
-    }
-    .into())
+    };
+    Err(Failure::Log(error))
 }
 
 #[cfg(test)]

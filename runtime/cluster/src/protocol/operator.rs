@@ -33,12 +33,14 @@ impl Request {
         text.into()
     }
 
+    /// The ID of the cluster and the request; `None` if this version does not know the request.
     pub fn decode(bytes: &[u8]) -> Option<(u128, Request)> {
         let mut words = std::str::from_utf8(bytes).ok()?.split(' ');
         let cluster = u128::from_str_radix(words.next()?, 16).ok()?;
         let verb = words.next()?;
         let id = words.next();
         let id = id.map(|id| u64::from_str_radix(id, 16)).transpose().ok()?;
+
         let request = match (verb, id) {
             ("remove", Some(id)) => Request::Remove(id),
             ("leave", Some(id)) => Request::Leave(id),
@@ -62,6 +64,7 @@ pub(crate) fn encode(result: Result<(), MembershipError>) -> Bytes {
     text.into()
 }
 
+/// The inverse of [`encode`]. An unreadable response leaves the outcome unknown.
 pub(crate) fn decode(response: &[u8]) -> Result<(), MembershipError> {
     let text = String::from_utf8_lossy(response);
     let (kind, detail) = text.split_once(' ').unwrap_or((&text, ""));
@@ -81,6 +84,7 @@ pub(crate) struct State {
     pub last_term: u64,
     pub last_contact: Duration,
     pub disk: Option<DiskSpace>,
+    /// From the leader: since when each healthy server has been so, by its ID.
     pub stable: BTreeMap<u64, SystemTime>,
 }
 
@@ -88,6 +92,7 @@ impl State {
     pub fn encode(&self) -> Bytes {
         let contact = self.last_contact.as_millis();
         let mut text = format!("{} {} {contact}", self.last_index, self.last_term);
+
         // Writing to a string does not fail.
         if let Some(DiskSpace { free, reserve }) = self.disk {
             let _ = write!(text, " disk={free}:{reserve}");
@@ -105,6 +110,7 @@ impl State {
         let last_index = next()?;
         let last_term = next()?;
         let last_contact = Duration::from_millis(next()?);
+
         let mut state = State { last_index, last_term, last_contact, ..State::default() };
         for (name, one, other) in words.filter_map(pair) {
             match name {

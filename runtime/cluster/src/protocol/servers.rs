@@ -2,7 +2,7 @@
 
 use prost::Message;
 
-/// Why a server should be the one that goes on.
+/// The facts by which two copies of one server decide which of them keeps running.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Claim {
     /// A random number of the process.

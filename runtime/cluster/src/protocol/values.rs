@@ -22,6 +22,7 @@ impl Tokens {
     }
 }
 
+// Not derived, so that no secret reaches a log.
 impl std::fmt::Debug for Tokens {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(out, "{} tokens", self.secrets.len())

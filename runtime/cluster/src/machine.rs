@@ -43,22 +43,17 @@ pub(crate) struct Published {
 impl Published {
     /// An empty state with this access control, into which the log is replayed.
     pub fn new(acl: Acl, projections: Vec<Arc<dyn Projection>>, waiters: Waiters) -> Published {
-        let view = ArcSwap::from_pointee(View::new(acl));
-        let replay = Mutex::new(Some(State::default()));
-        let marks = KeyVersions::default();
-        let consumers = Consumers::default();
-        let (is_incomplete, is_recovering) = Default::default();
         Published {
-            view,
+            view: ArcSwap::from_pointee(View::new(acl)),
             clock: Arc::new(Clock::new()),
             projections,
             waiters,
-            marks,
-            consumers,
+            marks: KeyVersions::default(),
+            consumers: Consumers::default(),
             tokens_in_use: Mutex::default(),
-            is_incomplete,
-            is_recovering,
-            replay,
+            is_incomplete: AtomicBool::new(false),
+            is_recovering: AtomicBool::new(false),
+            replay: Mutex::new(Some(State::default())),
         }
     }
 
@@ -81,6 +76,7 @@ impl Published {
     /// Makes a view available to all readers; waiters are woken separately, afterwards.
     pub fn publish(&self, view: View, touched: &Touched) {
         self.clock.follow(view.time());
+
         let view = Arc::new(view);
         let old = self.view.load().index();
         let new = view.index();
@@ -90,6 +86,7 @@ impl Published {
         if touched.is_empty() {
             return;
         }
+
         let began = tokio::time::Instant::now();
         for projection in &self.projections {
             projection.publish(&view, touched);
@@ -107,6 +104,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
+    /// The entry in a committed command, which is decoded only if it is not in flight here.
     fn entry(&self, command: &Command) -> Result<Entry, FsmError> {
         if let Some(mut entry) = self.in_flight.take(&command.bytes) {
             if planted::is(Bug::UnequalObject) {
@@ -114,6 +112,7 @@ impl Machine {
             }
             return Ok(entry);
         }
+
         format::decode_entry(&command.bytes)
             .map_err(|error| FsmError(format!("log entry {}: {error}", command.index)))
     }
@@ -125,24 +124,30 @@ impl Fsm for Machine {
         for command in batch {
             entries.push((Index(command.index), self.entry(&command)?));
         }
+
         if let Some(state) = self.published.replaying().as_mut() {
             let outcomes = replay(state, entries);
             return Ok(outcomes.iter().map(format::encode_outcome).collect());
         }
+
         self.metrics.batch.observe(entries.len() as f64);
         let began = Instant::now();
+
+        // The restore of a backup may take seconds, which must not stall the runtime.
         let is_restore = |command: &_| matches!(command, catalog::Command::Restore(_));
         let is_long =
             entries.iter().any(|(_, entry)| entry.commands.first().is_some_and(is_restore));
         let sets_time = entries.iter().any(|(_, entry)| entry.new_time().is_some());
         let run = || apply(&self.published.view.load(), entries);
         let applied = if is_long { without_runtime(run) } else { run() };
+
         if sets_time {
             self.published.clock.begin_again(applied.view.time());
         }
         self.published.publish(applied.view, &applied.touched);
         self.metrics.publish.observe(began.elapsed().as_secs_f64());
         self.published.waiters.wake(&applied.touched);
+
         Ok(applied.outcomes.iter().map(format::encode_outcome).collect())
     }
 
@@ -157,6 +162,7 @@ impl Fsm for Machine {
     fn restore(&mut self, source: &mut dyn io::Read) -> Result<(), FsmError> {
         let state = format::read_snapshot(source)
             .map_err(|error| FsmError(format!("snapshot: {error}")))?;
+
         if let Some(replayed) = self.published.replaying().as_mut() {
             *replayed = state;
             return Ok(());
@@ -164,6 +170,7 @@ impl Fsm for Machine {
         if planted::is(Bug::UnpublishedSnapshot) {
             return Ok(());
         }
+
         let view = self.published.view.load().replaced_by(state);
         self.published.publish(view, &Touched::everything());
         self.published.waiters.wake(&Touched::everything());

@@ -43,12 +43,15 @@ impl Reader {
         if !self.published.is_recovering.load(Acquire) {
             return silence;
         }
-        match self.published.view.load().time() {
-            Timestamp(0) => silence,
-            newest => silence.max(Duration::from_millis(
-                self.published.clock.time_of_day().0.saturating_sub(newest.0),
-            )),
+
+        let newest = self.published.view.load().time();
+        if newest == Timestamp(0) {
+            // The catalog has no entry yet.
+            return silence;
         }
+
+        let now = self.published.clock.time_of_day();
+        silence.max(Duration::from_millis(now.0.saturating_sub(newest.0)))
     }
 
     /// One attempt to read everything that was acknowledged before it.
@@ -63,6 +66,7 @@ impl Reader {
             }
             Leader::Unknown => return Err(ReadError::NoLeader),
         }
+
         Ok(self.published.view.load_full())
     }
 }
@@ -100,7 +104,9 @@ impl rutter_core::Reader for Reader {
             {
                 return Ok(view);
             }
+
             let mut result = self.confirmed().await;
+
             // Most reads need no second attempt, and so no timer.
             let mut attempts = None;
             while matches!(result, Err(ReadError::NoLeader)) && self.route.has_others() {
@@ -117,17 +123,19 @@ impl rutter_core::Reader for Reader {
     fn reached(&self, index: Index) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             // A server that is alone has everything that its clients can have read.
-            if self.view().index() < index && self.leased().is_none() {
-                // A restore changes the position that the index stands for.
-                let replaced = self.subscribe(&[Watch::Everything]);
-                loop {
-                    let position = self.view().position_of(index);
-                    tokio::select! {
-                        biased;
-                        // If it does not get there in time, the index may be from another history.
-                        _ = self.route.log.applied(position) => return,
-                        () = replaced.changed() => {}
-                    }
+            if self.view().index() >= index || self.leased().is_some() {
+                return;
+            }
+
+            // A restore changes the position that the index stands for.
+            let replaced = self.subscribe(&[Watch::Everything]);
+            loop {
+                let position = self.view().position_of(index);
+                tokio::select! {
+                    biased;
+                    // If the log does not get there in time, the index may be from another history.
+                    _ = self.route.log.applied(position) => return,
+                    () = replaced.changed() => {}
                 }
             }
         })
@@ -141,6 +149,7 @@ impl rutter_core::Reader for Reader {
         &self.published.consumers
     }
 
+    /// A server holds every row, so there is nothing to fetch.
     fn hold(&self, _: Interest, _: Duration) -> BoxFuture<'_, Result<Arc<View>, ReadError>> {
         Box::pin(std::future::ready(Ok(self.view())))
     }

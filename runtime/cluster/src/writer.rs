@@ -31,6 +31,7 @@ pub(crate) struct Writer {
     route: Arc<Route>,
     /// The writes that wait for another server.
     waiting: Waiting,
+    /// Identifies this process in request keys, within which `sequence` numbers the writes.
     client: Uuid,
     sequence: AtomicU64,
     max_entry_bytes: usize,
@@ -39,8 +40,8 @@ pub(crate) struct Writer {
 
 /// An entry that may have been proposed before.
 struct Repeated {
-    /// The entry. If another server may append it, with the time from which an earlier attempt can have been
-    /// applied; otherwise as it was, so that the log needs no newer format.
+    /// The encoded entry. If it was first appended here and stays here, it has no `first_tried`: that
+    /// field needs a newer format of the log.
     bytes: Bytes,
     /// Whether another server may append it.
     may_forward: bool,
@@ -62,10 +63,12 @@ impl Writer {
         Writer { leading, route, waiting, client, sequence, max_entry_bytes, metrics }
     }
 
+    /// Proposes an entry, and records the result in the metrics.
     async fn propose_counted(&self, entry: Entry) -> Result<Committed, WriteError> {
         let began = Instant::now();
         let request = entry.author.request.clone();
         let origin = entry.author.origin;
+
         let done = self.propose_entry(entry).await;
         match &done {
             Ok(committed) => {
@@ -79,18 +82,25 @@ impl Writer {
         done
     }
 
+    /// Appends an entry directly if this server leads. Otherwise, or if that attempt leaves the
+    /// outcome open, continues with [`Writer::repeat`].
     async fn propose_entry(&self, mut entry: Entry) -> Result<Committed, WriteError> {
-        // A duty's reason may be known to the old leader only, so the new one has to decide again.
+        // The leader's own writes, such as the expiry of a session, may rest on what only this
+        // server knows. They are not forwarded, so that a new leader decides again.
         let may_forward = self.route.has_others() && entry.author.origin != Origin::Leader;
         let first_tried = self.first_tried(entry.time);
+
         if self.route.leader() != Leader::Here {
             entry.first_tried = Some(first_tried);
             let bytes = format::encode_entry(&entry);
             let priority = priority(&entry.commands);
+            // Only the bytes count towards the limit of waiting writes, so only they are kept.
             drop(entry);
+
             let _space = self.waiting.admit(bytes.len(), priority)?;
             return self.repeat(Repeated { bytes, may_forward, is_uncertain: false }).await;
         }
+
         let (bytes, applied) = self.leading.append(entry).await;
         let is_uncertain = match applied {
             Ok(applied) => return self.committed(applied.index, &applied.response),
@@ -99,23 +109,27 @@ impl Writer {
             Err(Failure::Log(error)) => return Err(write_error(error)),
             Err(Failure::Unreadable(problem)) => return Err(WriteError::Unsupported(problem)),
         };
+
         let bytes = if may_forward { tried_since(&bytes, first_tried) } else { bytes };
         self.repeat(Repeated { bytes, may_forward, is_uncertain }).await
     }
 
-    /// Executes the write of a client agent, which has the time of its first attempt.
+    /// Executes the write of a client agent, whose `first_tried` must be set.
+    /// `is_uncertain` says that an earlier attempt of the agent may have succeeded.
     pub async fn relay(&self, entry: Entry, is_uncertain: bool) -> Result<Committed, WriteError> {
         let bytes = format::encode_entry(&entry);
         let priority = priority(&entry.commands);
         drop(entry);
+
         let _space = self.waiting.admit(bytes.len(), priority)?;
         self.repeat(Repeated { bytes, may_forward: true, is_uncertain }).await
     }
 
-    /// The time from which an entry with this timestamp can be applied, here or by another leader.
+    /// The earliest log time at which an entry with this timestamp can be applied, by any leader.
     ///
-    /// The catalog takes a repeated entry for one whose outcome was dropped if newer outcomes were dropped
-    /// too. So the newest possible time avoids needless errors, but a fast clock must not be passed on.
+    /// Once the catalog has dropped outcomes that are newer than this time, it cannot tell whether
+    /// it has applied the entry, and refuses it. A late time therefore avoids needless errors. It is
+    /// capped because this server's clock may be fast, and must not move the log's time.
     fn first_tried(&self, time: Timestamp) -> Timestamp {
         time.min(Timestamp(self.newest_time().0.saturating_add(1)))
     }
@@ -128,13 +142,14 @@ impl Writer {
     /// Proposes an entry until its outcome is known or the time is over.
     async fn repeat(&self, mut entry: Repeated) -> Result<Committed, WriteError> {
         let mut attempts = self.route.attempts();
-        let mut may_renew = entry.may_forward;
+        let mut may_restamp = entry.may_forward;
+
         loop {
             match self.attempt(&entry, &mut attempts).await {
                 // The catalog has dropped outcomes that are newer than this server's view or clock. No earlier
                 // attempt can be among them, because there was none.
-                Ok(Err(WriteError::Unknown(_))) if may_renew && !entry.is_uncertain => {
-                    may_renew = false;
+                Ok(Err(WriteError::Unknown(_))) if may_restamp && !entry.is_uncertain => {
+                    may_restamp = false;
                     entry.bytes = tried_since(&entry.bytes, self.newest_time());
                 }
                 Ok(committed) => return committed,
@@ -146,17 +161,23 @@ impl Writer {
                 Err(Failure::Log(error)) => return Err(write_error(error)),
                 Err(Failure::Unreadable(problem)) => return Err(WriteError::Unsupported(problem)),
             }
+
             if !attempts.pause().await {
                 break;
             }
         }
-        match entry.is_uncertain && !planted::is(Bug::RefusedAlthoughUnknown) {
-            true => Err(WriteError::Unknown("no leader confirmed it in time".to_owned())),
-            false => Err(WriteError::NoLeader),
+
+        if entry.is_uncertain && !planted::is(Bug::RefusedAlthoughUnknown) {
+            Err(WriteError::Unknown("no leader confirmed it in time".to_owned()))
+        } else {
+            Err(WriteError::NoLeader)
         }
     }
 
     /// Proposes an entry once, at the present leader.
+    ///
+    /// The outer error means that the attempt has no outcome. The inner result is what the state
+    /// machine made of the entry.
     async fn attempt(
         &self,
         entry: &Repeated,
@@ -170,11 +191,13 @@ impl Writer {
             Leader::There(server) if entry.may_forward => server,
             Leader::There(_) | Leader::Unknown => return Err(ProposeError::NoLeader.into()),
         };
+
         let bytes = entry.bytes.len();
         let limit = self.max_entry_bytes;
         if bytes > limit {
             return Err(ProposeError::TooLarge { bytes, limit }.into());
         }
+
         self.metrics.forwarded.inc();
         let call = self.route.call(server, Kind::Write, &entry.bytes);
         let done = match attempts.run(call).await {
@@ -186,13 +209,16 @@ impl Writer {
             Some(Err(error)) => return Err(error),
             None => return Err(ProposeError::Unknown.into()),
         };
+
+        // Wait until the entry is applied here too, so that the client can read its own write.
         let committed = committed(done.index, &done.rest);
-        // The client reads its own write here.
         if committed.is_ok()
             && let Err(error) = self.route.log.applied(done.index).await
         {
             debug!(index = done.index, %error, "entry committed, but not applied here yet");
         }
+
+        // The leader reports a position in the log, which differs from the index after a restore.
         Ok(committed.map(|done| Committed { index: self.index_at(done.index.0), ..done }))
     }
 
@@ -205,7 +231,7 @@ impl Writer {
         self.leading.published.view.load().index_at(position)
     }
 
-    fn request(&self) -> RequestKey {
+    fn next_request_key(&self) -> RequestKey {
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
         RequestKey { client: self.client, sequence }
     }
@@ -214,7 +240,7 @@ impl Writer {
 impl rutter_core::Writer for Writer {
     fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Committed, WriteError>> {
         let time = self.leading.published.clock.now();
-        Box::pin(self.propose_counted(entry_of(proposal, time, || self.request())))
+        Box::pin(self.propose_counted(entry_of(proposal, time, || self.next_request_key())))
     }
 }
 
@@ -247,6 +273,7 @@ fn tried_since(entry: &[u8], time: Timestamp) -> Bytes {
 pub(crate) fn committed(index: u64, outcome: &[u8]) -> Result<Committed, WriteError> {
     let outcome =
         format::decode_outcome(outcome).map_err(|error| WriteError::Unknown(error.to_string()))?;
+
     match outcome {
         Outcome::Refused(refusal @ Rejection::TooLateToKnow) => {
             Err(WriteError::Unknown(refusal.to_string()))

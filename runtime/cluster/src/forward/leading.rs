@@ -27,8 +27,10 @@ use tokio::time::Instant;
 /// The leader's part of a server. If another one leads, each method fails without an effect.
 pub(crate) struct Leading {
     pub log: Arc<dyn Log>,
-    /// Held from the timestamp of an entry until it is applied; exclusively by one that sets the time, which an earlier
-    /// timestamp would undo.
+    /// Each entry holds this lock from getting its timestamp until it is applied.
+    ///
+    /// An entry that sets the log's time holds it exclusively. Otherwise an entry that was stamped
+    /// by the former time could follow it, and undo the change.
     pub stamping: RwLock<()>,
     pub published: Arc<Published>,
     pub in_flight: Arc<InFlight>,
@@ -41,77 +43,103 @@ pub(crate) struct Leading {
     pub own: u64,
 }
 
+/// Which timestamp an entry is appended with.
+#[derive(Clone, Copy)]
+enum Stamp {
+    /// The leader's present time.
+    Now,
+    /// The time that the entry already has.
+    Unchanged,
+}
+
+/// The leader's response to the renewal of a session.
+pub(crate) struct Renewed {
+    pub is_alive: bool,
+    /// The position in the log at which the leader looked the session up.
+    pub position: u64,
+}
+
 impl Leading {
-    /// Gives an entry its timestamp, appends it and waits until it is applied here. Also returns the bytes that were written.
+    /// Gives an entry its timestamp, appends it and waits until it is applied here.
+    /// Also returns the encoded entry, with which the caller can repeat it.
     pub async fn append(&self, entry: Entry) -> (Bytes, Result<Applied, Failure>) {
-        self.stamp_and_append(entry, false).await
+        self.stamp_and_append(entry, Stamp::Now).await
     }
 
     async fn stamp_and_append(
         &self,
         mut entry: Entry,
-        keeps_time: bool,
+        stamp: Stamp,
     ) -> (Bytes, Result<Applied, Failure>) {
+        // Give the comparison of the servers' clocks a moment, since this one may be wrong.
         let clock = &self.published.clock;
         if !clock.is_known() {
             select(Box::pin(clock.known()), self.log.sleep(COMPARISON_WAIT)).await;
         }
-        let (_shared, _exclusive);
+
+        let _shared;
+        let _exclusive;
         if let [Command::SetTime(time)] = &mut entry.commands[..] {
             _exclusive = self.stamping.write().await;
             *time = clock.time_of_day();
         } else {
             _shared = self.stamping.read().await;
         }
+
         let now = clock.now();
         // A time far ahead is from before the log's was set back. It then says nothing about earlier attempts.
         let plausible = |time: Timestamp| {
             if time.0 > now.0.saturating_add(REQUEST_WINDOW) { Timestamp(1) } else { time }
         };
         entry.first_tried = entry.first_tried.map(plausible);
-        entry.time = if keeps_time {
-            plausible(entry.time)
-        } else {
-            now.max(entry.first_tried.unwrap_or(now))
+        entry.time = match stamp {
+            Stamp::Now => now.max(entry.first_tried.unwrap_or(now)),
+            Stamp::Unchanged => plausible(entry.time),
         };
+
         let bytes = format::encode_entry(&entry);
         let priority = priority(&entry.commands);
         if let Err(why) = self.format.admit(format::format_of(&bytes)) {
             return (bytes, Err(Failure::Unreadable(why)));
         }
+
         let _in_flight = self.in_flight.insert(entry, &bytes);
         let applied = self.log.propose(priority, bytes.clone()).await;
         (bytes, applied.map_err(Failure::Log))
     }
 
-    /// The same for an entry that may have been appended before, here or by another server.
+    /// Appends an entry that may have been appended before, here or by another server.
     ///
     /// It gets a new timestamp if it has the time of its first attempt. Otherwise it keeps its own, by which the
     /// catalog recognises a repetition whose outcome was dropped.
     pub async fn append_again(&self, entry: &[u8]) -> Result<Applied, Failure> {
         let unreadable = |error| Failure::Unreadable(format!("write not understood: {error}"));
         let mut entry = format::decode_entry(entry).map_err(unreadable)?;
-        let keeps_time = entry.first_tried.is_none();
+        let stamp = if entry.first_tried.is_some() { Stamp::Now } else { Stamp::Unchanged };
+
         if planted::is(Bug::NewRequestKey) {
             entry.request = None;
         }
         if planted::is(Bug::NewFirstTry) {
             entry.first_tried = None;
         }
-        self.stamp_and_append(entry, keeps_time).await.1
+
+        let (_bytes, applied) = self.stamp_and_append(entry, stamp).await;
+        applied
     }
 
-    /// Renews a session. Returns whether it is alive, and the position in the log of the view in which it is.
+    /// Renews a session, after a majority has confirmed that this server leads.
     ///
     /// A new leader gives every session its full time, so the renewal holds even if this server loses its
     /// role immediately afterwards.
-    pub async fn renew(&self, id: SessionId) -> Result<(bool, u64), ReadError> {
+    pub async fn renew(&self, id: SessionId) -> Result<Renewed, ReadError> {
         self.rounds.wait().await?;
+
         let view = self.published.view.load_full();
         // The view of a server is complete.
         let row = view.session(Tenant::DEFAULT, id).ok().and_then(|session| session.value);
         let is_alive = row.is_some_and(|row| self.timers.renew(row, Instant::now()));
-        Ok((is_alive, view.position_of(view.index())))
+        Ok(Renewed { is_alive, position: view.position_of(view.index()) })
     }
 
     /// Executes a request about leases.
@@ -128,12 +156,14 @@ impl Leading {
         Ok(self.board.execute(&self.published.view.load(), operation, now))
     }
 
+    /// Executes the request of another server; `protocol/leader` describes the messages.
     async fn execute(&self, kind: Kind, request: Bytes) -> Result<Done, Failure> {
         let body = wire::body(request, self.own)?;
         // Waiting for an election would only delay the sender, which waits for it too.
         if !self.log.leadership().borrow().is_leader {
             return Err(ProposeError::NoLeader.into());
         }
+
         let (index, rest) = match kind {
             Kind::Write => {
                 let applied = self.append_again(&body).await?;
@@ -141,22 +171,24 @@ impl Leading {
             }
             Kind::Read => (self.rounds.wait().await.map_err(read_error)?, Bytes::new()),
             Kind::Renew => {
-                let renewed = self.renew(wire::session(&body)?).await;
-                let (is_alive, index) = renewed.map_err(read_error)?;
-                (index, Bytes::copy_from_slice(&[u8::from(is_alive)]))
+                let renewed = self.renew(wire::session(&body)?).await.map_err(read_error)?;
+                (renewed.position, Bytes::copy_from_slice(&[u8::from(renewed.is_alive)]))
             }
             Kind::Lease => {
                 let operation = leases::Request::decode(body).ok().and_then(|it| it.operation);
-                let unknown =
-                    || Failure::Unreadable("this request about leases is unknown".to_owned());
-                let reply =
-                    self.on_lease(operation.ok_or_else(unknown)?).await.map_err(read_error)?;
+                let Some(operation) = operation else {
+                    let problem = "this request about leases is unknown";
+                    return Err(Failure::Unreadable(problem.to_owned()));
+                };
+
+                let reply = self.on_lease(operation).await.map_err(read_error)?;
                 (0, reply.encode_to_vec().into())
             }
             _ => {
                 return Err(Failure::Unreadable(format!("{kind:?} is handled elsewhere")));
             }
         };
+
         Ok(Done { index, time: self.published.view.load().time(), rest })
     }
 }

@@ -49,7 +49,7 @@ pub(crate) struct Parts {
     pub published: Arc<Published>,
     /// The entries in flight, which the state machine shares.
     pub in_flight: Arc<InFlight>,
-    /// The metrics.
+    /// Where the writer counts its proposals.
     pub metrics: Metrics,
     /// The most bytes of an entry.
     pub max_entry_bytes: usize,
@@ -74,6 +74,7 @@ pub(crate) struct Connected {
 /// Connects the parts of a server. Starts no task.
 pub(crate) fn connect(parts: Parts) -> Connected {
     let Parts { log, messenger, own, node, published, in_flight, .. } = parts;
+
     let timers = Arc::new(SessionTimers::default());
     let route = Arc::new(Route::new(Arc::clone(&log), messenger, own));
     let leading = Arc::new(Leading {
@@ -87,16 +88,20 @@ pub(crate) fn connect(parts: Parts) -> Connected {
         rounds: Rounds::of_log(&log),
         log,
     });
+
     let reader = Reader::new(&leading, Arc::clone(&route));
     let reader: Arc<dyn rutter_core::Reader> = Arc::new(reader);
     let sessions = Arc::new(Renewals { leading: Arc::clone(&leading), route: Arc::clone(&route) });
+
     let limit = parts.max_entry_bytes;
     let writer = Writer::new(Arc::clone(&leading), route, parts.client, limit, parts.metrics);
     let writer = Arc::new(writer);
+
     let board: Arc<dyn BoardAccess> = Arc::clone(&sessions) as _;
     let leases =
         Leases::new(Arc::clone(&reader), Arc::clone(&writer) as _, Arc::clone(&board), node);
     let leases = Arc::new(leases);
+
     let access = CatalogAccess { reader, writer: Arc::clone(&writer) as _, sessions, leases };
     Connected { access, timers, leading, writer, board }
 }

@@ -1,6 +1,6 @@
 //! Renewals of sessions and leases from any server; the leader has their timers.
 
-use super::leading::Leading;
+use super::leading::{Leading, Renewed};
 use super::rounds::read_error;
 use super::route::{Leader, Route};
 use crate::leases::BoardAccess;
@@ -19,22 +19,25 @@ pub(crate) struct Renewals {
 }
 
 impl Renewals {
-    /// One attempt; returns whether the session is alive, and the index of the view in which it is.
-    async fn attempt(&self, id: SessionId) -> Result<(bool, u64), ReadError> {
+    /// Renews a session once, at the present leader.
+    async fn attempt(&self, id: SessionId) -> Result<Renewed, ReadError> {
         match self.route.leader() {
             Leader::Here => self.leading.renew(id).await,
             Leader::Unknown => Err(ReadError::NoLeader),
             Leader::There(server) => {
                 match self.route.call(server, Kind::Renew, id.as_bytes()).await {
-                    Ok(Done { index, rest, .. }) => Ok((rest.first() == Some(&1), index)),
+                    Ok(Done { index, rest, .. }) => {
+                        Ok(Renewed { is_alive: rest.first() == Some(&1), position: index })
+                    }
+                    // A renewal can be repeated safely, whatever became of this one.
                     Err(_) => Err(ReadError::NoLeader),
                 }
             }
         }
     }
 
-    /// Repeats the renewal while there is no leader. That has no other effect than a single one.
-    async fn renewed(&self, id: SessionId) -> Result<(bool, u64), ReadError> {
+    /// Repeats the renewal until a leader responds or the time is over.
+    async fn renew_with_retries(&self, id: SessionId) -> Result<Renewed, ReadError> {
         let mut attempts = self.route.attempts();
         loop {
             match attempts.run(self.attempt(id)).await {
@@ -42,6 +45,7 @@ impl Renewals {
                 Some(result) => return result,
                 None => return Err(ReadError::NoLeader),
             }
+
             if !attempts.pause().await {
                 return Err(ReadError::NoLeader);
             }
@@ -56,13 +60,16 @@ impl Sessions for Renewals {
         id: SessionId,
     ) -> BoxFuture<'_, Result<Option<Arc<Row<Session>>>, WriteError>> {
         Box::pin(async move {
-            let (is_alive, index) = self.renewed(id).await.map_err(write_error)?;
+            let Renewed { is_alive, position } =
+                self.renew_with_retries(id).await.map_err(write_error)?;
             if !is_alive {
                 return Ok(None);
             }
+
             // The response contains the session's row, which this server may not have yet.
-            let applied = self.route.log.applied(index).await;
+            let applied = self.route.log.applied(position).await;
             applied.map_err(|error| write_error(read_error(error)))?;
+
             let view = self.leading.published.view.load();
             let Ok(session) = view.session(Tenant::DEFAULT, id) else { return Ok(None) };
             Ok(session.value.cloned())

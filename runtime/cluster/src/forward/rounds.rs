@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How long a round waits for the leader's response, or four round trips. Then the next round sends the request again.
+/// How long a round waits for the leader's response, unless four heartbeats take longer.
 const ROUND_LIMIT: Duration = Duration::from_secs(2);
 
 /// Runs one round; returns the index of the last write that was acknowledged before it.
@@ -81,7 +81,7 @@ impl Rounds {
     /// Runs one round after the other until no read waits.
     async fn run(self) {
         let _reset = ResetAfterPanic(&self);
-        while let Some(senders) = self.next() {
+        while let Some(senders) = self.take_waiting() {
             let result = (self.0.confirm)().await;
             for sender in senders {
                 // An error means that the read was cancelled.
@@ -90,7 +90,8 @@ impl Rounds {
         }
     }
 
-    fn next(&self) -> Option<Vec<oneshot::Sender<Result<u64, ReadError>>>> {
+    /// Takes the reads for the next round. If there are none, notes that the task ends.
+    fn take_waiting(&self) -> Option<Vec<oneshot::Sender<Result<u64, ReadError>>>> {
         let mut waiting = self.lock();
         waiting.is_running = !waiting.next.is_empty();
         waiting.is_running.then(|| std::mem::take(&mut waiting.next))
@@ -105,6 +106,7 @@ impl Rounds {
 /// One request to the leader. Whatever its error is, the read may be repeated.
 async fn confirm_at_leader(route: &Route) -> Result<u64, ReadError> {
     let Leader::There(server) = route.leader() else { return Err(ReadError::NoLeader) };
+
     tokio::select! {
         biased;
         done = route.call(server, Kind::Read, &[]) => {

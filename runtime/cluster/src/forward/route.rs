@@ -63,6 +63,7 @@ impl Route {
         if self.messenger.is_none() {
             return Leader::Here;
         }
+
         let now = self.leadership.borrow();
         match &now.leader {
             _ if now.is_leader => Leader::Here,
@@ -87,6 +88,7 @@ impl Route {
     /// If the request was certainly not delivered, the error is `NoLeader`; if it may have been, `Unknown`.
     pub async fn call(&self, to: Server, kind: Kind, body: &[u8]) -> Result<Done, Failure> {
         let Some(messenger) = &self.messenger else { return Err(ProposeError::NoLeader.into()) };
+
         let id = to.id;
         let mut leadership = self.leadership.clone();
         let is_other = |now: &Leadership| now.leader.as_ref().is_none_or(|leader| leader.id != id);
@@ -95,6 +97,7 @@ impl Route {
             response = messenger.call(to, kind, wire::request(id, body)) => response,
             _ = leadership.wait_for(is_other) => return Err(ProposeError::Unknown.into()),
         };
+
         let done = match response {
             Ok(response) => wire::result(response)?,
             Err(error) if error.kind() == io::ErrorKind::NotConnected => {
@@ -102,6 +105,7 @@ impl Route {
             }
             Err(_) => return Err(ProposeError::Unknown.into()),
         };
+
         self.newest_time.store(done.time.0, Ordering::Relaxed);
         Ok(done)
     }
@@ -125,13 +129,19 @@ pub(crate) struct Attempts<'r> {
     /// Completes when the time is over; then `None`.
     end: Option<BoxFuture<'static, ()>>,
     /// The leader of the last attempt.
-    tried: Option<(u64, u64)>,
+    tried: Option<LeaderInTerm>,
     pause: Backoff,
 }
 
-/// The term and the ID of a leader.
-fn leader_in_term(now: &Leadership) -> Option<(u64, u64)> {
-    now.leader.as_ref().map(|leader| (now.term, leader.id))
+/// Identifies a leader. A server that is elected again counts as another leader.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct LeaderInTerm {
+    term: u64,
+    id: u64,
+}
+
+fn leader_in_term(now: &Leadership) -> Option<LeaderInTerm> {
+    now.leader.as_ref().map(|leader| LeaderInTerm { term: now.term, id: leader.id })
 }
 
 impl Attempts<'_> {
@@ -143,6 +153,8 @@ impl Attempts<'_> {
             done = attempt => return Some(done),
             () = end => {}
         }
+
+        // A future that has completed must not be polled again.
         self.end = None;
         None
     }
@@ -154,6 +166,7 @@ impl Attempts<'_> {
         let tried = self.tried;
         let seed = route.jitter.fetch_add(1, Ordering::Relaxed);
         let pause = route.log.sleep(self.pause.seeded_wait(seed));
+
         let mut leadership = route.leadership.clone();
         let mut others = route.leadership.clone();
         let is_other = |now: &Leadership| now.leader.is_some() && leader_in_term(now) != tried;
@@ -167,6 +180,7 @@ impl Attempts<'_> {
             leadership.wait_for(|now| now.leader.is_some()).await.is_ok()
         });
         let may_repeat = waited.await == Some(true);
+
         self.tried = leader_in_term(&route.leadership.borrow());
         may_repeat
     }

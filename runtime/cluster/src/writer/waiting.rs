@@ -6,13 +6,14 @@ use consensus::Priority;
 use rutter_core::WriteError;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// The most bytes of waiting writes. Each counts [`OVERHEAD`] more, so there are at most 8,192. Further
-/// ones are rejected.
+/// The most bytes of waiting writes. Further writes are rejected as busy.
 const MAX_BYTES: usize = 32 << 20;
+
+/// Added to the size of each write, so that at most 8,192 small ones wait.
 const OVERHEAD: usize = 4 << 10;
 
-/// One of this many parts is reserved for urgent writes.
-const RESERVE: usize = 8;
+/// The part of [`MAX_BYTES`] that only urgent writes may use.
+const RESERVED_BYTES: usize = MAX_BYTES / 8;
 
 /// The space for waiting writes.
 pub(crate) struct Waiting(Semaphore);
@@ -30,11 +31,13 @@ impl Waiting {
         bytes: usize,
         priority: Priority,
     ) -> Result<SemaphorePermit<'_>, WriteError> {
-        let weight = (bytes + OVERHEAD).min(MAX_BYTES - MAX_BYTES / RESERVE);
-        let reserved = if priority == Priority::Urgent { 0 } else { MAX_BYTES / RESERVE };
+        // Capped, so that even the largest write is admitted when no other waits.
+        let weight = (bytes + OVERHEAD).min(MAX_BYTES - RESERVED_BYTES);
+        let reserved = if priority == Priority::Urgent { 0 } else { RESERVED_BYTES };
         if self.0.available_permits() < weight + reserved {
             return Err(WriteError::Busy);
         }
+
         let weight = u32::try_from(weight).expect("the limit is below 4 GiB");
         self.0.try_acquire_many(weight).map_err(|_| WriteError::Busy)
     }

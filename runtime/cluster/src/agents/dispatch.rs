@@ -1,7 +1,7 @@
-//! The index from topics to the agents that have them, by which each entry is read once and wakes only those.
+//! Finds the agents that a change concerns, so that a server reads each entry once and wakes only those agents.
 //!
-//! An agent that nothing has concerned is as current as the index, without any work and without holding a view. The first
-//! change that concerns it leaves it the view before that change.
+//! Each agent subscribes to topics. While none of them changes, the agent costs no work and holds no view. At the
+//! first change it is given the view before that change, from which its feed later computes the difference.
 
 use catalog::{Interest, KvRowKey, Topic, View};
 use consensus::Leadership;
@@ -10,11 +10,12 @@ use rutter_core::Reader;
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, watch};
+use tracing::debug;
 
 /// So many agents are woken before other tasks run, among them those of the log.
 const WOKEN_AT_ONCE: usize = 64;
 
-/// The index of one server.
+/// Wakes the feeds of one server when their topics change.
 pub(super) struct Dispatcher {
     reader: Arc<dyn Reader>,
     index: Mutex<Index>,
@@ -22,21 +23,27 @@ pub(super) struct Dispatcher {
     has_work: Notify,
 }
 
+/// The subscribers by topic. A subscriber is identified by its position in `slots`.
 #[derive(Default)]
 struct Index {
     /// The newest view that was read; `None` without subscribers.
     view: Option<Arc<View>>,
     slots: Vec<Option<Slot>>,
+    /// The positions in `slots` that can be used again.
     free: Vec<usize>,
     by_topic: HashMap<Topic, HashSet<usize>>,
-    /// How many prefixes of each length have subscribers.
+    /// The number of subscriptions to KV prefixes of each length. A changed key is looked up only
+    /// at these lengths.
     prefix_lengths: BTreeMap<usize, usize>,
+    /// The signals of the subscribers that have yet to be woken.
     due: VecDeque<Arc<Notify>>,
 }
 
+/// What has happened to one subscriber since it last advanced.
 struct Slot {
-    /// The view before the first change that has concerned it since it last looked.
+    /// The view before the first change that has concerned it.
     behind: Option<Arc<View>>,
+    /// Whether a change has put its signal into the queue already.
     is_woken: bool,
     signal: Arc<Notify>,
 }
@@ -46,8 +53,23 @@ pub(super) struct Subscription {
     dispatcher: Arc<Dispatcher>,
     slot: usize,
     signal: Arc<Notify>,
-    /// Its topics, each with the number of reasons for it.
+    /// Its topics, with a reference count, because several interests can need the same topic.
     topics: HashMap<Topic, u32>,
+}
+
+/// The part of the history that a subscriber has yet to examine.
+pub(super) struct Window {
+    /// The last view up to which no change has concerned the subscriber.
+    pub since: Arc<View>,
+    /// The newest view; the same `Arc` as `since` if no change has concerned the subscriber.
+    pub now: Arc<View>,
+}
+
+/// Adds or removes one reference to a topic.
+#[derive(Clone)]
+pub(super) enum TopicChange {
+    Add(Topic),
+    Remove(Topic),
 }
 
 impl Dispatcher {
@@ -63,12 +85,14 @@ impl Dispatcher {
             index.view = Some(self.reader.view());
             self.has_work.notify_one();
         }
+
         let slot = index.free.pop().unwrap_or(index.slots.len());
         if slot == index.slots.len() {
             index.slots.push(None);
         }
         index.slots[slot] =
             Some(Slot { behind: None, is_woken: false, signal: Arc::clone(&signal) });
+
         Subscription { dispatcher: Arc::clone(self), slot, signal, topics: HashMap::new() }
     }
 
@@ -78,24 +102,31 @@ impl Dispatcher {
         loop {
             let due = {
                 let mut index = self.lock();
-                // A server without agents does nothing for a write.
-                changes = index.view.as_ref().map(|_| {
-                    changes
-                        .unwrap_or_else(|| self.reader.subscribe(&Interest::Everything.watches()))
-                });
+                if index.view.is_none() {
+                    // Unsubscribe, so that a server without agents does nothing for a write.
+                    changes = None;
+                } else if changes.is_none() {
+                    changes = Some(self.reader.subscribe(&Interest::Everything.watches()));
+                }
+
                 index.read(self.reader.view());
                 let count = index.due.len().min(WOKEN_AT_ONCE);
                 Vec::from_iter(index.due.drain(..count))
             };
-            due.iter().for_each(|signal| signal.notify_one());
+
+            for signal in &due {
+                signal.notify_one();
+            }
             if due.len() == WOKEN_AT_ONCE {
                 tokio::task::yield_now().await;
                 continue;
             }
+
             tokio::select! {
                 Some(()) = OptionFuture::from(changes.as_ref().map(|it| it.changed())) => {}
                 () = self.has_work.notified() => {}
                 Ok(()) = leadership.changed() => {
+                    debug!("leadership changed; waking all feeds");
                     let Index { slots, due, .. } = &mut *self.lock();
                     due.extend(slots.iter().flatten().map(|slot| Arc::clone(&slot.signal)));
                 }
@@ -112,31 +143,61 @@ impl Index {
     /// Marks the subscribers that the changes up to this view concern.
     fn read(&mut self, mut now: Arc<View>) {
         let Some(then) = self.view.clone() else { return };
-        let has_names = self.by_topic.contains_key(&names());
-        if now.position() == then.position() && (then.keeps_service_names() || !has_names) {
+
+        // Views keep the names of services only on demand. So the first subscriber to the names needs
+        // a new view, even if the position is the same.
+        let needs_names = self.by_topic.contains_key(&service_names_topic());
+        if now.position() == then.position() && (then.keeps_service_names() || !needs_names) {
             return;
         }
-        if has_names {
+        if needs_names {
             now = Arc::new(now.with_service_names(&then));
         }
-        let mut topics = HashSet::new();
-        now.topics_since(&then, |topic| {
-            let subscribed = |it: &Topic| *it == Topic::Everybody || self.by_topic.contains_key(it);
-            topics.extend(self.prefixes_of(&topic).filter(subscribed));
-            topics.extend(Some(topic).filter(subscribed));
-        });
-        let Index { slots, by_topic, due, .. } = self;
-        for topic in topics {
-            let wakes = topic != Topic::AnyEntry;
-            let mut mark = |slot: &mut Slot| slot.mark(&then, wakes, due);
-            match by_topic.get(&topic) {
-                Some(some) => some.iter().for_each(|at| slots[*at].iter_mut().for_each(&mut mark)),
-                None => slots.iter_mut().flatten().for_each(mark),
-            }
+
+        for topic in self.changed_topics(&then, &now) {
+            self.mark_subscribers(&topic, &then);
         }
         self.view = Some(now);
     }
 
+    /// The topics that have changed between two views, and that have subscribers.
+    fn changed_topics(&self, then: &View, now: &View) -> HashSet<Topic> {
+        let has_subscribers =
+            |topic: &Topic| *topic == Topic::Everybody || self.by_topic.contains_key(topic);
+
+        let mut topics = HashSet::new();
+        now.topics_since(then, |topic| {
+            topics.extend(self.prefixes_of(&topic).filter(has_subscribers));
+            if has_subscribers(&topic) {
+                topics.insert(topic);
+            }
+        });
+        topics
+    }
+
+    /// Notes for each subscriber of a topic that it has changed after the view `before`.
+    fn mark_subscribers(&mut self, topic: &Topic, before: &Arc<View>) {
+        // This topic changes with every entry, so its subscribers wait for their next heartbeat.
+        let wakes = *topic != Topic::AnyEntry;
+
+        match self.by_topic.get(topic) {
+            Some(subscribers) => {
+                for at in subscribers {
+                    if let Some(slot) = &mut self.slots[*at] {
+                        slot.mark(before, wakes, &mut self.due);
+                    }
+                }
+            }
+            // `Topic::Everybody`, which needs no subscription.
+            None => {
+                for slot in self.slots.iter_mut().flatten() {
+                    slot.mark(before, wakes, &mut self.due);
+                }
+            }
+        }
+    }
+
+    /// If the topic is a key, the topics of its prefixes that may have subscribers.
     fn prefixes_of<'t>(&'t self, topic: &'t Topic) -> impl Iterator<Item = Topic> {
         let row = if let Topic::Rows(Interest::Key(row)) = topic { Some(row) } else { None };
         row.into_iter().flat_map(|row| {
@@ -155,12 +216,20 @@ impl Index {
     }
 
     fn remove(&mut self, topic: &Topic, slot: usize) {
-        if let Some(length) = prefix_length(topic) {
-            let count = self.prefix_lengths.remove(&length).filter(|count| *count > 1);
-            self.prefix_lengths.extend(count.map(|count| (length, count - 1)));
+        if let Some(length) = prefix_length(topic)
+            && let Some(count) = self.prefix_lengths.get_mut(&length)
+        {
+            *count -= 1;
+            if *count == 0 {
+                self.prefix_lengths.remove(&length);
+            }
         }
-        if self.by_topic.get_mut(topic).is_some_and(|all| all.remove(&slot) && all.is_empty()) {
-            self.by_topic.remove(topic);
+
+        if let Some(subscribers) = self.by_topic.get_mut(topic) {
+            subscribers.remove(&slot);
+            if subscribers.is_empty() {
+                self.by_topic.remove(topic);
+            }
         }
     }
 
@@ -169,7 +238,7 @@ impl Index {
     }
 }
 
-fn names() -> Topic {
+fn service_names_topic() -> Topic {
     Topic::Rows(Interest::ServiceNames(model::Tenant::DEFAULT))
 }
 
@@ -181,55 +250,71 @@ fn prefix_length(topic: &Topic) -> Option<usize> {
 impl Slot {
     fn mark(&mut self, before: &Arc<View>, wakes: bool, due: &mut VecDeque<Arc<Notify>>) {
         self.behind.get_or_insert_with(|| Arc::clone(before));
-        if wakes && !std::mem::replace(&mut self.is_woken, true) {
+        if wakes && !self.is_woken {
+            self.is_woken = true;
             due.push_back(Arc::clone(&self.signal));
         }
     }
 }
 
 impl Subscription {
-    /// The last view up to which nothing has concerned it since the last call, and the newest view.
-    pub fn look(&self) -> [Arc<View>; 2] {
+    /// Moves this subscriber to the newest view, and returns what it has passed since the last call.
+    pub fn advance(&self) -> Window {
         let mut index = self.dispatcher.lock();
+
+        // The dispatcher's task may not have read the newest view yet. Reading it here can make other
+        // subscribers due, which only that task wakes.
         let was_empty = index.due.is_empty();
         index.read(self.dispatcher.reader.view());
         if was_empty && !index.due.is_empty() {
             self.dispatcher.has_work.notify_one();
         }
+
         let now = index.view.clone().expect("it has a subscriber");
         let slot = index.slot(self.slot);
         slot.is_woken = false;
-        [slot.behind.take().unwrap_or_else(|| Arc::clone(&now)), now]
+        let since = slot.behind.take().unwrap_or_else(|| Arc::clone(&now));
+        Window { since, now }
     }
 
-    /// Adds reasons for topics, and removes some: each comes with whether it is added. They count from the view `since`
-    /// on, which [`Subscription::look`] has returned last; without one, from now on.
-    pub fn update(&mut self, changes: Vec<(Topic, bool)>, since: Option<&Arc<View>>) {
+    /// Changes the topics, with effect from now on or from the view `since`, which must be the newest
+    /// view that [`Subscription::advance`] has returned.
+    pub fn update(&mut self, changes: Vec<TopicChange>, since: Option<&Arc<View>>) {
         if changes.is_empty() {
             return;
         }
+
+        // What has happened so far must be judged by the old topics.
         let mut index = self.dispatcher.lock();
-        // What has happened so far concerns it by its old topics.
         index.read(self.dispatcher.reader.view());
-        for (topic, is_added) in changes {
-            match (self.topics.remove(&topic).unwrap_or(0), is_added) {
-                (0, true) => {
-                    index.add(topic.clone(), self.slot);
-                    self.topics.insert(topic, 1);
-                }
-                (0 | 1, false) => index.remove(&topic, self.slot),
-                (count, _) => {
-                    _ = self.topics.insert(topic, if is_added { count + 1 } else { count - 1 })
-                }
+
+        for change in changes {
+            match change {
+                TopicChange::Add(topic) => match self.topics.get_mut(&topic) {
+                    Some(count) => *count += 1,
+                    None => {
+                        index.add(topic.clone(), self.slot);
+                        self.topics.insert(topic, 1);
+                    }
+                },
+                TopicChange::Remove(topic) => match self.topics.get_mut(&topic) {
+                    Some(count) if *count > 1 => *count -= 1,
+                    _ => {
+                        self.topics.remove(&topic);
+                        index.remove(&topic, self.slot);
+                    }
+                },
             }
         }
-        let is_missed = |since: &&Arc<View>| {
-            index.view.as_ref().is_some_and(|now| now.position() != since.position())
-        };
-        if let Some(since) = since.filter(is_missed) {
+
+        // The entries after `since` were not matched against the new topics, and may concern them.
+        if let Some(since) = since
+            && index.view.as_ref().is_some_and(|now| now.position() != since.position())
+        {
             index.slot(self.slot).behind = Some(Arc::clone(since));
             self.signal.notify_one();
         }
+
         if !index.due.is_empty() {
             self.dispatcher.has_work.notify_one();
         }
@@ -249,9 +334,13 @@ impl Subscription {
 impl Drop for Subscription {
     fn drop(&mut self) {
         let mut index = self.dispatcher.lock();
-        self.topics.keys().for_each(|topic| index.remove(topic, self.slot));
+        for topic in self.topics.keys() {
+            index.remove(topic, self.slot);
+        }
         index.slots[self.slot] = None;
         index.free.push(self.slot);
+
+        // Without subscribers nothing replaces the view, which would keep old rows in memory.
         if index.free.len() == index.slots.len() {
             *index = Index::default();
         }
@@ -282,7 +371,7 @@ mod tests {
 
     /// How many entries it is behind.
     fn lag(subscription: &Subscription) -> u64 {
-        let [since, now] = subscription.look();
+        let Window { since, now } = subscription.advance();
         now.index().0 - since.index().0
     }
 
@@ -299,7 +388,7 @@ mod tests {
         let all = [Interest::Key(row("a/b")), Interest::Kv(row("a/")), Interest::Kv(row("b"))].map(
             |interest| {
                 let mut subscription = dispatcher.subscribe();
-                subscription.update(vec![(Topic::Rows(interest), true)], None);
+                subscription.update(vec![TopicChange::Add(Topic::Rows(interest))], None);
                 subscription
             },
         );
@@ -318,12 +407,12 @@ mod tests {
         let (catalog, dispatcher) = start();
         let mut subscription = dispatcher.subscribe();
         let topic = Topic::Rows(Interest::Kv(row("a")));
-        let [_, seen] = subscription.look();
+        let seen = subscription.advance().now;
         put(&catalog, "a");
-        subscription.update(vec![(topic.clone(), true); 2], Some(&seen));
+        subscription.update(vec![TopicChange::Add(topic.clone()); 2], Some(&seen));
         assert_eq!(lag(&subscription), 1);
         for expected in [1, 0] {
-            subscription.update(vec![(topic.clone(), false)], None);
+            subscription.update(vec![TopicChange::Remove(topic.clone())], None);
             put(&catalog, "a");
             assert_eq!(lag(&subscription), expected);
         }

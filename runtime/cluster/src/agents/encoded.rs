@@ -9,37 +9,55 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 const MAX_BYTES: usize = 8 << 20;
 const ENTRY_BYTES: usize = 2 << 10;
 
-/// Encoded changes: the head of one agent, and the items that it may share with others.
-pub(super) type Parts = [Bytes; 2];
+/// Encoded changes. An agent receives `head` followed by `items`.
+#[derive(Default)]
+pub(super) struct EncodedChanges {
+    /// The part that is encoded for each agent.
+    pub head: Bytes,
+    /// The part that agents may share.
+    pub items: Bytes,
+}
 
 /// The lists that were encoded last, in two generations.
 #[derive(Default)]
-pub(super) struct Encoded(Mutex<Generations>);
+pub(super) struct EncodingCache(Mutex<Generations>);
 
+/// Lists of changes by the hash of their items.
 #[derive(Default)]
 struct Generations {
-    young: HashMap<u64, Arc<(Changes, Bytes)>>,
-    old: HashMap<u64, Arc<(Changes, Bytes)>>,
+    young: HashMap<u64, Arc<Cached>>,
+    old: HashMap<u64, Arc<Cached>>,
+    /// The size of the young generation.
     bytes: usize,
 }
 
-impl Encoded {
+struct Cached {
+    /// Kept to rule out a collision of hashes.
+    changes: Changes,
+    items: Bytes,
+}
+
+impl EncodingCache {
     /// Encodes changes, unless their items were encoded recently.
-    pub fn encode(&self, changes: Changes) -> Parts {
+    pub fn encode(&self, changes: Changes) -> EncodedChanges {
         let head = Bytes::from(format::encode_head(&changes));
+
         let hash = changes.items_hash();
         let known = {
             let all = self.lock();
             all.young.get(&hash).or_else(|| all.old.get(&hash)).cloned()
         };
-        if let Some(known) = known.filter(|known| known.0.has_items_of(&changes)) {
-            return [head, known.1.clone()];
+        if let Some(known) = known
+            && known.changes.has_items_of(&changes)
+        {
+            return EncodedChanges { head, items: known.items.clone() };
         }
+
         let items = Bytes::from(format::encode_items(&changes, Vec::new()));
         if (1..MAX_BYTES).contains(&items.len()) {
             self.lock().insert(hash, changes, items.clone());
         }
-        [head, items]
+        EncodedChanges { head, items }
     }
 
     /// Drops the older generation, whose rows may have been removed from the catalog.
@@ -58,7 +76,7 @@ impl Generations {
             self.age();
         }
         self.bytes += items.len() + ENTRY_BYTES;
-        self.young.insert(hash, Arc::new((changes, items)));
+        self.young.insert(hash, Arc::new(Cached { changes, items }));
     }
 
     fn age(&mut self) {
@@ -78,7 +96,7 @@ mod tests {
     #[test]
     fn the_same_rows_share_their_bytes_and_another_version_does_not() {
         let catalog = FakeCatalog::new(Acl::Off);
-        let encoded = Encoded::default();
+        let encoded = EncodingCache::default();
         let wanted = [Interest::Key(KvRowKey::new(Tenant::DEFAULT, b"k"))];
         let changes =
             || catalog.view().changes(Position::default(), None, &Interests::default(), &wanted);
@@ -91,8 +109,8 @@ mod tests {
             };
             catalog.write_as(Owner::http(), vec![Command::KvPut(write)]);
             let [one, other] = [changes(), changes()].map(|it| encoded.encode(it));
-            assert_eq!(one[1].as_ptr(), other[1].as_ptr());
-            assert_eq!(other.concat(), format::encode_changes(&changes()));
+            assert_eq!(one.items.as_ptr(), other.items.as_ptr());
+            assert_eq!([other.head, other.items].concat(), format::encode_changes(&changes()));
         }
     }
 }

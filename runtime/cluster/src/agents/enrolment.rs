@@ -32,57 +32,71 @@ pub(super) fn admit(
     let name = signing.node.as_str();
     let objects = view.acl(Tenant::DEFAULT);
     let refused = |why: &str| Err(Denied::Agent(format!("no certificate for {name}: {why}")));
-    if sender.is_relayed || !sender.is_older && !Folded::same(name, &sender.name) {
+
+    if sender.is_relayed || (!sender.is_older && !Folded::same(name, &sender.name)) {
         return refused("another node requests it");
     }
+    // An older agent states no name of its own, so check that the requested one is not shut out.
     Sender { name: name.to_owned(), is_server: false, ..sender.clone() }.admit(view)?;
     if is_server(&name.into(), view) != Ok(false) {
         return refused("a server has this name");
     }
+
     let stated = signing.digest[..].try_into().ok().map(SecretDigest::from_bytes);
-    // Without verified certificates the secret would cross the network in plain text, and protect nothing.
-    let proved = signing
-        .secret
-        .as_ref()
-        .and_then(|it| it.secrets.first())
-        .map(|it| digest(it))
-        .or(stated.filter(|_| sender.peer.role == Role::Server));
-    let mut rights =
-        sender.tokens.iter().filter(|it| !it.is_anonymous()).map(|it| view.authorizer(it));
-    let is_entitled = has_certificate(view, sender, name)
-        || rights.any(|it| it.is_enforced() && it.node_write(name));
-    let row = view.node_row(&NodeKey::new(Tenant::DEFAULT, &name.into())).ok().flatten();
-    let id = row.and_then(|row| row.id);
-    match objects.enrolment(name) {
-        Some(known) if Some(known.digest) == proved => return Ok(None),
-        _ if is_entitled => {}
-        known if known.is_some() || row.is_some_and(|row| is_of_another(view, sender, row)) => {
+    let proved = match signing.secret.as_ref().and_then(|it| it.secrets.first()) {
+        Some(secret) => Some(digest(secret)),
+        // Without verified certificates the secret would cross the network in plain text, and
+        // protect nothing. So its digest is enough.
+        None if sender.peer.role == Role::Server => stated,
+        None => None,
+    };
+    let enrolled = objects.enrolment(name);
+    if enrolled.is_some_and(|enrolled| Some(enrolled.digest) == proved) {
+        return Ok(None);
+    }
+
+    if !has_certificate(view, sender, name) && !has_token_for(view, sender, name) {
+        let row = view.node_row(&NodeKey::new(Tenant::DEFAULT, &name.into())).ok().flatten();
+        if enrolled.is_some() || row.is_some_and(|row| is_of_another(view, sender, row)) {
             return refused(&format!(
-                "another agent has this name. If this one replaces it, stop it and run `rutter force-leave {name}`, or set \
-                 acl.tokens.agent to a token that may write the node"
+                "another agent has this name. If this one replaces it, stop it and run \
+                 `rutter force-leave {name}`, or set acl.tokens.agent to a token that may write \
+                 the node"
             ));
         }
-        None if sender.rules(view).need_tokens && sender.is_checked(view) => {
+        if sender.rules(view).need_tokens && sender.is_checked(view) {
             return refused("set acl.tokens.agent to a token that may write the node");
         }
-        None if id
-            .zip(sender.peer.identity.as_ref())
-            .is_some_and(|(id, it)| id.as_u128() != it.node) =>
+        if let Some(id) = row.and_then(|row| row.id)
+            && let Some(identity) = &sender.peer.identity
+            && id.as_u128() != identity.node
         {
             return refused("a node with another ID has this name");
         }
-        None if objects.count() >= MAX_ENROLMENTS
-            && objects.all(Kind::Enrolment).count() >= MAX_ENROLMENTS =>
+        // The first comparison usually saves counting the enrolments.
+        if objects.count() >= MAX_ENROLMENTS
+            && objects.all(Kind::Enrolment).count() >= MAX_ENROLMENTS
         {
             return refused(&format!("{MAX_ENROLMENTS} nodes have one, which is the limit"));
         }
-        _ => {}
     }
+
     match stated {
-        None if !sender.is_older => refused("the request has no digest of the node's secret"),
-        _ => Ok(stated
-            .map(|digest| objects.put(Object::Enrolment(Enrolment { node: name.into(), digest })))),
+        Some(digest) => {
+            let enrolment = Enrolment { node: name.into(), digest };
+            Ok(Some(objects.put(Object::Enrolment(enrolment))))
+        }
+        None if sender.is_older => Ok(None),
+        None => refused("the request has no digest of the node's secret"),
     }
+}
+
+/// Whether the sender has a token that may write this node. Without ACLs, a token proves nothing.
+fn has_token_for(view: &View, sender: &Sender, name: &str) -> bool {
+    sender.tokens.iter().filter(|token| !token.is_anonymous()).any(|token| {
+        let permissions = view.authorizer(token);
+        permissions.is_enforced() && permissions.node_write(name)
+    })
 }
 
 /// Whether a node that is not enrolled was served, and the sender could not have been that agent.
@@ -105,13 +119,13 @@ pub(super) fn has_certificate(view: &View, sender: &Sender, name: &str) -> bool 
 pub(super) fn remove_foreign_names(view: &View, sender: &Sender, signing: &mut Signing) {
     let is_other = |name: &str| !Folded::same(name, &signing.node) && is_member(view, &name.into());
     let is_foreign = |address: IpAddr| {
-        let is_own = address.is_loopback() || address == sender.peer.address;
-        let nodes = || view.nodes(Tenant::DEFAULT).map(|all| all.value).unwrap_or_default();
-        !is_own
-            && nodes()
-                .iter()
-                .any(|row| row.address.parse() == Ok(address) && is_other(row.name.as_str()))
+        if address.is_loopback() || address == sender.peer.address {
+            return false;
+        }
+        let nodes = view.nodes(Tenant::DEFAULT).map(|all| all.value).unwrap_or_default();
+        nodes.iter().any(|row| row.address.parse() == Ok(address) && is_other(row.name.as_str()))
     };
+
     signing.addresses.retain(|text| !text.parse().is_ok_and(is_foreign));
     signing.dns_names.retain(|name| {
         let name = name.to_ascii_lowercase();

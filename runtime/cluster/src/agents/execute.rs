@@ -1,15 +1,15 @@
 //! Executes the request of an agent that `permissions` has let pass.
 
-use super::findings::Topic;
+use super::findings::Activity;
 use super::sender::Sender;
 use super::{Agents, enrolment, relay, writes};
 use crate::protocol::agents::{
-    Cause, Failure, Follow, Forwarded, Header, Operation, Relayed, Response, Write,
+    Cause, Failure, Follow, Forwarded, Header, Operation, Relayed, Response, Save, Write,
 };
-use crate::protocol::authority::{Operation as OfAuthority, Signing};
-use crate::protocol::federation::Operation as OfSites;
+use crate::protocol::authority::{Operation as AuthorityOperation, Signing};
+use crate::protocol::federation::Operation as FederationOperation;
 use catalog::acl::{Access, Change, Resource};
-use catalog::{Command, Outcome, Reply, View, format};
+use catalog::{Command, Entry, Outcome, Reply, View, format};
 use model::acl::{Kind, Secret};
 use model::{Author, Folded, Origin, Owner, SessionId, Tenant, Timestamp};
 use prost::Message;
@@ -18,11 +18,14 @@ use rutter_core::{
     SaveRequest, ServerRef, WriteError,
 };
 use std::sync::atomic::Ordering::Relaxed;
+use tracing::debug;
 use uuid::Uuid;
 
+/// The agent's permissions are checked first, so the server then acts with its own.
 const OWN: Credential = Credential::OWN;
 
 impl Agents {
+    /// `failovers` is empty unless a server of another datacenter has passed the request on.
     pub(super) async fn execute(
         &self,
         sender: &Sender,
@@ -41,25 +44,17 @@ impl Agents {
             }
             Operation::Forward(request) => self.forward(sender, request).await,
             Operation::Sites(request) => {
-                self.for_sites(sender, request.operation.ok_or_else(Failure::too_new)?).await
+                self.for_federation(sender, request.operation.ok_or_else(Failure::too_new)?).await
             }
             Operation::Authority(request) => {
                 self.for_authority(sender, request.operation.ok_or_else(Failure::too_new)?).await
             }
             Operation::ReleaseName(()) => self.release_name(sender).await,
-            Operation::Save(save) => {
-                let secret =
-                    save.secret.and_then(|mut it| it.secrets.pop()).map(|it| Secret(it.into()));
-                let request = SaveRequest { credential: OWN, is_stale: save.is_stale, secret };
-                let backup = self.backups.save(request).await?;
-                let index = backup.index.0;
-                self.backups.pages.keep(save.id, backup);
-                Ok(Response { index, ..Response::default() })
-            }
+            Operation::Save(save) => self.begin_backup(save).await,
             Operation::NextSaved(id) => {
-                let piece = self.backups.pages.next(id).await?;
-                let has_more = piece.is_some();
-                let bytes = piece.unwrap_or_default();
+                let chunk = self.backups.pages.next(id).await?;
+                let has_more = chunk.is_some();
+                let bytes = chunk.unwrap_or_default();
                 Ok(Response { has_more, bytes, ..Response::default() })
             }
             Operation::AdmitBackup(origin) => {
@@ -92,14 +87,29 @@ impl Agents {
         }
     }
 
-    /// The changes, with what the follower needs to know about datacenters.
+    /// Begins a backup, whose chunks the agent then requests by the ID that it has chosen.
+    async fn begin_backup(&self, save: Save) -> Result<Response, Failure> {
+        let secret = save.secret.and_then(|mut it| it.secrets.pop()).map(|it| Secret(it.into()));
+        let request = SaveRequest { credential: OWN, is_stale: save.is_stale, secret };
+        let backup = self.backups.save(request).await?;
+
+        let index = backup.index.0;
+        self.backups.pages.keep(save.id, backup);
+        Ok(Response { index, ..Response::default() })
+    }
+
+    /// Responds with the changes, this server's clocks, and the version of its pool of datacenters.
     async fn follow(
         &self,
         sender: &Sender,
         follow: Follow,
         failovers: Relayed,
     ) -> Result<Response, Failure> {
-        let changes = self.feeds.follow(sender, follow, failovers).await?;
+        let changes =
+            self.feeds.follow(sender, follow, failovers).await.inspect_err(|failure| {
+                debug!(node = sender.name, error = failure.text, "feed request failed");
+            })?;
+
         let clock = &self.members.clock;
         let clock_ms = Some(clock.time_of_day().0);
         let log_clock_ms = clock.is_known().then(|| clock.now().0);
@@ -111,31 +121,22 @@ impl Agents {
         let mut entry = format::decode_entry(&write.entry).map_err(unreadable)?;
         let authorized = self.decide(|view| writes::authorize(view, sender, &mut entry)).await;
         let view = self.access.reader.view();
-        let earlier =
-            entry.request.filter(|_| authorized.is_err()).and_then(|key| view.outcome_of(&key));
-        let mut committed = match earlier {
-            // The first attempt may have removed the row or the token that allowed it.
-            Some(outcome) => Committed { index: view.index(), outcome: outcome.clone() },
-            None => {
-                // The token of a source is neither the agent's own nor that of a client.
-                if let Err(why) = &authorized
-                    && why.denied().is_some()
-                    && entry.owner.is_source()
-                {
-                    self.members.agents.refused(sender, Topic::Write, &why.text);
-                }
-                authorized?;
-                // A repeated write may have been applied, and the results of checks must arrive.
-                let is_limited = !write.is_repeated && entry.author.origin == Origin::Http;
-                if is_limited && self.members.api.get().is_some_and(|api| !api.admits_write()) {
-                    return Err(WriteError::Busy.into());
-                }
-                // An agent must not move the time of the log, at which tokens expire.
-                let latest = self.members.clock.now().max(Timestamp(view.time().0 + 1));
-                entry.first_tried = Some(entry.first_tried.unwrap_or(entry.time).min(latest));
-                self.writer.relay(entry, write.is_repeated).await?
+
+        let mut committed = match authorized {
+            Ok(()) => self.relay_write(&view, entry, write.is_repeated).await?,
+            Err(failure) => {
+                // The first attempt may have removed the row or the token that allowed it.
+                let Some(outcome) = entry.request.and_then(|key| view.outcome_of(&key)) else {
+                    // The token of a source is neither the agent's own nor that of a client.
+                    if failure.denied().is_some() && entry.owner.is_source() {
+                        self.members.agents.refused(sender, Activity::Write, &failure.text);
+                    }
+                    return Err(failure);
+                };
+                Committed { index: view.index(), outcome: outcome.clone() }
             }
         };
+
         writes::hide_rows(&view, sender, &mut committed.outcome);
         Ok(Response {
             index: committed.index.0,
@@ -144,75 +145,108 @@ impl Agents {
         })
     }
 
+    /// Passes an authorized write to the leader, unless it exceeds the rate limit of the HTTP API.
+    async fn relay_write(
+        &self,
+        view: &View,
+        mut entry: Entry,
+        is_repeated: bool,
+    ) -> Result<Committed, WriteError> {
+        // A repeated write may have been applied, and the results of checks must arrive.
+        let is_limited = !is_repeated && entry.author.origin == Origin::Http;
+        if is_limited && self.members.api.get().is_some_and(|api| !api.admits_write()) {
+            return Err(WriteError::Busy);
+        }
+
+        // An agent must not move the time of the log, at which tokens expire.
+        let latest = self.members.clock.now().max(Timestamp(view.time().0 + 1));
+        entry.first_tried = Some(entry.first_tried.unwrap_or(entry.time).min(latest));
+        self.writer.relay(entry, is_repeated).await
+    }
+
+    /// Renews a session. The response has the index of the session's last change, which the agent
+    /// must reach to have its row, or 0 if the session does not exist.
     async fn renew(&self, sender: &Sender, id: &[u8]) -> Result<Response, Failure> {
         let id = SessionId::from_slice(id).map_err(|_| Failure::too_new())?;
-        let node = |view: &View| Some(view.session(Tenant::DEFAULT, id).ok()?.value?.node.clone());
-        let reader = &self.access.reader;
-        let node = match node(&reader.view()) {
-            None => node(
-                &*reader.current(Consistency::Default).await.map_err(|_| WriteError::NoLeader)?,
-            ),
-            known => known,
-        };
-        // An agent that has the session's last change has its row. No row has the index 0.
+
+        let node_in =
+            |view: &View| Some(view.session(Tenant::DEFAULT, id).ok()?.value?.node.clone());
+        let mut node = node_in(&self.access.reader.view());
+        if node.is_none() {
+            // The session may be newer than this server's view.
+            let view = self.access.reader.current(Consistency::Default).await;
+            let view = view.map_err(|_| WriteError::NoLeader)?;
+            node = node_in(&view);
+        }
         let Some(node) = node else { return Ok(Response::default()) };
+
         self.decide(|view| sender.require(view, Resource::Session, node.as_str(), Access::Write))
             .await?;
         let index = self.access.sessions.renew(OWN, id).await?.map_or(0, |row| row.modified.0);
         Ok(Response { index, ..Response::default() })
     }
 
+    /// Executes a request of the HTTP API. The rest of a long response is paged like a backup.
     async fn forward(&self, sender: &Sender, request: Forwarded) -> Result<Response, Failure> {
-        let api = self
-            .members
-            .api
-            .get()
-            .ok_or_else(|| Failure::new(Cause::Unavailable, "the server is starting"))?;
+        let Some(api) = self.members.api.get() else {
+            return Err(Failure::new(Cause::Unavailable, "the server is starting"));
+        };
+
         let id = request.id;
         let ApiResponse { status, headers, body: bytes, rest } =
             api.send(request.read(sender.peer.address)).await?;
+
         let index = self.access.reader.view().index();
         let has_more = rest.is_some();
         if let Some(pieces) = rest {
             self.backups.pages.keep(id, Backup { index, pieces });
         }
+
         let status = status.into();
         let headers = Header::all(headers);
         Ok(Response { index: index.0, bytes, has_more, status, headers, ..Response::default() })
     }
 
-    async fn for_sites(
+    async fn for_federation(
         &self,
         sender: &Sender,
-        mut operation: OfSites,
+        mut operation: FederationOperation,
     ) -> Result<Response, Failure> {
-        if let OfSites::Relay(request) = &mut operation {
+        if let FederationOperation::Relay(request) = &mut operation {
             relay::mark(&self.access.reader.view(), sender, request)?;
         }
         self.wan.execute(operation).await
     }
 
+    /// Executes a request to the certificate authority. A node's certificate may enrol its name.
     async fn for_authority(
         &self,
         sender: &Sender,
-        mut operation: OfAuthority,
+        mut operation: AuthorityOperation,
     ) -> Result<Response, Failure> {
         let mut enrolment = None;
-        if let OfAuthority::Sign(signing) = &mut operation
+        if let AuthorityOperation::Sign(signing) = &mut operation
             && signing.service.is_empty()
         {
             enrolment = self.admit_signing(sender, signing).await?;
             enrolment::remove_foreign_names(&self.access.reader.view(), sender, signing);
         }
+
         let signed = self.signer.for_agent(operation).await?;
-        match async { Some(self.write_enrolment(sender, enrolment?).await) }.await {
-            // During an upgrade, the other servers cannot read it yet.
-            None | Some(Ok(true) | Err(WriteError::Unsupported(_))) => {}
-            Some(Ok(false)) => {
-                return Err(Failure::new(Cause::Busy, "another request for this name was faster"));
+
+        if let Some(change) = enrolment {
+            match self.write_enrolment(sender, change).await {
+                Ok(true) => {}
+                Ok(false) => {
+                    let text = "another request for this name was faster";
+                    return Err(Failure::new(Cause::Busy, text));
+                }
+                // During an upgrade, the other servers cannot read enrolments yet.
+                Err(WriteError::Unsupported(_)) => {}
+                Err(error) => return Err(error.into()),
             }
-            Some(Err(error)) => return Err(error.into()),
         }
+
         Ok(Response { bytes: signed.encode_to_vec().into(), ..Response::default() })
     }
 
@@ -223,11 +257,17 @@ impl Agents {
         signing: &Signing,
     ) -> Result<Option<Change>, Failure> {
         let change = self.decide(|view| enrolment::admit(view, sender, signing)).await?;
+
         let is_renewal =
             enrolment::has_certificate(&self.access.reader.view(), sender, &signing.node);
-        Ok(change.filter(|_| !is_renewal || self.access.reader.contact().0))
+        let (knows_leader, _age) = self.access.reader.contact();
+        if is_renewal && !knows_leader {
+            return Ok(None);
+        }
+        Ok(change)
     }
 
+    /// Ends the enrolment of an agent that leaves, if it has proved to be that node.
     async fn release_name(&self, sender: &Sender) -> Result<Response, Failure> {
         let view = self.access.reader.view();
         if sender.node(&view).is_some()
@@ -244,6 +284,8 @@ impl Agents {
         let author = Author { actor, origin: Origin::Agent, ..Author::default() };
         let proposal =
             Proposal::reconcile(author, Owner::leader(), vec![Command::Acl(change.into())]);
-        Ok(self.access.writer.propose(proposal).await?.outcome == Outcome::Done(vec![Reply::Done]))
+
+        let committed = self.access.writer.propose(proposal).await?;
+        Ok(committed.outcome == Outcome::Done(vec![Reply::Done]))
     }
 }

@@ -1,9 +1,9 @@
-//! What a server remembers of one agent: its interests, its rights, and how far its rows are.
+//! What a server remembers of one agent: its interests, its permissions, and how far its rows are.
 //!
 //! All of it only saves work: a server that does not have it says so, and the agent sends it again.
 
-use super::dispatch::Subscription;
-use super::encoded::Parts;
+use super::dispatch::{Subscription, TopicChange, Window};
+use super::encoded::EncodedChanges;
 use super::presented::Presented;
 use super::sender::Sender;
 use super::turns::Ticket;
@@ -15,6 +15,7 @@ use model::Index;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::Instant;
+use tracing::debug;
 
 /// The most interests of one agent: twice as many as it keeps.
 const MAX_INTERESTS: usize = 4 * MAX_SHOWN;
@@ -24,34 +25,39 @@ const PAGE_BYTES: usize = 1 << 20;
 
 /// The feed of one agent.
 pub(super) struct Feed {
-    /// That of the last request.
+    /// The sequence number of the last request.
     sequence: u64,
     pub interests: Interests,
     pub presented: Presented,
     pub subscription: Subscription,
-    /// Has changed since the last response.
+    /// Marked as seen at each response, so that it tells whether the agent lacks a change of leader.
     pub leadership: watch::Receiver<Leadership>,
     /// The ID of the cluster at the first request.
     pub cluster: Bytes,
-    /// What the subscription has the topics of, besides the interests.
-    rights: Arc<Visibility>,
+    /// The visibility whose topics the subscription includes.
+    subscribed_visibility: Arc<Visibility>,
+    /// The further prefixes that the subscription includes; see [`View::near_prefixes`].
     near: Vec<KvRowKey>,
     is_near_outdated: bool,
-    /// The rows that the agent had at its last request, and those that it has if it got the response.
+    /// The rows that the agent had at its last request.
     applied: Option<Rows>,
+    /// The rows that the agent has if it got the last response.
     sent: Option<Rows>,
     /// The changes that the agent has yet to request.
-    pub unsent: Parts,
+    pub unsent: EncodedChanges,
+    /// The permit of a large fetch, which is held until its last page is sent.
     pub permit: Option<OwnedSemaphorePermit>,
     /// Its place in the queue for fetches, while the rows that it wants are deferred.
     pub ticket: Option<Ticket>,
+    /// When the agent last sent a request or got a page.
     pub used: Instant,
 }
 
 /// A state of an agent's rows.
 struct Rows {
-    /// The index and the fingerprint by which the agent names it.
-    stated: (Index, u64),
+    /// The agent names this state by its index and the fingerprint of its visibility.
+    index: Index,
+    fingerprint: u64,
     /// A view that has the same rows; `None` for the one that the subscription returns next.
     view: Option<Arc<View>>,
     visibility: Arc<Visibility>,
@@ -61,38 +67,43 @@ struct Rows {
 #[derive(Clone)]
 pub(super) struct Step {
     from: Position,
-    /// The view and the visibility of its rows, as far as they are known.
-    then: Option<Arc<View>>,
-    before: Option<Arc<Visibility>>,
+    /// The view that the agent's rows are from, if it is known.
+    old_view: Option<Arc<View>>,
+    /// The visibility with which the agent got its rows, if it is known.
+    old_visibility: Option<Arc<Visibility>>,
     pub view: Arc<View>,
     pub visibility: Arc<Visibility>,
 }
 
 impl Step {
-    /// The changes of `held`, with all rows of `wanted`.
-    pub fn changes(&self, held: &Interests, wanted: &[Interest]) -> Changes {
-        let rights = (self.before.as_deref(), &*self.visibility);
-        self.view.visible_changes(self.from, self.then.as_deref(), (held, wanted), rights)
+    /// The changes of `held`, with all rows of `requested`.
+    pub fn changes(&self, held: &Interests, requested: &[Interest]) -> Changes {
+        let visibilities = (self.old_visibility.as_deref(), &*self.visibility);
+        self.view.visible_changes(
+            self.from,
+            self.old_view.as_deref(),
+            (held, requested),
+            visibilities,
+        )
     }
 
     /// Whether the agent lacks nothing but the position.
     pub fn is_empty(&self) -> bool {
-        self.then.as_ref().is_some_and(|then| Arc::ptr_eq(then, &self.view))
-            && self
-                .before
-                .as_ref()
-                .is_some_and(|it| it.fingerprint() == self.visibility.fingerprint())
+        let (Some(view), Some(visibility)) = (&self.old_view, &self.old_visibility) else {
+            return false;
+        };
+        Arc::ptr_eq(view, &self.view) && visibility.fingerprint() == self.visibility.fingerprint()
     }
 
     /// Whether the agent must get all its rows again.
     pub fn is_whole(&self) -> bool {
-        !self.view.continues(self.from) || self.before.is_none()
+        !self.view.continues(self.from) || self.old_visibility.is_none()
     }
 
     /// Whether the history has all that the agent lacks.
     pub fn continues(&self) -> bool {
         self.view.continues(self.from)
-            && self.before.as_ref().is_some_and(|it| self.visibility.shows_as(it))
+            && self.old_visibility.as_ref().is_some_and(|it| self.visibility.shows_as(it))
     }
 }
 
@@ -103,21 +114,21 @@ impl Feed {
         name: &str,
         leadership: watch::Receiver<Leadership>,
     ) -> Feed {
-        subscription.update(Topic::of_agent(name).map(|topic| (topic, true)).into(), None);
-        let (interests, presented, cluster, rights, near, unsent) = Default::default();
+        subscription.update(Topic::of_agent(name).map(TopicChange::Add).into(), None);
+
         Feed {
             sequence: 0,
-            interests,
-            presented,
+            interests: Interests::default(),
+            presented: Presented::default(),
             subscription,
             leadership,
-            cluster,
-            rights,
-            near,
+            cluster: Bytes::new(),
+            subscribed_visibility: Arc::default(),
+            near: Vec::new(),
             is_near_outdated: false,
             applied: None,
             sent: None,
-            unsent,
+            unsent: EncodedChanges::default(),
             permit: None,
             ticket: None,
             used: Instant::now(),
@@ -132,9 +143,18 @@ impl Feed {
         sender: &Sender,
     ) -> Result<(), Failure> {
         // A feed that was just made has the sequence 0, and requests begin with 1.
-        if request.sequence <= self.sequence || self.sequence == 0 && !request.is_first {
+        let is_delayed = request.sequence <= self.sequence;
+        let lacks_first = self.sequence == 0 && !request.is_first;
+        if is_delayed || lacks_first {
+            debug!(
+                node = sender.name,
+                sequence = request.sequence,
+                last = self.sequence,
+                "feed request out of order"
+            );
             return Err(no_feed());
         }
+
         let added = decode_interests(&request.added)?;
         let mut released = decode_interests(&request.released)?;
         let kept = if request.is_first { 0 } else { self.interests.len() };
@@ -142,130 +162,168 @@ impl Feed {
             let text = format!("the agent has more than {MAX_INTERESTS} interests");
             return Err(Failure::new(Cause::Unavailable, text));
         }
+
+        // A first request states everything, and replaces what this feed remembers.
         if request.is_first {
-            (self.presented, self.applied, self.sent) = Default::default();
+            self.presented = Presented::default();
+            self.applied = None;
+            self.sent = None;
             released = self.interests.iter().cloned().collect();
         }
-        // In this order no change is missed of rows that pass from one interest to another.
+
+        // Add before releasing, so that no change is missed of rows that pass from one interest to another.
         self.add(&added);
         let added = Interests::from_iter(added);
         released.retain(|interest| !added.contains(interest));
         self.release(&released);
-        // It may not have waited for the last response. An older agent states no fingerprint.
-        let is_it = |rows: &Rows| {
-            rows.stated.0 == from.index && (sender.is_older || rows.stated.1 == request.visibility)
+
+        // The agent may have cancelled its last request, so it has either of two states.
+        // An older agent states no fingerprint.
+        let is_stated = |rows: &Rows| {
+            rows.index == from.index && (sender.is_older || rows.fingerprint == request.visibility)
         };
-        self.applied = [self.sent.take(), self.applied.take()].into_iter().flatten().find(is_it);
+        self.applied =
+            [self.sent.take(), self.applied.take()].into_iter().flatten().find(is_stated);
+
         self.sequence = request.sequence;
         self.used = Instant::now();
-        (self.unsent, self.permit) = Default::default();
+        self.drop_unsent();
         Ok(())
     }
 
-    /// Adds interests.
+    /// Adds interests, and subscribes to the topics of the new ones.
     pub fn add(&mut self, interests: &[Interest]) {
         let mut topics = Vec::new();
-        for interest in interests.iter().filter(|it| self.interests.insert((*it).clone())) {
-            topics.extend(interest.topics().into_iter().map(|topic| (topic, true)));
+        for interest in interests {
+            if !self.interests.insert(interest.clone()) {
+                continue;
+            }
+
+            topics.extend(interest.topics().into_iter().map(TopicChange::Add));
             self.is_near_outdated |= matches!(interest, Interest::Kv(_));
             if let Interest::Query(_, name) = interest {
                 self.presented.add_query(name);
             }
         }
+
         self.subscription.update(topics, None);
     }
 
-    /// Removes interests.
+    /// Removes interests, and their references to topics.
     pub fn release(&mut self, interests: &[Interest]) {
         let mut topics = Vec::new();
         for interest in interests {
             if self.interests.contains(interest) {
                 self.interests.remove(interest);
-                topics.extend(interest.topics().into_iter().map(|topic| (topic, false)));
+                topics.extend(interest.topics().into_iter().map(TopicChange::Remove));
                 self.is_near_outdated |= matches!(interest, Interest::Kv(_));
                 if let Interest::Query(..) = interest {
                     self.presented.release_query();
                 }
             }
         }
+
         self.subscription.update(topics, None);
     }
 
     /// The way to the newest view, for an agent that has stated this position and fingerprint.
     pub fn step(
         &mut self,
-        (from, fingerprint): (Position, u64),
+        from: Position,
+        fingerprint: u64,
         sender: &Sender,
     ) -> Result<Step, Failure> {
-        let [since, view] = self.subscription.look();
+        let Window { since, now: view } = self.subscription.advance();
         for rows in [&mut self.applied, &mut self.sent].into_iter().flatten() {
             rows.view.get_or_insert_with(|| Arc::clone(&since));
         }
-        let visibility = self.presented.visibility([&since, &view], sender, &self.interests);
+
+        let visibility = self.presented.visibility(&since, &view, sender, &self.interests);
         self.is_near_outdated |= !Arc::ptr_eq(&since, &view);
         self.follow_topics(&view, &visibility);
+
+        // An operator may have shut the agent out while its request waited.
         sender.admit(&view)?;
-        let then = self.applied.as_ref().and_then(|rows| rows.view.clone());
-        let before = match &self.applied {
-            Some(rows) => Some(rows.visibility.clone()),
-            None => Some(visibility.clone()).filter(|it| it.fingerprint() == fingerprint),
+
+        let old_view = self.applied.as_ref().and_then(|rows| rows.view.clone());
+        let old_visibility = match &self.applied {
+            Some(rows) => Some(Arc::clone(&rows.visibility)),
+            // This feed did not send the agent's rows, but they were selected by the same permissions.
+            None if visibility.fingerprint() == fingerprint => Some(Arc::clone(&visibility)),
+            None => None,
         };
-        let from = then.as_ref().map_or(from, |then| then.position());
-        Ok(Step { from, then, before, view, visibility })
+        let from = old_view.as_ref().map_or(from, |view| view.position());
+        Ok(Step { from, old_view, old_visibility, view, visibility })
     }
 
+    /// Updates the topics that depend on the catalog: those of the permissions and of the near prefixes.
     fn follow_topics(&mut self, view: &Arc<View>, visibility: &Arc<Visibility>) {
         let mut topics = Vec::new();
-        if !Arc::ptr_eq(visibility, &self.rights) {
-            visibility.topics_since(&self.rights, |topic, is_added| topics.push((topic, is_added)));
-            self.rights = visibility.clone();
+        if !Arc::ptr_eq(visibility, &self.subscribed_visibility) {
+            visibility.topics_since(&self.subscribed_visibility, |topic, is_added| {
+                let change = if is_added { TopicChange::Add } else { TopicChange::Remove };
+                topics.push(change(topic));
+            });
+            self.subscribed_visibility = visibility.clone();
         }
+
         if std::mem::take(&mut self.is_near_outdated) {
             let near = view.near_prefixes(&self.interests);
             if near != self.near {
                 let topic = |prefix: &KvRowKey| Topic::Rows(Interest::Kv(prefix.clone()));
-                topics.extend(near.iter().map(|it| (topic(it), true)));
-                topics.extend(self.near.iter().map(|it| (topic(it), false)));
+                topics.extend(near.iter().map(topic).map(TopicChange::Add));
+                topics.extend(self.near.iter().map(topic).map(TopicChange::Remove));
                 self.near = near;
             }
         }
+
         self.subscription.update(topics, Some(view));
     }
 
     /// Notes that the last step has nothing for the agent, which therefore gets no response.
-    pub fn skip(&mut self, step: Step, (from, fingerprint): (Position, u64)) {
-        self.applied = Some(Rows {
-            stated: (from.index, fingerprint),
-            view: None,
-            visibility: step.visibility,
-        });
+    pub fn skip(&mut self, step: Step, from: Position, fingerprint: u64) {
+        self.applied =
+            Some(Rows { index: from.index, fingerprint, view: None, visibility: step.visibility });
     }
 
     /// Notes that the changes of the last step are sent.
-    pub fn send(&mut self, step: &Step) {
-        let stated = (step.view.index(), step.visibility.fingerprint());
-        self.sent = Some(Rows { stated, view: None, visibility: step.visibility.clone() });
+    pub fn mark_sent(&mut self, step: &Step) {
+        self.sent = Some(Rows {
+            index: step.view.index(),
+            fingerprint: step.visibility.fingerprint(),
+            view: None,
+            visibility: Arc::clone(&step.visibility),
+        });
     }
 
     /// Whether the agent has yet to request a part of the changes.
     pub fn has_unsent(&self) -> bool {
-        self.unsent.iter().any(|part| !part.is_empty())
+        !self.unsent.head.is_empty() || !self.unsent.items.is_empty()
     }
 
-    /// The next part of the changes.
+    /// Frees the buffers of the last changes, and lets another large fetch begin.
+    fn drop_unsent(&mut self) {
+        self.unsent = EncodedChanges::default();
+        self.permit = None;
+    }
+
+    /// Takes the next page of the changes.
     pub fn page(&mut self) -> Response {
-        let [head, items] = &mut self.unsent;
+        let EncodedChanges { head, items } = &mut self.unsent;
         let length = PAGE_BYTES.min(head.len() + items.len());
         let bytes: Bytes = head.chain(items).copy_to_bytes(length);
+
         let has_more = self.has_unsent();
         if !has_more {
-            (self.unsent, self.permit) = Default::default();
+            self.drop_unsent();
         }
+
         self.used = Instant::now();
         Response { bytes, has_more, ..Response::default() }
     }
 }
 
+/// The failure that makes an agent send a first request again.
 pub(super) fn no_feed() -> Failure {
     Failure::new(Cause::NoFeed, "the server does not have this agent's interests")
 }

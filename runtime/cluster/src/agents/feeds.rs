@@ -6,8 +6,8 @@
 mod fetch;
 
 use super::dispatch::Dispatcher;
-use super::encoded::{Encoded, Parts};
-use super::feed::{Feed, no_feed};
+use super::encoded::{EncodedChanges, EncodingCache};
+use super::feed::{Feed, Step, no_feed};
 use super::log_state::LogState;
 use super::pace::Pace;
 use super::sender::Sender;
@@ -18,7 +18,7 @@ use crate::protocol::agents::{
 };
 use crate::protocol::conditions::follower_key;
 use bytes::Bytes;
-use catalog::{Interests, Position};
+use catalog::{Changes, Interests, Position};
 use fetch::{Delivery, Serving};
 use model::Index;
 use rutter_core::{Consistency, Reader, TokenInUse};
@@ -27,6 +27,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tracing::debug;
 
 /// How long a request waits for the leader's confirmation or for an index, or three round trips. The agent's other
 /// requests wait meanwhile.
@@ -38,8 +39,10 @@ const SHORT_HEARTBEAT: Duration = Duration::from_secs(2);
 /// Heartbeats end early at a multiple of this time, so that the server wakes once for many agents.
 const HEARTBEAT_GRID_MS: u64 = 500;
 
-/// A feed is forgotten when it was not used for this long, or for up to twice as long. A page may take longer to arrive.
+/// A feed is forgotten when it was not used for this long, or for up to twice as long.
 const IDLE_LIMIT: Duration = Duration::from_secs(10);
+
+/// Replaces [`IDLE_LIMIT`] while pages are left, because a page may take long to arrive.
 const PAGE_LIMIT: Duration = Duration::from_secs(40);
 
 /// Reading the servers of the log costs as much as a small change, so responses that no client waits for share it.
@@ -48,9 +51,10 @@ const SERVERS_AGE: Duration = Duration::from_millis(100);
 /// The most agents of one server, which is the most members of a datacenter.
 const MAX_AGENTS: usize = 100_000;
 
-/// How many agents get all rows of interests at a time: small ones, and large ones. The latter keep their permits until
-/// they have all pages.
+/// For how many agents at a time the server collects all rows of interests.
 pub(super) const FETCHES: usize = 2;
+
+/// How many agents at a time get large interests. Each keeps its permit until it has all pages.
 const LARGE_FETCHES: usize = 4;
 
 /// The feeds of a server.
@@ -58,16 +62,23 @@ pub(crate) struct Feeds {
     reader: Arc<dyn Reader>,
     log: Box<dyn LogState>,
     dispatcher: Arc<Dispatcher>,
-    encoded: Encoded,
+    encoded: EncodingCache,
     pace: Pace,
-    /// The servers of the log, and when they were read.
-    servers: Mutex<Option<(Instant, Vec<Server>)>>,
+    servers: Mutex<Option<CachedServers>>,
+    /// The origin of the grid of heartbeats.
     started: Instant,
+    /// The feeds, by the random number in the agent's requests.
     feeds: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<Feed>>>>,
-    /// The same agents for operators, because a feed is locked while it waits.
+    /// A copy of what operators are shown about each feed, which is locked while its request waits.
     subscribers: Mutex<HashMap<u64, Subscriber>>,
     pub(super) fetches: Turns,
     large_fetches: Arc<Semaphore>,
+}
+
+/// The servers of the log, which responses share for [`SERVERS_AGE`].
+struct CachedServers {
+    servers: Vec<Server>,
+    read_at: Instant,
 }
 
 impl Feeds {
@@ -76,7 +87,7 @@ impl Feeds {
             dispatcher: Dispatcher::new(Arc::clone(&reader)),
             reader,
             log: Box::new(log),
-            encoded: Encoded::default(),
+            encoded: EncodingCache::default(),
             pace: Pace::default(),
             servers: Mutex::default(),
             started: Instant::now(),
@@ -131,15 +142,20 @@ impl Feeds {
         loop {
             sleep(IDLE_LIMIT).await;
             self.encoded.age();
+
             let is_idle = |feed: &Feed| {
-                feed.used.elapsed() > if feed.has_unsent() { PAGE_LIMIT } else { IDLE_LIMIT }
+                let limit = if feed.has_unsent() { PAGE_LIMIT } else { IDLE_LIMIT };
+                feed.used.elapsed() > limit
             };
             let idle: Vec<_> = self
                 .lock()
                 .extract_if(|_, feed| feed.try_lock().is_ok_and(|it| is_idle(&it)))
                 .collect();
+
+            // Thousands of feeds can end together, so they are dropped outside the lock, with pauses.
             for (agent, feed) in idle {
-                self.subscribers().remove(&agent);
+                let node = self.subscribers().remove(&agent).map(|it| it.sender.name);
+                debug!(node, feed = agent, "idle feed forgotten");
                 drop(feed);
                 tokio::task::consume_budget().await;
             }
@@ -153,23 +169,21 @@ impl Feeds {
         request: Follow,
         failovers: Relayed,
     ) -> Result<Response, Failure> {
-        // A client waits for the others.
-        if request.is_first && !request.confirms && request.at_least == 0 {
-            let turn = self.pace.turn(Instant::now());
-            let turn = turn.ok_or_else(|| unavailable("too many agents wait for this server"))?;
-            if turn > Instant::now() {
-                sleep_until(turn).await;
-            }
+        if request.is_first && !request.is_awaited() {
+            self.await_admission(sender).await?;
         }
-        let feed = self.feed(request.agent, request.is_first.then_some(sender))?;
+
+        let feed = if request.is_first {
+            self.open_feed(request.agent, sender)?
+        } else {
+            self.feed(request.agent)?
+        };
         let mut feed = feed.lock().await;
         if request.is_first {
-            let cluster = match self.log.cluster_id() {
-                Some(cluster) if self.reader.is_complete() => cluster,
-                _ => return Err(unavailable("the server has no cluster yet")),
-            };
-            feed.cluster = Bytes::copy_from_slice(&cluster.to_be_bytes());
+            feed.cluster = self.cluster_id()?;
         }
+
+        // A position in another cluster means nothing here, so such an agent gets all rows.
         let cluster = feed.cluster.clone();
         let from =
             if request.cluster == cluster { request.position() } else { Position::default() };
@@ -181,50 +195,91 @@ impl Feeds {
         let delivery = self.deliver(serving).await?;
         feed.unsent = delivery.changes;
 
-        if request.is_first
-            || request.configured.is_some()
-            || ![&request.wanted, &request.added, &request.released].iter().all(|it| it.is_empty())
-        {
-            let interests = feed.interests.clone();
-            let tokens = Arc::clone(&feed.presented.configured);
-            self.subscribers().insert(
-                request.agent,
-                Subscriber { sender: sender.clone(), interests, tokens, noted: Instant::now() },
-            );
+        if request.is_first || request.configured.is_some() || request.changes_interests() {
+            self.record_subscriber(request.agent, sender, &feed);
         }
-        let is_led_alike = !feed.leadership.borrow_and_update().has_changed();
+
+        let has_same_leader = !feed.leadership.borrow_and_update().has_changed();
         Ok(Response {
             is_confirmed,
             cluster,
             large: encode_interests(&delivery.too_large),
             deferred: encode_interests(&delivery.deferred),
-            ..self.with_state(feed.page(), request.waits && is_led_alike)
+            ..self.with_state(feed.page(), request.waits && has_same_leader)
         })
+    }
+
+    /// Delays a new agent if many arrive at once, as after the failure of another server.
+    async fn await_admission(&self, sender: &Sender) -> Result<(), Failure> {
+        let Some(turn) = self.pace.turn(Instant::now()) else {
+            return Err(unavailable("too many agents wait for this server"));
+        };
+
+        if turn > Instant::now() {
+            debug!(node = sender.name, "feed waits behind other new agents");
+            sleep_until(turn).await;
+        }
+        Ok(())
+    }
+
+    /// The ID of the cluster, as agents get it. Fails until this server has the whole catalog.
+    fn cluster_id(&self) -> Result<Bytes, Failure> {
+        match self.log.cluster_id() {
+            Some(id) if self.reader.is_complete() => Ok(Bytes::copy_from_slice(&id.to_be_bytes())),
+            _ => Err(unavailable("the server has no cluster yet")),
+        }
+    }
+
+    fn record_subscriber(&self, agent: u64, sender: &Sender, feed: &Feed) {
+        debug!(
+            node = sender.name,
+            feed = agent,
+            interests = feed.interests.len(),
+            "feed's interests or tokens updated"
+        );
+
+        let subscriber = Subscriber {
+            sender: sender.clone(),
+            interests: feed.interests.clone(),
+            tokens: Arc::clone(&feed.presented.configured),
+            noted: Instant::now(),
+        };
+        self.subscribers().insert(agent, subscriber);
     }
 
     /// Responds with the next part of the last changes.
     pub async fn next_page(&self, agent: u64) -> Result<Response, Failure> {
-        let feed = self.feed(agent, None)?;
+        let feed = self.feed(agent)?;
         let mut feed = feed.lock().await;
         if feed.has_unsent() { Ok(feed.page()) } else { Err(no_feed()) }
     }
 
-    /// The feed of an agent. Only for the sender of a first request is one made.
-    fn feed(
+    /// The feed of an agent that has sent its first request before.
+    fn feed(&self, agent: u64) -> Result<Arc<tokio::sync::Mutex<Feed>>, Failure> {
+        self.lock().get(&agent).cloned().ok_or_else(no_feed)
+    }
+
+    /// The feed for a first request, which is created unless it exists.
+    fn open_feed(
         &self,
         agent: u64,
-        first: Option<&Sender>,
+        sender: &Sender,
     ) -> Result<Arc<tokio::sync::Mutex<Feed>>, Failure> {
         let mut feeds = self.lock();
         if let Some(feed) = feeds.get(&agent) {
             return Ok(Arc::clone(feed));
         }
-        let sender = first.ok_or_else(no_feed)?;
         if feeds.len() >= MAX_AGENTS {
             return Err(unavailable(format!("the server has {MAX_AGENTS} agents; add a server")));
         }
+
         let feed = Feed::new(self.dispatcher.subscribe(), &sender.name, self.log.leadership());
-        Ok(Arc::clone(feeds.entry(agent).or_insert(Arc::new(feed.into()))))
+        let feed = Arc::new(tokio::sync::Mutex::new(feed));
+        feeds.insert(agent, Arc::clone(&feed));
+        drop(feeds);
+
+        debug!(node = sender.name, peer = %sender.peer.address, feed = agent, "feed opened");
+        Ok(feed)
     }
 
     /// Waits until this server has what the agent has seen. Returns whether the leader has confirmed its view.
@@ -235,52 +290,70 @@ impl Feeds {
         let seen = from.index.max(Index(request.at_least));
         let is_behind = || reader.view().index() < seen;
         if is_behind() {
+            debug!(feed = request.agent, index = seen.0, "feed waits for this server to catch up");
             let _still_behind = timeout(limit, reader.reached(seen)).await;
         }
-        let consistency = match request.needs_quorum {
-            true => Consistency::Consistent,
-            false => Consistency::Default,
-        };
+
         // If even the leader's index is lower, the agent has seen another history, and gets all rows again.
-        let is_confirmed = (request.confirms || is_behind())
-            && reader.contact().0
+        let needs_confirmation = request.confirms || is_behind();
+        let consistency =
+            if request.needs_quorum { Consistency::Consistent } else { Consistency::Default };
+        let is_confirmed = needs_confirmation
+            && self.knows_leader()
             && matches!(timeout(limit, reader.current(consistency)).await, Ok(Ok(_)));
-        match is_confirmed || reader.view().index() >= from.index {
-            true => Ok(is_confirmed),
-            false => Err(unavailable("the server is behind this agent and has no leader")),
+
+        if !is_confirmed && reader.view().index() < from.index {
+            return Err(unavailable("the server is behind this agent and has no leader"));
         }
+        Ok(is_confirmed)
     }
 
+    fn knows_leader(&self) -> bool {
+        let (knows_leader, _age) = self.reader.contact();
+        knows_leader
+    }
+
+    /// Takes the changes from the history if that is enough, and otherwise collects whole interests.
     async fn deliver(&self, mut serving: Serving<'_>) -> Result<Delivery, Failure> {
-        let wanted = decode_interests(&serving.request.wanted)?;
-        if wanted.is_empty()
+        let requested = decode_interests(&serving.request.wanted)?;
+        if requested.is_empty()
             && let Some(changes) = self.next_changes(&mut serving).await?
         {
             return Ok(Delivery { changes, ..Delivery::default() });
         }
 
         // Boxed, because each of thousands of waiting requests would otherwise have room for it.
-        Box::pin(self.fetch(serving, wanted)).await
+        Box::pin(self.fetch(serving, requested)).await
     }
 
-    /// The changes since a position; `None` if more than the history must be read for them.
-    async fn next_changes(&self, serving: &mut Serving<'_>) -> Result<Option<Parts>, Failure> {
-        let is_short = serving.request.max_bytes.is_none() || serving.feed.subscription.is_lazy();
+    /// Waits for a change of the agent's rows, for another leader or for the heartbeat, if the request
+    /// may wait. Returns `None` if the history does not have all that the agent lacks.
+    async fn next_changes(
+        &self,
+        serving: &mut Serving<'_>,
+    ) -> Result<Option<EncodedChanges>, Failure> {
+        let is_older_agent = serving.request.max_bytes.is_none();
+        let is_short = is_older_agent || serving.feed.subscription.is_lazy();
         let deadline = self.on_grid(if is_short { SHORT_HEARTBEAT } else { HEARTBEAT });
 
         loop {
-            let is_led_alike = matches!(serving.feed.leadership.has_changed(), Ok(false));
-            let waits = serving.request.waits && is_led_alike && Instant::now() < deadline;
+            let has_same_leader = matches!(serving.feed.leadership.has_changed(), Ok(false));
+            let waits = serving.request.waits && has_same_leader && Instant::now() < deadline;
 
             let step = serving.step()?;
             if !waits || !step.is_empty() {
                 if !step.continues() {
+                    debug!(
+                        node = serving.sender.name,
+                        index = serving.from.index.0,
+                        "feed cannot continue from the history"
+                    );
                     return Ok(None);
                 }
+
                 let changes = step.changes(&serving.feed.interests, &[]);
                 if !waits || !changes.is_empty() {
-                    serving.feed.send(&step);
-                    return Ok(Some(self.encoded.encode(changes)));
+                    return Ok(Some(self.send_changes(serving, &step, changes)));
                 }
             }
 
@@ -293,7 +366,28 @@ impl Feeds {
         }
     }
 
-    /// The last multiple of the grid before this time has passed.
+    /// Encodes the changes of a step, and notes in the feed that the agent gets them.
+    fn send_changes(
+        &self,
+        serving: &mut Serving<'_>,
+        step: &Step,
+        changes: Changes,
+    ) -> EncodedChanges {
+        // Heartbeats would flood the log.
+        if !changes.is_empty() {
+            debug!(
+                node = serving.sender.name,
+                index = step.view.index().0,
+                rows = changes.rows(),
+                "feed sends changes"
+            );
+        }
+
+        serving.feed.mark_sent(step);
+        self.encoded.encode(changes)
+    }
+
+    /// The instant `time` from now, rounded down to the grid of heartbeats.
     fn on_grid(&self, time: Duration) -> Instant {
         let end = millis(self.started.elapsed() + time);
         self.started + Duration::from_millis(end - end % HEARTBEAT_GRID_MS)
@@ -301,10 +395,13 @@ impl Feeds {
 
     /// Adds what this server knows of the leader and the other servers.
     fn with_state(&self, response: Response, may_be_old: bool) -> Response {
-        let mut known = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
-        known.take_if(|(at, _)| !may_be_old || at.elapsed() > SERVERS_AGE);
-        let servers = known.get_or_insert_with(|| (Instant::now(), self.log.servers())).1.clone();
-        drop(known);
+        let servers = {
+            let mut cached = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
+            cached.take_if(|cached| !may_be_old || cached.read_at.elapsed() > SERVERS_AGE);
+            let read = || CachedServers { read_at: Instant::now(), servers: self.log.servers() };
+            cached.get_or_insert_with(read).servers.clone()
+        };
+
         let leadership = self.reader.leadership();
         Response {
             servers,
@@ -328,7 +425,8 @@ fn unavailable(text: impl Into<String>) -> Failure {
 pub(super) struct Subscriber {
     pub sender: Sender,
     pub interests: Interests,
-    /// Those of its configuration and its registrations.
+    /// The tokens of its configuration and its registrations.
     pub tokens: Arc<Vec<TokenInUse>>,
+    /// When this copy was made.
     pub noted: Instant,
 }

@@ -24,26 +24,75 @@ const MAX_TEXT: usize = 512;
 
 /// What was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Topic {
+pub(super) enum Activity {
     Following,
     Certificate,
     Write,
     Snapshot,
 }
 
-impl Topic {
+impl Activity {
+    /// What a refusal means for the agent, to follow its name in a sentence.
+    fn consequence(self) -> &'static str {
+        match self {
+            Activity::Following => "is not served",
+            Activity::Certificate => "gets no certificate",
+            Activity::Write => "cannot write",
+            Activity::Snapshot => "gets no snapshot",
+        }
+    }
+
     /// For how long a refusal is reported: until the agent must have tried again.
     fn lasts(self) -> Duration {
         Duration::from_secs(match self {
-            Topic::Following => 10,
-            Topic::Certificate | Topic::Write => 70,
-            Topic::Snapshot => 25 * 3600,
+            Activity::Following => 10,
+            Activity::Certificate | Activity::Write => 70,
+            Activity::Snapshot => 25 * 3600,
         })
     }
 }
 
-/// The cause of each refusal with its time, by the agent's address and name.
-type Refusals = BTreeMap<(IpAddr, Topic, String), (String, Instant)>;
+/// Who was refused what. Refusals are reported in the order of these fields.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RefusalKey {
+    address: IpAddr,
+    activity: Activity,
+    node: String,
+}
+
+struct Refusal {
+    cause: String,
+    at: Instant,
+}
+
+type Refusals = BTreeMap<RefusalKey, Refusal>;
+
+/// The names of the living client agents at each address, for older agents that state no name.
+struct AgentNames<'m>(BTreeMap<IpAddr, Vec<&'m str>>);
+
+impl<'m> AgentNames<'m> {
+    fn new(members: &'m [gossip::Member]) -> AgentNames<'m> {
+        let mut names = BTreeMap::<IpAddr, Vec<&str>>::new();
+        for member in members {
+            if crate::tags::is_client(member) && member.status == gossip::Status::Alive {
+                names.entry(member.address.ip()).or_default().push(&member.name);
+            }
+        }
+        AgentNames(names)
+    }
+
+    /// What to call an agent in a report.
+    fn resolve(&self, stated: &str, address: IpAddr) -> String {
+        if !stated.is_empty() {
+            return stated.to_owned();
+        }
+
+        match self.0.get(&address).map(Vec::as_slice) {
+            Some([only]) => (*only).to_owned(),
+            _ => format!("the node at {address}"),
+        }
+    }
+}
 
 /// The findings of one server.
 pub(crate) struct Findings {
@@ -82,52 +131,44 @@ impl Findings {
     }
 
     /// Notes that a request was refused for this cause.
-    pub(super) fn refused(&self, sender: &Sender, topic: Topic, cause: &str) {
-        let [node, cause] =
-            [sender.name.as_str(), cause].map(|it| it.chars().take(MAX_TEXT).collect::<String>());
-        let mut refusals = self.refusals();
+    pub(super) fn refused(&self, sender: &Sender, activity: Activity, cause: &str) {
+        let node: String = sender.name.chars().take(MAX_TEXT).collect();
+        let cause: String = cause.chars().take(MAX_TEXT).collect();
         let peer = sender.peer.address;
-        if refusals.len() < MAX_REFUSALS
-            && refusals
-                .insert((peer, topic, node.clone()), (cause.clone(), Instant::now()))
-                .is_none()
-        {
-            warn!(node, %peer, ?topic, error = cause, "request of an agent refused");
+
+        let mut refusals = self.refusals();
+        if refusals.len() >= MAX_REFUSALS {
+            return;
+        }
+
+        // The agent keeps trying, so only the first refusal is logged.
+        let key = RefusalKey { address: peer, activity, node: node.clone() };
+        let earlier = refusals.insert(key, Refusal { cause: cause.clone(), at: Instant::now() });
+        if earlier.is_none() {
+            warn!(node, %peer, topic = ?activity, error = cause, "request of an agent refused");
         }
     }
 
     /// Notes that such a request has succeeded. An agent had no name before its upgrade.
-    pub(super) fn allowed(&self, sender: &Sender, topic: Topic) {
+    pub(super) fn allowed(&self, sender: &Sender, activity: Activity) {
         let mut refusals = self.refusals();
         for name in [sender.name.clone(), String::new()] {
-            refusals.remove(&(sender.peer.address, topic, name));
+            refusals.remove(&RefusalKey { address: sender.peer.address, activity, node: name });
         }
     }
 
     /// All findings now.
     pub fn conditions(&self, listed: &[gossip::Member], cluster: Option<u128>) -> Vec<Condition> {
         let view = self.published.view.load_full();
-        let clients = listed
-            .iter()
-            .filter(|it| crate::tags::is_client(it) && it.status == gossip::Status::Alive);
-        let mut at_address = BTreeMap::<IpAddr, Vec<&str>>::new();
-        clients.for_each(|it| at_address.entry(it.address.ip()).or_default().push(&it.name));
-        let name = |stated: &str, address: IpAddr| match (
-            stated,
-            at_address.get(&address).map(Vec::as_slice),
-        ) {
-            ("", Some([only])) => (*only).to_owned(),
-            ("", _) => format!("the node at {address}"),
-            _ => stated.to_owned(),
-        };
+        let names = AgentNames::new(listed);
+
         let mut conditions = Vec::new();
-        for ((address, topic, node), (cause, _)) in self.refusals().iter() {
-            let node = name(node, *address);
-            let what = ["is not served", "gets no certificate", "cannot write", "gets no snapshot"]
-                [*topic as usize];
-            conditions
-                .push(ConditionKind::AgentRefused.about(&node, format!("{node} {what}: {cause}")));
+        for (key, refusal) in self.refusals().iter() {
+            let node = names.resolve(&key.node, key.address);
+            let text = format!("{node} {}: {}", key.activity.consequence(), refusal.cause);
+            conditions.push(ConditionKind::AgentRefused.about(&node, text));
         }
+
         if view.acl_settings().is_none() {
             return conditions;
         }
@@ -136,63 +177,73 @@ impl Findings {
                 "the servers trust client agents, so an intruder on one can change everything";
             conditions.push(ConditionKind::AgentTrusted.about("", text.to_owned()));
         }
+
         let mut subscribers: Vec<_> = self.feeds.subscribers().values().cloned().collect();
         subscribers.sort_by_key(|it| it.noted);
         // Of an agent that has just restarted, the later process counts.
-        let subscribers: BTreeMap<_, _> = subscribers
-            .iter()
-            .map(|it| ((name(&it.sender.name, it.sender.peer.address), it.sender.is_relayed), it))
-            .collect();
+        let mut by_name = BTreeMap::new();
+        for subscriber in &subscribers {
+            let sender = &subscriber.sender;
+            let node = names.resolve(&sender.name, sender.peer.address);
+            by_name.insert((node, sender.is_relayed), subscriber);
+        }
 
         let now = self.published.clock.time_of_day();
-        for ((node, _), follower) in subscribers {
+        for ((node, _), follower) in by_name {
             // The servers of another datacenter report on its nodes.
             if !follower.sender.is_relayed && !follower.sender.is_server {
                 let ending = |used| tokens_in_use::condition(&view, &node, used, now);
                 conditions.extend(follower.tokens.iter().filter_map(ending));
             }
 
-            conditions.extend(
-                follower
-                    .needs(&view)
-                    .into_iter()
-                    .map(|(kind, what)| kind.about(&node, format!("{node} {what}"))),
-            );
+            for (kind, what) in follower.needs(&view) {
+                conditions.push(kind.about(&node, format!("{node} {what}")));
+            }
         }
         conditions
     }
 
+    /// Locks the refusals, and drops the expired ones.
     fn refusals(&self) -> MutexGuard<'_, Refusals> {
         let mut refusals = self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
-        refusals.retain(|(_, topic, _), (_, at)| at.elapsed() < topic.lasts());
+        refusals.retain(|key, refusal| refusal.at.elapsed() < key.activity.lasts());
         refusals
     }
 }
 
 impl Subscriber {
-    /// What it does beyond the rights of its tokens.
+    /// What the agent does beyond the permissions of its tokens: at most one finding of each kind.
     fn needs(&self, view: &View) -> Vec<(ConditionKind, String)> {
         let sender = &self.sender;
         let rules = self.sender.rules(view);
-        if sender.is_older {
-            return Vec::from_iter(rules.are_trusted.then(|| {
-                (ConditionKind::AgentTrusted, "runs a version that sends no tokens".to_owned())
-            }));
+        if sender.is_older && rules.are_trusted {
+            let text = "runs a version that sends no tokens";
+            return vec![(ConditionKind::AgentTrusted, text.to_owned())];
         }
-        let Some(node) = sender.node(view).filter(|_| !sender.is_server) else { return Vec::new() };
+        if sender.is_older || sender.is_server {
+            return Vec::new();
+        }
+        let Some(node) = sender.node(view) else { return Vec::new() };
+
         let mut visibility = Visibility::new(view, Exposure::OwnNode, Some(node.clone()));
-        self.tokens.iter().for_each(|it| visibility.add_token(view, &it.token));
+        for configured in self.tokens.iter() {
+            visibility.add_token(view, &configured.token);
+        }
+
+        // The kind of a finding says what `writes` does without the permission: in general, and on
+        // the agent's own node.
         let has_token = sender.own.as_ref().is_some_and(|token| !token.is_anonymous());
-        let beyond = if rules.are_trusted {
+        let in_general = if rules.are_trusted {
             ConditionKind::AgentTrusted
         } else {
             ConditionKind::AgentRefused
         };
         let on_own_node = match has_token {
-            true => beyond,
+            true => in_general,
             false if rules.need_tokens => ConditionKind::AgentRefused,
             false => ConditionKind::AgentWithoutToken,
         };
+
         let mut needs = BTreeMap::new();
         // A token that no longer exists has a finding of its own, with the better remedy.
         let has_lost_token = sender.own.as_ref().is_some_and(|it| view.authorizer(it).is_unknown());
@@ -200,16 +251,18 @@ impl Subscriber {
         if !has_lost_token && !sender.tokens.iter().any(may_write) {
             needs.insert(on_own_node, "has no token that may write its node".to_owned());
         }
+
         for owner in self.owners(view, &node) {
-            let rows =
-                view.rows_of(Tenant::DEFAULT, &owner).unwrap_or_default().instances.into_iter();
-            for row in rows.filter(|row| {
-                visibility.rights().iter().all(|it| it.require_for_instance(row).is_err())
-            }) {
+            let rows = view.rows_of(Tenant::DEFAULT, &owner).unwrap_or_default();
+            for row in rows.instances {
+                if visibility.rights().iter().any(|it| it.require_for_instance(row).is_ok()) {
+                    continue;
+                }
+
                 let kind = if node_of(&owner).is_some() && row.node.fold() == node {
                     on_own_node
                 } else {
-                    beyond
+                    in_general
                 };
 
                 // An instance that the agent has registered validly stays without a token, and so needs none.
@@ -222,23 +275,28 @@ impl Subscriber {
                 });
             }
         }
-        let mut nodes =
-            self.interests.iter().filter(|it| rules.are_trusted && matches!(it, Interest::Node(_)));
-        if nodes.any(|interest| visibility.hides(view, interest)) {
-            needs.entry(beyond).or_insert(
+
+        let mut nodes = self.interests.iter().filter(|it| matches!(it, Interest::Node(_)));
+        if rules.are_trusted && nodes.any(|interest| visibility.hides(view, interest)) {
+            needs.entry(in_general).or_insert(
                 "has no token that may read all nodes that it follows, as for an alias check"
                     .to_owned(),
             );
         }
+
         needs.into_iter().collect()
     }
 
     /// The agent itself, and the sources that it runs.
     fn owners(&self, view: &View, node: &Folded) -> Vec<Owner> {
-        let is_its = |owner: &&Owner| {
+        let runs_on_node = |owner: &&Owner| {
             let holder = || Some(view.lease(Tenant::DEFAULT, owner)?.holder.as_ref()?.fold());
             node_of(owner).or_else(holder).as_ref() == Some(node)
         };
-        view.sources(Tenant::DEFAULT).filter(is_its).cloned().chain([Owner::agent(node)]).collect()
+        view.sources(Tenant::DEFAULT)
+            .filter(runs_on_node)
+            .cloned()
+            .chain([Owner::agent(node)])
+            .collect()
     }
 }

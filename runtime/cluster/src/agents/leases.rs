@@ -51,6 +51,7 @@ fn may_compete(view: &View, sender: &Sender, owner: &Owner, node: &str) -> Resul
     writes::authorize(view, sender, &mut entry)
 }
 
+/// The part of a report that the sender's tokens may read.
 fn visible(view: &View, sender: &Sender, report: Report) -> Option<Report> {
     let may_read =
         |resource, name: &str| sender.require(view, resource, name, Access::Read).is_ok();

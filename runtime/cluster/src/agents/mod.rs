@@ -38,12 +38,11 @@ use crate::protocol::authority::Operation::Sign;
 use crate::writer::Writer;
 use bytes::Bytes;
 use catalog::View;
-use findings::Topic;
-use model::Tenant;
+use findings::Activity;
 use net::peers::Peer;
 use prost::Message;
 use rutter_core::{BoxFuture, CatalogAccess, Consistency, Denied};
-use sender::Sender;
+use sender::{Sender, is_shut_out};
 use std::sync::Arc;
 
 pub(crate) use feeds::Feeds;
@@ -69,49 +68,62 @@ impl AgentHandler for Agents {
 }
 
 impl Agents {
+    /// Handles one encoded request. A failure is sent as a part of the response.
     async fn respond(&self, peer: Arc<Peer>, request: Bytes) -> Bytes {
+        // An unreadable request has no operation, and so is refused as one of a newer version.
         let mut request = Request::decode(request).unwrap_or_default();
-        let is_server = request.relayed.is_none()
-            && self.wan.is_server(&peer, request.sender.as_ref().map(|it| it.is_server));
-        let cluster = self.members.identity.load().cluster;
-        let now = self.access.reader.now();
-        let sender = Sender { is_server, ..Sender::new(peer, &mut request, cluster, now) };
-        let topic =
-            request.operation.as_ref().and_then(topic).filter(|topic| {
-                sender.is_older || sender.own.is_some() || *topic == Topic::Snapshot
-            });
+        let sender = self.identify(peer, &mut request);
+        let reported = reported_activity(&sender, &request);
 
         // The agent repeats a refused write with its new tokens. If that fails too, it is reported again.
         if let Some(Operation::Follow(Follow { configured: Some(_), .. })) = &request.operation {
-            self.members.agents.allowed(&sender, Topic::Write);
+            self.members.agents.allowed(&sender, Activity::Write);
         }
 
         let result = self.authorize_and_execute(&sender, request).await;
-        let is_shut_out = || {
-            self.access
-                .reader
-                .view()
-                .acl(Tenant::DEFAULT)
-                .exclusion(&sender.name)
-                .is_some_and(|it| it.lifted.is_none())
-        };
-        match (topic, &result) {
-            (Some(topic), Err(failure)) if failure.denied().is_some() && !is_shut_out() => {
-                self.members.agents.refused(&sender, topic, &failure.text)
-            }
-            // One write says nothing about the next.
-            (Some(topic), Ok(_)) if topic != Topic::Write => {
-                self.members.agents.allowed(&sender, topic)
-            }
-            _ => {}
+        if let Some(activity) = reported {
+            self.update_findings(&sender, activity, &result);
         }
+
         let response = result.unwrap_or_else(|mut failure| {
+            // An older agent does not know these causes, and would take the outcome for unknown.
             if sender.is_older && failure.denied().is_some() {
                 failure.set_cause(Cause::Unsupported);
             }
             Response { failure: Some(failure), ..Response::default() }
         });
         response.encode_to_vec().into()
+    }
+
+    /// Finds out who sends a request, and takes the sender's statement out of it.
+    fn identify(&self, peer: Arc<Peer>, request: &mut Request) -> Sender {
+        // A relayed request arrives on a server's connection, but is an agent's.
+        let is_server = request.relayed.is_none()
+            && self.wan.is_server(&peer, request.sender.as_ref().map(|it| it.is_server));
+        let cluster = self.members.identity.load().cluster;
+        let now = self.access.reader.now();
+
+        Sender { is_server, ..Sender::new(peer, request, cluster, now) }
+    }
+
+    /// Reports a refusal to operators, or withdraws the report after a success.
+    fn update_findings(
+        &self,
+        sender: &Sender,
+        activity: Activity,
+        result: &Result<Response, Failure>,
+    ) {
+        // The operator who has shut an agent out expects it to be refused.
+        let is_expected = || is_shut_out(&self.access.reader.view(), &sender.name);
+
+        match result {
+            Err(failure) if failure.denied().is_some() && !is_expected() => {
+                self.members.agents.refused(sender, activity, &failure.text);
+            }
+            // One write says nothing about the next.
+            Ok(_) if activity != Activity::Write => self.members.agents.allowed(sender, activity),
+            _ => {}
+        }
     }
 
     async fn authorize_and_execute(
@@ -121,7 +133,8 @@ impl Agents {
     ) -> Result<Response, Failure> {
         let operation = request.operation.ok_or_else(Failure::too_new)?;
         let view = self.access.reader.view();
-        // Until then it may not know that the cluster has ACLs.
+
+        // A server without the whole catalog may not know that the cluster has ACLs.
         if !self.access.reader.is_complete() {
             return Err(Failure::new(Cause::Unavailable, "the server has no cluster yet"));
         }
@@ -129,17 +142,19 @@ impl Agents {
             let text = "the cluster has ACLs, which this agent cannot enforce; upgrade it";
             return Err(Failure::new(Cause::Unsupported, text));
         }
+
         sender.admit(&view)?;
-        if let Some(fault) = sender
-            .certificate_fault(&view)
-            .filter(|_| topic(&operation) != Some(Topic::Certificate))
+        if let Some(fault) = sender.certificate_fault(&view)
+            && activity_of(&operation) != Some(Activity::Certificate)
         {
             if sender.certified().is_some() {
-                self.members.agents.refused(sender, Topic::Following, &fault);
+                self.members.agents.refused(sender, Activity::Following, &fault);
             }
             return Err(Failure::new(Cause::Unavailable, fault));
         }
+        // The request may wait for long, and must not keep old rows in memory.
         drop(view);
+
         self.decide(|view| permissions::check(view, sender, &operation)).await?;
         self.execute(sender, operation, request.relayed.unwrap_or_default()).await
     }
@@ -152,20 +167,31 @@ impl Agents {
         if let Ok(allowed) = decision(&self.access.reader.view()) {
             return Ok(allowed);
         }
+
         let view = self.access.reader.current(Consistency::Default).await;
-        Ok(decision(&*view.map_err(|_| Failure::new(Cause::NoLeader, ""))?)?)
+        let view = view.map_err(|_| Failure::new(Cause::NoLeader, ""))?;
+        Ok(decision(&view)?)
     }
 }
 
+/// The activity under which operators are told if this request is refused.
+///
+/// Except for snapshots, a request that has only a client's tokens is that client's concern.
+fn reported_activity(sender: &Sender, request: &Request) -> Option<Activity> {
+    let activity = activity_of(request.operation.as_ref()?)?;
+    let is_of_agent = sender.is_older || sender.own.is_some();
+    (is_of_agent || activity == Activity::Snapshot).then_some(activity)
+}
+
 /// What an agent cannot do if this request is refused.
-fn topic(operation: &Operation) -> Option<Topic> {
+fn activity_of(operation: &Operation) -> Option<Activity> {
     match operation {
-        Operation::Follow(follow) if follow.is_first => Some(Topic::Following),
-        Operation::Write(_) => Some(Topic::Write),
-        Operation::Save(_) => Some(Topic::Snapshot),
+        Operation::Follow(follow) if follow.is_first => Some(Activity::Following),
+        Operation::Write(_) => Some(Activity::Write),
+        Operation::Save(_) => Some(Activity::Snapshot),
         Operation::Authority(request) => {
             matches!(&request.operation, Some(Sign(it)) if it.service.is_empty())
-                .then_some(Topic::Certificate)
+                .then_some(Activity::Certificate)
         }
         _ => None,
     }

@@ -19,9 +19,16 @@ impl Pace {
     /// The time of the next turn, which may have passed; `None` if too many wait.
     pub fn turn(&self, now: Instant) -> Option<Instant> {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+
+        // Turns that nobody has used stay available for a while, which allows the burst.
         let earliest = now.checked_sub(INTERVAL * BURST).unwrap_or(now);
         let turn = last.map_or(earliest, |last| last.max(earliest)) + INTERVAL;
-        (turn <= now + MAX_WAIT).then(|| *last.insert(turn))
+        if turn > now + MAX_WAIT {
+            return None;
+        }
+
+        *last = Some(turn);
+        Some(turn)
     }
 }
 

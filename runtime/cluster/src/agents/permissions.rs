@@ -4,17 +4,17 @@
 
 use super::sender::Sender;
 use crate::protocol::agents::Operation;
-use crate::protocol::authority::Operation as OfAuthority;
-use crate::protocol::federation::Operation as OfSites;
+use crate::protocol::authority::Operation as AuthorityOperation;
+use crate::protocol::federation::{KeyChange, Operation as FederationOperation};
 use catalog::acl::Access::{Read, Write};
 use catalog::acl::Resource;
 use catalog::{Exposure, View};
-
 use rutter_core::Denied;
 
-/// Checks a request.
+/// Checks that the sender may make a request, as far as its kind decides that.
 pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Result<(), Denied> {
     let require = |resource, access| sender.require(view, resource, "", access);
+
     match operation {
         // `presented`, `writes`, `enrolment`, `leases` and the HTTP API decide about these.
         Operation::Follow(_)
@@ -25,7 +25,7 @@ pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Resu
         | Operation::ReleaseName(()) => Ok(()),
         // Only who made the first request knows the random number.
         Operation::NextPage(_) | Operation::NextSaved(_) => Ok(()),
-        // It needs the right for the sessions of its node, which `execute` looks up.
+        // It needs the permission for the sessions of its node, which `execute` looks up.
         Operation::Renew(_) => Ok(()),
         Operation::Save(_) if sender.exposure(view) == Exposure::AllButSecrets => {
             Err(Denied::Agent(
@@ -41,30 +41,31 @@ pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Resu
             require(Resource::Operator, Write)
         }
         Operation::Authority(request) => match &request.operation {
-            Some(OfAuthority::Sign(it)) if !it.service.is_empty() => {
+            Some(AuthorityOperation::Sign(it)) if !it.service.is_empty() => {
                 sender.require(view, Resource::Service, &it.service, Write)
             }
-            Some(OfAuthority::Configure(_)) => require(Resource::Operator, Write),
-            Some(OfAuthority::KeepKey(_)) => require(Resource::Acl, Write),
-            None | Some(OfAuthority::Create(()) | OfAuthority::Sign(_)) => Ok(()),
+            Some(AuthorityOperation::Configure(_)) => require(Resource::Operator, Write),
+            Some(AuthorityOperation::KeepKey(_)) => require(Resource::Acl, Write),
+            None | Some(AuthorityOperation::Create(()) | AuthorityOperation::Sign(_)) => Ok(()),
         },
         Operation::Sites(request) => match &request.operation {
-            Some(OfSites::Keys(change)) => {
-                require(Resource::Keyring, if change.action == 0 { Read } else { Write })
-            }
+            Some(FederationOperation::Keys(change)) => require(
+                Resource::Keyring,
+                if change.action == KeyChange::LIST { Read } else { Write },
+            ),
             // Agents pass the requests of their clients to the HTTP API, which reads the event's name.
-            Some(OfSites::Fire(_)) if sender.is_checked(view) => {
+            Some(FederationOperation::Fire(_)) if sender.is_checked(view) => {
                 sender.any_token(view, |it| it.require_all(Resource::Event, "", Write))
             }
-            Some(OfSites::Relay(_)) if sender.is_relayed => {
+            Some(FederationOperation::Relay(_)) if sender.is_relayed => {
                 Err(Denied::Agent("a request is passed on only once".to_owned()))
             }
             None
             | Some(
-                OfSites::Members(())
-                | OfSites::Relay(_)
-                | OfSites::Replication(_)
-                | OfSites::Fire(_),
+                FederationOperation::Members(())
+                | FederationOperation::Relay(_)
+                | FederationOperation::Replication(_)
+                | FederationOperation::Fire(_),
             ) => Ok(()),
         },
     }

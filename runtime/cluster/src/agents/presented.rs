@@ -15,33 +15,47 @@ const MAX_BYTES: usize = 16 << 20;
 /// The most characters that are kept of what a token is used for.
 const MAX_PURPOSE: usize = 256;
 
-/// What a feed knows about the rights of its agent.
+/// What a feed knows about the permissions of its agent.
 #[derive(Default)]
 pub(super) struct Presented {
     of_clients: Vec<Token>,
+    /// The length of all secrets in `of_clients`.
     bytes: usize,
+    /// The tokens of the agent's configuration and registrations.
     pub configured: Arc<Vec<TokenInUse>>,
     failovers: Relayed,
     /// The last visibility, while tokens and queries were only added since.
     latest: Option<Latest>,
 }
 
+/// A visibility, with what it was computed from.
 struct Latest {
-    of_sender: (Exposure, Option<Folded>),
-    /// The connection and the name of that sender.
-    sender: (Arc<Peer>, String),
-    /// How many tokens of clients it includes, and the names of the queries that it lacks.
+    baseline: Baseline,
+    /// The connection and the name of the sender.
+    peer: Arc<Peer>,
+    name: String,
+    /// How many tokens of clients it includes.
     tokens: usize,
+    /// The names of the queries that it does not include yet.
     new_queries: Vec<String>,
     visibility: Arc<Visibility>,
+}
+
+/// What a sender receives whatever its tokens are.
+#[derive(PartialEq)]
+struct Baseline {
+    exposure: Exposure,
+    own_node: Option<Folded>,
 }
 
 impl Presented {
     /// Takes over the tokens of a request.
     pub fn update(&mut self, request: &Follow, failovers: Relayed) -> Result<(), Failure> {
         if request.replaces_tokens {
-            (self.of_clients, self.bytes) = Default::default();
+            self.of_clients = Vec::new();
+            self.bytes = 0;
         }
+
         let secrets = || request.tokens.iter().flat_map(|it| &it.secrets);
         self.bytes += secrets().map(String::len).sum::<usize>();
         let counts = [
@@ -57,12 +71,16 @@ impl Presented {
                 ),
             ));
         }
+
+        // A visibility can only be extended, so it is built again if a token may have gone.
         if request.replaces_tokens || request.configured.is_some() || failovers != self.failovers {
             self.latest = None;
         }
+
         self.of_clients.extend(request.tokens.iter().flat_map(Tokens::read));
         if let Some(tokens) = &request.configured {
             let purposes = request.purposes.iter().map(|it| it.chars().take(MAX_PURPOSE).collect());
+            // Older agents state no purposes.
             let purposes = purposes.chain(std::iter::repeat("its configuration".to_owned()));
             let in_use =
                 tokens.read().zip(purposes).map(|(token, purpose)| TokenInUse { token, purpose });
@@ -74,7 +92,9 @@ impl Presented {
 
     /// Notes that the agent executes a further query.
     pub fn add_query(&mut self, name: &str) {
-        self.latest.iter_mut().for_each(|latest| latest.new_queries.push(name.to_owned()));
+        if let Some(latest) = &mut self.latest {
+            latest.new_queries.push(name.to_owned());
+        }
     }
 
     /// Notes that it has released a query.
@@ -85,47 +105,72 @@ impl Presented {
     /// What the agent may receive of a view. Nothing that the last result depends on has changed up to `since`.
     pub fn visibility(
         &mut self,
-        [since, view]: [&View; 2],
+        since: &View,
+        view: &View,
         sender: &Sender,
         interests: &Interests,
     ) -> Arc<Visibility> {
-        let is_same = |it: &&Latest| {
-            (it.tokens, it.new_queries.len()) == (self.of_clients.len(), 0)
-                && Arc::ptr_eq(&it.sender.0, &sender.peer)
-                && it.sender.1 == sender.name
-        };
-        if let Some(latest) =
-            self.latest.as_ref().filter(|_| std::ptr::eq(since, view)).filter(is_same)
+        // The usual case at a heartbeat: neither the catalog nor the agent has anything new.
+        if let Some(latest) = &self.latest
+            && std::ptr::eq(since, view)
+            && latest.tokens == self.of_clients.len()
+            && latest.new_queries.is_empty()
+            && Arc::ptr_eq(&latest.peer, &sender.peer)
+            && latest.name == sender.name
         {
             return Arc::clone(&latest.visibility);
         }
-        let of_sender =
-            (sender.exposure(view), sender.is_checked(view).then(|| sender.node(view)).flatten());
-        let is_current =
-            |it: &Latest| it.of_sender == of_sender && !it.visibility.is_outdated(since, view);
-        let mut latest = self.latest.take().filter(is_current).unwrap_or_else(|| {
-            let mut visibility = Visibility::new(view, of_sender.0, of_sender.1.clone());
-            if !sender.is_older && !sender.is_relayed {
-                visibility.add_exclusions(view);
-            }
-            self.configured.iter().for_each(|it| visibility.add_token(view, &it.token));
-            for (secret, service) in
-                self.failovers.tokens.secrets.iter().zip(&self.failovers.services)
-            {
-                visibility.add_execution(view, secret, service);
-            }
-            let new_queries = interests.queries().map(str::to_owned).collect();
-            let sender = (Arc::clone(&sender.peer), sender.name.clone());
-            Latest { of_sender, sender, tokens: 0, new_queries, visibility: Arc::new(visibility) }
-        });
-        self.of_clients[latest.tokens..]
-            .iter()
-            .for_each(|token| Arc::make_mut(&mut latest.visibility).add_token(view, token));
-        latest
-            .new_queries
-            .drain(..)
-            .for_each(|name| Arc::make_mut(&mut latest.visibility).add_query(view, &name));
+
+        let baseline = Baseline {
+            exposure: sender.exposure(view),
+            own_node: if sender.is_checked(view) { sender.node(view) } else { None },
+        };
+        let is_current = |latest: &Latest| {
+            latest.baseline == baseline && !latest.visibility.is_outdated(since, view)
+        };
+        let mut latest = match self.latest.take().filter(is_current) {
+            Some(latest) => latest,
+            None => self.rebuild(view, sender, baseline, interests),
+        };
+
+        for token in &self.of_clients[latest.tokens..] {
+            Arc::make_mut(&mut latest.visibility).add_token(view, token);
+        }
         latest.tokens = self.of_clients.len();
+        for name in latest.new_queries.drain(..) {
+            Arc::make_mut(&mut latest.visibility).add_query(view, &name);
+        }
+
         Arc::clone(&self.latest.insert(latest).visibility)
+    }
+
+    /// A new visibility, to which the tokens of clients and the queries have yet to be added.
+    fn rebuild(
+        &self,
+        view: &View,
+        sender: &Sender,
+        baseline: Baseline,
+        interests: &Interests,
+    ) -> Latest {
+        let mut visibility = Visibility::new(view, baseline.exposure, baseline.own_node.clone());
+        if !sender.is_older && !sender.is_relayed {
+            visibility.add_exclusions(view);
+        }
+        for configured in self.configured.iter() {
+            visibility.add_token(view, &configured.token);
+        }
+        for (secret, service) in self.failovers.tokens.secrets.iter().zip(&self.failovers.services)
+        {
+            visibility.add_execution(view, secret, service);
+        }
+
+        Latest {
+            baseline,
+            peer: Arc::clone(&sender.peer),
+            name: sender.name.clone(),
+            tokens: 0,
+            new_queries: interests.queries().map(str::to_owned).collect(),
+            visibility: Arc::new(visibility),
+        }
     }
 }

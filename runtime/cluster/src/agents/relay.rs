@@ -9,11 +9,15 @@ use prost::Message;
 
 /// Adds the mark, with the tokens of the prepared queries that fail over there: the agent does not have their secrets.
 pub(super) fn mark(view: &View, sender: &Sender, relay: &mut Relay) -> Result<(), Failure> {
-    let request = Request::decode(relay.request.clone()).ok();
-    let request =
-        request.filter(|it| it.relayed.is_none() && it.sender.is_none() == sender.is_older);
-    let request =
-        request.ok_or_else(|| Failure::new(Cause::Refused, "the request to pass on is invalid"))?;
+    let invalid = || Failure::new(Cause::Refused, "the request to pass on is invalid");
+    let request = Request::decode(relay.request.clone()).map_err(|_| invalid())?;
+
+    // The agent must neither set the mark itself, nor pose as another version over there.
+    let is_older = request.sender.is_none();
+    if request.relayed.is_some() || is_older != sender.is_older {
+        return Err(invalid());
+    }
+
     let mut relayed = Relayed::default();
     let mut add = |token: &str, service: &str| {
         if !token.is_empty() {
@@ -22,22 +26,24 @@ pub(super) fn mark(view: &View, sender: &Sender, relay: &mut Relay) -> Result<()
         }
     };
     match &request.operation {
+        // An older agent does not say which queries it executes.
         Some(Operation::Follow(_)) if sender.is_older => {
-            view.queries(Tenant::DEFAULT)
-                .iter()
-                .flat_map(|all| &all.value)
-                .for_each(|row| add(&row.token, ""));
+            for row in view.queries(Tenant::DEFAULT).iter().flat_map(|all| &all.value) {
+                add(&row.token, "");
+            }
         }
         Some(Operation::Follow(follow)) => {
-            let found = follow
-                .queries
-                .iter()
-                .filter_map(|name| query::resolve(view, Tenant::DEFAULT, name).ok()?.ok());
-            let found = found.filter(|it| !it.failover(&[&relay.datacenter]).is_empty());
-            found.for_each(|it| add(&it.row.token, &it.service.service));
+            for name in &follow.queries {
+                if let Ok(Ok(query)) = query::resolve(view, Tenant::DEFAULT, name)
+                    && !query.failover(&[&relay.datacenter]).is_empty()
+                {
+                    add(&query.row.token, &query.service.service);
+                }
+            }
         }
         _ => {}
     }
+
     // Appended, so that fields which this version does not know are kept.
     let mark = Request { relayed: Some(relayed), ..Request::default() }.encode_to_vec();
     relay.request = [&relay.request[..], &mark].concat().into();

@@ -42,10 +42,17 @@ pub(crate) struct Sender {
 
 /// What the servers of a cluster allow its agents.
 pub(crate) fn rules(view: &View, cluster: Option<u128>) -> AgentRules {
+    // Until an operator decides, a cluster that was founded before servers checked their agents
+    // goes on trusting them.
     let are_trusted = cluster.is_some_and(|id| !consensus::is_marked(id));
     view.acl(Tenant::DEFAULT)
         .agent_rules()
         .unwrap_or(AgentRules { are_trusted, need_tokens: false })
+}
+
+/// Whether an operator has shut this node out, and has not admitted it again.
+pub(super) fn is_shut_out(view: &View, name: &str) -> bool {
+    view.acl(Tenant::DEFAULT).exclusion(name).is_some_and(|exclusion| exclusion.lifted.is_none())
 }
 
 impl Sender {
@@ -59,6 +66,7 @@ impl Sender {
         let is_older = request.sender.is_none();
         let is_relayed = request.relayed.is_some();
         let Statement { node, tokens, own, .. } = request.sender.take().unwrap_or_default();
+
         let present = |mut token: Token| {
             token.present_at(now);
             token
@@ -67,14 +75,22 @@ impl Sender {
             tokens.iter().flat_map(Tokens::read).take(MAX_TOKENS).map(present).collect();
         let own = own.map(|own| {
             let mut both = own.read().map(present);
-            let [agent, default] = [both.next(), both.next()].map(Option::unwrap_or_default);
-            tokens.extend(Some(agent.clone()).filter(|it| !it.is_anonymous()));
-            tokens.extend(Some(default).filter(|it| !it.is_anonymous() || agent.is_anonymous()));
+            let agent = both.next().unwrap_or_default();
+            let default = both.next().unwrap_or_default();
+
+            // The anonymous token counts only for an agent that has neither of the two.
+            if !agent.is_anonymous() {
+                tokens.push(agent.clone());
+            }
+            if !default.is_anonymous() || agent.is_anonymous() {
+                tokens.push(default);
+            }
             agent
         });
         if tokens.is_empty() {
             tokens.push(Token::default());
         }
+
         let certified = || peer.certificate.as_ref()?.agent.clone();
         let name = if is_older { certified().unwrap_or_default() } else { node };
         Sender { peer, name, is_server: false, is_older, is_relayed, tokens, own, cluster }
@@ -87,21 +103,19 @@ impl Sender {
 
     /// Checks that it may send anything, even a request for a certificate.
     pub fn admit(&self, view: &View) -> Result<(), Denied> {
-        let mut names = [self.name.as_str()]
-            .into_iter()
-            .filter(|_| !self.is_relayed && !self.is_server)
-            .chain(self.certified());
-        let objects = view.acl(Tenant::DEFAULT);
-        if let Some(name) =
-            names.find(|name| objects.exclusion(name).is_some_and(|it| it.lifted.is_none()))
-        {
+        let is_local_agent = !self.is_relayed && !self.is_server;
+        let stated = is_local_agent.then_some(self.name.as_str());
+        let mut names = stated.into_iter().chain(self.certified());
+        if let Some(name) = names.find(|name| is_shut_out(view, name)) {
             return Err(Denied::Agent(format!(
                 "an operator has shut {name} out; `rutter operator shut-out -undo {name}` admits it again"
             )));
         }
+
         if self.is_older && view.acl_settings().is_some() && !self.rules(view).are_trusted {
-            return Err(Denied::Agent("its version sends no tokens, and this cluster does not trust agents; upgrade it, or run \
-                 `rutter operator agents -trust=true`".to_owned()));
+            let text = "its version sends no tokens, and this cluster does not trust agents; \
+                        upgrade it, or run `rutter operator agents -trust=true`";
+            return Err(Denied::Agent(text.to_owned()));
         }
         Ok(())
     }
@@ -113,13 +127,22 @@ impl Sender {
                 "this agent has no certificate yet, and the server has verify_incoming".to_owned(),
             );
         }
-        let (name, certificate) = self.certified().zip(self.peer.certificate.as_ref())?;
+
+        let name = self.certified()?;
+        let certificate = self.peer.certificate.as_ref()?;
         if !Folded::same(name, &self.name) || self.is_relayed {
             return Some(format!("this agent is {}, and has the certificate of {name}", self.name));
         }
-        let issued = certificate.not_before.saturating_add_signed(BACKDATED_SECONDS);
+
+        // Admitting a node again must not revive the certificate with which it was shut out.
+        let issued_seconds = certificate.not_before.saturating_add_signed(BACKDATED_SECONDS);
         let lifted = view.acl(Tenant::DEFAULT).exclusion(name)?.lifted?;
-        (issued < lifted.0 / 1000).then(|| "this agent's certificate is from before it was admitted again; restart it for a new one".to_owned())
+        if issued_seconds < lifted.0 / 1000 {
+            let text = "this agent's certificate is from before it was admitted again; \
+                        restart it for a new one";
+            return Some(text.to_owned());
+        }
+        None
     }
 
     /// The agent that its certificate names.
@@ -131,9 +154,11 @@ impl Sender {
     pub fn node(&self, view: &View) -> Option<Folded> {
         let name = self.name.as_str().into();
         let key = NodeKey::new(Tenant::DEFAULT, &name);
+
         let is_proved = match self.certified() {
             _ if self.is_relayed => false,
             Some(_) => self.certificate_fault(view).is_none(),
+            // The node's ID is proof enough, unless the node has a certificate that it could show.
             None => {
                 let id = view.node_row(&key).ok()??.id?.as_u128();
                 let has_own_certificate = self.peer.role != Role::Server
@@ -141,6 +166,7 @@ impl Sender {
                 self.peer.identity.as_ref()?.node == id && !has_own_certificate
             }
         };
+
         (is_proved && is_server(&name, view) == Ok(false)).then_some(key.node)
     }
 
@@ -172,7 +198,7 @@ impl Sender {
         if !self.is_checked(view) {
             return Ok(());
         }
-        self.any_token(view, |rights| rights.require(resource, name, access))
+        self.any_token(view, |permissions| permissions.require(resource, name, access))
     }
 
     /// Checks that one of its tokens passes a test; otherwise returns the error of the first.
@@ -183,6 +209,9 @@ impl Sender {
     ) -> Result<(), Denied> {
         let mut results = self.tokens.iter().map(|token| Denied::unless(view, token, &test));
         let first = results.next().unwrap_or(Err(Denied::UnknownToken));
-        first.or_else(|denied| results.find(Result::is_ok).unwrap_or(Err(denied)))
+        if first.is_err() && results.any(|result| result.is_ok()) {
+            return Ok(());
+        }
+        first
     }
 }

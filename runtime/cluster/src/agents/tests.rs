@@ -84,8 +84,9 @@ async fn check(seed: u64, need_tokens: bool) -> (usize, usize) {
         let case = format!("seed {seed}, step {step}, {teams:?}, {stated:?}: {operation:?}");
 
         let before = server.view();
-        let response =
-            server.send(operation.clone(), Some(stated).filter(|_| dice.u8(..20) > 0)).await;
+        let is_older_agent = dice.u8(..20) == 0;
+        let stated = if is_older_agent { None } else { Some(stated) };
+        let response = server.send(operation.clone(), stated).await;
         let text = String::from_utf8_lossy(&response.bytes);
         let after = server.view();
         assert!(!text.contains("secret-of") && !text.contains("method-settings"), "{case}");

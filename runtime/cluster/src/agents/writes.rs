@@ -19,74 +19,98 @@ use std::net::SocketAddr;
 /// The longest request id of an author, as at the HTTP API.
 const MAX_REQUEST_ID: usize = 128;
 
-/// Checks an entry, and replaces what the agent cannot be believed.
+/// Checks that the sender may write an entry, and replaces its author by what the server can verify.
 pub(super) fn authorize(view: &View, sender: &Sender, entry: &mut Entry) -> Result<(), Denied> {
     if !sender.is_checked(view) {
-        return if sender.is_older && !sender.is_server { of_older(view, entry) } else { Ok(()) };
+        return if sender.is_older && !sender.is_server {
+            authorize_older(view, entry)
+        } else {
+            Ok(())
+        };
     }
+
     let node = LazyCell::new(|| sender.node(view));
     if entry.tenant != Tenant::DEFAULT || !may_use_owner(entry, || node.as_ref()) {
         return Err(Denied::Agent(format!("{} may not write as {}", sender.name, entry.owner)));
     }
-    let rights: Vec<_> = sender.tokens.iter().map(|token| view.authorizer(token)).collect();
-    // The commands of one registration follow each other, so the last token is tried first.
+
+    let permissions: Vec<_> = sender.tokens.iter().map(|token| view.authorizer(token)).collect();
+
+    // For each command, find a token that allows it. The commands of one registration follow each
+    // other, so the token of the last command is tried first.
     let mut last = 0;
     let mut used = Vec::new();
     for (at, command) in entry.commands.iter().enumerate() {
-        let permit = |rights| permit(view, rights, &entry.commands[..at], command);
-        match (last..rights.len()).chain(0..last).find(|it| permit(&rights[*it]).is_ok()) {
+        let permit = |permissions| permit(view, permissions, &entry.commands[..at], command);
+        match (last..permissions.len()).chain(0..last).find(|it| permit(&permissions[*it]).is_ok())
+        {
             Some(found) => {
                 last = found;
                 used.push(Some(found));
             }
-            None if is_own_right(view, (sender, node.as_ref()), entry, command) => used.push(None),
-            None => return permit(&rights[0]),
+            None if needs_no_token(view, sender, node.as_ref(), entry, command) => used.push(None),
+            // Every token has failed. Report what the first one lacks.
+            None => return permit(&permissions[0]),
         }
     }
     if entry.commands.is_empty() {
         return Err(Denied::Agent("a write has no commands".to_owned()));
     }
-    check_quotas(view, &rights, &used, &entry.commands)?;
-    set_author(entry, sender, &rights, used.iter().flatten().next().map(|at| &rights[*at]));
+
+    check_quotas(view, &permissions, &used, &entry.commands)?;
+    let first_used = used.iter().flatten().next().map(|at| &permissions[*at]);
+    set_author(entry, sender, &permissions, first_used);
     Ok(())
 }
 
 /// Removes the rows from the result of a transaction that the sender may not read.
 pub(super) fn hide_rows(view: &View, sender: &Sender, outcome: &mut Outcome) {
     let Outcome::Done(replies) = outcome else { return };
-    for reply in replies.iter_mut().filter(|_| sender.is_checked(view)) {
+    if !sender.is_checked(view) {
+        return;
+    }
+
+    for reply in replies {
         let Reply::Shown(rows) = reply else { continue };
-        let rights: Vec<_> = sender.tokens.iter().map(|token| view.authorizer(token)).collect();
-        rows.retain(|shown| rights.iter().any(|rights| rights.row_read(&shown.row)));
+        let permissions: Vec<_> =
+            sender.tokens.iter().map(|token| view.authorizer(token)).collect();
+        rows.retain(|shown| permissions.iter().any(|permissions| permissions.row_read(&shown.row)));
     }
 }
 
+/// Checks one command against one token; `earlier` are the commands before it in its entry.
 fn permit(
     view: &View,
-    rights: &Authorizer,
+    permissions: &Authorizer,
     earlier: &[Command],
     command: &Command,
 ) -> Result<(), Denied> {
-    if rights.is_unknown() {
+    if permissions.is_unknown() {
         return Err(Denied::UnknownToken);
     }
-    view.permit(rights, earlier, command).map_err(|forbidden| match forbidden {
+
+    view.permit(permissions, earlier, command).map_err(|forbidden| match forbidden {
         Forbidden::Lacks(lack) => lack.into(),
         Forbidden::NotHeld(rows) => Denied::Agent(rows.to_string()),
     })
 }
 
 /// Checks the quotas of each token against the commands that it has allowed.
+///
+/// `used` has for each command the position of its token in `permissions`, if it needed one.
 fn check_quotas(
     view: &View,
-    rights: &[Authorizer],
+    permissions: &[Authorizer],
     used: &[Option<usize>],
     commands: &[Command],
 ) -> Result<(), Denied> {
-    for (at, rights) in rights.iter().enumerate().filter(|(_, it)| it.quotas().next().is_some()) {
-        let its = commands.iter().zip(used).filter(|(_, by)| **by == Some(at));
-        let its: Vec<_> = its.map(|(command, _)| command.clone()).collect();
-        quotas::check_all(view, rights, &its).map_err(|rows| Denied::Agent(rows.to_string()))??;
+    for (at, permissions) in
+        permissions.iter().enumerate().filter(|(_, it)| it.quotas().next().is_some())
+    {
+        let allowed = commands.iter().zip(used).filter(|(_, by)| **by == Some(at));
+        let allowed: Vec<_> = allowed.map(|(command, _)| command.clone()).collect();
+        quotas::check_all(view, permissions, &allowed)
+            .map_err(|rows| Denied::Agent(rows.to_string()))??;
     }
     Ok(())
 }
@@ -99,24 +123,33 @@ pub(super) fn node_of(owner: &Owner) -> Option<Folded> {
 /// An agent completes the row of its node in the leader's name, and writes nothing else in that of another node.
 fn may_use_owner<'n>(entry: &Entry, node: impl Fn() -> Option<&'n Folded>) -> bool {
     if entry.owner == Owner::leader() {
-        return matches!(&entry.commands[..], [Command::PutNode(it)] if Some(&it.name.fold()) == node());
+        let [Command::PutNode(row)] = &entry.commands[..] else { return false };
+        return Some(&row.name.fold()) == node();
     }
+
     node_of(&entry.owner).is_none_or(|of| Some(&of) == node())
 }
 
-/// The table above. A reconciler's entry neither replaces the rows of other reconcilers nor removes those of others.
-fn is_own_right(
+/// Whether the agent may send a command that no token allows, by the table at the top of this file.
+fn needs_no_token(
     view: &View,
-    (sender, node): (&Sender, Option<&Folded>),
+    sender: &Sender,
+    node: Option<&Folded>,
     entry: &Entry,
     command: &Command,
 ) -> bool {
-    let Some(node) = node.filter(|_| entry.claim == Claim::Reconcile) else { return false };
+    let Some(node) = node else { return false };
+    // A reconciler's entry neither replaces the rows of other reconcilers nor removes those of others.
+    if entry.claim != Claim::Reconcile {
+        return false;
+    }
+
     let rules = sender.rules(view);
     let is_of_node = node_of(&entry.owner).is_some();
     if is_of_node && maintains(view, &entry.owner, command) {
         return true;
     }
+
     match &sender.own {
         None => false,
         Some(token) if token.is_anonymous() && rules.need_tokens => false,
@@ -147,20 +180,22 @@ fn maintains(view: &View, owner: &Owner, command: &Command) -> bool {
 
 /// Whether a command changes only this node.
 fn is_on(view: &View, node: &Folded, command: &Command) -> bool {
-    let is_it = |name: &NodeName| name.fold() == *node;
+    let is_this_node = |name: &NodeName| name.fold() == *node;
     match command {
         Command::PutNode(new) => {
+            // A row with the ID of another node would rename that node.
             let renamed = new.id.and_then(|id| view.node_by_id(Tenant::DEFAULT, id).ok()?);
-            is_it(&new.name) && renamed.is_none_or(|key| key.node == *node)
+            is_this_node(&new.name) && renamed.is_none_or(|key| key.node == *node)
         }
-        Command::EnsureNode(name) | Command::HoldInstance(name, _) => is_it(name),
-        Command::PutInstance(instance) => is_it(&instance.node),
-        Command::PutCheck(check) => is_it(&check.node),
-        Command::PutCoordinates(all) => all.iter().all(|it| is_it(&it.node)),
+        Command::EnsureNode(name) | Command::HoldInstance(name, _) => is_this_node(name),
+        Command::PutInstance(instance) => is_this_node(&instance.node),
+        Command::PutCheck(check) => is_this_node(&check.node),
+        Command::PutCoordinates(all) => all.iter().all(|it| is_this_node(&it.node)),
         _ => false,
     }
 }
 
+/// Whether agents, sources or sinks send commands of this kind for themselves.
 fn is_of_reconciler(command: &Command) -> bool {
     use Command::*;
     matches!(command, PutNode(_) | EnsureNode(_) | PutInstance(_) | PutCheck(_) | PutCoordinates(_))
@@ -177,28 +212,34 @@ fn is_of_reconciler(command: &Command) -> bool {
 fn set_author(
     entry: &mut Entry,
     sender: &Sender,
-    rights: &[Authorizer],
+    permissions: &[Authorizer],
     used: Option<&Authorizer>,
 ) {
     let author = &mut entry.author;
-    let accessor = |rights: &Authorizer| {
-        Some(Text::new(&*rights.accessor()?.hyphenated().encode_lower(&mut [0; 36])))
+    let accessor = |permissions: &Authorizer| {
+        Some(Text::new(&*permissions.accessor()?.hyphenated().encode_lower(&mut [0; 36])))
     };
     let is_proved = || {
         author.actor.parse().is_ok_and(|id| {
-            id == model::acl::ANONYMOUS || rights.iter().any(|it| it.accessor() == Some(id))
+            id == model::acl::ANONYMOUS || permissions.iter().any(|it| it.accessor() == Some(id))
         })
     };
+
     let is_of_agent = entry.owner.reconciles()
         && entry.claim == Claim::Reconcile
         && entry.commands.iter().all(is_of_reconciler);
-    author.actor = match is_of_agent {
-        false => used.and_then(accessor).unwrap_or_default(),
-        true if is_proved() => author.actor.clone(),
-        true if entry.owner.is_source() => entry.owner.as_str().into(),
-        true => Owner::agent(&Folded::new(&sender.name)).as_str().into(),
+    author.actor = if !is_of_agent {
+        used.and_then(accessor).unwrap_or_default()
+    } else if is_proved() {
+        author.actor.clone()
+    } else if entry.owner.is_source() {
+        entry.owner.as_str().into()
+    } else {
+        Owner::agent(&Folded::new(&sender.name)).as_str().into()
     };
     author.origin = if is_of_agent { Origin::Agent } else { Origin::Http };
+
+    // The server cannot verify these two fields, so it only checks their form.
     if author.remote.parse::<SocketAddr>().is_err() {
         author.remote = Text::EMPTY;
     }
@@ -209,17 +250,21 @@ fn set_author(
     }
 }
 
-/// An older agent has the alias of a query's token, which its client may write back. It knows no objects about nodes.
-fn of_older(view: &View, entry: &mut Entry) -> Result<(), Denied> {
+/// Checks the write of a trusted agent whose version sends no tokens.
+fn authorize_older(view: &View, entry: &mut Entry) -> Result<(), Denied> {
     for command in &mut entry.commands {
         match command {
+            // Such an agent has only an alias of a query's token, which its client may write back.
             Command::CreateQuery(new) | Command::UpdateQuery(new) => {
                 let stored = view.queries(Tenant::DEFAULT).map(|all| all.value).unwrap_or_default();
                 let real = stored
                     .iter()
                     .find(|old| Token::older_alias(&old.token).secret().0 == new.token);
-                new.token = real.map_or(&new.token, |old| &old.token).clone();
+                if let Some(real) = real {
+                    new.token = real.token.clone();
+                }
             }
+            // That version knows no ACL objects about nodes, and so has no reason to write one.
             Command::Acl(change) if change.key().is_of_nodes() => {
                 return Err(Denied::Agent("this write needs a token".to_owned()));
             }

@@ -5,7 +5,7 @@
 //! requests the rest again.
 
 use super::{Feeds, unavailable};
-use crate::agents::encoded::Parts;
+use crate::agents::encoded::EncodedChanges;
 use crate::agents::feed::{Feed, Step};
 use crate::agents::sender::Sender;
 use crate::agents::turns::Turn;
@@ -16,6 +16,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
+use tracing::debug;
 
 /// How long an agent stays in the queue although it has changes. Otherwise one whose rows change all the time would never
 /// be there when its turn comes.
@@ -24,10 +25,10 @@ const LEAST_WAIT: Duration = Duration::from_millis(5);
 /// What an agent is sent.
 #[derive(Default)]
 pub(super) struct Delivery {
-    pub changes: Parts,
-    /// The wanted interests that are above the agent's limit.
+    pub changes: EncodedChanges,
+    /// The requested interests that are above the agent's limit.
     pub too_large: Vec<Interest>,
-    /// The wanted interests that it must request again.
+    /// The requested interests that it must request again.
     pub deferred: Vec<Interest>,
 }
 
@@ -43,14 +44,16 @@ pub(super) struct Serving<'r> {
 /// What an agent in the queue gets first.
 enum Awaited {
     Turn(Turn),
-    Changes(Parts),
+    Changes(EncodedChanges),
 }
 
 /// The rows to collect.
 struct Fetch {
     step: Step,
+    /// The interests whose rows the agent has.
     held: Interests,
-    wanted: Vec<Interest>,
+    /// The new interests. [`Fetch::select`] moves some of them into the two lists below.
+    requested: Vec<Interest>,
     too_large: Vec<Interest>,
     deferred: Vec<Interest>,
 }
@@ -58,12 +61,12 @@ struct Fetch {
 impl Serving<'_> {
     /// The way from the agent's rows to the newest view.
     pub fn step(&mut self) -> Result<Step, Failure> {
-        self.feed.step((self.from, self.request.visibility), self.sender)
+        self.feed.step(self.from, self.request.visibility, self.sender)
     }
 
     /// Notes that a step has nothing for the agent.
     pub fn skip(&mut self, step: Step) {
-        self.feed.skip(step, (self.from, self.request.visibility));
+        self.feed.skip(step, self.from, self.request.visibility);
     }
 
     /// A first request has no changes to deliver but those that come with its rows.
@@ -77,31 +80,46 @@ impl Feeds {
     pub(super) async fn fetch(
         &self,
         mut serving: Serving<'_>,
-        wanted: Vec<Interest>,
+        requested: Vec<Interest>,
     ) -> Result<Delivery, Failure> {
         let turn = match self.await_turn(&mut serving).await? {
             Awaited::Turn(turn) => turn,
             Awaited::Changes(changes) => {
-                return Ok(Delivery { changes, deferred: wanted, ..Delivery::default() });
+                debug!(node = serving.sender.name, "feed defers a fetch to send changes first");
+                return Ok(Delivery { changes, deferred: requested, ..Delivery::default() });
             }
         };
         serving.feed.ticket = None;
 
+        // Subscribe before taking the view, so that no change of the new rows is missed.
         let held = serving.feed.interests.clone();
-        serving.feed.add(&wanted);
+        serving.feed.add(&requested);
         let step = serving.step()?;
-        let mut fetch = Fetch { step, held, wanted, too_large: Vec::new(), deferred: Vec::new() };
+        let mut fetch =
+            Fetch { step, held, requested, too_large: Vec::new(), deferred: Vec::new() };
 
         let max_bytes = serving.request.max_bytes;
         let may_defer = serving.may_defer();
         let (small, mut fetch) = blocking(move || {
-            let small = fetch.select(max_bytes, may_defer).then(|| fetch.encode());
+            let is_small = fetch.select(max_bytes, may_defer);
+            let small = is_small.then(|| fetch.encode());
             // The turn lasts as long as the work, also if the request is cancelled.
             drop(turn);
             (small, fetch)
         })
         .await?;
 
+        debug!(
+            node = serving.sender.name,
+            interests = fetch.requested.len(),
+            too_large = fetch.too_large.len(),
+            deferred = fetch.deferred.len(),
+            is_whole = fetch.step.is_whole(),
+            is_large = small.is_none(),
+            "feed fetches rows"
+        );
+
+        // The agent must get no changes of interests whose rows it does not get.
         let too_large = std::mem::take(&mut fetch.too_large);
         let deferred = std::mem::take(&mut fetch.deferred);
         let omitted = too_large.iter().chain(&deferred).filter(|it| !fetch.held.contains(it));
@@ -109,7 +127,7 @@ impl Feeds {
 
         let changes = match small {
             Some(changes) => {
-                serving.feed.send(&fetch.step);
+                serving.feed.mark_sent(&fetch.step);
                 changes
             }
             None => self.fetch_large(serving, fetch).await?,
@@ -117,6 +135,7 @@ impl Feeds {
         Ok(Delivery { changes, too_large, deferred })
     }
 
+    /// Waits in the queue for fetches. Leaves it early if the agent has changes that should not wait.
     async fn await_turn(&self, serving: &mut Serving<'_>) -> Result<Awaited, Failure> {
         let ticket = *serving.feed.ticket.get_or_insert_with(|| self.fetches.ticket());
         let mut turn = pin!(self.fetches.wait(ticket));
@@ -124,8 +143,6 @@ impl Feeds {
             return Ok(Awaited::Turn(turn));
         }
 
-        // A writer or a consistent reader waits for a response even if no row has changed.
-        let is_awaited = serving.request.confirms || serving.request.at_least > 0;
         while serving.may_defer() {
             let step = serving.step()?;
             if !step.continues() {
@@ -134,9 +151,8 @@ impl Feeds {
             }
 
             let changes = step.changes(&serving.feed.interests, &[]);
-            if is_awaited || !changes.is_empty() {
-                serving.feed.send(&step);
-                return Ok(Awaited::Changes(self.encoded.encode(changes)));
+            if serving.request.is_awaited() || !changes.is_empty() {
+                return Ok(Awaited::Changes(self.send_changes(serving, &step, changes)));
             }
 
             serving.skip(step);
@@ -155,10 +171,12 @@ impl Feeds {
         &self,
         mut serving: Serving<'_>,
         mut fetch: Fetch,
-    ) -> Result<Parts, Failure> {
+    ) -> Result<EncodedChanges, Failure> {
         let permit = Arc::clone(&self.large_fetches).acquire_owned().await.ok();
+
+        // The wait may have been long, so take the newest view.
         fetch.step = serving.step()?;
-        serving.feed.send(&fetch.step);
+        serving.feed.mark_sent(&fetch.step);
 
         let (changes, permit) = blocking(move || (fetch.encode(), permit)).await?;
         serving.feed.permit = permit;
@@ -167,7 +185,7 @@ impl Feeds {
 }
 
 impl Fetch {
-    /// Decides which of the wanted interests are sent now. Returns whether the response has no large one.
+    /// Decides which of the requested interests are sent now. Returns whether the response has no large one.
     fn select(&mut self, max_bytes: Option<u64>, may_defer: bool) -> bool {
         let Step { view, visibility, .. } = &self.step;
         let size_of = |interest: &Interest, limit| view.size_of(interest, Some(visibility), limit);
@@ -177,7 +195,7 @@ impl Fetch {
 
         let mut is_small = true;
         let mut bytes = 0;
-        for interest in std::mem::take(&mut self.wanted) {
+        for interest in std::mem::take(&mut self.requested) {
             if may_defer && bytes >= LARGE_BYTES {
                 self.deferred.push(interest);
                 continue;
@@ -191,16 +209,16 @@ impl Fetch {
 
             is_small &= size <= LARGE_BYTES;
             bytes += size;
-            self.wanted.push(interest);
+            self.requested.push(interest);
         }
 
         let resends_large = || self.held.iter().any(|it| size_of(it, LARGE_BYTES) > LARGE_BYTES);
         is_small && !(self.step.is_whole() && resends_large())
     }
 
-    fn encode(&self) -> Parts {
-        let changes = self.step.changes(&self.held, &self.wanted);
-        [Bytes::new(), format::encode_changes(&changes).into()]
+    fn encode(&self) -> EncodedChanges {
+        let changes = self.step.changes(&self.held, &self.requested);
+        EncodedChanges { head: Bytes::new(), items: format::encode_changes(&changes).into() }
     }
 }
 

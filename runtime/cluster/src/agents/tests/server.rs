@@ -192,22 +192,21 @@ impl Server {
 
 fn options(listener: std::net::TcpListener) -> Options {
     let address = listener.local_addr().unwrap();
-    let (keys, tls, tags, timing, join, autopilot) = Default::default();
     let network = Network {
         listener,
         connections: net::connections::Connections::new(0, 0),
         gossip: None,
         gossip_address: address,
         datacenter: "dc1".into(),
-        keys,
-        tls,
-        tags,
+        keys: Default::default(),
+        tls: Default::default(),
+        tags: Default::default(),
         wan: None,
-        timing,
+        timing: Default::default(),
         expect: Expect::Alone,
-        join,
+        join: Default::default(),
         multiplier: None,
-        autopilot,
+        autopilot: Default::default(),
     };
     let node = Node {
         name: "server".into(),
@@ -215,17 +214,17 @@ fn options(listener: std::net::TcpListener) -> Options {
         address: "127.0.0.1".into(),
         ..Node::default()
     };
-    let (acl_setup, damping, authority, limits, projections) = Default::default();
+
     Options {
         data: None,
         server: ServerRow { node, port: address.port(), ..ServerRow::default() },
         acl: Acl::DENY,
-        acl_setup,
-        damping,
+        acl_setup: Default::default(),
+        damping: Default::default(),
         format: catalog::format::FORMAT,
-        authority,
-        limits,
-        projections,
+        authority: Default::default(),
+        limits: Default::default(),
+        projections: Vec::new(),
         network: Some(network),
     }
 }

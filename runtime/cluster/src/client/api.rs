@@ -1,6 +1,6 @@
 //! Passes requests of the HTTP API to the server that this agent follows.
 
-use super::Shared;
+use super::ClientState;
 use super::link::PAUSE;
 use crate::forward::route::TIMEOUT;
 use crate::protocol::agents::{Cause, Failure, Forwarded, Header, Operation, Response};
@@ -20,7 +20,7 @@ const READ_LIMIT: Duration = Duration::from_secs(24 * 3600);
 const WRITE_LIMIT: Duration = Duration::from_secs(60);
 
 /// The HTTP API of the agent's server.
-pub(super) struct Api(pub Arc<Shared>);
+pub(super) struct Api(pub Arc<ClientState>);
 
 impl ServerApi for Api {
     fn send(&self, request: ApiRequest) -> BoxFuture<'_, Result<ApiResponse, WriteError>> {
@@ -28,12 +28,16 @@ impl ServerApi for Api {
             let id = super::replicator::random();
             let is_read = request.method == "GET";
             let response = self.0.pass_on(Forwarded::new(id, request), is_read).await?;
+
             let rest = response.has_more.then(|| {
                 let (pages, rest) = mpsc::channel(1);
                 tokio::spawn(Arc::clone(&self.0).pass_pages(id, pages));
                 rest
             });
+
+            // The client's next read at this agent must show what this request has written or seen.
             self.0.reach(Index(response.index)).await;
+
             let status = u16::try_from(response.status).unwrap_or_default();
             Ok(ApiResponse {
                 status,
@@ -45,7 +49,7 @@ impl ServerApi for Api {
     }
 }
 
-impl Shared {
+impl ClientState {
     /// Requests the rest of a long response as fast as the client reads it.
     async fn pass_pages(self: Arc<Self>, id: u64, pages: mpsc::Sender<Result<Bytes, BackupError>>) {
         while let Ok(room) = pages.reserve().await {
@@ -61,26 +65,28 @@ impl Shared {
 
     /// Repeats a request at the next server, unless it may have changed something.
     async fn pass_on(&self, request: Forwarded, is_read: bool) -> Result<Response, Failure> {
-        let request = (Operation::Forward(request), Credential::of(&Token::default()));
+        // The client's token is in the HTTP request, and the agent lends it none of its own.
+        let request = Operation::Forward(request).authorized_by(Credential::of(&Token::default()));
         let limit = if is_read { READ_LIMIT } else { WRITE_LIMIT };
+
         let mut deadline = None;
         loop {
             let sent = Instant::now();
-            let failure = match self.link.call_within(request.clone(), sent + TIMEOUT, limit).await
-            {
-                Err(failure)
-                    if failure.cause() == Cause::Unavailable
-                        || is_read && failure.cause() == Cause::Unknown =>
-                {
-                    failure
-                }
+            let result = self.link.call_within(request.clone(), sent + TIMEOUT, limit).await;
+            let failure = match result {
+                Err(failure) if failure.cause() == Cause::Unavailable => failure,
+                Err(failure) if failure.cause() == Cause::Unknown && is_read => failure,
                 result => return result,
             };
-            // A blocking query may outlive several servers.
-            deadline.take_if(|_| sent.elapsed() > TIMEOUT);
+
+            // A blocking query may outlive several servers, and gets the full time to replace each.
+            if sent.elapsed() > TIMEOUT {
+                deadline = None;
+            }
             if Instant::now() >= *deadline.get_or_insert(Instant::now() + TIMEOUT) {
                 return Err(failure);
             }
+
             self.link.wake();
             sleep(PAUSE).await;
         }

@@ -1,15 +1,15 @@
 //! The certificate authority as a client agent reaches it: the roots are among its rows, and a server signs.
 
-use super::{Shared, replicator, servers};
+use super::{ClientState, replicator, servers};
 use crate::authority::Server;
 use crate::forward::route::TIMEOUT;
 use crate::local_state::LocalState;
-use crate::protocol::agents::Operation as AgentOperation;
-use crate::protocol::agents::Tokens;
+use crate::protocol::agents::{Operation as AgentOperation, Tokens};
 use crate::protocol::authority::{Operation, Request, Signed, Signing};
 use catalog::{Interest, Interests};
 use model::authority::Authority;
 use model::{Index, Row};
+use net::peers::Target;
 use prost::Message;
 use rutter_core::{BoxFuture, CertificateError, Credential};
 use std::sync::Arc;
@@ -18,13 +18,20 @@ use tokio::time::Instant;
 
 /// The server that this agent follows.
 pub(super) struct Remote {
-    pub shared: Arc<Shared>,
+    pub shared: Arc<ClientState>,
     pub members: tokio::sync::watch::Receiver<Arc<Vec<gossip::Member>>>,
     /// Whether the agent holds the authority from now on. It does so only after the first use, because older servers
     /// do not know it.
     pub is_pinned: AtomicBool,
-    /// The files with this node's secret, and its TLS; `None` for another datacenter.
-    pub own: Option<(Arc<LocalState>, net::tls::Tls)>,
+    /// `None` for another datacenter.
+    pub proof: Option<NodeProof>,
+}
+
+/// What an agent needs to prove that a node's name is its own.
+pub(super) struct NodeProof {
+    /// The files with the node's secret.
+    pub kept: Arc<LocalState>,
+    pub tls: net::tls::Tls,
 }
 
 impl Remote {
@@ -32,11 +39,13 @@ impl Remote {
         self.shared.published.view.load().authority().ok().flatten().cloned()
     }
 
+    /// The authority's row. The first use creates the authority if needed, and fetches the row.
     async fn held(&self) -> Result<Arc<Row<Authority>>, CertificateError> {
         let stored = self.stored();
         if stored.is_none() {
             self.call(Credential::OWN, Operation::Create(())).await?;
         }
+
         if !self.is_pinned.load(Relaxed) {
             let mut interests = Interests::default();
             interests.insert(Interest::Authority);
@@ -46,6 +55,7 @@ impl Remote {
         if let Some(stored) = stored {
             return Ok(stored);
         }
+
         let held = self.shared.hold(Interest::Authority, TIMEOUT).await;
         held.map_err(|error| CertificateError::Unavailable(error.to_string()))?;
         let late = || {
@@ -56,13 +66,22 @@ impl Remote {
 
     /// Adds this node's secret to the request for its certificate; without TLS only the digest.
     fn prove(&self, signing: &mut Signing) -> Result<(), CertificateError> {
-        let Some((kept, tls)) = &self.own else { return Ok(()) };
+        let Some(NodeProof { kept, tls }) = &self.proof else { return Ok(()) };
         let secret = kept.node_secret().map_err(|error| {
             CertificateError::Unavailable(format!("cannot write the file node-secret: {error}"))
         })?;
+
         signing.digest = catalog::acl::digest(secret).to_vec();
-        signing.secret = tls.outgoing().0.then(|| Tokens { secrets: vec![secret.to_owned()] });
+        let (uses_tls, _certificate) = tls.outgoing();
+        signing.secret = uses_tls.then(|| Tokens { secrets: vec![secret.to_owned()] });
         Ok(())
+    }
+
+    /// A random server among those that gossip knows.
+    fn any_server(&self) -> Result<Target, CertificateError> {
+        let members = self.members.borrow();
+        servers::choose(&members, self.shared.cluster(), &[], replicator::random())
+            .ok_or_else(|| CertificateError::Unavailable("no server is known yet".to_owned()))
     }
 
     async fn call(
@@ -73,28 +92,23 @@ impl Remote {
         // A repeated change could rotate twice.
         let is_repeatable = !matches!(operation, Operation::Configure(_));
         let is_for_node = matches!(&operation, Operation::Sign(it) if it.service.is_empty());
-        if let (Operation::Sign(signing), true) = (&mut operation, is_for_node) {
+        if is_for_node && let Operation::Sign(signing) = &mut operation {
             self.prove(signing)?;
         }
-        let request =
-            (AgentOperation::Authority(Request { operation: Some(operation) }), credential);
-        let response = match is_repeatable {
+
+        let link = &self.shared.link;
+        let request = AgentOperation::Authority(Request { operation: Some(operation) })
+            .authorized_by(credential);
+        let response = if is_for_node {
             // Without a certificate, this agent may not be able to follow any server yet.
-            true if is_for_node => {
-                let server = servers::choose(
-                    &self.members.borrow(),
-                    self.shared.cluster(),
-                    &[],
-                    replicator::random(),
-                );
-                let server = server.ok_or_else(|| {
-                    CertificateError::Unavailable("no server is known yet".to_owned())
-                })?;
-                self.shared.link.send(&server, request, TIMEOUT).await?
-            }
-            true => self.shared.link.call_repeatedly(|_| request.clone()).await?,
-            false => self.shared.link.call(request, Instant::now() + TIMEOUT).await?,
+            let server = self.any_server()?;
+            link.send(&server, request, TIMEOUT).await?
+        } else if is_repeatable {
+            link.call_repeatedly(|_| request.clone()).await?
+        } else {
+            link.call(request, Instant::now() + TIMEOUT).await?
         };
+
         let signed = Signed::decode(response.bytes);
         let signed = signed.map_err(|error| CertificateError::Unavailable(error.to_string()))?;
         if !is_for_node {

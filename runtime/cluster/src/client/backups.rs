@@ -1,6 +1,6 @@
 //! Backups on a client agent: it passes on the archive of its server, and restores one by its own writes.
 
-use super::Shared;
+use super::ClientState;
 use super::link::Reached;
 use crate::backups::restoring::{Destination, Restorer};
 use crate::forward::route::TIMEOUT;
@@ -9,6 +9,7 @@ use crate::protocol::authority;
 use bytes::Bytes;
 use catalog::RestoredAuthority;
 use model::Index;
+use net::peers::Target;
 use pki::Key;
 use rutter_core::{
     Backup, BackupError, Backups, BoxFuture, Credential, ReadError, RestoreRequest, SaveRequest,
@@ -19,47 +20,55 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// How long a server may take for a piece. Before the first one it reads the whole catalog.
-const PIECE_LIMIT: Duration = Duration::from_secs(60);
+/// How long a server may take for a chunk. Before the first one it reads the whole catalog.
+const CHUNK_LIMIT: Duration = Duration::from_secs(60);
 
 /// The backups of a client agent.
 pub(super) struct ClientBackups {
-    pub shared: Arc<Shared>,
+    pub shared: Arc<ClientState>,
     pub restorer: Restorer,
 }
 
 impl ClientBackups {
-    async fn begin(
-        &self,
-        SaveRequest { credential, is_stale, secret }: SaveRequest,
-    ) -> Result<Backup, BackupError> {
+    /// Begins a backup at the server, and starts a task that passes its chunks on.
+    async fn begin(&self, request: SaveRequest) -> Result<Backup, BackupError> {
+        let SaveRequest { credential, is_stale, secret } = request;
         let shared = Arc::clone(&self.shared);
+
+        // All chunks come from this server, also if the agent follows another one meanwhile.
         shared.link.rounds(Reached::Server, Instant::now() + TIMEOUT, |_| {}).await;
-        // All pieces come from this server, also if the agent follows another one meanwhile.
-        let server = shared.link.contact.borrow().server.clone().ok_or(ReadError::NoLeader)?;
+        let server = shared.link.server().ok_or(ReadError::NoLeader)?;
+
         let id = super::replicator::random();
         let secret = secret.map(|secret| Tokens { secrets: vec![secret.0.to_string()] });
-        let save = (Operation::Save(Save { id, is_stale, secret }), credential);
-        let index = Index(shared.link.send(&server, save, PIECE_LIMIT).await?.index);
-        let (sender, pieces) = mpsc::channel(1);
-        tokio::spawn(async move {
-            loop {
-                let piece = match shared
-                    .link
-                    .send(&server, Operation::NextSaved(id).own(), PIECE_LIMIT)
-                    .await
-                {
-                    Ok(response) if !response.has_more => return,
-                    Ok(response) => Ok(response.bytes),
-                    Err(failure) => Err(failure.into()),
-                };
-                let has_failed = piece.is_err();
-                if sender.send(piece).await.is_err() || has_failed {
-                    return;
-                }
-            }
-        });
-        Ok(Backup { index, pieces })
+        let save = Operation::Save(Save { id, is_stale, secret }).authorized_by(credential);
+        let index = Index(shared.link.send(&server, save, CHUNK_LIMIT).await?.index);
+
+        let (sender, chunks) = mpsc::channel(1);
+        tokio::spawn(pass_chunks(shared, server, id, sender));
+        Ok(Backup { index, pieces: chunks })
+    }
+}
+
+/// Requests the chunks of a backup until it ends, a request fails, or the receiver is dropped.
+async fn pass_chunks(
+    shared: Arc<ClientState>,
+    server: Target,
+    id: u64,
+    chunks: mpsc::Sender<Result<Bytes, BackupError>>,
+) {
+    loop {
+        let request = Operation::NextSaved(id).own();
+        let chunk = match shared.link.send(&server, request, CHUNK_LIMIT).await {
+            Ok(response) if !response.has_more => return,
+            Ok(response) => Ok(response.bytes),
+            Err(failure) => Err(failure.into()),
+        };
+
+        let has_failed = chunk.is_err();
+        if chunks.send(chunk).await.is_err() || has_failed {
+            return;
+        }
     }
 }
 
@@ -70,7 +79,8 @@ impl Destination for ClientBackups {
         origin: Uuid,
     ) -> Result<RestoredAuthority, BackupError> {
         let request = |_| {
-            (Operation::AdmitBackup(Bytes::copy_from_slice(origin.as_bytes())), credential.clone())
+            Operation::AdmitBackup(Bytes::copy_from_slice(origin.as_bytes()))
+                .authorized_by(credential.clone())
         };
 
         Ok(self.shared.link.call_repeatedly(request).await?.restored_authority())
@@ -78,7 +88,8 @@ impl Destination for ClientBackups {
 
     async fn keep_key(&self, credential: Credential, key: Key) -> Result<(), BackupError> {
         let operation = Some(authority::Operation::KeepKey(Tokens { secrets: vec![key.pem()] }));
-        let request = (Operation::Authority(authority::Request { operation }), credential);
+        let request =
+            Operation::Authority(authority::Request { operation }).authorized_by(credential);
 
         self.shared.link.call_repeatedly(|_| request.clone()).await?;
         Ok(())

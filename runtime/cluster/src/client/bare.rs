@@ -4,7 +4,7 @@ use super::cache::Cache;
 use super::link::{Link, Route};
 use super::replicator::{Replicator, random};
 use super::tokens::Presenter;
-use super::{Shared, access};
+use super::{ClientState, access};
 use crate::machine::Published;
 use crate::tags::ServerTags;
 use catalog::{Acl, Interests};
@@ -24,7 +24,7 @@ pub struct BareOptions {
     pub node: Node,
     /// The name of the datacenter.
     pub datacenter: String,
-    /// The members.
+    /// The members among which it finds its servers.
     pub members: BareMembers,
     /// Its own tokens.
     pub tokens: AgentTokens,
@@ -39,7 +39,9 @@ pub struct BareMembers(watch::Sender<Arc<Vec<Member>>>);
 impl BareMembers {
     /// Living servers with these node IDs and addresses, and so many agents.
     pub fn new(servers: &[(u128, SocketAddr)], agents: usize) -> BareMembers {
-        let mut all: Vec<_> = servers.iter().copied().map(server).collect();
+        let mut all: Vec<_> = servers.iter().map(|&(id, address)| server(id, address)).collect();
+
+        // Only the number of agents matters: it decides over how much time they spread their connections.
         let agent = Member { tags: Tags::new(), ..all[0].clone() };
         all.resize(all.len() + agents, agent);
         BareMembers(watch::Sender::new(Arc::new(all)))
@@ -88,7 +90,7 @@ impl BareClient {
         let link = Link::new(route, Presenter::new(node.name.as_str(), Some(tokens)), None);
         let published = Arc::new(Published::new(Acl::Off, Vec::new(), Waiters::default()));
         let cache = Cache::new(Acl::Off, Arc::clone(&published), pinned, u64::MAX / 2);
-        let shared = Shared::new(node, published, cache, link, None);
+        let shared = ClientState::new(node, published, cache, link, None);
 
         let replicator =
             Replicator::seeded(Arc::clone(&shared), members.0.subscribe(), idle_time, seed);
@@ -106,7 +108,8 @@ impl Drop for BareClient {
     }
 }
 
-pub(super) fn server((id, address): (u128, SocketAddr)) -> Member {
+/// A living server, as gossip would list it.
+pub(super) fn server(id: u128, address: SocketAddr) -> Member {
     let mut tags =
         Tags::from([("role".into(), "consul".into()), ("port".into(), address.port().to_string())]);
     ServerTags::default().add_to(&mut tags);

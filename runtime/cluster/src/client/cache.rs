@@ -29,40 +29,45 @@ pub(super) struct Cache {
     pub translates: bool,
     /// Whether a server has refused [`Interest::ServiceNames`] since the last sweep, being of an older version.
     pub lacks_names: bool,
-    /// The most bytes of rows, and those that do not count because they are pinned.
+    /// The most bytes of rows that are not pinned.
     max_bytes: u64,
+    /// The bytes of pinned rows, as [`Cache::shrink`] has estimated them last.
     pinned_bytes: u64,
     acl: Acl,
     published: Arc<Published>,
+    /// The interests that readers find in the view. The replica also has the hidden ones.
     shown: Interests,
+    /// The interests that are held although nobody reads them.
     pinned: Interests,
 }
 
 impl Cache {
     /// Publishes a view without rows.
     pub fn new(acl: Acl, published: Arc<Published>, pinned: Interests, max_bytes: u64) -> Cache {
-        let (replica, cluster, version, added, shown) = Default::default();
         let cache = Cache {
-            replica,
-            cluster,
-            version,
-            added,
-            acl,
-            published,
-            shown,
-            pinned,
+            replica: Replica::default(),
+            cluster: Bytes::new(),
+            version: 0,
+            added: Vec::new(),
             translates: false,
             lacks_names: false,
             max_bytes,
             pinned_bytes: 0,
+            acl,
+            published,
+            shown: Interests::default(),
+            pinned,
         };
+
         cache.publish(&Touched::everything());
         cache
     }
 
     /// Adds interests that no sweep hides.
     pub fn pin(&mut self, interests: &Interests) {
-        interests.iter().for_each(|interest| _ = self.pinned.insert(interest.clone()));
+        for interest in interests.iter() {
+            self.pinned.insert(interest.clone());
+        }
     }
 
     /// The pinned interests that are not shown yet.
@@ -82,10 +87,10 @@ impl Cache {
 
     /// The most bytes that the rows of a further interest may have.
     pub fn room_for(&self, interest: &Interest) -> u64 {
-        match self.pinned.cover(interest) {
-            true => u64::MAX,
-            false => (self.max_bytes + self.pinned_bytes).saturating_sub(self.replica.bytes()),
+        if self.pinned.cover(interest) {
+            return u64::MAX;
         }
+        (self.max_bytes + self.pinned_bytes).saturating_sub(self.replica.bytes())
     }
 
     /// What to request for an interest: the names of services are also in the instances.
@@ -101,15 +106,16 @@ impl Cache {
         }
     }
 
-    /// What to hold of another datacenter for an interest.
+    /// What to hold of another datacenter for an interest: from [`MANY`] on, its whole registry.
     pub fn widened(&self, interest: Interest) -> Interest {
         let registry = match &interest {
             Interest::Service(key) => Interest::Registry(key.tenant),
             Interest::Node(key) => Interest::Registry(key.tenant),
             _ => return interest,
         };
+
         let held = self.replica.interests();
-        let is_wide = held.contains(&registry) || held.len() >= MANY && !held.cover(&interest);
+        let is_wide = held.contains(&registry) || (held.len() >= MANY && !held.cover(&interest));
         if is_wide { registry } else { interest }
     }
 
@@ -118,9 +124,11 @@ impl Cache {
         if self.shown.contains(interest) {
             return true;
         }
+
         let is_new = !self.replica.interests().contains(interest);
         if is_new && self.is_full() {
-            // Without a server there is no sweep. The interests that cover this one need no room.
+            // Without a server there is no sweep to make room. If the held interests cover this one,
+            // show all of those instead of adding another. The test adds to a copy for that reason.
             let all = self.replica.interests().clone();
             let covers = self.replica.clone().add_covered(interest);
             if covers {
@@ -129,30 +137,40 @@ impl Cache {
             }
             return covers;
         }
+
         if !self.replica.add_covered(interest) {
             return false;
         }
-        self.added.extend(is_new.then(|| interest.clone()));
+        if is_new {
+            self.added.push(interest.clone());
+        }
         self.publish_with(Touched::default(), std::slice::from_ref(interest));
         true
     }
 
-    /// Applies the changes of a server, which have the rows of `wanted`, and shows these.
-    pub fn apply(&mut self, mut changes: Changes, wanted: &[Interest]) {
+    /// Applies the changes of a server, which have the rows of `fetched`, and shows these.
+    pub fn apply(&mut self, mut changes: Changes, fetched: &[Interest]) {
         if self.translates {
             changes.use_wan_addresses();
         }
-        let touched = self.replica.apply(changes, wanted);
-        self.version += u64::from(!wanted.is_empty() || !touched.is_empty());
-        self.publish_with(touched, wanted);
+
+        let touched = self.replica.apply(changes, fetched);
+        if !fetched.is_empty() || !touched.is_empty() {
+            self.version += 1;
+        }
+        self.publish_with(touched, fetched);
     }
 
     /// Takes over a copy of the rows that has a further interest, and shows that.
-    pub fn replace(&mut self, mut replica: Replica, wanted: Interest) {
-        self.replica.interests().iter().for_each(|interest| _ = replica.add_covered(interest));
+    pub fn replace(&mut self, mut replica: Replica, fetched: Interest) {
+        // Readers may have added covered interests since the copy has caught up.
+        for interest in self.replica.interests().iter() {
+            replica.add_covered(interest);
+        }
         self.shown =
             self.shown.iter().filter(|it| replica.interests().contains(it)).cloned().collect();
-        self.shown.insert(wanted);
+        self.shown.insert(fetched);
+
         self.replica = replica;
         self.version += 1;
         self.publish(&Touched::everything());
@@ -163,11 +181,13 @@ impl Cache {
         if self.replica.bytes() <= self.max_bytes + self.pinned_bytes {
             return Vec::new();
         }
+
         let view = self.replica.view(self.acl, Interests::default());
-        let free = self.replica.interests().iter().filter(|it| !self.pinned.cover(it));
+        let unpinned = self.replica.interests().iter().filter(|it| !self.pinned.cover(it));
         let mut sizes: Vec<_> =
-            free.map(|it| (view.size_of(it, None, u64::MAX), it.clone())).collect();
+            unpinned.map(|it| (view.size_of(it, None, u64::MAX), it.clone())).collect();
         sizes.sort_by_key(|(size, _)| Reverse(*size));
+
         let mut bytes = sizes.iter().map(|(size, _)| size).sum::<u64>();
         let mut released = Vec::new();
         for (size, interest) in sizes {
@@ -176,6 +196,7 @@ impl Cache {
                 released.push(interest);
             }
         }
+
         self.release(&released);
         self.pinned_bytes = self.replica.bytes().saturating_sub(bytes);
         released
@@ -183,13 +204,18 @@ impl Cache {
 
     /// Releases interests; requests that wait for their rows are woken.
     pub fn release(&mut self, released: &[Interest]) {
-        if !released.is_empty() {
-            released.iter().for_each(|interest| self.shown.remove(interest));
-            self.added.retain(|interest| !released.contains(interest));
-            self.replica.release(released);
-            self.version += 1;
-            self.publish(&Touched::everything());
+        if released.is_empty() {
+            return;
         }
+
+        for interest in released {
+            self.shown.remove(interest);
+        }
+        self.added.retain(|interest| !released.contains(interest));
+        self.replica.release(released);
+
+        self.version += 1;
+        self.publish(&Touched::everything());
     }
 
     /// Prepares for a server that filters nothing: it must send all rows, and takes one query for all.
@@ -197,14 +223,18 @@ impl Cache {
         let queries =
             self.replica.interests().iter().filter(|it| matches!(it, Interest::Query(..)));
         let queries: Vec<_> = queries.cloned().collect();
-        queries.iter().for_each(|interest| self.shown.remove(interest));
+        for query in &queries {
+            self.shown.remove(query);
+        }
         self.replica.release(&queries);
+
         self.replica.forget_position();
     }
 
     /// Releases and returns the interests that nobody requested since the last sweep, and hides the others.
     pub fn sweep(&mut self) -> Vec<Interest> {
         self.lacks_names = false;
+
         let held = self.replica.interests();
         let is_used = |one: &&Interest| self.shown.contains(one) || self.pinned.contains(one);
         let released: Vec<Interest> = held.iter().filter(|one| !is_used(one)).cloned().collect();
@@ -213,10 +243,12 @@ impl Cache {
         if released.is_empty() && kept == self.shown {
             return released;
         }
+
         self.added.retain(|interest| self.shown.contains(interest));
         self.replica.release(&released);
         self.shown = kept;
         self.version += 1;
+
         // Requests that wait are woken, and so request their rows again.
         self.publish(&Touched::everything());
         released
@@ -224,7 +256,11 @@ impl Cache {
 
     /// Shows interests, and publishes them together with changed rows.
     fn publish_with(&mut self, mut touched: Touched, interests: &[Interest]) {
-        for interest in interests.iter().filter(|one| self.shown.insert((*one).clone())) {
+        for interest in interests {
+            if !self.shown.insert(interest.clone()) {
+                continue;
+            }
+
             match interest {
                 // No reader has derived anything from rows that it could not read.
                 Interest::Key(_) | Interest::Kv(_) | Interest::Session(..) => {}
@@ -275,12 +311,12 @@ mod tests {
         catalog.view()
     }
 
-    fn cache(wanted: &[Interest]) -> Cache {
+    fn cache(fetched: &[Interest]) -> Cache {
         let published = Arc::new(Published::new(Acl::Off, Vec::new(), Waiters::default()));
         let mut cache = Cache::new(Acl::Off, published, Interests::from_iter([own()]), 1 << 20);
-        let wanted: Vec<Interest> = cache.missing().chain(wanted).cloned().collect();
-        let changes = server().changes(Default::default(), None, &Interests::default(), &wanted);
-        cache.apply(changes, &wanted);
+        let fetched: Vec<Interest> = cache.missing().chain(fetched).cloned().collect();
+        let changes = server().changes(Default::default(), None, &Interests::default(), &fetched);
+        cache.apply(changes, &fetched);
         cache
     }
 

@@ -1,6 +1,7 @@
 //! One request for changes with all pages of its response, for the agent's rows or for a copy of them.
 
-use super::Shared;
+use super::ClientState;
+use super::link::Link;
 use crate::protocol::agents::{Cause, Failure, Follow, Operation, Response, encode_interests};
 use bytes::Bytes;
 use catalog::{Changes, Interest, Interests, Replica, format};
@@ -18,7 +19,9 @@ const BLOCKING_BYTES: usize = 64 << 10;
 
 /// An agent's end of a feed.
 pub(super) struct Feed {
+    /// The random number by which the server finds its end.
     agent: u64,
+    /// The number of the last request.
     sequence: u64,
 }
 
@@ -30,11 +33,15 @@ impl Feed {
     /// The next request for these rows of a cluster, without tokens.
     pub fn request(
         &mut self,
-        (replica, cluster): (&Replica, &Bytes),
+        replica: &Replica,
+        cluster: &Bytes,
         is_first: bool,
-        wanted: &[Interest],
+        requested: &[Interest],
     ) -> Follow {
         let position = replica.position();
+        let added =
+            if is_first { encode_interests(replica.interests().iter()) } else { Vec::new() };
+
         self.sequence += 1;
         Follow {
             agent: self.agent,
@@ -44,28 +51,27 @@ impl Feed {
             index: position.index.0,
             changed: position.changed.0,
             changed_at: position.changed_at.0,
-            added: encode_interests(replica.interests().iter().take_while(|_| is_first)),
-            wanted: encode_interests(wanted),
+            added,
+            wanted: encode_interests(requested),
             visibility: replica.visibility(),
             ..Follow::default()
         }
     }
 
-    /// Takes the changes out of a response, and requests their further pages. Calls `arrived` for each page but the last.
+    /// Takes the changes out of a response, and requests their further pages. Calls `on_page` for each page but the last.
     pub async fn read(
         &self,
-        (shared, server): (&Shared, &Target),
+        link: &Link,
+        server: &Target,
         response: &mut Response,
-        arrived: impl Fn(),
+        on_page: impl Fn(),
     ) -> Result<Vec<u8>, Failure> {
         let mut bytes = Vec::from(std::mem::take(&mut response.bytes));
         let mut has_more = response.has_more;
         while has_more && bytes.len() < MAX_BYTES {
-            arrived();
-            let page = shared
-                .link
-                .send(server, Operation::NextPage(self.agent).own(), FETCH_LIMIT)
-                .await?;
+            on_page();
+            let page =
+                link.send(server, Operation::NextPage(self.agent).own(), FETCH_LIMIT).await?;
             bytes.extend_from_slice(&page.bytes);
             has_more = page.has_more;
         }
@@ -73,11 +79,16 @@ impl Feed {
     }
 }
 
-impl Shared {
+impl ClientState {
     /// For the server that passes a request on to another datacenter: adds the names of the queries.
-    pub(super) fn add_queries(&self, request: &mut Follow, held: &Interests, wanted: &[Interest]) {
-        if self.site.is_some() {
-            let new = Interests::from_iter(wanted.iter().cloned());
+    pub(super) fn add_queries(
+        &self,
+        request: &mut Follow,
+        held: &Interests,
+        requested: &[Interest],
+    ) {
+        if self.remote_datacenter.is_some() {
+            let new = Interests::from_iter(requested.iter().cloned());
             request.queries = held.queries().chain(new.queries()).map(str::to_owned).collect();
         }
     }
@@ -95,6 +106,7 @@ pub(super) async fn apply<T: Send + 'static, F: Future<Output = Result<T, Failur
     if !is_long {
         return decode()?.await;
     }
+
     let runtime = tokio::runtime::Handle::current();
     let applied = tokio::task::spawn_blocking(move || runtime.block_on(decode()?)).await;
     applied.unwrap_or_else(|error| Err(unsupported(&error)))

@@ -4,8 +4,8 @@
 //! tried soon, and all servers again after a pause. Both times grow with the number of members, unless a client waits.
 //! `replicator` performs the actions.
 
+use super::leaderless::LeaderlessTimer;
 use super::link::Reached;
-use super::patience::Patience;
 use super::servers;
 use algorithms::backoff::Jitter;
 use gossip::Member;
@@ -161,7 +161,8 @@ pub(super) struct Follower {
     last_failure: Option<String>,
     /// The servers as gossip had them at the last choice.
     tried: Vec<Member>,
-    patience: Patience,
+    leaderless: LeaderlessTimer,
+    /// The present interval between two choices; see [`REBALANCE`].
     rebalance: Duration,
     /// The last pause, in multiples of the spread.
     spreads: u32,
@@ -184,6 +185,7 @@ pub(super) fn servers_among(members: &[Member]) -> Vec<Member> {
 }
 
 impl Known<'_> {
+    /// The time over which the agents of this datacenter spread their connections.
     fn spread(&self) -> Duration {
         SPREAD * u32::try_from(self.members.len()).unwrap_or(u32::MAX)
     }
@@ -209,7 +211,7 @@ impl Follower {
             failed: Vec::new(),
             last_failure: None,
             tried: Vec::new(),
-            patience: Patience::default(),
+            leaderless: LeaderlessTimer::default(),
             rebalance: REBALANCE,
             spreads: 1,
             repetitions: 0,
@@ -264,7 +266,7 @@ impl Follower {
         self.repetitions = 0;
         self.spreads = 1;
 
-        self.patience.heard(has_leader, now);
+        self.leaderless.on_response(has_leader, now);
         if has_leader {
             self.failed.clear();
         }
@@ -333,7 +335,7 @@ impl Follower {
         // Unless a client waits, the agents of a large fleet leave one after the other.
         let spreads = if round.is_requested { 0 } else { MAX_SPREADS };
         let own_delay = Jitter::new(self.seed).below(known.spread() * spreads);
-        if self.patience.has_ended(own_delay, now) {
+        if self.leaderless.has_ended(own_delay, now) {
             self.failed.push(present.server.clone());
             return false;
         }
@@ -341,12 +343,13 @@ impl Follower {
         now < present.until || round.has_transfer
     }
 
+    /// Sets `present` to the preferred server among those that have not failed.
     fn choose(&mut self, known: Known<'_>, now: Instant) {
         self.tried = servers_among(known.members);
         let chosen = servers::choose(&self.tried, known.cluster, &self.failed, self.seed);
         let former = self.present.take().map(|present| present.server);
         if chosen != former {
-            self.patience = Patience::default();
+            self.leaderless = LeaderlessTimer::default();
         }
 
         // A server without a leader is better than none. The others get another chance later.

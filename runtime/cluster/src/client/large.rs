@@ -11,74 +11,101 @@ const REMEMBERED: Duration = Duration::from_secs(10);
 
 /// What is known of the rows of an interest that is not held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Size {
-    /// They need a transfer of their own.
-    Large,
-    /// That is waited for.
-    Wanted,
+pub(super) enum LargeState {
+    /// They need a transfer of their own, which nobody has requested yet.
+    Found,
+    /// Their transfer is queued or running.
+    Requested,
     /// There is no room for them.
     TooLarge,
 }
 
-/// Each such interest, with the time of that finding.
-#[derive(Default)]
-pub(super) struct Large(watch::Sender<BTreeMap<Interest, (Size, Instant)>>);
+struct Finding {
+    state: LargeState,
+    since: Instant,
+}
 
-impl Large {
-    pub fn size(&self, interest: &Interest) -> Option<Size> {
-        self.0.borrow().get(interest).map(|(size, _)| *size)
+impl Finding {
+    fn now(state: LargeState) -> Finding {
+        Finding { state, since: Instant::now() }
+    }
+
+    fn is_requested(&self) -> bool {
+        self.state == LargeState::Requested
+    }
+}
+
+/// The large interests that the agent does not hold. Readers watch them for the end of a transfer.
+#[derive(Default)]
+pub(super) struct LargeInterests(watch::Sender<BTreeMap<Interest, Finding>>);
+
+impl LargeInterests {
+    /// `None` unless the interest is known to be large.
+    pub fn state(&self, interest: &Interest) -> Option<LargeState> {
+        self.0.borrow().get(interest).map(|finding| finding.state)
     }
 
     /// Notes that an interest is large, unless more is known.
     pub fn found(&self, interest: Interest) {
-        self.0.send_modify(|all| _ = all.entry(interest).or_insert((Size::Large, Instant::now())));
+        self.0.send_modify(|all| {
+            all.entry(interest).or_insert(Finding::now(LargeState::Found));
+        });
     }
 
-    /// Marks a large interest as wanted; returns whether it was not.
-    pub fn want(&self, interest: &Interest) -> bool {
-        self.0.send_if_modified(|all| {
-            let found = all.get_mut(interest).filter(|(size, _)| *size == Size::Large);
-            found.map(|entry| *entry = (Size::Wanted, Instant::now())).is_some()
+    /// Queues the transfer of an interest that was found to be large; returns whether this call did so.
+    pub fn request(&self, interest: &Interest) -> bool {
+        self.0.send_if_modified(|all| match all.get_mut(interest) {
+            Some(finding) if finding.state == LargeState::Found => {
+                *finding = Finding::now(LargeState::Requested);
+                true
+            }
+            _ => false,
         })
     }
 
-    /// The interest that has been wanted for longest.
+    /// The interest whose transfer was requested first.
     pub fn next(&self) -> Option<Interest> {
         let all = self.0.borrow();
-        let wanted = all.iter().filter(|(_, (size, _))| *size == Size::Wanted);
-        wanted.min_by_key(|(_, (_, since))| *since).map(|(interest, _)| interest.clone())
+        let requested = all.iter().filter(|(_, finding)| finding.is_requested());
+        requested.min_by_key(|(_, finding)| finding.since).map(|(interest, _)| interest.clone())
     }
 
-    /// Ends the wait for an interest: it is held, has failed, or has no room.
-    pub fn end(&self, interest: Interest, has_no_room: bool) {
-        self.0.send_modify(|all| match has_no_room {
-            true => _ = all.insert(interest, (Size::TooLarge, Instant::now())),
-            false => _ = all.remove(&interest),
+    /// Ends the wait for an interest, because it is held now or its transfer has failed.
+    pub fn end(&self, interest: &Interest) {
+        self.0.send_modify(|all| {
+            all.remove(interest);
+        });
+    }
+
+    /// Ends the wait for an interest, and remembers that there is no room for it.
+    pub fn end_without_room(&self, interest: Interest) {
+        self.0.send_modify(|all| {
+            all.insert(interest, Finding::now(LargeState::TooLarge));
         });
     }
 
     /// Ends all waits, because no server responds.
     pub fn end_all(&self) {
-        self.remove(|size, _| size == Size::Wanted);
+        self.remove_if(Finding::is_requested);
     }
 
-    /// Forgets old findings.
+    /// Forgets old findings, since the rows may have shrunk.
     pub fn expire(&self) {
-        self.remove(|size, at| size != Size::Wanted && at.elapsed() > REMEMBERED);
+        self.remove_if(|finding| !finding.is_requested() && finding.since.elapsed() > REMEMBERED);
     }
 
-    /// Waits until an interest is no longer wanted.
+    /// Waits until the transfer of an interest is neither queued nor running.
     pub async fn ended(&self, interest: &Interest) {
-        let is_over = |all: &BTreeMap<_, (Size, Instant)>| {
-            all.get(interest).is_none_or(|it| it.0 != Size::Wanted)
-        };
-        // The sender is part of `self`.
+        let is_over = |all: &BTreeMap<_, _>| !all.get(interest).is_some_and(Finding::is_requested);
+        // This cannot fail, because the sender is part of `self`.
         let _ = self.0.subscribe().wait_for(is_over).await;
     }
 
-    fn remove(&self, is_removed: impl Fn(Size, Instant) -> bool) {
+    fn remove_if(&self, is_removed: impl Fn(&Finding) -> bool) {
         self.0.send_if_modified(|all| {
-            all.extract_if(.., |_, (size, at)| is_removed(*size, *at)).count() > 0
+            let before = all.len();
+            all.retain(|_, finding| !is_removed(finding));
+            all.len() < before
         });
     }
 }

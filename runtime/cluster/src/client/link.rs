@@ -1,9 +1,12 @@
 //! The connection to the server that an agent follows: what is known of it, and the requests for the follower.
 
+use super::ClientState;
 use super::tokens::Presenter;
 use crate::forward::route::TIMEOUT;
 use crate::network::Kind;
 use crate::protocol::agents::{Cause, Failure, Operation, Response, Server};
+use crate::protocol::federation::{self, Relay};
+use bytes::Bytes;
 use catalog::Interest;
 use model::Index;
 use net::peers::{Peers, Target};
@@ -12,7 +15,7 @@ use rutter_core::{Consistency, Credential};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -28,23 +31,40 @@ pub(super) struct Link {
     route: Route,
     pub tokens: Presenter,
     pub contact: watch::Sender<Contact>,
+    /// What clients have requested since the present round began.
     next: Mutex<Round>,
     wake: Notify,
     /// How many further pages of changes have arrived.
     pages: AtomicU64,
 }
 
-/// A request with the rights with which it is made.
-pub(super) type Authorized = (Operation, Credential);
+/// A request, and the credential by which the server authorizes it.
+#[derive(Clone)]
+pub(super) struct Authorized {
+    operation: Operation,
+    credential: Credential,
+}
+
+/// A request that is ready to be sent.
+pub(super) struct EncodedRequest {
+    pub bytes: Bytes,
+    /// Whether it is expected to wait at the server, so that the connection may rest meanwhile.
+    pub is_long_poll: bool,
+}
 
 impl Operation {
     /// This request with the agent's own permissions.
     pub(super) fn own(self) -> Authorized {
-        (self, Credential::OWN)
+        self.authorized_by(Credential::OWN)
+    }
+
+    /// This request with the permissions of a credential.
+    pub(super) fn authorized_by(self, credential: Credential) -> Authorized {
+        Authorized { operation: self, credential }
     }
 
     /// Whether it is a client's read that waits at the server for a change.
-    fn is_patient(&self) -> bool {
+    fn is_long_poll(&self) -> bool {
         matches!(self, Operation::Forward(request) if request.is_blocking())
     }
 }
@@ -53,9 +73,9 @@ impl Operation {
 pub(super) enum Route {
     Direct(Peers),
     /// Through this agent's own server, to the datacenter with this name.
-    Through(std::sync::Arc<super::Shared>, String),
+    Through(Arc<ClientState>, String),
     #[cfg(test)]
-    Simulated(std::sync::Arc<dyn SimulatedNetwork>),
+    Simulated(Arc<dyn SimulatedNetwork>),
 }
 
 /// Carries a request to a server of the same process, and its response back.
@@ -64,7 +84,7 @@ pub(crate) trait SimulatedNetwork: Send + Sync {
     fn call(
         &self,
         server: &Target,
-        request: bytes::Bytes,
+        request: Bytes,
     ) -> rutter_core::BoxFuture<'_, Result<Response, Failure>>;
 }
 
@@ -73,17 +93,17 @@ pub(crate) trait SimulatedNetwork: Send + Sync {
 pub(super) struct Contact {
     /// The server; `None` while none responds.
     pub server: Option<Target>,
-    /// Why the last one that was tried did not.
+    /// Why the last server that was tried did not respond.
     pub failure: String,
     /// The leader's address; `None` without a leader or a server.
     pub leader: Option<String>,
     pub servers: Vec<Server>,
-    /// How old the rows were at `heard`; `None` if there never were any.
+    /// How old the rows were at `responded_at`; `None` if there never were any.
     pub age: Option<Duration>,
     /// When the response arrived, or the process started.
-    pub heard: Instant,
+    pub responded_at: Instant,
     /// When the last server was lost, or the process started.
-    pub lost: Instant,
+    pub lost_at: Instant,
     /// The version of the server's pool of datacenters.
     pub pool: u64,
     /// By how much the server's clock differs.
@@ -97,8 +117,11 @@ pub(super) struct Contact {
 /// What readers and writers want from the follower's next request.
 #[derive(Debug, Default)]
 pub(super) struct Round {
-    pub wanted: BTreeSet<Interest>,
+    /// The interests whose rows readers lack.
+    pub interests: BTreeSet<Interest>,
+    /// The index that the rows should reach.
     pub at_least: Index,
+    /// The strongest confirmation that a reader needs.
     pub confirm: Option<Consistency>,
     waiting: Vec<oneshot::Sender<Reached>>,
 }
@@ -116,8 +139,9 @@ impl Contact {
     /// How old the rows may be now.
     pub fn age(&self) -> Duration {
         match self.age {
+            // A server with a leader sends each change at once, so the rows do not age meanwhile.
             Some(age) if self.leader.is_some() => age,
-            Some(age) => age + self.heard.elapsed(),
+            Some(age) => age + self.responded_at.elapsed(),
             None => Duration::ZERO,
         }
     }
@@ -129,9 +153,21 @@ impl Round {
         !self.waiting.is_empty()
     }
 
+    /// Tells all who wait for this round how it has ended.
     pub fn end(self, reached: Reached) {
-        // A caller may have given up.
-        self.waiting.into_iter().for_each(|waiting| _ = waiting.send(reached));
+        for waiting in self.waiting {
+            // A caller may have given up.
+            let _ = waiting.send(reached);
+        }
+    }
+}
+
+/// A failure whose cause tells whether the request may have been executed.
+fn connection_failure(error: &std::io::Error) -> Failure {
+    match error.kind() {
+        ErrorKind::Unsupported => Failure::too_new(),
+        ErrorKind::NotConnected => Failure::new(Cause::Unavailable, error.to_string()),
+        _ => Failure::new(Cause::Unknown, error.to_string()),
     }
 }
 
@@ -142,32 +178,40 @@ fn too_slow() -> Failure {
 impl Link {
     /// A link without a server; `age` is that of the rows from the last run.
     pub fn new(route: Route, tokens: Presenter, age: Option<Duration>) -> Link {
-        let heard = Instant::now();
+        let now = Instant::now();
         let contact = Contact {
             server: None,
             failure: String::new(),
             leader: None,
             servers: Vec::new(),
             age,
-            heard,
-            lost: heard,
+            responded_at: now,
+            lost_at: now,
             pool: 0,
             clocks_apart: Duration::ZERO,
             following: rutter_core::Following::Idle,
             has_failed: false,
         };
-        let (next, wake, pages) = Default::default();
-        Link { route, tokens, contact: watch::Sender::new(contact), next, wake, pages }
+
+        Link {
+            route,
+            tokens,
+            contact: watch::Sender::new(contact),
+            next: Mutex::default(),
+            wake: Notify::new(),
+            pages: AtomicU64::new(0),
+        }
     }
 
     /// Waits for the end of a round that begins after this call, with what `add` adds to it.
     pub async fn round(&self, add: impl FnOnce(&mut Round)) -> Reached {
         let (sender, reached) = oneshot::channel();
         {
-            let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut next = self.next_round();
             add(&mut next);
             next.waiting.push(sender);
         }
+
         self.wake();
         reached.await.unwrap_or(Reached::Nobody)
     }
@@ -186,13 +230,15 @@ impl Link {
             loop {
                 match self.round(&add).await {
                     reached if reached >= needed => return true,
-                    Reached::Nobody if self.contact.borrow().lost.elapsed() > TIMEOUT => {
+                    Reached::Nobody if self.contact.borrow().lost_at.elapsed() > TIMEOUT => {
                         return false;
                     }
                     _ => sleep(PAUSE).await,
                 }
             }
         };
+
+        // A long response may take longer than the deadline, which is extended while pages arrive.
         let mut attempts = std::pin::pin!(attempts);
         let mut deadline = deadline;
         let mut pages = self.pages.load(Relaxed);
@@ -200,7 +246,10 @@ impl Link {
             match timeout_at(deadline, &mut attempts).await {
                 Ok(is_reached) => return is_reached,
                 Err(_) if self.pages.load(Relaxed) == pages => return false,
-                Err(_) => (deadline, pages) = (Instant::now() + TIMEOUT, self.pages.load(Relaxed)),
+                Err(_) => {
+                    deadline = Instant::now() + TIMEOUT;
+                    pages = self.pages.load(Relaxed);
+                }
             }
         }
     }
@@ -222,112 +271,126 @@ impl Link {
 
     /// Waits until a client waits for the next round.
     pub async fn requested(&self) {
-        while !self.next.lock().unwrap_or_else(PoisonError::into_inner).is_requested() {
+        while !self.next_round().is_requested() {
             self.woken().await;
         }
     }
 
     /// Takes what was requested for the next round.
     pub fn take_round(&self) -> Round {
-        std::mem::take(&mut *self.next.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.next_round())
+    }
+
+    fn next_round(&self) -> MutexGuard<'_, Round> {
+        self.next.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sends a request to a server. After [`Cause::Unknown`] it may or may not have been executed.
     pub async fn send(
         &self,
         server: &Target,
-        operation: Authorized,
+        request: Authorized,
         limit: Duration,
     ) -> Result<Response, Failure> {
-        let is_patient = operation.0.is_patient();
-        self.send_encoded(server, (self.encode(operation), is_patient), limit).await
+        let is_long_poll = request.operation.is_long_poll();
+        let bytes = self.encode(request);
+        self.send_encoded(server, EncodedRequest { bytes, is_long_poll }, limit).await
     }
 
     /// The bytes of a request.
-    pub fn encode(&self, (operation, credential): Authorized) -> bytes::Bytes {
-        crate::protocol::agents::encode(operation, self.tokens.statement(&credential))
+    pub fn encode(&self, request: Authorized) -> Bytes {
+        let statement = self.tokens.statement(&request.credential);
+        crate::protocol::agents::encode(request.operation, statement)
     }
 
-    /// Sends the bytes of a request. They come with whether the connection may rest meanwhile.
+    /// Like [`Link::send`], for a request that is encoded already.
     pub async fn send_encoded(
         &self,
         server: &Target,
-        (request, is_patient): (bytes::Bytes, bool),
+        request: EncodedRequest,
         limit: Duration,
     ) -> Result<Response, Failure> {
         let peers = match &self.route {
             Route::Direct(peers) => peers,
             #[cfg(test)]
             Route::Simulated(network) => {
-                let response = timeout(limit, network.call(server, request)).await;
+                let response = timeout(limit, network.call(server, request.bytes)).await;
                 return response.map_err(|_elapsed| too_slow())?;
             }
             Route::Through(home, datacenter) => {
-                use crate::protocol::federation::{Operation::Relay as Relayed, Relay, Request};
-                let own = home.link.contact.borrow().server.clone();
-                let own = own.ok_or_else(|| {
-                    Failure::new(Cause::Unavailable, "no server of this datacenter responds")
-                })?;
-                let relay = Relay {
-                    datacenter: datacenter.clone(),
-                    server: server.address.clone(),
-                    request,
+                let Some(own_server) = home.link.server() else {
+                    let text = "no server of this datacenter responds";
+                    return Err(Failure::new(Cause::Unavailable, text));
                 };
-                let operation = Operation::Sites(Request { operation: Some(Relayed(relay)) });
-                let statement = home.link.tokens.statement(&Credential::OWN);
-                let request = (crate::protocol::agents::encode(operation, statement), is_patient);
-                return Box::pin(home.link.send_encoded(&own, request, limit)).await;
+
+                let request = home.link.wrap_for_relay(request, datacenter, server);
+                // Boxed, because the call is recursive.
+                return Box::pin(home.link.send_encoded(&own_server, request, limit)).await;
             }
         };
-        let call = if is_patient { Peers::call_patiently } else { Peers::call };
-        let bytes = match timeout(limit, call(peers, server.clone(), Kind::Agent as u8, request))
+
+        let call = if request.is_long_poll { Peers::call_patiently } else { Peers::call };
+        let bytes = timeout(limit, call(peers, server.clone(), Kind::Agent as u8, request.bytes))
             .await
-        {
-            Ok(Ok(bytes)) => bytes,
-            Ok(Err(error)) => {
-                return Err(match error.kind() {
-                    ErrorKind::Unsupported => Failure::too_new(),
-                    ErrorKind::NotConnected => Failure::new(Cause::Unavailable, error.to_string()),
-                    _ => Failure::new(Cause::Unknown, error.to_string()),
-                });
-            }
-            Err(_elapsed) => return Err(too_slow()),
+            .map_err(|_elapsed| too_slow())?
+            .map_err(|error| connection_failure(&error))?;
+
+        let mut response = Response::decode(bytes)
+            .map_err(|error| Failure::new(Cause::Unknown, error.to_string()))?;
+        match response.failure.take() {
+            Some(failure) => Err(failure),
+            None => Ok(response),
+        }
+    }
+
+    /// Wraps a request, so that this agent's server passes it to a server of another datacenter.
+    fn wrap_for_relay(
+        &self,
+        request: EncodedRequest,
+        datacenter: &str,
+        server: &Target,
+    ) -> EncodedRequest {
+        let relay = Relay {
+            datacenter: datacenter.to_owned(),
+            server: server.address.clone(),
+            request: request.bytes,
         };
-        let response = Response::decode(bytes);
-        let mut response =
-            response.map_err(|error| Failure::new(Cause::Unknown, error.to_string()))?;
-        response.failure.take().map_or(Ok(response), Err)
+        let operation = Some(federation::Operation::Relay(relay));
+        let bytes = self.encode(Operation::Sites(federation::Request { operation }).own());
+
+        EncodedRequest { bytes, is_long_poll: request.is_long_poll }
+    }
+
+    /// The server that this agent follows; `None` while none responds.
+    pub fn server(&self) -> Option<Target> {
+        self.contact.borrow().server.clone()
     }
 
     /// Sends a request to the server that is followed; waits for one until the deadline.
-    pub async fn call(
-        &self,
-        operation: Authorized,
-        deadline: Instant,
-    ) -> Result<Response, Failure> {
-        self.call_within(operation, deadline, CALL_LIMIT).await
+    pub async fn call(&self, request: Authorized, deadline: Instant) -> Result<Response, Failure> {
+        self.call_within(request, deadline, CALL_LIMIT).await
     }
 
-    /// The same with the time that the server may take.
+    /// Like [`Link::call`], with `limit` as the time that the server may take.
     pub async fn call_within(
         &self,
-        operation: Authorized,
+        request: Authorized,
         deadline: Instant,
         limit: Duration,
     ) -> Result<Response, Failure> {
-        let no_server = || Failure::new(Cause::NoLeader, "");
         let mut contact = self.contact.subscribe();
         if contact.borrow().server.is_none()
             && !self.rounds(Reached::Server, deadline, |_| {}).await
         {
-            return Err(no_server());
+            return Err(Failure::new(Cause::NoLeader, ""));
         }
-        let server = contact.borrow().server.clone();
-        let server =
-            server.ok_or_else(|| Failure::new(Cause::Unavailable, "the server was lost"))?;
+        let Some(server) = self.server() else {
+            return Err(Failure::new(Cause::Unavailable, "the server was lost"));
+        };
+
         tokio::select! {
             biased;
-            response = self.send(&server, operation, limit) => response,
+            response = self.send(&server, request, limit) => response,
             _ = contact.wait_for(|now| now.server.is_none()) => {
                 Err(Failure::new(Cause::Unknown, "the server was lost"))
             }
@@ -341,14 +404,17 @@ impl Link {
         request: impl Fn(bool) -> Authorized,
     ) -> Result<Response, Failure> {
         let deadline = Instant::now() + TIMEOUT;
+        // Once an attempt may have been executed, no later failure may claim that nothing has changed.
         let mut uncertain = None;
         let has_server = || self.contact.borrow().server.is_some();
+
         loop {
             let had_server = has_server();
             let failure = match self.call(request(uncertain.is_some()), deadline).await {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
+
             let may_repeat = match failure.cause() {
                 Cause::Unknown | Cause::Unavailable => true,
                 // A server waits for a leader as long as this agent does. It reports this sooner only while it stops.
@@ -361,6 +427,7 @@ impl Link {
             if !may_repeat || Instant::now() >= deadline {
                 return Err(uncertain.unwrap_or(failure));
             }
+
             // The follower finds out whether the server is gone.
             self.wake();
             sleep(PAUSE).await;

@@ -1,10 +1,9 @@
 //! The servers of a log that this node follows, and an operator's requests about them.
 
-use super::Shared;
+use super::ClientState;
 use crate::forward::route::TIMEOUT;
 use crate::protocol::agents::{Operation, Response};
-use crate::tags::shown;
-use crate::tags::{ServerTags, server_address};
+use crate::tags::{ServerTags, server_address, shown};
 use catalog::format::decode_autopilot;
 use model::{Autopilot, Index};
 use rutter_core::{
@@ -18,7 +17,7 @@ use tokio::time::Instant;
 
 /// The servers among some members. This is all that a node knows of the members of another datacenter.
 pub(super) struct LogServers {
-    pub shared: Arc<Shared>,
+    pub shared: Arc<ClientState>,
     pub members: watch::Receiver<Arc<Vec<gossip::Member>>>,
 }
 
@@ -32,14 +31,15 @@ impl LogServers {
         credential: Credential,
         operation: Operation,
     ) -> Result<Response, MembershipError> {
-        Ok(self.shared.link.call((operation, credential), Instant::now() + TIMEOUT).await?)
+        let request = operation.authorized_by(credential);
+        Ok(self.shared.link.call(request, Instant::now() + TIMEOUT).await?)
     }
 }
 
+/// Refuses a request that only a member of that datacenter can execute.
 fn elsewhere() -> BoxFuture<'static, Result<(), MembershipError>> {
-    Box::pin(std::future::ready(Err(MembershipError::Refused(
-        "send this to a node of that datacenter".to_owned(),
-    ))))
+    let text = "send this to a node of that datacenter";
+    Box::pin(std::future::ready(Err(MembershipError::Refused(text.to_owned()))))
 }
 
 impl Membership for LogServers {
@@ -65,11 +65,12 @@ impl Membership for LogServers {
         let contact = self.shared.link.contact.borrow().clone();
         let servers = members.iter().filter_map(|member| Some((member, ServerTags::of(member)?)));
         let servers: Vec<_> = servers.collect();
+
+        // The server lists only addresses and votes. Names and IDs come from gossip.
         let listed = contact.servers.into_iter().map(|server| {
-            let is_it = |(member, tags): &&(&gossip::Member, ServerTags)| {
-                server_address(member, tags) == server.address
-            };
-            let member = servers.iter().find(is_it);
+            let member = servers
+                .iter()
+                .find(|(member, tags)| server_address(member, tags) == server.address);
             LogServer {
                 id: member.map(|(_, tags)| tags.node_id.clone()).unwrap_or_default(),
                 name: member.map(|(member, _)| member.name.clone()),

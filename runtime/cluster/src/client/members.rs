@@ -1,6 +1,7 @@
 //! The members of the datacenter as a client agent knows them.
 
-use super::Shared;
+use super::ClientState;
+use super::log_servers::LogServers;
 use crate::following::Remembered;
 use crate::joining::SearchState;
 use crate::leader::own_node::OwnNode;
@@ -30,28 +31,27 @@ const RELEASE_LIMIT: Duration = Duration::from_secs(1);
 /// The members of a client agent.
 pub(super) struct ClientMembers {
     pub gossip: Gossip,
-    pub shared: Arc<Shared>,
+    pub shared: Arc<ClientState>,
     pub kept: Arc<LocalState>,
     pub identity: OwnIdentity,
     pub search: SearchState,
-    pub log: super::log_servers::LogServers,
+    pub log: LogServers,
 }
 
 impl ClientMembers {
     /// Opens gossip to the nodes of this agent's cluster.
     pub fn open(
         gossip: Gossip,
-        shared: &Arc<Shared>,
+        shared: &Arc<ClientState>,
         kept: Arc<LocalState>,
         identity: OwnIdentity,
     ) -> Arc<ClientMembers> {
-        let log = super::log_servers::LogServers {
-            shared: Arc::clone(shared),
-            members: gossip.members(),
-        };
+        let log = LogServers { shared: Arc::clone(shared), members: gossip.members() };
         let shared = Arc::clone(shared);
         let search = SearchState::default();
         let members = ClientMembers { gossip, shared, kept, identity, search, log };
+
+        // In this order, no connection is made without stating the cluster.
         members.affiliate();
         members.gossip.open();
         Arc::new(members)
@@ -69,7 +69,9 @@ impl ClientMembers {
         let mut cluster = self.shared.cluster.subscribe();
         let mut histories = self.shared.histories.subscribe();
         let mut remembered = Remembered::default();
+        // The cluster may have been set before this task began, and must be saved too.
         cluster.mark_changed();
+
         loop {
             let now = Arc::clone(&members.borrow_and_update());
             let OwnNode { registered, failed_at, .. } = *own.borrow_and_update();
@@ -80,6 +82,7 @@ impl ClientMembers {
                 histories: *histories.borrow_and_update(),
             };
             surroundings.send_if_modified(|old| std::mem::replace(old, new) != new);
+
             let others = remembered.update(self.shared.node.name.as_str(), &now);
             drop(now);
             if let Some(others) = others {
@@ -87,18 +90,24 @@ impl ClientMembers {
                 // An error means that the process ends.
                 let _ = tokio::task::spawn_blocking(move || this.kept.set_members(&others)).await;
             }
+
             tokio::select! {
                 changed = members.changed() => if changed.is_err() { return },
                 _ = own.changed() => {}
                 _ = histories.changed() => {}
-                _ = cluster.changed() => {
-                    self.affiliate();
-                    let kept = Arc::clone(&self.kept);
-                    let id = self.shared.cluster();
-                    let _ending = tokio::task::spawn_blocking(move || id.map(|id| kept.set_cluster(id))).await;
-                }
+                _ = cluster.changed() => self.on_cluster_changed().await,
             }
         }
+    }
+
+    /// States the new cluster to other nodes, and saves it for the next run.
+    async fn on_cluster_changed(&self) {
+        self.affiliate();
+
+        let kept = Arc::clone(&self.kept);
+        let id = self.shared.cluster();
+        // An error means that the process ends.
+        let _ = tokio::task::spawn_blocking(move || id.map(|id| kept.set_cluster(id))).await;
     }
 
     /// States the cluster of this agent on all connections from now on.
@@ -117,7 +126,10 @@ impl Membership for ClientMembers {
     fn join(&self, address: SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>> {
         Box::pin(async move {
             match self.join_given(address).await {
-                Ok(()) => drop(timeout(REGISTERED_LIMIT, self.shared.registered()).await),
+                Ok(()) => {
+                    // The join has succeeded even if the leader takes longer.
+                    let _ = timeout(REGISTERED_LIMIT, self.shared.registered()).await;
+                }
                 Err(JoinError::Itself) => {}
                 Err(error) => return Err(MembershipError::Refused(error.to_string())),
             }
@@ -134,11 +146,14 @@ impl Membership for ClientMembers {
     fn leave(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.kept.set_left();
+
             if self.kept.has_node_secret() {
                 let release =
                     self.shared.link.call(Operation::ReleaseName(()).own(), Instant::now());
-                let _else_by_the_leader = timeout(RELEASE_LIMIT, release).await;
+                // If this fails, the leader frees the name later.
+                let _ = timeout(RELEASE_LIMIT, release).await;
             }
+
             self.gossip.leave().await;
         })
     }
@@ -158,6 +173,7 @@ impl Membership for ClientMembers {
         Box::pin(async move {
             let own = self.shared.node.name.as_str();
             let contact = self.shared.link.contact.borrow().clone();
+
             let mut conditions = crate::conditions::of_gossip(&self.gossip, own);
             conditions.extend(self.shared.published.clock.conditions(own, false));
             conditions.extend(crate::conditions::of_disks(&self.now()));
@@ -165,12 +181,11 @@ impl Membership for ClientMembers {
                 conditions.extend(self.log.conditions(credential).await);
                 return conditions;
             }
+
             let causes: Vec<_> =
                 [contact.failure].into_iter().chain(self.search.causes()).collect();
-            conditions.push(
-                ConditionKind::NotJoined
-                    .about(own, format!("{own} has no server: {}", causes.join("; "))),
-            );
+            let text = format!("{own} has no server: {}", causes.join("; "));
+            conditions.push(ConditionKind::NotJoined.about(own, text));
             conditions
         })
     }

@@ -1,6 +1,6 @@
 //! The metrics of a client agent.
 
-use super::Shared;
+use super::ClientState;
 use crate::member_counts::{encode_gossip, encode_last_contact, encode_members};
 use crate::metrics::{encode_gauges, encode_rows};
 use catalog::Holdings;
@@ -29,11 +29,13 @@ pub(super) struct Metrics {
 impl Metrics {
     pub fn count_write(&self, has_succeeded: bool) {
         self.forwarded.inc();
-        self.failed.inc_by(u64::from(!has_succeeded));
+        if !has_succeeded {
+            self.failed.inc();
+        }
     }
 }
 
-pub(super) fn register(registry: &mut Registry, shared: &Arc<Shared>, gossip: &Gossip) {
+pub(super) fn register(registry: &mut Registry, shared: &Arc<ClientState>, gossip: &Gossip) {
     let Metrics { rows, servers, forwarded, failed, .. } = &shared.metrics;
     for (name, help, counter) in [
         ("replica_rows_received", "Rows that servers have sent to this agent", rows),
@@ -47,11 +49,16 @@ pub(super) fn register(registry: &mut Registry, shared: &Arc<Shared>, gossip: &G
     ] {
         registry.register(name, help, counter.clone());
     }
-    registry.register_collector(Box::new(Sizes(Arc::clone(shared), gossip.clone())));
+
+    let sizes = Sizes { shared: Arc::clone(shared), gossip: gossip.clone() };
+    registry.register_collector(Box::new(sizes));
 }
 
 /// The metrics that are read when they are scraped.
-struct Sizes(Arc<Shared>, Gossip);
+struct Sizes {
+    shared: Arc<ClientState>,
+    gossip: Gossip,
+}
 
 impl fmt::Debug for Sizes {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -61,12 +68,13 @@ impl fmt::Debug for Sizes {
 
 impl Collector for Sizes {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let view = self.0.published.view.load();
-        let contact = self.0.link.contact.borrow().clone();
+        let view = self.shared.published.view.load();
+        let contact = self.shared.link.contact.borrow().clone();
         let interests = match view.holdings() {
             Holdings::Only(interests) => interests.len(),
             Holdings::Everything => 0,
         };
+
         encode_rows(&mut encoder, &view)?;
         let gauges = [
             ("log_index", "The index of the newest entry that the rows show", view.index().0),
@@ -78,13 +86,14 @@ impl Collector for Sizes {
             (
                 "replica_bytes",
                 "The estimated memory of the rows that this agent holds",
-                self.0.metrics.bytes.load(Relaxed),
+                self.shared.metrics.bytes.load(Relaxed),
             ),
             ("replica_connected", "1 while a server responds", contact.server.is_some().into()),
         ];
         encode_gauges(&mut encoder, &gauges)?;
-        encode_members(&mut encoder, &self.1.members().borrow())?;
+
+        encode_members(&mut encoder, &self.gossip.members().borrow())?;
         encode_last_contact(&mut encoder, contact.age())?;
-        encode_gossip(&mut encoder, self.1.counts())
+        encode_gossip(&mut encoder, self.gossip.counts())
     }
 }

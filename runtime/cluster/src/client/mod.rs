@@ -7,7 +7,7 @@
 //! | which rows are held, and for how long | `cache` |
 //! | how they stay up to date | `replicator`, `exchange`; the server's end is `agents/` |
 //! | which interests are large; how they are fetched | `large`; `transfer` |
-//! | which server is used and when it is left; what is known of it | `follower`, `servers`, `patience`; `link` |
+//! | which server is used and when it is left; what is known of it | `follower`, `servers`, `leaderless`; `link` |
 //! | reads, and writes | `reader`, `writer` |
 //! | the tokens that decide which rows it gets; requests for which it lacks them | `tokens`; `api` |
 //! | the same parts for another datacenter | `site` |
@@ -26,11 +26,11 @@ mod cache;
 mod exchange;
 mod follower;
 mod large;
+mod leaderless;
 mod link;
 mod log_servers;
 mod members;
 mod metrics;
-mod patience;
 mod reader;
 mod replicator;
 mod saved;
@@ -64,7 +64,9 @@ use model::{Node, Tenant};
 use net::peers::{Identity, Peers};
 use prometheus_client::registry::Registry;
 use replicator::Replicator;
-use rutter_core::{Backups, BoxFuture, CatalogAccess, Membership, Standing, Surroundings, Waiters};
+use rutter_core::{
+    Backups, BoxFuture, CatalogAccess, Join, Membership, Standing, Surroundings, Waiters,
+};
 use saved::Saved;
 use std::path::Path;
 use std::sync::Arc;
@@ -83,7 +85,7 @@ pub struct Client {
     own_node: watch::Sender<Node>,
     access: CatalogAccess,
     backups: Arc<dyn Backups>,
-    shared: Arc<Shared>,
+    shared: Arc<ClientState>,
     members: Arc<ClientMembers>,
     certificates: Arc<Local>,
     wan: Arc<Learning>,
@@ -98,13 +100,13 @@ pub struct Client {
 }
 
 /// What the parts of a client agent share.
-struct Shared {
+struct ClientState {
     node: Node,
     published: Arc<Published>,
     cache: tokio::sync::Mutex<Cache>,
     /// Notified when the rows of new interests have arrived.
     fetched: Notify,
-    large: large::Large,
+    large: large::LargeInterests,
     link: Link,
     /// The cluster of this agent, once it has followed a server; never set for another datacenter.
     cluster: watch::Sender<Option<u128>>,
@@ -114,7 +116,7 @@ struct Shared {
     histories: watch::Sender<u64>,
     metrics: metrics::Metrics,
     /// The name of the datacenter, if it is not this node's own.
-    site: Option<String>,
+    remote_datacenter: Option<String>,
 }
 
 /// Starts a client agent: loads the rows of its last run, joins the others, and follows a server.
@@ -127,9 +129,11 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let lock = data.as_deref().map(claim).transpose()?;
     let kept = Arc::new(LocalState::open(data.clone())?);
     let remembered = kept.members_to_rejoin(options.rejoins);
-    let own = Some((Arc::clone(&kept), network.tls.clone()));
+    let proof = authority::NodeProof { kept: Arc::clone(&kept), tls: network.tls.clone() };
     let tags = network.tags.clone();
     let (gossip, peers, identity) = connect(network, options.sockets)?;
+
+    // The rows of the last run are served until a server responds.
     let published = Arc::new(Published::new(acl, projections, Waiters::default()));
     let mut pinned = options.pinned;
     pinned.insert(Interest::Node(NodeKey::new(Tenant::DEFAULT, &node.name)));
@@ -137,47 +141,45 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let saved = data.map(|data| Arc::new(Saved::new(&data)));
     let age = saved.as_ref().and_then(|saved| saved.load(&mut cache));
     let cluster = kept.cluster().or(cluster_id(&cache.cluster));
+
     let tokens = tokens::Presenter::new(node.name.as_str(), Some(options.tokens));
     let link = Link::new(link::Route::Direct(peers), tokens, age);
-    let shared = Shared::new(node, published, cache, link, None);
+    let shared = ClientState::new(node, published, cache, link, None);
     shared.cluster.send_replace(cluster);
     let access = access(&shared);
+
     let members = ClientMembers::open(gossip, &shared, Arc::clone(&kept), identity);
     let wan = Learning::new(options.sites, &shared.node, site::Home(Arc::clone(&shared)), kept);
+
     let (failed, failure) = watch::channel(None);
     let (changed, surroundings) = watch::channel(Surroundings::default());
     let replicator =
         Replicator::new(Arc::clone(&shared), members.gossip.members(), options.idle_time);
-    let this = Arc::clone(&shared);
-    let of_node = access.clone();
-    let configured = options.join.clone();
+    let (own_node, desired_node) = watch::channel(shared.node.clone());
     let gossip = members.gossip.clone();
-    let (own_node, wanted) = watch::channel(shared.node.clone());
     let mut tasks = vec![
         tokio::spawn(replicator.run()),
         tokio::spawn(crate::pool::follow_exclusions(Arc::clone(&access.reader), gossip.clone())),
         tokio::spawn(Arc::clone(&wan).run()),
-        tokio::spawn(async move { own_node::follow(&of_node, wanted, &this.own).await }),
+        tokio::spawn(follow_own_node(Arc::clone(&shared), access.clone(), desired_node)),
         tokio::spawn(Arc::clone(&members).follow(changed)),
-        tokio::spawn(Arc::clone(&members).search(options.join, remembered)),
-        tokio::spawn(async move {
-            if let Err(reason) = join(&gossip, &configured, Pool::OwnCluster).await {
-                failed.send_replace(Some(reason));
-            }
-        }),
+        tokio::spawn(Arc::clone(&members).search(options.join.clone(), remembered)),
+        tokio::spawn(join_configured(gossip, options.join, failed)),
     ];
-    tasks.extend(saved.clone().map(|saved| tokio::spawn(saved.keep(Arc::clone(&shared)))));
-    let tasks = Arc::new(tasks);
-    let _lock = lock.map(Arc::new);
+    if let Some(saved) = &saved {
+        tasks.push(tokio::spawn(Arc::clone(saved).keep(Arc::clone(&shared))));
+    }
+
     let restorer = Restorer::new(Arc::clone(&access.writer));
     let backups = Arc::new(backups::ClientBackups { shared: Arc::clone(&shared), restorer });
     let remote = Arc::new(authority::Remote {
         shared: Arc::clone(&shared),
         members: members.gossip.members(),
         is_pinned: false.into(),
-        own,
+        proof: Some(proof),
     });
     let certificates = Local::new(Arc::clone(&access.reader), remote, shared.node.name.to_string());
+
     Ok(Client {
         own_node,
         wan,
@@ -190,9 +192,24 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
         surroundings,
         tags,
         failure,
-        tasks,
-        _lock,
+        tasks: Arc::new(tasks),
+        _lock: lock.map(Arc::new),
     })
+}
+
+async fn follow_own_node(
+    shared: Arc<ClientState>,
+    access: CatalogAccess,
+    desired: watch::Receiver<Node>,
+) {
+    own_node::follow(&access, desired, &shared.own).await;
+}
+
+/// Joins the configured nodes. A failure goes to [`Client::fatal`].
+async fn join_configured(gossip: Gossip, configured: Join, failed: watch::Sender<Option<String>>) {
+    if let Err(reason) = join(&gossip, &configured, Pool::OwnCluster).await {
+        failed.send_replace(Some(reason));
+    }
 }
 
 /// Starts gossip, which is closed until this agent's cluster is known, and prepares the connections to servers.
@@ -221,16 +238,18 @@ fn cluster_id(bytes: &[u8]) -> Option<u128> {
 /// Locks the data directory, unless it is that of a server, whose cluster would lose it unnoticed.
 fn claim(data: &Path) -> Result<DirectoryLock, StartError> {
     let lock = consensus::claim(data)?;
-    match data.join("identity").exists() {
-        true => Err(StartError::DataOfServer(data.to_owned())),
-        false => Ok(lock),
+    if data.join("identity").exists() {
+        return Err(StartError::DataOfServer(data.to_owned()));
     }
+    Ok(lock)
 }
 
-fn access(shared: &Arc<Shared>) -> CatalogAccess {
+/// The interfaces to the catalog. One writer also renews sessions and leases.
+fn access(shared: &Arc<ClientState>) -> CatalogAccess {
     let reader: Arc<dyn rutter_core::Reader> = Arc::new(reader::Reader(Arc::clone(shared)));
     let sessions = Arc::new(writer::Writer::new(Arc::clone(shared)));
     let writer: Arc<dyn rutter_core::Writer> = Arc::clone(&sessions) as _;
+
     let node = shared.node.name.clone();
     let board = Arc::clone(&sessions);
     let leases = Arc::new(Leases::new(Arc::clone(&reader), Arc::clone(&writer), board, node));
@@ -353,27 +372,26 @@ impl Client {
     }
 }
 
-impl Shared {
+impl ClientState {
     fn new(
         node: Node,
         published: Arc<Published>,
         cache: Cache,
         link: Link,
-        site: Option<String>,
-    ) -> Arc<Shared> {
-        let (fetched, large, cluster, own, metrics) = Default::default();
-        Arc::new(Shared {
+        remote_datacenter: Option<String>,
+    ) -> Arc<ClientState> {
+        Arc::new(ClientState {
             node,
             published,
             cache: cache.into(),
-            fetched,
-            large,
+            fetched: Notify::new(),
+            large: large::LargeInterests::default(),
             link,
-            cluster,
-            own,
+            cluster: watch::Sender::default(),
+            own: watch::Sender::default(),
             histories: watch::Sender::default(),
-            metrics,
-            site,
+            metrics: metrics::Metrics::default(),
+            remote_datacenter,
         })
     }
 
@@ -385,7 +403,8 @@ impl Shared {
     fn set_cluster(&self, id: u128, reason: &str) {
         self.cluster.send_if_modified(|own| {
             if let Some(former) = own.filter(|former| *former != id) {
-                let [cluster, former] = [id, former].map(|id| format!("{id:032x}"));
+                let cluster = format!("{id:032x}");
+                let former = format!("{former:032x}");
                 warn!(cluster, former, reason, "this agent moves to another cluster");
             }
             own.replace(id) != Some(id)
@@ -394,7 +413,7 @@ impl Shared {
 
     /// Waits until the catalog has this node as a member.
     async fn registered(&self) {
-        // The sender is part of `self`.
+        // This cannot fail, because the sender is part of `self`.
         let _ = self.own.subscribe().wait_for(|own| own.registered.is_some()).await;
     }
 }

@@ -1,13 +1,13 @@
 //! Reads on a client agent: from the rows that it holds, after a round with its server if they must be current (invariant 4).
 
-use super::Shared;
-use super::large::Size;
+use super::ClientState;
+use super::large::LargeState;
 use super::link::{Reached, Round};
 use crate::forward::route::TIMEOUT;
 use catalog::{Interest, Token, View, Watch};
 use model::Index;
 use rutter_core::{
-    BoxFuture, Consistency, Consumers, KeyVersions, Leadership, LogPosition, ReadError,
+    BoxFuture, Consistency, Consumers, Following, KeyVersions, Leadership, LogPosition, ReadError,
     Subscription,
 };
 use std::sync::Arc;
@@ -18,9 +18,16 @@ use tokio::time::Instant;
 const MAX_TRANSFERS: u32 = 3;
 
 /// The reader of a client agent.
-pub(super) struct Reader(pub Arc<Shared>);
+pub(super) struct Reader(pub Arc<ClientState>);
 
-impl Shared {
+/// What a reader does if the rows that it needs are large.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IfLarge {
+    Transfer,
+    Refuse,
+}
+
+impl ClientState {
     /// Waits until the rows have everything up to an index, for a few seconds at most.
     pub(super) async fn reach(&self, index: Index) {
         if self.published.view.load().index() < index {
@@ -36,40 +43,53 @@ impl Shared {
         interest: Interest,
         limit: Duration,
     ) -> Result<Arc<View>, ReadError> {
-        self.hold_if(interest, limit, true).await
+        self.hold_with(interest, limit, IfLarge::Transfer).await
     }
 
-    async fn hold_if(
+    /// Requests rows until a view has them. One round may not be enough, because the server can defer
+    /// them or find them large. The time of a transfer does not count towards `limit`.
+    async fn hold_with(
         &self,
         asked: Interest,
         limit: Duration,
-        may_be_large: bool,
+        if_large: IfLarge,
     ) -> Result<Arc<View>, ReadError> {
         let mut deadline = Instant::now() + limit;
         let mut transfers = 0;
+
         loop {
             let view = self.published.view.load_full();
             if view.require(asked.clone()).is_ok() {
                 return Ok(view);
             }
-            let Some(interest) = self.show(&asked).await else { continue };
-            match self.large.size(&interest) {
+
+            let Some(interest) = self.show(&asked).await else {
+                // The rows were here already, and the next view has them.
+                continue;
+            };
+
+            match self.large.state(&interest) {
                 None => {
-                    let want = |round: &mut Round| _ = round.wanted.insert(interest.clone());
+                    let request = |round: &mut Round| {
+                        round.interests.insert(interest.clone());
+                    };
                     if Instant::now() >= deadline
-                        || !self.link.rounds(Reached::Server, deadline, want).await
+                        || !self.link.rounds(Reached::Server, deadline, request).await
                     {
                         return Err(ReadError::NotHeld(asked));
                     }
                 }
-                Some(Size::Large | Size::Wanted) if may_be_large && transfers < MAX_TRANSFERS => {
+                Some(LargeState::Found | LargeState::Requested)
+                    if if_large == IfLarge::Transfer =>
+                {
+                    if transfers >= MAX_TRANSFERS {
+                        return Err(ReadError::NotHeld(asked));
+                    }
+
                     self.fetch_large(&interest);
                     self.large.ended(&interest).await;
                     deadline = Instant::now() + limit;
-                    transfers = transfers + 1;
-                }
-                Some(Size::Large | Size::Wanted) if may_be_large => {
-                    return Err(ReadError::NotHeld(asked));
+                    transfers += 1;
                 }
                 Some(_) => return Err(ReadError::TooLarge(asked)),
             }
@@ -80,20 +100,23 @@ impl Shared {
     async fn show(&self, asked: &Interest) -> Option<Interest> {
         let mut cache = self.cache.lock().await;
         let mut interest = cache.available(asked.clone());
-        if self.site.is_some() {
+
+        if self.remote_datacenter.is_some() {
             let wide = cache.widened(interest.clone());
-            match self.large.size(&wide) {
+            match self.large.state(&wide) {
                 None => interest = wide,
+                // The registry is transferred in the background; this reader needs only its own rows.
                 Some(_) if wide != interest => self.fetch_large(&wide),
                 Some(_) => {}
             }
         }
-        (!cache.show(&interest)).then_some(interest)
+
+        if cache.show(&interest) { None } else { Some(interest) }
     }
 
-    /// Has a large interest fetched.
+    /// Requests the transfer of a large interest, without waiting for it.
     pub(super) fn fetch_large(&self, interest: &Interest) {
-        if self.large.want(interest) {
+        if self.large.request(interest) {
             self.link.wake();
         }
     }
@@ -110,15 +133,17 @@ impl rutter_core::Reader for Reader {
 
     fn current(&self, consistency: Consistency) -> BoxFuture<'_, Result<Arc<View>, ReadError>> {
         Box::pin(async move {
+            // Readers share a round, which must satisfy the strictest of them.
             let confirm = |round: &mut Round| {
                 if round.confirm != Some(Consistency::Consistent) {
                     round.confirm = Some(consistency);
                 }
             };
-            match self.0.link.rounds(Reached::Leader, Instant::now() + TIMEOUT, confirm).await {
-                true => Ok(self.view()),
-                false => Err(ReadError::NoLeader),
+
+            if !self.0.link.rounds(Reached::Leader, Instant::now() + TIMEOUT, confirm).await {
+                return Err(ReadError::NoLeader);
             }
+            Ok(self.view())
         })
     }
 
@@ -147,7 +172,7 @@ impl rutter_core::Reader for Reader {
         interest: Interest,
         limit: Duration,
     ) -> BoxFuture<'_, Result<Arc<View>, ReadError>> {
-        Box::pin(self.0.hold_if(interest, limit, false))
+        Box::pin(self.0.hold_with(interest, limit, IfLarge::Refuse))
     }
 
     fn present(&self, token: &Token) {
@@ -176,11 +201,11 @@ impl rutter_core::Reader for Reader {
         self.0.published.clock.time_of_day()
     }
 
-    fn following(&self) -> rutter_core::Following {
+    fn following(&self) -> Following {
         let contact = self.0.link.contact.borrow();
         match contact.following {
-            _ if self.0.site.is_none() => rutter_core::Following::Active,
-            rutter_core::Following::Idle if contact.has_failed => rutter_core::Following::Lost,
+            _ if self.0.remote_datacenter.is_none() => Following::Active,
+            Following::Idle if contact.has_failed => Following::Lost,
             other => other,
         }
     }

@@ -5,7 +5,7 @@
 
 mod request;
 
-use super::Shared;
+use super::ClientState;
 use super::exchange::Feed;
 use super::follower::{Action, Demand, Effect, Follower, Input, Known, PAUSE, servers_among};
 use super::link::{Reached, Round};
@@ -32,7 +32,7 @@ const JOINING_TIME: Duration = Duration::from_secs(5);
 
 /// The task that follows a server.
 pub(super) struct Replicator {
-    shared: Arc<Shared>,
+    shared: Arc<ClientState>,
     members: watch::Receiver<Arc<Vec<Member>>>,
     follower: Follower,
     /// What clients want from the present round.
@@ -40,6 +40,7 @@ pub(super) struct Replicator {
     feed: Feed,
     /// The transfer of a large interest, of which there is one at a time.
     transfers: JoinSet<Transferred>,
+    /// A transfer that has its rows, which the next round takes over.
     fetched: Option<(Interest, Transfer)>,
     /// Interests that the server has, and the agent no longer.
     released: Vec<Interest>,
@@ -56,6 +57,7 @@ struct Transferred {
     result: Result<Option<Transfer>, Failure>,
 }
 
+/// A random number. Each half of a UUID has a few fixed bits, which the other half covers.
 pub(super) fn random() -> u64 {
     let (high, low) = Uuid::new_v4().as_u64_pair();
     high ^ low
@@ -64,7 +66,7 @@ pub(super) fn random() -> u64 {
 impl Replicator {
     /// Rows are released between `idle_time` and twice that after their last use.
     pub fn new(
-        shared: Arc<Shared>,
+        shared: Arc<ClientState>,
         members: watch::Receiver<Arc<Vec<Member>>>,
         idle_time: Duration,
     ) -> Replicator {
@@ -73,7 +75,7 @@ impl Replicator {
 
     /// The same with a seed, which decides the order of the servers and all random delays.
     pub fn seeded(
-        shared: Arc<Shared>,
+        shared: Arc<ClientState>,
         members: watch::Receiver<Arc<Vec<Member>>>,
         idle_time: Duration,
         seed: u64,
@@ -146,6 +148,7 @@ impl Replicator {
                 Err(_elapsed) => Input::Waited,
             },
             Action::Pause { time, tried } => {
+                debug!(datacenter = self.shared.remote_datacenter, pause = ?time, "all servers tried; pausing");
                 let differ = |members: &Arc<Vec<Member>>| servers_among(members) != tried;
                 let changed = async { self.members.wait_for(differ).await.is_ok() };
                 tokio::select! {
@@ -156,6 +159,7 @@ impl Replicator {
                 }
             }
             Action::Rest => {
+                debug!(datacenter = self.shared.remote_datacenter, "no rows in use; feed rests");
                 self.set_following(Following::Idle);
                 self.shared.link.woken().await;
                 Input::Waited
@@ -176,7 +180,7 @@ impl Replicator {
         Demand {
             is_requested: self.round.is_requested(),
             has_transfer: !self.transfers.is_empty(),
-            may_rest: self.shared.site.is_some() && self.holds_nothing().await,
+            may_rest: self.shared.remote_datacenter.is_some() && self.holds_nothing().await,
         }
     }
 
@@ -192,12 +196,13 @@ impl Replicator {
 
         match Box::pin(transfer.finish(server)).await {
             Ok(feed) => {
+                debug!(%interest, "large rows taken over");
                 self.feed = feed;
                 self.released.clear();
             }
             Err(failure) => debug!(error = failure.text, %interest, "large rows not taken over"),
         }
-        self.shared.large.end(interest, false);
+        self.shared.large.end(&interest);
     }
 
     fn begin_transfer(&mut self, server: Target) {
@@ -206,10 +211,12 @@ impl Replicator {
         }
         let Some(interest) = self.shared.large.next() else { return };
 
+        debug!(peer = server.address, %interest, "fetching large rows");
         let shared = Arc::clone(&self.shared);
         self.transfers.spawn(async move {
             let result = Transfer::fetch(shared, server, interest.clone()).await;
             if result.is_err() {
+                // The readers try again as soon as they learn of the failure.
                 sleep(jittered(PAUSE)).await;
             }
             Transferred { interest, result }
@@ -221,11 +228,11 @@ impl Replicator {
             Ok(Some(transfer)) => self.fetched = Some((interest, transfer)),
             Ok(None) => {
                 self.warn_of_room(&interest);
-                self.shared.large.end(interest, true);
+                self.shared.large.end_without_room(interest);
             }
             Err(failure) => {
                 debug!(error = failure.text, %interest, "large rows not fetched");
-                self.shared.large.end(interest, false);
+                self.shared.large.end(&interest);
             }
         }
     }
@@ -234,7 +241,7 @@ impl Replicator {
         if self.warned_of_room.is_none_or(|at| at.elapsed() >= WARNING_PERIOD) {
             self.warned_of_room = Some(Instant::now());
             let advice = "raise replica_max_bytes";
-            warn!(datacenter = self.shared.site, %rows, advice, "no room for rows; only servers have them");
+            warn!(datacenter = self.shared.remote_datacenter, %rows, advice, "no room for rows; only servers have them");
         }
     }
 
@@ -248,7 +255,7 @@ impl Replicator {
         if Instant::now() >= self.warn_at {
             self.warn_at = Instant::now() + WARNING_PERIOD;
             warn!(
-                datacenter = self.shared.site,
+                datacenter = self.shared.remote_datacenter,
                 reason, "no server responds; serving the last known rows"
             );
         }
@@ -267,7 +274,7 @@ impl Replicator {
 
             let had_server = contact.server.take().is_some();
             if had_server {
-                contact.lost = Instant::now();
+                contact.lost_at = Instant::now();
             }
             had_server
         });

@@ -3,7 +3,7 @@
 //! The file `held` has a checksum and a protobuf message with the cluster, the interests and the rows. Its time of
 //! modification is when the rows were last known to be current. It is only a copy: one that cannot be read is ignored.
 
-use super::Shared;
+use super::ClientState;
 use super::cache::Cache;
 use crate::protocol::agents::{decode_interests, encode_interests};
 use bytes::Bytes;
@@ -26,6 +26,7 @@ const PERIOD: Duration = Duration::from_secs(15);
 /// After a save, the next one waits at least this many times as long as it took.
 const REST: u32 = 50;
 
+/// The file after its checksum.
 #[derive(Message)]
 struct Contents {
     #[prost(bytes = "bytes", tag = "1")]
@@ -45,8 +46,31 @@ struct Contents {
 /// The file of an agent.
 pub(super) struct Saved {
     path: PathBuf,
-    /// The [`Cache::version`] in the file, and whether the last attempt to write it failed.
-    state: Mutex<(u64, bool)>,
+    /// Locked during a save, so that only one runs at a time.
+    state: Mutex<FileState>,
+}
+
+#[derive(Default)]
+struct FileState {
+    /// The [`Cache::version`] in the file; 0 if it is not known.
+    version: u64,
+    /// Whether the last save has failed, in which case the next failure is not logged.
+    has_failed: bool,
+}
+
+/// Why the file is ignored.
+#[derive(Debug, thiserror::Error)]
+enum LoadError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("the file is damaged")]
+    Checksum,
+    #[error(transparent)]
+    Contents(#[from] prost::DecodeError),
+    #[error("a newer version wrote it")]
+    TooNew,
+    #[error(transparent)]
+    Rows(#[from] format::FormatError),
 }
 
 impl Saved {
@@ -58,10 +82,12 @@ impl Saved {
     pub fn load(&self, cache: &mut Cache) -> Option<Duration> {
         let modified = fs::metadata(&self.path).and_then(|file| file.modified()).ok()?;
         if let Err(error) = read(&self.path, cache) {
+            let error = error.to_string();
             warn!(path = %self.path.display(), error, "saved rows ignored; a server sends them again");
             return None;
         }
-        self.state.try_lock().expect("no task uses it yet").0 = cache.version;
+
+        self.state.try_lock().expect("no task uses it yet").version = cache.version;
         let age = modified.elapsed().unwrap_or_default();
         let index = cache.replica.position().index.0;
         info!(index, elapsed_s = age.as_secs(), "rows of the last run loaded");
@@ -69,11 +95,12 @@ impl Saved {
     }
 
     /// Saves the rows after changes, for ever.
-    pub async fn keep(self: Arc<Self>, shared: Arc<Shared>) {
+    pub async fn keep(self: Arc<Self>, shared: Arc<ClientState>) {
         loop {
             if timeout(PERIOD, shared.fetched.notified()).await.is_ok() {
                 sleep(SOON).await;
             }
+
             let began = Instant::now();
             self.save(&shared).await;
             sleep(began.elapsed() * REST).await;
@@ -81,42 +108,49 @@ impl Saved {
     }
 
     /// Saves the rows if they have changed, and their age in any case.
-    pub async fn save(&self, shared: &Shared) {
+    pub async fn save(&self, shared: &ClientState) {
         let mut state = self.state.lock().await;
         let cache = shared.cache.lock().await;
         let version = cache.version;
         let cluster = cache.cluster.clone();
-        let changed = (version != state.0).then(|| cache.replica.clone());
+        let changed = (version != state.version).then(|| cache.replica.clone());
         drop(cache);
+
+        // No server has responded yet, so there is nothing to save.
         if cluster.is_empty() {
             return;
         }
+
         let current_at = SystemTime::now() - shared.link.contact.borrow().age();
         let path = self.path.clone();
         let written = tokio::task::spawn_blocking(move || match changed {
             Some(replica) => write(&path, &replica, cluster, current_at),
             None => File::open(&path)?.set_modified(current_at),
         });
+
         *state = match written.await.unwrap_or_else(|error| Err(error.into())) {
-            Ok(()) => (version, false),
+            Ok(()) => FileState { version, has_failed: false },
             Err(error) => {
-                if !state.1 {
+                if !state.has_failed {
                     warn!(path = %self.path.display(), %error, "rows not saved; a restart needs a server");
                 }
-                (0, true)
+                FileState { version: 0, has_failed: true }
             }
         };
     }
 }
 
-fn read(path: &Path, cache: &mut Cache) -> Result<(), String> {
-    let bytes = fs::read(path).map_err(|error| error.to_string())?;
-    let is_whole = |(sum, rest): &(&[u8; 4], &[u8])| **sum == crc32fast::hash(rest).to_be_bytes();
-    let (_, rest) = bytes.split_first_chunk().filter(is_whole).ok_or("the file is damaged")?;
-    let contents = Contents::decode(rest).map_err(|error| error.to_string())?;
-    let interests =
-        decode_interests(&contents.interests).map_err(|_| "a newer version wrote it")?;
-    let changes = format::decode_changes(&contents.rows).map_err(|error| error.to_string())?;
+fn read(path: &Path, cache: &mut Cache) -> Result<(), LoadError> {
+    let bytes = fs::read(path)?;
+    let (checksum, rest) = bytes.split_first_chunk().ok_or(LoadError::Checksum)?;
+    if u32::from_be_bytes(*checksum) != crc32fast::hash(rest) {
+        return Err(LoadError::Checksum);
+    }
+
+    let contents = Contents::decode(rest)?;
+    let interests = decode_interests(&contents.interests).map_err(|_| LoadError::TooNew)?;
+    let changes = format::decode_changes(&contents.rows)?;
+
     cache.cluster =
         if contents.cluster.is_empty() { contents.filtered_by } else { contents.cluster };
     cache.apply(changes, &interests);
@@ -137,12 +171,20 @@ fn write(path: &Path, replica: &Replica, cluster: Bytes, current_at: SystemTime)
     if replica.interests().contains(&secrets) {
         replica.release(&[secrets]);
     }
-    let interests = encode_interests(replica.interests().iter());
-    let rows = format::encode_changes(&replica.as_changes()).into();
-    let (cluster, filtered_by) =
-        if replica.is_filtered() { (Bytes::new(), cluster) } else { (cluster, Bytes::new()) };
-    let bytes =
-        Contents { cluster, interests, rows, filtered_by, format: format::FORMAT }.encode_to_vec();
+
+    let mut contents = Contents {
+        interests: encode_interests(replica.interests().iter()),
+        rows: format::encode_changes(&replica.as_changes()).into(),
+        format: format::FORMAT,
+        ..Contents::default()
+    };
+    if replica.is_filtered() {
+        contents.filtered_by = cluster;
+    } else {
+        contents.cluster = cluster;
+    }
+    let bytes = contents.encode_to_vec();
+
     let draft = Draft::at(path.with_extension("new"))?;
     let draft = draft.with(crc32fast::hash(&bytes).to_be_bytes())?.with(&bytes)?;
     draft.file().set_modified(current_at)?;

@@ -40,9 +40,10 @@ impl ClientMembers {
         let mut pause = pauses(&configured);
         let mut lost_at = Instant::now();
         let mut warned_at = Instant::now();
-        // At the start, the configured nodes are being joined anyway.
-        let mut given = None;
+        let mut is_first_search = true;
+
         loop {
+            // Without a leader nobody can register this node, so that is no reason to search.
             let is_known = own.borrow().is_alive || contact.borrow().leader.is_none();
             if is_known && self.follows_server() && has_living(&self.now(), self.shared.cluster()) {
                 self.search.end();
@@ -51,6 +52,7 @@ impl ClientMembers {
                     _ = own.changed() => {}
                     _ = contact.changed() => {}
                 }
+
                 pause = pauses(&configured);
                 lost_at = Instant::now();
                 warned_at = Instant::now();
@@ -58,13 +60,18 @@ impl ClientMembers {
                 sleep(self.spread(FIRST_PAUSE)).await;
                 continue;
             }
-            if self.search_once(given.replace(&configured), &remembered, lost_at).await {
+
+            // At the start, the configured nodes are being joined anyway.
+            let given = if is_first_search { None } else { Some(&configured) };
+            is_first_search = false;
+            if self.search_once(given, &remembered, lost_at).await {
                 pause.reset();
             }
             if !is_known && warned_at.elapsed() >= WARNING_INTERVAL {
                 warned_at = Instant::now();
                 warn!("the leader does not register this node; its log says why");
             }
+
             pause.step();
             tokio::select! {
                 () = sleep(self.spread(pause.peek(0))) => {}
@@ -98,17 +105,21 @@ impl ClientMembers {
             attempt.add_remembered(remembered.iter().copied().take(MAX_REMEMBERED));
         }
         let given = attempt.add_configured(configured.unwrap_or(&Join::default())).await;
+
         attempt.keep_one_cluster(&self.gossip).await;
         attempt.run(&self.gossip).await;
         self.search.record(&attempt);
+
         let other_at = |at: &SocketAddr| {
             attempt.foreign.get(at).copied().or_else(|| self.other_cluster_at(*at))
         };
         let Some((id, count)) = most_common(given.iter().filter_map(other_at)) else {
             return false;
         };
+
         let has_own = self.follows_server() || has_living(&self.now(), self.shared.cluster());
-        if !has_own && (count * 2 > given.len() || lost_at.elapsed() >= MOVE_DELAY) {
+        let is_majority = count * 2 > given.len();
+        if !has_own && (is_majority || lost_at.elapsed() >= MOVE_DELAY) {
             self.move_to(
                 id,
                 "it responds at the addresses of -retry-join, and no server of the former one does",
@@ -128,9 +139,11 @@ impl ClientMembers {
                 return Err(JoinError::Refused(format!("{reason}. {remedy}")));
             }
             Err(JoinError::OtherCluster(id, _)) => Some(*id),
-            _ => self.other_cluster_at(address).filter(|_| !self.follows_server()),
+            _ if self.follows_server() => None,
+            _ => self.other_cluster_at(address),
         };
         let Some(id) = other else { return joined };
+
         self.move_to(id, "an operator has joined it");
         self.gossip.join_expecting(address, &Expected::Configured).await
     }
@@ -153,6 +166,7 @@ impl ClientMembers {
         if !has_living(&self.now(), Some(cluster)) {
             self.gossip.begin_again();
         }
+
         self.shared.set_cluster(cluster, reason);
         self.affiliate();
         self.shared.link.wake();

@@ -21,9 +21,10 @@ pub(crate) fn choose(
 ) -> Option<Target> {
     let has_own = has_living(members, cluster);
     let is_usable = |tags: &ServerTags| match cluster.zip(tags.cluster) {
-        Some((own, its)) => own == its || !has_own && tags.former == cluster,
+        Some((own, its)) => own == its || (!has_own && tags.former == cluster),
         None => true,
     };
+
     let mut candidates: Vec<(Target, bool)> = servers(members)
         .filter(|(it, tags)| it.status != Status::Left && !tags.is_removed && is_usable(tags))
         .map(|(it, tags)| (target(it, &tags, cluster), it.status == Status::Alive))
@@ -32,6 +33,7 @@ pub(crate) fn choose(
     if candidates.iter().any(|(_, is_alive)| *is_alive) {
         candidates.retain(|(_, is_alive)| *is_alive);
     }
+
     let rank = |target: &Target| mix(fnv1a(mix(seed), target.address.as_bytes()));
     candidates.into_iter().map(|(target, _)| target).max_by_key(rank)
 }

@@ -2,11 +2,11 @@
 
 use super::backups::ClientBackups;
 use super::cache::Cache;
-use super::link::{Link, Route};
+use super::link::{EncodedRequest, Link, Route};
 use super::log_servers::LogServers;
 use super::replicator::Replicator;
 use super::tokens::Presenter;
-use super::{Shared, access, authority};
+use super::{ClientState, access, authority};
 use crate::authority::Local;
 use crate::backups::restoring::Restorer;
 use crate::forward::route::TIMEOUT;
@@ -47,7 +47,7 @@ pub(crate) enum Way {
 
 /// A client agent's connection to its own datacenter.
 #[derive(Clone)]
-pub(crate) struct Home(pub(super) Arc<Shared>);
+pub(crate) struct Home(pub(super) Arc<ClientState>);
 
 impl Home {
     /// Waits until its server has another version of the pool than this one.
@@ -58,11 +58,13 @@ impl Home {
 
     /// Sends a request about datacenters to its server.
     pub async fn request<T: Message + Default>(&self, operation: Operation) -> Result<T, Failure> {
-        decode(self.0.link.call(about_sites(operation).own(), Instant::now() + TIMEOUT).await?)
+        decode(
+            self.0.link.call(federation_request(operation).own(), Instant::now() + TIMEOUT).await?,
+        )
     }
 }
 
-fn about_sites(operation: Operation) -> wire::Operation {
+fn federation_request(operation: Operation) -> wire::Operation {
     wire::Operation::Sites(Request { operation: Some(operation) })
 }
 
@@ -73,7 +75,7 @@ fn decode<T: Message + Default>(response: Response) -> Result<T, Failure> {
 /// A datacenter that is followed until this is dropped.
 pub(crate) struct Followed {
     pub site: Arc<Site>,
-    shared: Arc<Shared>,
+    shared: Arc<ClientState>,
     servers: watch::Sender<Arc<Vec<Member>>>,
     replicator: JoinHandle<()>,
 }
@@ -94,38 +96,36 @@ impl Followed {
             }
             Way::Through(home) => Route::Through(Arc::clone(&home.0), name.to_owned()),
         };
-        let tokens =
-            if let Way::Through(home) = way { home.0.link.tokens.agent.clone() } else { None };
-        // Its leader's settings of ACLs apply, which are among its rows.
+        let tokens = match way {
+            Way::Direct(_) => None,
+            Way::Through(home) => home.0.link.tokens.agent.clone(),
+        };
+        let link = Link::new(route, Presenter::new(node.name.as_str(), tokens), None);
+
+        // `Acl::Off` is only the start: the settings of that datacenter's leader are among its rows.
         let projections = options.projection.iter().map(|make| make(name)).collect();
         let published = Arc::new(Published::new(Acl::Off, projections, Waiters::default()));
         let mut cache =
             Cache::new(Acl::Off, Arc::clone(&published), Interests::default(), options.max_bytes);
         cache.translates = options.translates;
-        let shared = Shared::new(
-            node.clone(),
-            published,
-            cache,
-            Link::new(route, Presenter::new(node.name.as_str(), tokens), None),
-            Some(name.to_owned()),
-        );
+        let shared = ClientState::new(node.clone(), published, cache, link, Some(name.to_owned()));
+
         let (servers, members) = watch::channel(Arc::default());
-        let replicator = tokio::spawn(
-            Replicator::new(Arc::clone(&shared), members.clone(), options.idle_time).run(),
-        );
+        let replicator = Replicator::new(Arc::clone(&shared), members.clone(), options.idle_time);
+        let replicator = tokio::spawn(replicator.run());
+
         let access = access(&shared);
-        let of = || Arc::clone(&shared);
         let signer = authority::Remote {
-            shared: of(),
+            shared: Arc::clone(&shared),
             members: members.clone(),
             is_pinned: false.into(),
-            own: None,
+            proof: None,
         };
         let site = Site {
             name: name.to_owned(),
-            membership: Arc::new(LogServers { shared: of(), members }),
+            membership: Arc::new(LogServers { shared: Arc::clone(&shared), members }),
             backups: Arc::new(ClientBackups {
-                shared: of(),
+                shared: Arc::clone(&shared),
                 restorer: Restorer::new(Arc::clone(&access.writer)),
             }),
             certificates: Local::new(
@@ -133,23 +133,28 @@ impl Followed {
                 Arc::new(signer),
                 node.name.to_string(),
             ),
-            gossip: Arc::new(ItsGossip(of())),
+            gossip: Arc::new(RemoteGossip(Arc::clone(&shared))),
             access,
         };
+
         Followed { site: Arc::new(site), shared, servers, replicator }
     }
 
     /// Replaces its servers.
     pub fn set_servers(&self, servers: Vec<Member>) {
-        let is_any_alive = servers.iter().any(|it| it.status == Status::Alive);
+        let has_failed = !servers.iter().any(|it| it.status == Status::Alive);
         self.shared.link.contact.send_if_modified(|contact| {
-            std::mem::replace(&mut contact.has_failed, !is_any_alive) == is_any_alive
+            let has_changed = contact.has_failed != has_failed;
+            contact.has_failed = has_failed;
+            has_changed
         });
+
         self.servers.send_if_modified(|old| {
-            **old != servers && {
+            let has_changed = **old != servers;
+            if has_changed {
                 *old = Arc::new(servers);
-                true
             }
+            has_changed
         });
     }
 
@@ -167,30 +172,29 @@ impl Followed {
     /// Passes the request of a client agent on, but only to one of its servers.
     pub async fn relay(&self, server: &str, request: Bytes) -> Result<Response, Failure> {
         let members = Arc::clone(&self.servers.borrow());
+        // A server that has failed may have left its address to a living one.
         let at_address = servers(&members).filter(|(it, tags)| server_address(it, tags) == server);
         let Some((member, tags)) = at_address.max_by_key(|(it, _)| it.status == Status::Alive)
         else {
             return Err(Failure::new(Cause::Unavailable, "it is no server of that datacenter"));
         };
-        self.shared
-            .link
-            .send_encoded(
-                &super::servers::target(member, &tags, None),
-                (request, false),
-                RELAY_LIMIT,
-            )
-            .await
+
+        let target = super::servers::target(member, &tags, None);
+        let request = EncodedRequest { bytes: request, is_long_poll: false };
+        self.shared.link.send_encoded(&target, request, RELAY_LIMIT).await
     }
 }
 
-struct ItsGossip(Arc<Shared>);
+/// The gossip of another datacenter, in which one of its servers acts for this node.
+struct RemoteGossip(Arc<ClientState>);
 
-impl SiteGossip for ItsGossip {
+impl SiteGossip for RemoteGossip {
     fn fire(&self, content: Vec<u8>) -> BoxFuture<'_, Result<(), MembershipError>> {
-        let request = about_sites(Operation::Fire(content)).own();
-        Box::pin(
-            async move { Ok(self.0.link.call(request, Instant::now() + TIMEOUT).await.map(drop)?) },
-        )
+        let request = federation_request(Operation::Fire(content)).own();
+        Box::pin(async move {
+            self.0.link.call(request, Instant::now() + TIMEOUT).await?;
+            Ok(())
+        })
     }
 
     fn keys(
@@ -198,13 +202,14 @@ impl SiteGossip for ItsGossip {
         credential: Credential,
         change: Option<(KeyAction, Vec<u8>)>,
     ) -> BoxFuture<'_, Result<KeyReport, MembershipError>> {
-        let (action, key) = match change {
-            None => (0, Vec::new()),
-            Some((KeyAction::Install, key)) => (1, key),
-            Some((KeyAction::Use, key)) => (2, key),
-            Some((KeyAction::Remove, key)) => (3, key),
+        let change = match change {
+            None => KeyChange { action: KeyChange::LIST, key: Vec::new() },
+            Some((KeyAction::Install, key)) => KeyChange { action: KeyChange::INSTALL, key },
+            Some((KeyAction::Use, key)) => KeyChange { action: KeyChange::USE, key },
+            Some((KeyAction::Remove, key)) => KeyChange { action: KeyChange::REMOVE, key },
         };
-        let request = (about_sites(Operation::Keys(KeyChange { action, key })), credential);
+        let request = federation_request(Operation::Keys(change)).authorized_by(credential);
+
         Box::pin(async move {
             let response =
                 self.0.link.call_within(request, Instant::now() + TIMEOUT, KEYS_LIMIT).await?;

@@ -3,8 +3,7 @@
 //! Their secrets are only in memory. A token of a client stays until it no longer exists or room is needed, so that it
 //! works through an outage.
 
-use crate::protocol::agents::MAX_TOKENS;
-use crate::protocol::agents::{Follow, Statement, Tokens};
+use crate::protocol::agents::{Follow, MAX_TOKENS, Statement, Tokens};
 use crate::tokens_in_use::TokensInUse;
 use catalog::{Token, View};
 use model::acl::{Kind, SecretDigest};
@@ -29,16 +28,23 @@ pub(super) struct Presenter {
 
 #[derive(Default)]
 struct Lists {
-    /// The tokens of clients, each with the number of tokens that had been added at its last use.
-    used: HashMap<SecretDigest, (Token, usize)>,
+    /// The tokens of clients.
+    used: HashMap<SecretDigest, UsedToken>,
+    /// How many tokens were ever added, which serves as the clock for their last use.
     added: usize,
-    /// How many were left when some were dropped last.
+    /// How many tokens the last [`Lists::make_room`] has left.
     kept: usize,
-    /// Those that the server lacks; `None` if it needs all again.
+    /// The tokens of clients that the server lacks; `None` if it needs all again.
     unsent: Option<Vec<Token>>,
-    /// The configured tokens by the part of the process, and whether the server has them.
+    /// The configured tokens, by the part of the process that uses them.
     configured: TokensInUse,
     is_configured_sent: bool,
+}
+
+struct UsedToken {
+    token: Token,
+    /// The value of [`Lists::added`] at its last use.
+    used_at: usize,
 }
 
 impl Presenter {
@@ -48,9 +54,13 @@ impl Presenter {
 
     /// What a request with this credential states.
     pub fn statement(&self, credential: &Credential) -> Statement {
-        let own = self.agent.as_ref().filter(|_| credential.is_own);
-        let own = own
-            .map(|agent| Tokens::of(&[TokenUse::Agent, TokenUse::Default].map(|of| agent.get(of))));
+        let own = match &self.agent {
+            Some(agent) if credential.is_own => {
+                Some(Tokens::of(&[agent.get(TokenUse::Agent), agent.get(TokenUse::Default)]))
+            }
+            _ => None,
+        };
+
         Statement {
             node: self.node.clone(),
             is_server: self.agent.is_none(),
@@ -68,24 +78,28 @@ impl Presenter {
         {
             return false;
         }
+
         let lists = &mut *self.lock();
-        if let Some((_, used)) = lists.used.get_mut(&token.digest()) {
-            *used = lists.added;
+        if let Some(known) = lists.used.get_mut(&token.digest()) {
+            known.used_at = lists.added;
             return false;
         }
+
         if lists.used.len() >= MAX_TOKENS.min(lists.kept + MANY_UNKNOWN) {
             lists.make_room(&view());
         }
         lists.added += 1;
-        lists.used.insert(token.digest(), (token.clone(), lists.added));
-        lists.unsent.iter_mut().for_each(|unsent| unsent.push(token.clone()));
+        lists.used.insert(token.digest(), UsedToken { token: token.clone(), used_at: lists.added });
+        if let Some(unsent) = &mut lists.unsent {
+            unsent.push(token.clone());
+        }
         true
     }
 
     /// The token of the client that is the author of a write.
     pub fn of_author(&self, view: &View, author: &Author) -> Option<Token> {
         let row = view.acl(Tenant::DEFAULT).get(Kind::Token.key(&author.actor))?;
-        self.lock().used.get(&row.token()?.digest).map(|(token, _)| token.clone())
+        self.lock().used.get(&row.token()?.digest).map(|used| used.token.clone())
     }
 
     /// Replaces the configured tokens of a part; returns whether they are other ones.
@@ -104,6 +118,7 @@ impl Presenter {
     pub async fn follow_agent(&self, changed: impl Fn()) {
         let Some(agent) = &self.agent else { return std::future::pending().await };
         loop {
+            // Subscribe before reading the tokens, so that no change is missed.
             let next = agent.changed();
             let uses = [TokenUse::Default, TokenUse::Dns, TokenUse::Agent, TokenUse::Registration];
             if self.configure("acl.tokens", agent.in_use(&uses)) {
@@ -116,24 +131,28 @@ impl Presenter {
     /// Adds to a request the tokens that the server lacks.
     pub fn add_to(&self, request: &mut Follow) {
         let lists = &mut *self.lock();
-        let unsent = lists.unsent.replace(Vec::new()).filter(|_| !request.is_first);
-        request.replaces_tokens = unsent.is_none();
-        request.tokens = match unsent {
-            None => Some(Tokens::of(lists.used.values().map(|(token, _)| token))),
-            Some(unsent) => (!unsent.is_empty()).then(|| Tokens::of(&unsent)),
-        };
-        let is_sent = std::mem::replace(&mut lists.is_configured_sent, true) && !request.is_first;
-        if !is_sent {
-            lists.add_configured_to(request);
+
+        match lists.unsent.replace(Vec::new()) {
+            Some(unsent) if !request.is_first => {
+                request.replaces_tokens = false;
+                request.tokens = (!unsent.is_empty()).then(|| Tokens::of(&unsent));
+            }
+            _ => lists.add_used_to(request),
         }
+
+        if request.is_first || !lists.is_configured_sent {
+            lists.add_configured_to(request);
+            lists.is_configured_sent = true;
+        }
+
+        // A request that waits may be cancelled, and the server might then never get these tokens.
         request.waits &= request.tokens.is_none() && request.configured.is_none();
     }
 
     /// Adds all tokens to a request for another feed.
     pub fn add_all_to(&self, request: &mut Follow) {
         let lists = self.lock();
-        request.replaces_tokens = true;
-        request.tokens = Some(Tokens::of(lists.used.values().map(|(token, _)| token)));
+        lists.add_used_to(request);
         lists.add_configured_to(request);
     }
 
@@ -155,23 +174,37 @@ impl Presenter {
 }
 
 impl Lists {
+    fn add_used_to(&self, request: &mut Follow) {
+        request.replaces_tokens = true;
+        request.tokens = Some(Tokens::of(self.used.values().map(|used| &used.token)));
+    }
+
     fn add_configured_to(&self, request: &mut Follow) {
         request.configured = Some(Tokens::of(self.configured.iter().map(|it| &it.token)));
         request.purposes = self.configured.iter().map(|it| it.purpose.clone()).collect();
     }
 
+    /// Drops the tokens that do not exist and, if that is not enough, those unused for longest.
     fn make_room(&mut self, view: &View) {
         let before = self.used.len();
+
+        // A recent token may only seem unknown, because its row has not arrived yet.
         let recent = self.added.saturating_sub(MANY_UNKNOWN / 2);
-        self.used.retain(|_, (token, used)| *used > recent || !view.authorizer(token).is_unknown());
+        self.used
+            .retain(|_, used| used.used_at > recent || !view.authorizer(&used.token).is_unknown());
+
         if self.used.len() + MANY_UNKNOWN > MAX_TOKENS {
             let mut by_use: Vec<_> =
-                self.used.iter().map(|(digest, (_, used))| (*used, *digest)).collect();
+                self.used.iter().map(|(digest, used)| (used.used_at, *digest)).collect();
             by_use.sort_unstable();
-            by_use[..MAX_TOKENS / 2].iter().for_each(|(_, digest)| _ = self.used.remove(digest));
+            for (_, digest) in &by_use[..MAX_TOKENS / 2] {
+                self.used.remove(digest);
+            }
         }
+
         self.kept = self.used.len();
         if self.kept < before {
+            // A request cannot withdraw single tokens, only replace all.
             self.unsent = None;
         }
     }

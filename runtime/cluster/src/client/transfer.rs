@@ -3,11 +3,12 @@
 //! The rows go into a copy of the agent's rows, which has a feed of its own. When they are there, the copy catches up in
 //! one ordinary round and takes the place of the original. So the agent's view is always the catalog at one index.
 
-use super::Shared;
+use super::ClientState;
 use super::exchange::{self, FETCH_LIMIT, Feed};
 use crate::protocol::agents::{Cause, Failure, Follow, Operation, encode_interests};
 use bytes::Bytes;
-use catalog::{Interest, Replica};
+use catalog::{Interest, Interests, Replica};
+use model::Index;
 use net::peers::Target;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,7 @@ const QUEUE_LIMIT: Duration = Duration::from_secs(600);
 
 /// A copy of the agent's rows, and the interest that it is for.
 pub(super) struct Transfer {
-    shared: Arc<Shared>,
+    shared: Arc<ClientState>,
     interest: Interest,
     server: Target,
     feed: Feed,
@@ -29,7 +30,7 @@ pub(super) struct Transfer {
 impl Transfer {
     /// Fetches the rows; `None` if there is no room for them.
     pub async fn fetch(
-        shared: Arc<Shared>,
+        shared: Arc<ClientState>,
         server: Target,
         interest: Interest,
     ) -> Result<Option<Transfer>, Failure> {
@@ -39,12 +40,13 @@ impl Transfer {
         let room = cache.room_for(&interest);
         let translates = cache.translates;
         drop(cache);
+
         let feed = Feed::new();
-        let wanted = vec![interest.clone()];
+        let requested = vec![interest.clone()];
         let mut this = Transfer { shared, interest, server, feed, replica, cluster, translates };
-        let request = this.feed.request((&this.replica, &this.cluster), true, &wanted);
-        let has_room =
-            this.exchange(Follow { max_bytes: Some(room), ..request }, wanted, QUEUE_LIMIT).await?;
+        let request = this.feed.request(&this.replica, &this.cluster, true, &requested);
+        let request = Follow { max_bytes: Some(room), ..request };
+        let has_room = this.exchange(request, requested, QUEUE_LIMIT).await?;
         Ok(has_room.then_some(this))
     }
 
@@ -57,44 +59,66 @@ impl Transfer {
         let at_least = cache.replica.position().index;
         let is_same_cluster = cache.cluster == self.cluster;
         drop(cache);
+
+        self.catch_up(server, &held, at_least).await?;
+        if !is_same_cluster || self.replica.position().index < at_least {
+            return Err(Failure::new(Cause::Unavailable, "the server is behind this agent"));
+        }
+
+        shared.cache.lock().await.replace(self.replica, self.interest);
+        shared.fetched.notify_one();
+        Ok(self.feed)
+    }
+
+    /// Gives the copy the interests that the agent holds now, and the changes up to its index.
+    async fn catch_up(
+        &mut self,
+        server: &Target,
+        held: &Interests,
+        at_least: Index,
+    ) -> Result<(), Failure> {
         let is_needed = |it: &&Interest| held.contains(it) || **it == self.interest;
         let released: Vec<_> =
             self.replica.interests().iter().filter(|it| !is_needed(it)).cloned().collect();
         if !released.is_empty() {
             self.replica.release(&released);
         }
-        let wanted: Vec<_> =
+        let requested: Vec<_> =
             held.iter().filter(|it| !self.replica.interests().contains(it)).cloned().collect();
-        let mut is_first = *server != std::mem::replace(&mut self.server, server.clone());
+
+        // If the agent has moved meanwhile, its new server does not have the copy's feed.
+        let mut is_first = *server != self.server;
+        self.server = server.clone();
+
         loop {
-            let request = self.feed.request((&self.replica, &self.cluster), is_first, &wanted);
-            let released = encode_interests(released.iter().filter(|_| !is_first));
-            let request =
-                Follow { released, at_least: at_least.0, max_bytes: Some(u64::MAX), ..request };
-            match self.exchange(request, wanted.clone(), FETCH_LIMIT).await {
+            let mut request = self.feed.request(&self.replica, &self.cluster, is_first, &requested);
+            request.at_least = at_least.0;
+            request.max_bytes = Some(u64::MAX);
+            if !is_first {
+                request.released = encode_interests(&released);
+            }
+
+            match self.exchange(request, requested.clone(), FETCH_LIMIT).await {
+                Ok(_) => return Ok(()),
                 Err(failure) if failure.cause() == Cause::NoFeed && !is_first => is_first = true,
-                result => break result.map(drop)?,
+                Err(failure) => return Err(failure),
             }
         }
-        if !is_same_cluster || self.replica.position().index < at_least {
-            return Err(Failure::new(Cause::Unavailable, "the server is behind this agent"));
-        }
-        shared.cache.lock().await.replace(self.replica, self.interest);
-        shared.fetched.notify_one();
-        Ok(self.feed)
     }
 
-    /// Returns whether the server has sent all that is wanted.
+    /// Sends a request and applies its response to the copy. Returns false, and applies nothing, if
+    /// the rows are above the request's limit.
     async fn exchange(
         &mut self,
         mut request: Follow,
-        wanted: Vec<Interest>,
+        requested: Vec<Interest>,
         limit: Duration,
     ) -> Result<bool, Failure> {
         let shared = Arc::clone(&self.shared);
         let is_last = request.at_least > 0;
         shared.link.tokens.add_all_to(&mut request);
-        shared.add_queries(&mut request, self.replica.interests(), &wanted);
+        shared.add_queries(&mut request, self.replica.interests(), &requested);
+
         let mut response =
             shared.link.send(&self.server, Operation::Follow(request).own(), limit).await?;
         if response.cluster != self.cluster {
@@ -103,20 +127,28 @@ impl Transfer {
         if !response.large.is_empty() {
             return Ok(false);
         }
-        // Rounds wait only for the last request.
-        let arrived = || _ = is_last.then(|| shared.link.count_page());
-        let bytes = self.feed.read((&shared, &self.server), &mut response, arrived).await?;
+
+        // Rounds wait only for the last request, so only its pages extend their deadlines.
+        let on_page = || {
+            if is_last {
+                shared.link.count_page();
+            }
+        };
+        let bytes = self.feed.read(&shared.link, &self.server, &mut response, on_page).await?;
+
+        // The copy is moved, because the changes may be applied on another thread.
         let mut replica = std::mem::take(&mut self.replica);
         let translates = self.translates;
         self.replica = exchange::apply(bytes, move |mut changes| async move {
             if !replica.accepts(&changes) {
                 return Err(Failure::new(Cause::Unsupported, "the server must send all rows"));
             }
+
             if translates {
                 changes.use_wan_addresses();
             }
             shared.metrics.rows.inc_by(changes.rows() as u64);
-            replica.apply(changes, &wanted);
+            replica.apply(changes, &requested);
             Ok(replica)
         })
         .await?;

@@ -2,7 +2,7 @@
 //!
 //! A write has a request key, so it is repeated at another server if the response is lost (invariant 6).
 
-use super::Shared;
+use super::ClientState;
 use crate::forward::leading::priority;
 use crate::forward::route::TIMEOUT;
 use crate::leader::members::is_member;
@@ -27,38 +27,34 @@ const MAX_ENTRY_BYTES: usize = MAX_MESSAGE_BYTES - (1 << 20);
 
 /// The writer of a client agent.
 pub(super) struct Writer {
-    shared: Arc<Shared>,
+    shared: Arc<ClientState>,
     waiting: Waiting,
+    /// Identifies this process in request keys, within which `sequence` numbers the writes.
     client: Uuid,
     sequence: AtomicU64,
 }
 
 impl Writer {
-    pub fn new(shared: Arc<Shared>) -> Writer {
-        let (waiting, sequence) = Default::default();
-        Writer { shared, waiting, client: Uuid::new_v4(), sequence }
+    pub fn new(shared: Arc<ClientState>) -> Writer {
+        Writer {
+            shared,
+            waiting: Waiting::default(),
+            client: Uuid::new_v4(),
+            sequence: AtomicU64::new(0),
+        }
     }
 
+    /// Sends a proposal to the server, and waits until this agent's rows show its effect.
     async fn write(&self, mut proposal: Proposal) -> Result<Committed, WriteError> {
         let shared = &*self.shared;
-        // Otherwise the node would be created without an address, or again after it has left.
         if proposal.owner == Owner::agent(&shared.node.name.fold()) {
-            timeout(TIMEOUT, shared.registered()).await.map_err(|_| WriteError::NoLeader)?;
-            if !is_member(&shared.published.view.load(), &shared.node.name) {
-                return Err(WriteError::NoLeader);
-            }
+            self.await_membership().await?;
         }
+
         // The leader stamps the entry. No attempt is applied before the newest entry that this agent knows.
         let time = Timestamp(shared.published.view.load().time().0.saturating_add(1));
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
-        let mut credential = std::mem::replace(&mut proposal.credential, Credential::OWN);
-        // A deregistration has no token of its own. With its caller's, the server records that one as the author.
-        if credential.is_own && credential.tokens.is_empty() && !proposal.author.request.is_empty()
-        {
-            credential.tokens.extend(
-                shared.link.tokens.of_author(&shared.published.view.load(), &proposal.author),
-            );
-        }
+        let credential = self.take_credential(&mut proposal);
 
         let entry = entry_of(proposal, time, || RequestKey { client: self.client, sequence });
         let priority = priority(&entry.commands);
@@ -66,26 +62,59 @@ impl Writer {
         if entry.len() > MAX_ENTRY_BYTES {
             return Err(WriteError::TooLarge { size: entry.len(), limit: MAX_ENTRY_BYTES });
         }
+
         let _space = self.waiting.admit(entry.len(), priority)?;
         let kind =
             if credential.is_unchecked { Operation::UncheckedWrite } else { Operation::Write };
-        let request =
-            |is_repeated| (kind(Write { entry: entry.clone(), is_repeated }), credential.clone());
+        let request = |is_repeated| {
+            kind(Write { entry: entry.clone(), is_repeated }).authorized_by(credential.clone())
+        };
         let response = shared.link.call_repeatedly(request).await?;
         let committed = committed(response.index, &response.bytes)?;
-        // The client reads its own write here.
+
+        // The client must be able to read its own write at this agent.
         shared.reach(committed.index).await;
         Ok(committed)
     }
 
-    async fn renewed(
+    /// Waits until the leader has registered this node. Before that, the agent's own writes would
+    /// create the node without an address; after it has left, they would create it again.
+    async fn await_membership(&self) -> Result<(), WriteError> {
+        let shared = &*self.shared;
+        timeout(TIMEOUT, shared.registered()).await.map_err(|_| WriteError::NoLeader)?;
+
+        if !is_member(&shared.published.view.load(), &shared.node.name) {
+            return Err(WriteError::NoLeader);
+        }
+        Ok(())
+    }
+
+    /// Takes the credential out of a proposal, since it travels beside the entry.
+    fn take_credential(&self, proposal: &mut Proposal) -> Credential {
+        let mut credential = std::mem::replace(&mut proposal.credential, Credential::OWN);
+
+        // A deregistration has no token of its own. Its caller's token is added, so that the server
+        // records the caller as the author.
+        let has_caller = !proposal.author.request.is_empty();
+        if credential.is_own && credential.tokens.is_empty() && has_caller {
+            let view = self.shared.published.view.load();
+            credential.tokens.extend(self.shared.link.tokens.of_author(&view, &proposal.author));
+        }
+        credential
+    }
+
+    /// Renews a session, and returns its row; `None` if the session does not exist.
+    async fn renew_session(
         &self,
         credential: Credential,
         id: SessionId,
     ) -> Result<Option<Arc<Row<Session>>>, WriteError> {
         let shared = &*self.shared;
-        let request =
-            |_| (Operation::Renew(Bytes::copy_from_slice(id.as_bytes())), credential.clone());
+        let request = |_| {
+            Operation::Renew(Bytes::copy_from_slice(id.as_bytes()))
+                .authorized_by(credential.clone())
+        };
+
         // A renewal changes nothing in the log, so its outcome is never unknown.
         let response =
             shared.link.call_repeatedly(request).await.map_err(|failure| match failure.into() {
@@ -95,6 +124,8 @@ impl Writer {
         if response.index == 0 {
             return Ok(None);
         }
+
+        // The response has only the index of the session's last change, so the row is read here.
         shared.reach(Index(response.index)).await;
         let view = shared.hold(Interest::Session(Tenant::DEFAULT, id), TIMEOUT).await;
         let view = view.ok().filter(|view| view.index().0 >= response.index);
@@ -119,7 +150,7 @@ impl Sessions for Writer {
         credential: Credential,
         id: SessionId,
     ) -> BoxFuture<'_, Result<Option<Arc<Row<Session>>>, WriteError>> {
-        Box::pin(self.renewed(credential, id))
+        Box::pin(self.renew_session(credential, id))
     }
 }
 
@@ -134,7 +165,8 @@ impl BoardAccess for Writer {
             let request = Operation::Lease(leases::Request { operation: Some(operation) });
 
             // After a failure, the follower finds out whether the server is gone.
-            let response = link.call((request, credential), Instant::now() + TIMEOUT).await;
+            let response =
+                link.call(request.authorized_by(credential), Instant::now() + TIMEOUT).await;
             let response = response.inspect_err(|_| link.wake())?;
 
             leases::Reply::decode(response.bytes)

@@ -22,7 +22,7 @@ const FORGOTTEN: Input = Input::Exchanged(Exchange::Resend(Resend::Forgotten));
 /// Gives each input at its second, and compares the step. Server A is the one that the agent prefers.
 #[track_caller]
 fn check(story: &[(u64, Input, &str)]) {
-    let members = [1, 2].map(|port| server((port.into(), SocketAddr::from(([10, 0, 0, 1], port)))));
+    let members = [1, 2].map(|port| server(port.into(), SocketAddr::from(([10, 0, 0, 1], port))));
     let known = Known { members: &members, cluster: None };
     let preferred = servers::choose(&members, None, &[], 7).unwrap();
 

@@ -4,8 +4,8 @@ use super::Replicator;
 use crate::client::cache::Cache;
 use crate::client::exchange::{self, FETCH_LIMIT};
 use crate::client::follower::{Attempt, Exchange, Resend};
-use crate::client::link::Round;
-use crate::client::{Shared, cluster_id};
+use crate::client::link::{EncodedRequest, Round};
+use crate::client::{ClientState, cluster_id};
 use crate::protocol::agents::{
     Cause, Failure, Follow, HEARTBEAT, LARGE_BYTES, Operation, Response, decode_interests,
     encode_interests,
@@ -28,7 +28,7 @@ const CHANGES_LIMIT: Duration = HEARTBEAT.saturating_add(Duration::from_secs(4))
 struct Prepared {
     request: Follow,
     /// The interests whose rows it requests.
-    wanted: Vec<Interest>,
+    requested: Vec<Interest>,
 }
 
 impl Replicator {
@@ -50,12 +50,12 @@ impl Replicator {
     }
 
     async fn try_exchange(&mut self, attempt: &Attempt) -> Result<Exchange, Failure> {
-        let Prepared { request, mut wanted } = self.prepare(attempt.is_first).await;
+        let Prepared { request, mut requested } = self.prepare(attempt.is_first).await;
         let mut response = match self.send(&attempt.server, request).await {
             None => return Ok(Exchange::Cancelled),
             Some(Ok(response)) => response,
             Some(Err(failure)) => {
-                if failure == Failure::too_new() && self.drop_names(&wanted).await {
+                if failure.is_too_new() && self.drop_names(&requested).await {
                     return Ok(Exchange::Resend(Resend::LacksNames));
                 }
                 return Err(failure);
@@ -65,7 +65,8 @@ impl Replicator {
 
         let shared = Arc::clone(&self.shared);
         let count_page = || shared.link.count_page();
-        let bytes = self.feed.read((&shared, &attempt.server), &mut response, count_page).await?;
+        let bytes =
+            self.feed.read(&shared.link, &attempt.server, &mut response, count_page).await?;
 
         // The readers of deferred interests find their rows missing after this round, and request them again.
         let mut omitted = decode_interests(&response.deferred)?;
@@ -74,13 +75,13 @@ impl Replicator {
             omitted.push(interest);
         }
         omitted.sort();
-        wanted.retain(|interest| omitted.binary_search(interest).is_err());
+        requested.retain(|interest| omitted.binary_search(interest).is_err());
 
         let has_new_tokens = || shared.link.tokens.has_unsent(&shared.published.view.load());
         if attempt.is_first && attempt.may_repeat && has_new_tokens() {
             return Ok(Exchange::Resend(Resend::NewTokens));
         }
-        if let Err(reason) = self.apply(bytes, wanted, &response).await? {
+        if let Err(reason) = self.apply(bytes, requested, &response).await? {
             return Ok(Exchange::Resend(reason));
         }
 
@@ -101,13 +102,15 @@ impl Replicator {
 
         // After a restart thousands of first requests wait for their turn, and their pings would delay it.
         let waits = request.waits;
-        let is_patient = waits || request.is_first && !self.round.is_requested();
+        let is_long_poll = waits || (request.is_first && !self.round.is_requested());
 
         let shared = Arc::clone(&self.shared);
         let bytes = shared.link.encode(Operation::Follow(request).own());
+
+        let request = EncodedRequest { bytes, is_long_poll };
         tokio::select! {
             biased;
-            response = shared.link.send_encoded(server, (bytes, is_patient), limit) => Some(response),
+            response = shared.link.send_encoded(server, request, limit) => Some(response),
             // A request that only waits changes nothing at the server, and nobody waits for it.
             () = shared.link.woken(), if waits => None,
             Some(Ok(ended)) = self.transfers.join_next(), if waits => {
@@ -118,9 +121,9 @@ impl Replicator {
     }
 
     /// Drops the interests in the names of services, which an older server refuses. Returns whether there were any.
-    async fn drop_names(&self, wanted: &[Interest]) -> bool {
+    async fn drop_names(&self, requested: &[Interest]) -> bool {
         let mut cache = self.shared.cache.lock().await;
-        let all = cache.replica.interests().iter().chain(wanted);
+        let all = cache.replica.interests().iter().chain(requested);
         let names: Vec<_> =
             all.filter(|it| matches!(it, Interest::ServiceNames(_))).cloned().collect();
         if names.is_empty() {
@@ -144,28 +147,32 @@ impl Replicator {
         }
 
         if let Some(id) = cluster
-            && self.shared.site.is_none()
+            && self.shared.remote_datacenter.is_none()
         {
             self.shared.set_cluster(id, "it was recovered from the former one");
         }
-        if let Some((day, log)) = response.clock_ms.zip(response.log_clock_ms) {
+        if let Some(day) = response.clock_ms
+            && let Some(log) = response.log_clock_ms
+        {
             self.shared.published.clock.follow_server([day, log].map(Timestamp));
         }
         Ok(())
     }
 
+    /// Builds the next request from what the round needs and what the server has yet to learn.
     async fn prepare(&mut self, is_first: bool) -> Prepared {
         let shared = Arc::clone(&self.shared);
         let mut cache = shared.cache.lock().await;
         self.release_unused(&mut cache, is_first);
 
-        let wanted = shared.wanted(&mut cache, &self.round);
+        let requested = shared.interests_to_request(&mut cache, &self.round);
         let added = std::mem::take(&mut cache.added);
         let released = std::mem::take(&mut self.released);
 
-        let is_quiet = added.is_empty() && released.is_empty() && wanted.is_empty();
+        // The request may wait at the server only if the agent has nothing else to do.
+        let is_quiet = added.is_empty() && released.is_empty() && requested.is_empty();
         let has_transfer =
-            self.fetched.is_some() || self.transfers.is_empty() && shared.large.next().is_some();
+            self.fetched.is_some() || (self.transfers.is_empty() && shared.large.next().is_some());
         let mut request = Follow {
             max_bytes: Some(LARGE_BYTES),
             may_defer: true,
@@ -173,7 +180,7 @@ impl Replicator {
             confirms: self.round.confirm.is_some(),
             needs_quorum: self.round.confirm == Some(Consistency::Consistent),
             waits: is_quiet && !is_first && !self.round.is_requested() && !has_transfer,
-            ..self.feed.request((&cache.replica, &cache.cluster), is_first, &wanted)
+            ..self.feed.request(&cache.replica, &cache.cluster, is_first, &requested)
         };
 
         // A first request lists all interests instead.
@@ -182,9 +189,9 @@ impl Replicator {
             request.released = encode_interests(&released);
         }
         shared.link.tokens.add_to(&mut request);
-        shared.add_queries(&mut request, cache.replica.interests(), &wanted);
+        shared.add_queries(&mut request, cache.replica.interests(), &requested);
 
-        Prepared { request, wanted }
+        Prepared { request, requested }
     }
 
     /// Releases the rows that nobody has read for long, and those for which there is no room.
@@ -194,7 +201,11 @@ impl Replicator {
             Instant::now() >= self.sweep_at && self.shared.link.contact.borrow().leader.is_some();
         if !is_first && (is_due || cache.is_full()) {
             self.sweep_at = Instant::now() + self.idle_time;
-            self.released.extend(cache.sweep());
+            let unused = cache.sweep();
+            if !unused.is_empty() {
+                debug!(interests = unused.len(), "unused rows released");
+            }
+            self.released.extend(unused);
         }
 
         let too_large = cache.shrink();
@@ -210,7 +221,7 @@ impl Replicator {
     async fn apply(
         &self,
         bytes: Vec<u8>,
-        wanted: Vec<Interest>,
+        requested: Vec<Interest>,
         response: &Response,
     ) -> Result<Result<(), Resend>, Failure> {
         let shared = Arc::clone(&self.shared);
@@ -226,12 +237,13 @@ impl Replicator {
 
             let is_new_history = changes.is_whole();
             cache.cluster = cluster;
-            cache.apply(changes, &wanted);
+            cache.apply(changes, &requested);
 
             if is_new_history {
+                debug!(index = cache.replica.position().index.0, "server has sent all rows");
                 shared.histories.send_modify(|count| *count += 1);
             }
-            if !wanted.is_empty() {
+            if !requested.is_empty() {
                 shared.fetched.notify_one();
             }
             Ok(Ok(()))
@@ -251,7 +263,11 @@ impl Replicator {
         self.shared.link.contact.send_if_modified(|contact| {
             let is_new = contact.server.as_ref() != Some(server);
             if is_new {
-                info!(datacenter = self.shared.site, peer = server.address, "following a server");
+                info!(
+                    datacenter = self.shared.remote_datacenter,
+                    peer = server.address,
+                    "following a server"
+                );
                 self.shared.metrics.servers.inc();
                 contact.server = Some(server.clone());
             }
@@ -263,28 +279,29 @@ impl Replicator {
             contact.leader = response.leader;
             contact.servers = response.servers;
             contact.age = Some(Duration::from_millis(response.age_ms));
-            contact.heard = now;
+            contact.responded_at = now;
             has_changed
         });
     }
 }
 
-impl Shared {
+impl ClientState {
     /// The interests whose rows a round must request. Large ones get a transfer of their own.
-    fn wanted(&self, cache: &mut Cache, round: &Round) -> Vec<Interest> {
-        let all = cache.missing().chain(&round.wanted);
-        let mut wanted: Vec<Interest> = all.map(|it| cache.available(it.clone())).collect();
-        wanted.sort();
-        wanted.dedup();
-        wanted.retain(|interest| {
+    fn interests_to_request(&self, cache: &mut Cache, round: &Round) -> Vec<Interest> {
+        let all = cache.missing().chain(&round.interests);
+        let mut requested: Vec<Interest> = all.map(|it| cache.available(it.clone())).collect();
+        requested.sort();
+        requested.dedup();
+
+        requested.retain(|interest| {
             if cache.show(interest) {
                 return false;
             }
             if cache.is_pinned(interest) {
-                self.large.want(interest);
+                self.large.request(interest);
             }
-            self.large.size(interest).is_none()
+            self.large.state(interest).is_none()
         });
-        wanted
+        requested
     }
 }

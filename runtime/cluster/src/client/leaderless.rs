@@ -8,17 +8,21 @@ const LIMIT: Duration = Duration::from_secs(1);
 
 /// Since when the responses of the present server have named no leader.
 #[derive(Default)]
-pub(super) struct Patience(Option<Instant>);
+pub(super) struct LeaderlessTimer(Option<Instant>);
 
-impl Patience {
+impl LeaderlessTimer {
     /// Notes a response. The time since the one before does not count, because that is long while nothing changes.
-    pub fn heard(&mut self, has_leader: bool, now: Instant) {
-        self.0 = (!has_leader).then(|| self.0.unwrap_or(now));
+    pub fn on_response(&mut self, has_leader: bool, now: Instant) {
+        if has_leader {
+            self.0 = None;
+        } else if self.0.is_none() {
+            self.0 = Some(now);
+        }
     }
 
-    /// Whether the agent has waited for long enough, if it can afford `more` than the least time.
-    pub fn has_ended(&self, more: Duration, now: Instant) -> bool {
-        self.0.is_some_and(|since| now > since + LIMIT + more)
+    /// Whether the server has been without a leader for longer than [`LIMIT`] plus `extra`.
+    pub fn has_ended(&self, extra: Duration, now: Instant) -> bool {
+        self.0.is_some_and(|since| now > since + LIMIT + extra)
     }
 }
 
@@ -39,11 +43,13 @@ mod tests {
         ];
         let start = Instant::now();
         let at = |millis| start + Duration::from_millis(millis);
-        for (responses, more, leaves) in cases {
-            let mut patience = Patience::default();
-            responses.iter().for_each(|(time, has_leader)| patience.heard(*has_leader, at(*time)));
-            let has_ended = patience.has_ended(Duration::from_millis(more), at(6_000));
-            assert_eq!(has_ended, leaves, "{responses:?} with {more} ms more");
+        for (responses, extra, leaves) in cases {
+            let mut timer = LeaderlessTimer::default();
+            responses
+                .iter()
+                .for_each(|(time, has_leader)| timer.on_response(*has_leader, at(*time)));
+            let has_ended = timer.has_ended(Duration::from_millis(extra), at(6_000));
+            assert_eq!(has_ended, leaves, "{responses:?} with {extra} ms extra");
         }
     }
 }

@@ -75,14 +75,17 @@ fn choose(
     ];
     let private =
         private.map(|(list, kind)| (of(list, kind), "private IPv4", kind == Kind::Private));
-    let others = [
-        (public_six, "public IPv6", true),
-        (six(Kind::PrivateV6), "private IPv6", true),
-        (of(active, Kind::Public), "public IPv4", true),
-    ];
-    for (found, name, is_strict) in
-        private.into_iter().chain(others.into_iter().filter(|_| has_peers))
-    {
+
+    let mut candidates = Vec::from(private);
+    if has_peers {
+        candidates.extend([
+            (public_six, "public IPv6", true),
+            (six(Kind::PrivateV6), "private IPv6", true),
+            (of(active, Kind::Public), "public IPv4", true),
+        ]);
+    }
+
+    for (found, name, is_strict) in candidates {
         match found.first() {
             Some(only) if found.len() == 1 => return Ok(*only),
             Some(_) if has_peers || is_strict => return Err(name),

@@ -57,12 +57,13 @@ use tracing::{debug, warn};
 /// The limits of a server.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// The most connections from one client address; further ones get a 429 and are closed. Those at which a request has
-    /// waited do not count, and the client may have as many of them.
+    /// The most connections from one client address; further ones get a 429 and are closed.
+    ///
+    /// Connections on which a request has waited are counted separately, against a second limit of the same size.
     pub connections_per_client: usize,
     /// The most connections in total; further ones get a 503 and are closed.
     pub connections: usize,
-    /// The connections that count for that limit, with those of other ports.
+    /// Counts the connections for the total limit, which several ports can share.
     pub pool: Pool,
     /// The most connections that are being rejected with a response; further ones are closed without one.
     pub refusing: usize,
@@ -102,6 +103,12 @@ const MAX_ENTRY: usize = 4 << 20;
 /// The smallest limit that a connection's buffer can have.
 const SMALLEST_BUFFER: usize = 8 << 10;
 
+/// The pause after a failed `accept`. Without it, the loop would spin while no file descriptor is free.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
+
+/// The shortest time between two warnings about a failed `accept`.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+
 impl Default for Limits {
     fn default() -> Limits {
         Limits {
@@ -132,10 +139,11 @@ pub struct Request {
     pub peer: SocketAddr,
     /// If the peer is an agent that passes a request on: the address of its client.
     pub forwarded_for: Option<Box<SocketAddr>>,
-    /// A body that was received already.
+    /// A body that is already in memory. It is used in place of `body`.
     given: Option<Box<Bytes>>,
-    /// It is `None` for a request of this process itself.
+    /// Where the body is read from; `None` for a request that this process sends to itself.
     body: Option<Source>,
+    /// This request's share of [`Limits::bodies`].
     space: BodySpace,
     wait_flag: WaitFlag,
     presence: Presence,
@@ -162,6 +170,7 @@ impl Request {
     /// target are kept. If the client has too many connections that wait, the server refuses the request.
     pub fn waits(&mut self) {
         self.wait_flag.declare();
+
         // Headers and extensions keep the buffer alive that the head was read into.
         self.head.headers = http::HeaderMap::new();
         self.head.extensions = http::Extensions::new();
@@ -182,7 +191,7 @@ pub trait Service: Send + Sync + 'static {
     /// Handles one request. The future is dropped if the client disconnects.
     fn call(&self, request: Request) -> ResponseFuture;
 
-    /// The TLS of its port, if that has any.
+    /// The TLS settings of the service's port; `None` if the port only speaks plain text.
     fn tls(&self) -> Option<&crate::tls::Tls> {
         None
     }
@@ -197,12 +206,13 @@ pub struct Server {
     shared: Arc<Shared>,
 }
 
+/// The state that all listeners and connections of one server share.
 struct Shared {
     limits: Limits,
     connections: Connections,
     traffic: Traffic,
     rejections: Rejections,
-    /// Logs clients that speak TLS to a port without it.
+    /// Stands in for the TLS settings of a port that has none, to log the clients that try TLS there.
     plain: crate::tls::Tls,
     bodies: Arc<BodyBudget>,
     answers: Arc<ResponseBudget>,
@@ -237,12 +247,14 @@ pub fn serve(
         ending: ending.clone(),
         tasks: tasks.clone(),
     });
+
     let mut addresses = Vec::new();
     for (listener, service) in listeners {
         let (listener, address) = Listener::new(listener.into())?;
         addresses.extend(address);
         tasks.spawn(accept(listener, service, Arc::clone(&shared)));
     }
+
     Ok(Server { addresses, ending, tasks, grace, shared })
 }
 
@@ -268,6 +280,7 @@ impl Server {
     }
 }
 
+/// Accepts connections until shutdown.
 async fn accept(listener: Listener, service: Arc<dyn Service>, shared: Arc<Shared>) {
     let mut errors = AcceptErrors::default();
     loop {
@@ -275,13 +288,14 @@ async fn accept(listener: Listener, service: Arc<dyn Service>, shared: Arc<Share
             accepted = listener.accept() => accepted,
             () = shared.ending.cancelled() => return,
         };
+
         match accepted {
             Ok((stream, peer)) => admit(stream, crate::client(peer), &service, &shared),
             // There is no free file descriptor, or the client disconnected already. The listener keeps running.
             Err(error) => {
                 shared.traffic.refuse(Limit::Descriptors);
                 errors.warn(&error);
-                tokio::time::sleep(Duration::from_millis(20)).await;
+                tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
     }
@@ -293,13 +307,14 @@ fn admit(stream: TcpStream, peer: SocketAddr, service: &Arc<dyn Service>, shared
     match shared.connections.acquire(peer.ip()) {
         Ok(permit) => {
             let service = Arc::clone(service);
-            let held = Arc::clone(shared);
-            shared.tasks.spawn(connection(permit, stream, peer, service, held));
+            shared.tasks.spawn(connection(permit, stream, peer, service, Arc::clone(shared)));
         }
         Err(limit) => {
             shared.traffic.refuse(limit.into());
-            // A response with TLS would need a handshake, which costs too much under such a load.
-            if service.tls().is_none_or(|tls| tls.accepts().1)
+
+            // On a port that only speaks TLS, the connection is closed without a response: the handshake would
+            // cost too much under such a load.
+            if service.tls().is_none_or(|tls| tls.accepts_plain())
                 && let Some(responding) = shared.rejections.reject(stream, limit)
             {
                 shared.tasks.spawn(responding);
@@ -308,7 +323,7 @@ fn admit(stream: TcpStream, peer: SocketAddr, service: &Arc<dyn Service>, shared
     }
 }
 
-/// The permit is released after everything that uses the connection is dropped.
+/// Serves one connection until it ends.
 async fn connection(
     permit: Permit,
     stream: TcpStream,
@@ -316,11 +331,15 @@ async fn connection(
     service: Arc<dyn Service>,
     shared: Arc<Shared>,
 ) {
+    // Declared first, so that the permit is released after everything that uses the connection is dropped.
     let seat = Seat::new(permit);
     let _counted = shared.traffic.count_open();
+
     // Small responses must not wait for the acknowledgement of the previous one.
     let _ = stream.set_nodelay(true);
     let (socket, watch) = Socket::new(stream, &shared.limits, shared.traffic.clone());
+
+    // The first byte tells TLS from plain text.
     let Some(first) = shared.wait_for_request(socket.peek()).await.flatten() else { return };
     let tls = service.tls().unwrap_or(&shared.plain);
     // Boxed, because a handshake needs much more memory than an idle connection.
@@ -328,6 +347,7 @@ async fn connection(
         Ok(stream) => stream,
         Err(refusal) => return tls.refuse(peer, &refusal),
     };
+
     if stream.is_multiplexed() {
         let multiplexed = Multiplexed::new(&shared, service, peer, Arc::clone(&seat));
         return Box::pin(multiplexed.serve(stream)).await;
@@ -335,11 +355,14 @@ async fn connection(
 
     let mut is_readable = true;
     let dispatcher = Dispatcher::new(&shared, service, peer, watch, &seat);
-    // An idle connection has no HTTP engine, which saves its buffers.
+
+    // Each round runs an HTTP engine until a request has to wait, and then answers that request without the
+    // engine. The next engine starts only when the client sends more, so an idle connection needs no buffers.
     while is_readable {
         let Some((mut idle, parked)) = Box::pin(engine(stream, &dispatcher, &shared)).await else {
             break;
         };
+
         let stays_open = tokio::select! {
             biased;
             stays_open = dispatcher.respond(parked, &mut idle.stream) => stays_open,
@@ -348,6 +371,7 @@ async fn connection(
         if !stays_open {
             break;
         }
+
         stream = idle.stream.after(idle.unread);
         is_readable = shared.wait_for_request(stream.wait_readable()).await.unwrap_or(false);
     }
@@ -359,7 +383,14 @@ struct Idle {
     unread: Vec<u8>,
 }
 
-/// Runs the HTTP engine (hyper) until the connection ends or its request waits.
+/// Why the HTTP engine is no longer polled.
+enum EngineStop {
+    ConnectionEnded(hyper::Result<()>),
+    RequestWaits,
+}
+
+/// Runs the HTTP engine (hyper) until a request has to wait, and returns the connection and that request.
+/// Returns `None` when the connection has ended.
 async fn engine(
     stream: Stream,
     dispatcher: &Arc<Dispatcher>,
@@ -367,6 +398,7 @@ async fn engine(
 ) -> Option<(Idle, Parked)> {
     #[cfg(test)]
     shared.traffic.start_engine();
+
     let service = service_fn(|request| {
         // The engine may read the body before it first polls the future.
         dispatcher.note_body(&request);
@@ -379,16 +411,17 @@ async fn engine(
         .half_close(true)
         .max_buf_size(shared.limits.head.max(SMALLEST_BUFFER))
         .serve_connection(TokioIo::new(stream), service);
+
     let served = poll_fn(|context| match Pin::new(&mut serving).poll(context) {
-        Poll::Ready(ended) => Poll::Ready(Some(ended)),
-        Poll::Pending if dispatcher.may_park() => Poll::Ready(None),
+        Poll::Ready(ended) => Poll::Ready(EngineStop::ConnectionEnded(ended)),
+        Poll::Pending if dispatcher.may_park() => Poll::Ready(EngineStop::RequestWaits),
         Poll::Pending => Poll::Pending,
     });
     let ended = tokio::select! {
         biased;
         served = served => match served {
-            Some(ended) => ended,
-            None => {
+            EngineStop::ConnectionEnded(ended) => ended,
+            EngineStop::RequestWaits => {
                 let parked = dispatcher.park()?;
                 let parts = serving.into_parts();
                 // Copied, because even an empty slice keeps the whole buffer alive.
@@ -400,10 +433,11 @@ async fn engine(
             Pin::new(&mut serving).graceful_shutdown();
             match tokio::time::timeout(shared.limits.shutdown_grace, serving).await {
                 Ok(ended) => ended,
-                Err(_) => Ok(()),
+                Err(_elapsed) => Ok(()),
             }
         }
     };
+
     if let Err(error) = &ended {
         if error.is_timeout() {
             shared.traffic.refuse(Limit::HeadTime);
@@ -411,9 +445,12 @@ async fn engine(
         debug!(peer = %dispatcher.peer(), %error, "connection ended early");
     }
 
-    // After any other error there is no response that the client could read.
-    if ended.as_ref().err().is_none_or(hyper::Error::is_parse) {
-        dispatcher.linger(ended.is_err()).await;
+    match &ended {
+        Ok(()) => dispatcher.linger_if_body_may_follow().await,
+        // The engine has refused the head, of which the client may still be sending the rest.
+        Err(error) if error.is_parse() => dispatcher.linger().await,
+        // After any other error there is no response that the client could read.
+        Err(_) => {}
     }
     None
 }
@@ -481,7 +518,7 @@ fn counted(response: Response, client: IpAddr, shared: &Shared) -> Response {
     counted_from(SMALLEST_COUNTED, response, client, shared)
 }
 
-/// The same, for a body of at least `smallest` bytes.
+/// Like [`counted`], but only bodies of fewer than `smallest` bytes are exempt.
 fn counted_from(smallest: usize, response: Response, client: IpAddr, shared: &Shared) -> Response {
     let (head, body) = response.into_parts();
     let body = match body.into_whole() {
@@ -498,6 +535,7 @@ fn counted_from(smallest: usize, response: Response, client: IpAddr, shared: &Sh
             pieces.counted(limits)
         }
     };
+
     Response::from_parts(head, body)
 }
 
@@ -522,13 +560,12 @@ impl AcceptErrors {
             self.suppressed += 1;
             return;
         }
+
         warn!(%error, suppressed = self.suppressed, "connection not accepted");
         self.logged_at = Some(Instant::now());
         self.suppressed = 0;
     }
 }
-
-const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests;

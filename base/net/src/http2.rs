@@ -108,7 +108,8 @@ pub async fn serve<S: Service>(listener: TcpListener, tls: Tls, limits: Limits, 
         }
         match limits.acquire(client) {
             Ok(permit) => drop(tasks.spawn(connection(
-                (stream, permit),
+                stream,
+                permit,
                 client,
                 tls.clone(),
                 Arc::clone(&service),
@@ -131,13 +132,14 @@ async fn begin(stream: TcpStream, tls: &Tls) -> Result<Connection, Refusal> {
     }
     match first == [HANDSHAKE] {
         true => Ok(Box::new(tls.accept_for(HTTP_2, stream).await?)),
-        false if tls.accepts().1 => Ok(Box::new(stream)),
+        false if tls.accepts_plain() => Ok(Box::new(stream)),
         false => Err(Refusal::Plain),
     }
 }
 
 async fn connection<S: Service>(
-    (stream, _permit): (TcpStream, [Permit; 2]),
+    stream: TcpStream,
+    _permits: [Permit; 2],
     client: SocketAddr,
     tls: Tls,
     service: Arc<S>,

@@ -103,30 +103,30 @@ impl Body {
     }
 
     /// How long the next part may take.
-    pub(super) fn patience(&self) -> Duration {
+    pub(super) fn time_left(&self) -> Duration {
         let left = self.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
         left.map_or(self.limits.silence, |left| left.min(self.limits.silence))
     }
 
-    /// The error when [`Body::patience`] has passed.
+    /// The error when [`Body::time_left`] has passed.
     pub(super) fn too_late(&self) -> ClientError {
         let is_total = self.deadline.is_some_and(|deadline| deadline <= Instant::now());
-        let why = match self.limits.total.filter(|_| is_total) {
-            Some(total) => format!("the response is not complete after {total:?}"),
-            None => format!("the server sent nothing for {:?}", self.limits.silence),
+        let why = match self.limits.total {
+            Some(total) if is_total => format!("the response is not complete after {total:?}"),
+            _ => format!("the server sent nothing for {:?}", self.limits.silence),
         };
         ClientError::failed(&self.url, why)
     }
 
     async fn receive(&mut self) -> Result<Option<Bytes>, ClientError> {
         loop {
-            let patience = self.patience();
+            let time_left = self.time_left();
             // A server that always has something to send would otherwise never reach the deadline.
-            if patience.is_zero() {
+            if time_left.is_zero() {
                 return Err(self.too_late());
             }
             let Some(frames) = &mut self.frames else { return Ok(None) };
-            match timeout(patience, frames.frame()).await {
+            match timeout(time_left, frames.frame()).await {
                 Ok(None) => return Ok(None),
                 Ok(Some(Ok(frame))) => {
                     if let Ok(data) = frame.into_data() {
@@ -148,7 +148,7 @@ impl Body {
             let length = gzip.compressed.len().min(COMPRESSED_PART);
             let written = gzip.decoder.write_all(&gzip.compressed.split_to(length));
             written.map_err(|error| not_gzip(&self.url, &error))?;
-            if let Some(part) = gzip.take() {
+            if let Some(part) = gzip.take_decoded() {
                 return Ok(Some(part));
             }
         }
@@ -162,12 +162,12 @@ impl Body {
             return Ok(None);
         };
         gzip.decoder.try_finish().map_err(|error| not_gzip(&self.url, &error))?;
-        Ok(gzip.take())
+        Ok(gzip.take_decoded())
     }
 }
 
 impl Gzip {
-    fn take(&mut self) -> Option<Bytes> {
+    fn take_decoded(&mut self) -> Option<Bytes> {
         let part = std::mem::take(self.decoder.get_mut());
         (!part.is_empty()).then(|| Bytes::from(part))
     }

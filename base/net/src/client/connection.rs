@@ -58,7 +58,7 @@ pub async fn exchange_over(
     message.headers_mut().insert(USER_AGENT, agent);
     message.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     let body = Body::new(url, *limits, deadline, connection);
-    let response = timeout(body.patience(), sender.send_request(message)).await;
+    let response = timeout(body.time_left(), sender.send_request(message)).await;
     let response = response.map_err(|_| body.too_late())?;
     let (head, frames) = response.map_err(|error| failed(explain(&error)))?.into_parts();
     let body = body.with(frames, &head.headers)?;

@@ -31,8 +31,10 @@ pub(super) struct Dispatcher {
     current: Mutex<Current>,
 }
 
+/// The request that the service is working on.
 #[derive(Default)]
 struct Current {
+    /// `None` between requests, and after the request was parked.
     answer: Option<ResponseFuture>,
     /// The format of the response; `None` if only the engine can write it.
     format: Option<ResponseFormat>,
@@ -72,9 +74,10 @@ impl Dispatcher {
         self: Arc<Dispatcher>,
         request: http::Request<Incoming>,
     ) -> Result<Response, Error> {
-        if let Some(response) = self.begin(request) {
-            return Ok(response);
+        if let Some(refusal) = self.begin(request) {
+            return Ok(refusal);
         }
+
         tokio::select! {
             biased;
             response = poll_fn(|context| self.poll(context)) => Ok(response),
@@ -88,6 +91,7 @@ impl Dispatcher {
         if self.watch.is_behind() || !self.wait_flag.take() {
             return false;
         }
+
         let current = self.lock();
         current.answer.is_some() && current.format.is_some()
     }
@@ -108,21 +112,28 @@ impl Dispatcher {
             response = poll_fn(|context| self.poll_answer(&mut answer, context)) => response,
             _ = self.watch.gone() => return false,
         };
+
         // Frees the data that the response was made from, because the client may read slowly.
         drop(answer);
-        let ends = self.shared.ending.is_cancelled();
-        let stays_open = Box::pin(format.write(stream, response, ends)).await;
+
+        let is_shutting_down = self.shared.ending.is_cancelled();
+        let stays_open = Box::pin(format.write(stream, response, is_shutting_down)).await;
         stays_open.unwrap_or_else(|error| {
             debug!(peer = %self.peer, %error, "connection ended early");
             false
         })
     }
 
-    /// Lets the client read the last response, if it may still be sending the request.
-    pub async fn linger(&self, is_head_refused: bool) {
-        let may_be_sending = is_head_refused || self.watch.has_body();
-        if may_be_sending {
-            self.shared.ending.run_until_cancelled(self.watch.linger()).await;
+    /// Lets a client that is still sending read the last response. Closing a socket with unread data would reset
+    /// the connection, and the response could be lost.
+    pub async fn linger(&self) {
+        self.shared.ending.run_until_cancelled(self.watch.linger()).await;
+    }
+
+    /// Lingers if the last request had a body, which the service need not have read.
+    pub async fn linger_if_body_may_follow(&self) {
+        if self.watch.has_body() {
+            self.linger().await;
         }
     }
 
@@ -131,6 +142,7 @@ impl Dispatcher {
         self.peer
     }
 
+    /// Passes a request to the service. Returns a refusal instead if the head is too large.
     fn begin(&self, request: http::Request<Incoming>) -> Option<Response> {
         let mut current = self.lock();
         let (head, body) = request.into_parts();
@@ -138,7 +150,11 @@ impl Dispatcher {
             self.shared.traffic.refuse(Limit::Head);
             return Some(head_too_large());
         }
-        current.format = body.is_end_stream().then(|| ResponseFormat::of(&head)).flatten();
+
+        // Only the engine can read a body, so a request with a body is never parked.
+        current.format = if body.is_end_stream() { ResponseFormat::of(&head) } else { None };
+
+        // The flag belongs to the connection, so the previous request may have left it set.
         self.wait_flag.take();
 
         let request = Request {
@@ -156,10 +172,12 @@ impl Dispatcher {
         None
     }
 
+    /// Polls the current request on behalf of the engine.
     fn poll(&self, context: &mut Context<'_>) -> Poll<Response> {
         let mut current = self.lock();
         // The request was taken out of the engine, so the engine gets no response.
         let Some(answer) = &mut current.answer else { return Poll::Pending };
+
         let polled = self.poll_answer(answer, context);
         if polled.is_ready() {
             current.answer = None;

@@ -54,17 +54,19 @@ impl Stream {
         first: u8,
         tls: &Tls,
     ) -> std::result::Result<Stream, Refusal> {
-        let layer = match (first == HANDSHAKE, tls.accepts()) {
-            (false, (_, true)) => Layer::Plain(socket),
-            (true, (true, _)) => {
+        let is_handshake = first == HANDSHAKE;
+        let accepts = tls.accepts();
+        let layer = match is_handshake {
+            false if accepts.plain => Layer::Plain(socket),
+            true if accepts.tls => {
                 let accepted = tokio::time::timeout(HANDSHAKE_LIMIT, tls.accept(socket)).await;
                 Layer::Tls(Box::new(accepted.map_err(std::io::Error::from)??))
             }
-            (true, (false, _)) => {
+            true => {
                 socket.send_last(HAS_NO_TLS).await;
                 return Err(Refusal::NoTlsHere);
             }
-            (false, (_, false)) => {
+            false => {
                 socket.send_last(NEEDS_TLS).await;
                 return Err(Refusal::Plain);
             }

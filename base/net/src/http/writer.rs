@@ -36,29 +36,33 @@ impl ResponseFormat {
         if head.method == Method::CONNECT || head.headers.contains_key(header::UPGRADE) {
             return None;
         }
+
         let has = |word| connection_has(&head.headers, word);
         let stays_open = if is_http_10 { has("keep-alive") } else { !has("close") };
         Some(ResponseFormat { is_http_10, is_head: head.method == Method::HEAD, stays_open })
     }
 
-    /// Writes a response, and closes the connection if `ends` is set. Returns whether the connection stays
+    /// Writes a response, and closes the connection if `must_close` is set. Returns whether the connection stays
     /// open.
     ///
     /// The future keeps nothing of the head once that is sent, because the body of a stream may take days.
     pub fn write(
         self,
         stream: &mut Stream,
-        answer: Response,
-        ends: bool,
+        response: Response,
+        must_close: bool,
     ) -> impl Future<Output = Result<bool>> {
-        let (head, body) = answer.into_parts();
+        let (head, body) = response.into_parts();
         let length = body.length();
+
         // HTTP/1.0 clients recognise the end of a body without a length by the end of the connection.
         let is_bounded = length.is_some() || !self.is_http_10;
         let stays_open =
-            self.stays_open && !ends && is_bounded && !connection_has(&head.headers, "close");
+            self.stays_open && !must_close && is_bounded && !connection_has(&head.headers, "close");
+
         let body = if self.has_body(head.status) { body } else { Body::whole(Bytes::new()) };
-        let head = Bytes::from(self.head(&head, length, stays_open));
+        let head = Bytes::from(self.encode_head(&head, length, stays_open));
+
         async move {
             match body.into_whole() {
                 Ok(body) => stream.write_all_buf(&mut head.chain(body)).await?,
@@ -68,6 +72,7 @@ impl ResponseFormat {
                     self.write_pieces(stream, pieces).await?;
                 }
             }
+
             stream.flush().await?;
             if !stays_open {
                 stream.shutdown().await?;
@@ -89,6 +94,8 @@ impl ResponseFormat {
             // Resets the time limit for slow clients.
             stream.flush().await?;
         }
+
+        // An empty chunk ends the body.
         if !self.is_http_10 {
             stream.write_all(b"0\r\n\r\n").await?;
         }
@@ -99,35 +106,48 @@ impl ResponseFormat {
         !self.is_head && has_length(status)
     }
 
-    fn head(self, answer: &response::Parts, length: Option<usize>, stays_open: bool) -> Vec<u8> {
+    /// Encodes the status line and the headers, and adds the headers that the engine would add.
+    fn encode_head(
+        self,
+        response: &response::Parts,
+        length: Option<usize>,
+        stays_open: bool,
+    ) -> Vec<u8> {
         let mut out = Vec::with_capacity(USUAL_HEAD);
         let mut put = |parts: &[&[u8]]| parts.iter().for_each(|part| out.extend_from_slice(part));
+
         let version: &[u8] = if self.is_http_10 { b"HTTP/1.0 " } else { b"HTTP/1.1 " };
-        let reason = answer.status.canonical_reason().unwrap_or("<none>");
-        put(&[version, answer.status.as_str().as_bytes(), b" ", reason.as_bytes(), b"\r\n"]);
-        for (name, value) in &answer.headers {
-            put(&[title(name.as_str()).as_bytes(), b": ", value.as_bytes(), b"\r\n"]);
+        let reason = response.status.canonical_reason().unwrap_or("<none>");
+        put(&[version, response.status.as_str().as_bytes(), b" ", reason.as_bytes(), b"\r\n"]);
+        for (name, value) in &response.headers {
+            put(&[title_case(name.as_str()).as_bytes(), b": ", value.as_bytes(), b"\r\n"]);
         }
-        let given = |name| answer.headers.contains_key(name);
-        if !given(header::CONNECTION) {
+
+        let has_header = |name| response.headers.contains_key(name);
+        if !has_header(header::CONNECTION) {
+            // The header is only needed to depart from the version's default.
             match (self.is_http_10, stays_open) {
                 (false, false) => put(&[b"Connection: close\r\n"]),
                 (true, true) => put(&[b"Connection: keep-alive\r\n"]),
                 (false, true) | (true, false) => {}
             }
         }
-        match length {
-            _ if !has_length(answer.status) || given(header::CONTENT_LENGTH) => {}
-            Some(length) => {
-                put(&[b"Content-Length: ", length.to_string().as_bytes(), b"\r\n"]);
+
+        if has_length(response.status) && !has_header(header::CONTENT_LENGTH) {
+            match length {
+                Some(length) => {
+                    put(&[b"Content-Length: ", length.to_string().as_bytes(), b"\r\n"]);
+                }
+                None if self.is_http_10 => {}
+                None => put(&[b"Transfer-Encoding: chunked\r\n"]),
             }
-            None if self.is_http_10 => {}
-            None => put(&[b"Transfer-Encoding: chunked\r\n"]),
         }
-        if !given(header::DATE) {
+
+        if !has_header(header::DATE) {
             let now = httpdate::fmt_http_date(SystemTime::now());
             put(&[b"Date: ", now.as_bytes(), b"\r\n"]);
         }
+
         put(&[b"\r\n"]);
         out
     }
@@ -145,11 +165,11 @@ fn connection_has(headers: &HeaderMap, word: &str) -> bool {
 }
 
 /// A header's name in title case, for old clients.
-fn title(name: &str) -> String {
-    let mut begins = true;
+fn title_case(name: &str) -> String {
+    let mut starts_word = true;
     let letter = |letter: char| {
-        let shown = if begins { letter.to_ascii_uppercase() } else { letter };
-        begins = letter == '-';
+        let shown = if starts_word { letter.to_ascii_uppercase() } else { letter };
+        starts_word = letter == '-';
         shown
     };
     name.chars().map(letter).collect()

@@ -130,7 +130,7 @@ impl Peers {
         kind: u8,
         request: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
-        self.send(to, (kind, request), false)
+        self.send(to, kind, request, false)
     }
 
     /// The same for a request that waits at the server for a change. While a client agent has only such requests, it
@@ -141,13 +141,14 @@ impl Peers {
         kind: u8,
         request: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
-        self.send(to, (kind, request), true)
+        self.send(to, kind, request, true)
     }
 
     fn send(
         &self,
         to: Target,
-        (kind, request): (u8, Bytes),
+        kind: u8,
+        request: Bytes,
         is_patient: bool,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
         let shared = Arc::clone(&self.0);
@@ -161,7 +162,7 @@ impl Peers {
             }
             let peer = shared.peer(to, address);
             let number = shared.next_request.fetch_add(1, Ordering::Relaxed);
-            peer.call(number, (kind, request), is_patient).await
+            peer.call(number, kind, request, is_patient).await
         })
     }
 }
@@ -190,7 +191,8 @@ impl Peer {
     async fn call(
         &self,
         request: u64,
-        (kind, body): (u8, Bytes),
+        kind: u8,
+        body: Bytes,
         is_patient: bool,
     ) -> io::Result<Bytes> {
         let gone = || io::Error::new(io::ErrorKind::ConnectionAborted, "connection closed");
@@ -329,7 +331,8 @@ impl Task {
         &mut self,
         step: impl Future<Output = T>,
         first: &mut Option<Command>,
-        (wait, cause): (Duration, &str),
+        wait: Duration,
+        cause: &str,
     ) -> T {
         let factor = if self.shared.secrets.distant.is_some() { DISTANT_FACTOR } else { 1 };
         let last = Duration::from_millis(self.shared.connect_ms.load(Ordering::Relaxed));
@@ -349,10 +352,10 @@ impl Task {
         let shared = Arc::clone(&self.shared);
         let target = self.target.clone();
         let opening = dial::open(self.address);
-        let stream = self.during(opening, first, (CONNECT_WAIT, dial::NO_ANSWER)).await?;
+        let stream = self.during(opening, first, CONNECT_WAIT, dial::NO_ANSWER).await?;
         let began = Instant::now();
         let handshake = dial::handshake(stream, &shared.secrets, &target);
-        let connected = self.during(handshake, first, (HANDSHAKE_WAIT, dial::NO_HANDSHAKE)).await?;
+        let connected = self.during(handshake, first, HANDSHAKE_WAIT, dial::NO_HANDSHAKE).await?;
         shared.connect_ms.store(began.elapsed().as_millis() as u64, Ordering::Relaxed);
         Ok(connected)
     }

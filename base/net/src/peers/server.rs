@@ -174,7 +174,7 @@ impl Shared {
             if let Presented::Node(it) = &presented { Some(it.clone()) } else { None };
         let peer =
             Arc::new(Peer { role, address: client.ip(), identity: node.clone(), certificate });
-        let Err(error) = answer_all(link, (&self.answer, &peer), is_removed).await;
+        let Err(error) = answer_all(link, &self.answer, &peer, is_removed).await;
         debug!(%client, %error, "connection of a server ended");
     }
 
@@ -223,7 +223,8 @@ struct Handlers {
 impl Handlers {
     fn begin(
         &mut self,
-        (answer, peer): (&Arc<dyn Answer>, &Arc<Peer>),
+        answer: &Arc<dyn Answer>,
+        peer: &Arc<Peer>,
         request: u64,
         kind: u8,
         body: Bytes,
@@ -307,7 +308,8 @@ impl<F: Fn() -> bool> Acceptance<F> {
 /// Answers requests until the connection fails, or is no longer accepted.
 async fn answer_all(
     mut link: Link,
-    answer: (&Arc<dyn Answer>, &Arc<Peer>),
+    answer: &Arc<dyn Answer>,
+    peer: &Arc<Peer>,
     is_removed: impl Fn() -> bool,
 ) -> Result<std::convert::Infallible, io::Error> {
     let mut handlers = Handlers::default();
@@ -317,7 +319,7 @@ async fn answer_all(
         tokio::select! {
             event = link.next(BUDGET - handlers.cost) => match event? {
                 Event::Frame(Frame::Message { request, kind, body }) => {
-                    handlers.begin(answer, request, kind, body)?;
+                    handlers.begin(answer, peer, request, kind, body)?;
                 }
                 Event::Frame(Frame::Cancel(request)) => handlers.cancel(request),
                 Event::Frame(Frame::Ping) => link.outgoing.push(Frame::Pong),

@@ -91,6 +91,12 @@ pub enum Role {
     Server,
 }
 
+/// The kinds of connection that a port accepts. It may accept both.
+pub(crate) struct Accepts {
+    pub tls: bool,
+    pub plain: bool,
+}
+
 impl Tls {
     /// Uses these settings for new connections.
     pub fn set(&self, prepared: Prepared) {
@@ -101,9 +107,19 @@ impl Tls {
         self.0.prepared.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Whether a port for HTTP accepts TLS, and whether it accepts plain text.
-    pub fn accepts(&self) -> (bool, bool) {
-        self.prepared().map_or((false, true), |it| (it.server.is_some(), it.settings.accepts_plain))
+    /// Whether a port for HTTP accepts plain text.
+    pub(crate) fn accepts_plain(&self) -> bool {
+        self.accepts().plain
+    }
+
+    /// The kinds of connection that a port for HTTP accepts.
+    pub(crate) fn accepts(&self) -> Accepts {
+        match self.prepared() {
+            Some(prepared) => {
+                Accepts { tls: prepared.server.is_some(), plain: prepared.settings.accepts_plain }
+            }
+            None => Accepts { tls: false, plain: true },
+        }
     }
 
     /// How many connections were refused.

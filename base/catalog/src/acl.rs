@@ -7,7 +7,7 @@
 //! | the language of rules; the built-in policies and identities | the crate `policy` |
 //! | the rules of a token | `grants`, which `tables/acl` keeps up to date |
 //! | the decision, and its reason | `authorizer` |
-//! | the rights that each command needs | `permit`, `config_entries`; `quotas` |
+//! | the permissions that each command needs | `permit`, `config_entries`; `quotas` |
 //! | tokens, policies and roles by id or name | `directory` |
 //! | a view without the rows that a token may not read | `visible` |
 //!
@@ -89,7 +89,7 @@ pub struct Token {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 enum TokenKind {
-    /// Its rights are in the catalog.
+    /// Its permissions are in the catalog.
     #[default]
     Stored,
     /// The recovery token of the agent on this node.
@@ -160,17 +160,17 @@ impl Token {
         self.kind = TokenKind::Recovery(node.into());
     }
 
-    /// Gives it all rights except those on ACLs, for `down_policy = "allow"`.
+    /// Gives it all permissions except those on ACLs, for `down_policy = "allow"`.
     pub fn leave_unchecked(&mut self) {
         self.kind = TokenKind::Unchecked;
     }
 
-    /// Whether its rights are those in the catalog, and not given by the agent's configuration.
+    /// Whether its permissions are those in the catalog, and not given by the agent's configuration.
     pub fn is_stored(&self) -> bool {
         self.kind == TokenKind::Stored
     }
 
-    /// The key that is touched when its rights change.
+    /// The key that is touched when its permissions change.
     pub fn watch(&self) -> crate::Watch {
         crate::Watch::rights(self.digest)
     }

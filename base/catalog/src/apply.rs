@@ -38,19 +38,24 @@ pub fn replay(
     entries: impl IntoIterator<Item = (Index, Entry)>,
 ) -> Vec<Outcome> {
     let mut touched = Touched::default();
-    let outcomes = entries.into_iter();
-    outcomes.map(|(index, entry)| apply_one(state, index, entry, &mut touched)).collect()
+    entries.into_iter().map(|(index, entry)| apply_one(state, index, entry, &mut touched)).collect()
 }
 
+/// Applies one entry, unless it repeats a request that was, or may have been, applied before.
 fn apply_one(state: &mut State, position: Index, entry: Entry, touched: &mut Touched) -> Outcome {
+    // After a restore, the catalog's index can be ahead of the position in the log.
     let index = Index(position.0 + state.restores.offset);
     assert!(index > state.index, "entry {index} applied after {}", state.index);
+
+    // A leader whose clock is behind must not move the log's time back.
     let first_tried = entry.first_tried.unwrap_or(entry.time);
     let time = state.time.max(entry.time).max(first_tried);
     state.index = index;
     state.time = time;
     state.requests.forget(time);
     state.restores.forget(time);
+
+    // A retry gets the outcome of the first attempt. `tables::requests` explains why it is never applied twice.
     if let Some(outcome) = entry.request.and_then(|request| state.requests.outcome(&request)) {
         return outcome.clone();
     }
@@ -58,6 +63,7 @@ fn apply_one(state: &mut State, position: Index, entry: Entry, touched: &mut Tou
         state.history.trim(time);
         return Outcome::Refused(Rejection::TooLateToKnow);
     }
+
     let request = entry.request;
     let new_time = entry.new_time();
     let outcome = match execute(state, index, time, entry, touched) {
@@ -68,8 +74,11 @@ fn apply_one(state: &mut State, position: Index, entry: Entry, touched: &mut Tou
         state.requests.remember(request, time, &outcome);
     }
     state.history.trim(time);
-    if let (Some(time), Outcome::Done(_)) = (new_time, &outcome) {
-        state.set_time(time);
+
+    if let Some(new_time) = new_time
+        && matches!(outcome, Outcome::Done(_))
+    {
+        state.set_time(new_time);
         *touched = Touched::everything();
     }
     outcome
@@ -87,12 +96,16 @@ fn execute(
     touched: &mut Touched,
 ) -> Result<Vec<Reply>, Rejection> {
     state.check_fence(&entry)?;
+
+    // A restore can replace the whole state, so it is not part of a transaction that records single rows.
     if let [Command::Restore(restore)] = &entry.commands[..] {
         if state.apply_restore(restore)? {
             *touched = Touched::everything();
         }
         return Ok(vec![Reply::Done]);
     }
+
+    // These two are not rows, so a rollback cannot find their old values in `Tx::before`.
     let tables = state.tables;
     let limits = state.history.limits;
     let mut tx = Tx {
@@ -105,15 +118,19 @@ fn execute(
         touched: EntryChanges::default(),
         before: Vec::new(),
     };
+
     let replies: Result<Vec<Reply>, Rejection> =
         entry.commands.into_iter().map(|command| tx.execute(command)).collect();
     if replies.is_err() {
         tx.roll_back(0, tables);
         tx.state.history.limits = limits;
     }
+
     let Tx { state, touched: changed, mut before, .. } = tx;
     let replies = replies?;
     touched.add(changed);
+
+    // The old rows that were kept for a rollback become the entry's history.
     before.retain(Before::is_in_history);
     if !before.is_empty() {
         let (rows, bytes) = past_rows(before);
@@ -123,6 +140,7 @@ fn execute(
 }
 
 impl Tx<'_> {
+    /// Applies one command. After a rejection, the caller must roll back what the command has already written.
     pub(crate) fn execute(&mut self, command: Command) -> Result<Reply, Rejection> {
         match command {
             Command::PutNode(node) => self.put_node(node)?,
@@ -162,8 +180,12 @@ impl Tx<'_> {
             }
             Command::PutCoordinates(coordinates) => self.put_coordinates(coordinates),
             Command::PutVipRange(range, hold) => return Ok(self.put_vip_range(range, hold)),
-            Command::PutAuthority(it, unchanged) => return Ok(self.put_authority(*it, unchanged)),
-            Command::PutAutopilot(it, unchanged) => return Ok(self.put_autopilot(*it, unchanged)),
+            Command::PutAuthority(authority, unchanged) => {
+                return Ok(self.put_authority(*authority, unchanged));
+            }
+            Command::PutAutopilot(settings, unchanged) => {
+                return Ok(self.put_autopilot(*settings, unchanged));
+            }
             Command::Restore(_) => return Err(restore::refusal("its entry has other commands")),
         }
         Ok(Reply::Done)

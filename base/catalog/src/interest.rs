@@ -44,7 +44,7 @@ pub enum Interest {
     CloudMap(Tenant),
     /// All prepared queries.
     Queries(Tenant),
-    /// What executing the prepared query of this name or id shows, beyond the rights of the agent's tokens.
+    /// What executing the prepared query of this name or id shows, beyond the permissions of the agent's tokens.
     Query(Tenant, model::Text),
     /// All config entries.
     ConfigEntries(Tenant),

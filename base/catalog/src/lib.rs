@@ -11,7 +11,7 @@
 //! `transaction` applies several operations atomically, or evaluates them on a view; its `weight` is part of the
 //! format. `format` encodes log entries and snapshots, with golden files in its tests. `watch` lists the keys that a
 //! change touched; `same_task` finds the two rows of a task that Marathon and Mesos both list, of
-//! which clients get one; `acl` has rules and the rights of a token (decision 0028); `past` restores past states from
+//! which clients get one; `acl` has rules and the permissions of a token (decision 0028); `past` restores past states from
 //! `tables/history`, and `timeline` lists their changes. `cloud_map` has the changes and
 //! lookups of AWS Cloud Map's namespaces, services and operations, which `tables/cloud_map` applies (decision 0020).
 //! `query` finds and executes a prepared query, for DNS and HTTP alike.
@@ -27,7 +27,7 @@ pub mod drain;
 mod entry;
 pub mod format;
 mod interest;
-mod key_rights;
+mod key_permissions;
 mod keys;
 pub mod mesh;
 mod past;

@@ -23,8 +23,11 @@ pub fn is_native(instance: &Instance) -> bool {
 
 /// The service that a proxy forwards to.
 pub fn destination(instance: &Instance) -> Option<String> {
-    let proxy = instance.proxy.as_ref().filter(|_| instance.kind == CONNECT_PROXY);
-    match member(proxy, "DestinationServiceName")? {
+    if instance.kind != CONNECT_PROXY {
+        return None;
+    }
+
+    match member(instance.proxy.as_ref(), "DestinationServiceName")? {
         Json::String(name) if !name.is_empty() => Some(name),
         _ => None,
     }

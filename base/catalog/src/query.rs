@@ -86,7 +86,7 @@ pub struct Execution<'v> {
     pub withheld: Vec<(Offer<'v>, Causes)>,
     /// Whether the order has a meaning; otherwise it is random.
     pub is_sorted: bool,
-    /// Whether instances were omitted because of the token's rights.
+    /// Whether instances were omitted because of the token's permissions.
     pub filtered: bool,
     /// The peers that were tried because no instance is served.
     pub failovers: Vec<Text>,
@@ -181,9 +181,14 @@ impl<'v> Resolved<'v> {
             served.sort_by_key(|(of, _)| !Folded::same(of.node.name.as_str(), near.as_str()));
         }
         served.truncate(caller.limit);
-        let targets = self.service.failover.targets.iter().flatten().filter(|_| served.is_empty());
-        let peers = targets.filter(|to| to.datacenter.is_empty() && !to.peer.is_empty());
-        let failovers = peers.map(|to| to.peer.clone()).collect();
+
+        let failovers = if served.is_empty() {
+            let targets = self.service.failover.targets.iter().flatten();
+            let peers = targets.filter(|to| to.datacenter.is_empty() && !to.peer.is_empty());
+            peers.map(|to| to.peer.clone()).collect()
+        } else {
+            Vec::new()
+        };
         Ok(Execution { served, withheld, is_sorted: near.is_some(), filtered, failovers })
     }
 
@@ -200,8 +205,8 @@ impl<'v> Resolved<'v> {
         let criteria = self.criteria(caller.token)?;
         let count = offers.len();
         let judged = criteria.judge(view, offers);
-        let filtered =
-            judged.len() < count || view.omits(&criteria.rights, &[crate::Watch::Service(key)]);
+        let filtered = judged.len() < count
+            || view.omits(&criteria.permissions, &[crate::Watch::Service(key)]);
 
         Ok((judged, filtered))
     }
@@ -223,9 +228,9 @@ impl<'v> Resolved<'v> {
             self.view.holds_query(self.tenant, &self.name)?;
             own = Token::alias(&self.row.token);
         }
-        let rights = self.view.authorizer(if own.is_anonymous() { caller } else { &own });
+        let permissions = self.view.authorizer(if own.is_anonymous() { caller } else { &own });
 
-        Ok(Criteria { tenant: self.tenant, wanted: self.service.clone().into_owned(), rights })
+        Ok(Criteria { tenant: self.tenant, query: self.service.clone().into_owned(), permissions })
     }
 
     /// The node by whose distance the result is sorted.

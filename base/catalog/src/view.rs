@@ -557,7 +557,8 @@ mod tests {
     #[test]
     fn a_lookup_of_rows_that_are_not_held_returns_an_error() {
         let tenant = Tenant::DEFAULT;
-        let [y, n] = [true, false];
+        let y = true;
+        let n = false;
         check(&[], [n, n, n, n, n, n, n]);
         check(&[Interest::Node(node_key("N1"))], [y, y, n, n, n, n, n]);
         check(&[Interest::Service(service_key("web"))], [n, n, y, n, n, n, n]);

@@ -210,7 +210,8 @@ mod tests {
         let [n1, n2] = ["n1", "n2"].map(|name| node(0, name));
         let id = |id: &str| model::InstanceId::from(id);
         let owner = model::Owner::nobody();
-        let [created, modified] = [model::Index(1); 2];
+        let created = model::Index(1);
+        let modified = created;
         let row = Arc::new(Row { claim: Instance::default(), owner, created, modified });
         let mut first = EntryChanges::default();
         first.touch_instance(&n1.instance(&id("b")), Some(Arc::clone(&row)));

@@ -12,7 +12,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The rights of a token in one view. Two are equal if they allow the same.
+/// The permissions of a token in one view. Two are equal if they allow the same.
 #[derive(Debug, Clone)]
 pub struct Authorizer {
     tenant: Tenant,
@@ -47,7 +47,7 @@ impl View {
         }
     }
 
-    /// The rights of a token.
+    /// The permissions of a token.
     pub fn authorizer(&self, token: &Token) -> Authorizer {
         let tenant = Tenant::DEFAULT;
         let checks_key_lists = false;
@@ -74,7 +74,7 @@ impl View {
     }
 }
 
-macro_rules! rights {
+macro_rules! permissions {
     ($($(#[$doc:meta])* $method:ident($($name:ident)?) = $resource:ident $access:ident;)*) => {
         impl Authorizer {$(
             $(#[$doc])*
@@ -86,7 +86,7 @@ macro_rules! rights {
     };
 }
 
-rights! {
+permissions! {
     /// Whether the token may read tokens without their secrets, policies and roles.
     acl_read() = Acl Read;
     /// Whether the token may manage tokens, and so may see those of others.
@@ -259,7 +259,7 @@ impl Authorizer {
     }
 }
 
-/// Equal for rights that allow the same.
+/// Equal for permissions that allow the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Fingerprint(Tenant, Otherwise, bool, Option<[u8; 16]>);
 

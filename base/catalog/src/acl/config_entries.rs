@@ -1,4 +1,4 @@
-//! The rights that config entries need.
+//! The permissions that config entries need.
 //!
 //! Source: Consul, "Config HTTP API", and `canWriteDiscoveryChain`.
 
@@ -19,41 +19,45 @@ const TARGETS: [(&str, &[&str]); 5] = [
 ];
 
 /// Checks that a token may read an entry.
-pub fn read(rights: &Authorizer, kind: &str, name: &str) -> Result<(), Lack> {
+pub fn read(permissions: &Authorizer, kind: &str, name: &str) -> Result<(), Lack> {
     match kind {
         // Every proxy reads them.
         "proxy-defaults" | "mesh" => Ok(()),
-        ConfigEntry::IMPORT => rights.require(Resource::Acl, "", Access::Write),
+        ConfigEntry::IMPORT => permissions.require(Resource::Acl, "", Access::Write),
         // The intentions of `*` concern every service.
-        INTENTIONS if name == "*" && rights.allows_any(Resource::Intention, Access::Read) => Ok(()),
-        INTENTIONS => rights.require(Resource::Intention, name, Access::Read),
-        _ if kind.starts_with("service-") || kind.ends_with("-gateway") => {
-            rights.require(Resource::Service, name, Access::Read)
+        INTENTIONS if name == "*" && permissions.allows_any(Resource::Intention, Access::Read) => {
+            Ok(())
         }
-        _ => rights.require(Resource::Mesh, name, Access::Read),
+        INTENTIONS => permissions.require(Resource::Intention, name, Access::Read),
+        _ if kind.starts_with("service-") || kind.ends_with("-gateway") => {
+            permissions.require(Resource::Service, name, Access::Read)
+        }
+        _ => permissions.require(Resource::Mesh, name, Access::Read),
     }
 }
 
 /// Checks that a token may replace or remove an entry.
-pub fn write(rights: &Authorizer, kind: &str, name: &str) -> Result<(), Lack> {
+pub fn write(permissions: &Authorizer, kind: &str, name: &str) -> Result<(), Lack> {
     match kind {
-        ConfigEntry::IMPORT => rights.require(Resource::Acl, "", Access::Write),
-        INTENTIONS if name == "*" => rights
+        ConfigEntry::IMPORT => permissions.require(Resource::Acl, "", Access::Write),
+        INTENTIONS if name == "*" => permissions
             .require_all(Resource::Intention, "", Access::Write)
             .map_err(|lack| Lack { name: name.to_owned(), ..lack }),
-        INTENTIONS => rights.require(Resource::Intention, name, Access::Write),
-        _ if kind.starts_with("service-") => rights.require(Resource::Service, name, Access::Write),
-        _ => rights.require(Resource::Mesh, name, Access::Write),
+        INTENTIONS => permissions.require(Resource::Intention, name, Access::Write),
+        _ if kind.starts_with("service-") => {
+            permissions.require(Resource::Service, name, Access::Write)
+        }
+        _ => permissions.require(Resource::Mesh, name, Access::Write),
     }
 }
 
 /// Checks that a token may write this entry, and read the services to which it directs traffic.
-pub(super) fn put(rights: &Authorizer, entry: &ConfigEntry) -> Result<(), Lack> {
-    write(rights, &entry.kind, &entry.name)?;
+pub(super) fn put(permissions: &Authorizer, entry: &ConfigEntry) -> Result<(), Lack> {
+    write(permissions, &entry.kind, &entry.name)?;
     let body = parse(entry.body.as_bytes()).unwrap_or(Json::Null);
     let paths = TARGETS.iter().filter(|(kind, _)| entry.kind == **kind);
     let mut targets = paths.flat_map(|(_, path)| names_at(&body, path));
-    targets.try_for_each(|name| rights.require(Resource::Service, name, Access::Read))
+    targets.try_for_each(|name| permissions.require(Resource::Service, name, Access::Read))
 }
 
 fn names_at<'j>(json: &'j Json, path: &[&str]) -> Vec<&'j str> {

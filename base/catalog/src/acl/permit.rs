@@ -1,6 +1,6 @@
-//! The rights that each command needs, for the HTTP APIs and for what client agents send.
+//! The permissions that each command needs, for the HTTP APIs and for what client agents send.
 //!
-//! A command that replaces a row also needs the right for the old one. The `match` in `Decision::command` has no
+//! A command that replaces a row also needs the permission for the old one. The `match` in `Decision::command` has no
 //! default, so a new command does not compile without its rule.
 
 use super::{Access, Authorizer, Change, Resource, config_entries};
@@ -9,11 +9,11 @@ use model::acl::Kind;
 use model::{Check, Folded, Instance, Node, NodeName, PreparedQuery, QueryId, SessionId, Text};
 use std::sync::LazyLock;
 
-/// A right that a token lacks.
+/// A permission that a token lacks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("permission '{}' on {name:?}", self.right())]
 pub struct Lack {
-    /// What it is about.
+    /// The kind of resource, such as keys or services.
     pub resource: Resource,
     /// What was needed.
     pub access: Access,
@@ -24,7 +24,7 @@ pub struct Lack {
 /// Why a command is not permitted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Forbidden {
-    /// The token lacks a right.
+    /// The token lacks a permission.
     #[error("the token lacks {0}")]
     Lacks(#[from] Lack),
     /// The decision needs rows that must be fetched first.
@@ -33,15 +33,15 @@ pub enum Forbidden {
 }
 
 impl Lack {
-    /// The right as in errors, such as `key:write`.
+    /// The permission as in errors, such as `key:write`.
     pub fn right(&self) -> &'static str {
-        static RIGHTS: LazyLock<[[String; 4]; Resource::ALL.len()]> = LazyLock::new(|| {
+        static NAMES: LazyLock<[[String; 4]; Resource::ALL.len()]> = LazyLock::new(|| {
             Resource::ALL.map(|of| Access::ALL.map(|it| format!("{}:{}", of.as_str(), it.as_str())))
         });
-        &RIGHTS[self.resource as usize][self.access as usize]
+        &NAMES[self.resource as usize][self.access as usize]
     }
 
-    /// The right with such a text.
+    /// Parses a permission in the form that [`Lack::right`] returns.
     pub fn named(right: &str, name: &str) -> Option<Lack> {
         let (resource, access) = right.split_once(':')?;
         Some(Lack {
@@ -61,7 +61,7 @@ impl Authorizer {
         }
     }
 
-    /// The same for all names with a prefix.
+    /// Checks that the token has this access to all names with a prefix.
     pub fn require_all(
         &self,
         resource: Resource,
@@ -74,14 +74,17 @@ impl Authorizer {
         }
     }
 
-    /// Checks the right to write an instance. Clients find a proxy in place of its service, so it needs both.
+    /// Checks the permission to write an instance. Clients find a proxy in place of its service, so it needs both.
     pub fn require_for_instance(&self, instance: &Instance) -> Result<(), Lack> {
         let write = |name: &str| self.require(Resource::Service, name, Access::Write);
         write(instance.service.as_str())?;
-        crate::mesh::destination(instance).map_or(Ok(()), |to| write(&to))
+        if let Some(destination) = crate::mesh::destination(instance) {
+            write(&destination)?;
+        }
+        Ok(())
     }
 
-    /// Checks the right to write a check of a service, or with an empty name one of the node.
+    /// Checks the permission to write a check of a service, or with an empty name one of the node.
     pub fn require_for_check(&self, node: &str, service: &str) -> Result<(), Lack> {
         match service {
             "" => self.require(Resource::Node, node, Access::Write),
@@ -94,146 +97,174 @@ impl View {
     /// Checks that a token may send a command, which follows `earlier` in its entry.
     pub fn permit(
         &self,
-        rights: &Authorizer,
+        permissions: &Authorizer,
         earlier: &[Command],
         command: &Command,
     ) -> Result<(), Forbidden> {
-        if !rights.is_enforced() {
+        if !permissions.is_enforced() {
             return Ok(());
         }
-        Decision { view: self, rights, earlier, operations: &[] }.command(command)
+        Decision { view: self, permissions, earlier, operations: &[] }.command(command)
     }
 
-    /// The same for all commands of an entry.
-    pub fn permit_all(&self, rights: &Authorizer, commands: &[Command]) -> Result<(), Forbidden> {
-        (0..commands.len()).try_for_each(|at| self.permit(rights, &commands[..at], &commands[at]))
+    /// Checks that a token may send all commands of an entry.
+    pub fn permit_all(
+        &self,
+        permissions: &Authorizer,
+        commands: &[Command],
+    ) -> Result<(), Forbidden> {
+        for (at, command) in commands.iter().enumerate() {
+            self.permit(permissions, &commands[..at], command)?;
+        }
+        Ok(())
     }
 }
 
 type Permitted = Result<(), Forbidden>;
 
+/// What the decision on one command depends on. Its methods are the rules for each kind of row.
 #[derive(Clone, Copy)]
 struct Decision<'d> {
     view: &'d View,
-    rights: &'d Authorizer,
-    /// What is applied before the command: in its entry, and in its transaction.
+    permissions: &'d Authorizer,
+    /// The commands before this one in its entry. The view does not show their effects yet.
     earlier: &'d [Command],
+    /// Likewise, the operations before this one in its transaction.
     operations: &'d [Operation],
 }
 
 impl Decision<'_> {
     fn command(self, command: &Command) -> Permitted {
-        let Decision { view, rights, .. } = self;
+        let Decision { view, permissions, .. } = self;
         let text = String::from_utf8_lossy;
+
         match command {
             Command::PutNode(node) => self.node(node),
-            Command::EnsureNode(name) if view.node(&self.on(name))?.value.is_some() => Ok(()),
+            Command::EnsureNode(name) if view.node(&self.node_key(name))?.value.is_some() => Ok(()),
             Command::EnsureNode(name) | Command::RemoveNode(name) => {
-                self.write(Resource::Node, name.as_str())
+                self.require_write(Resource::Node, name.as_str())
             }
             Command::PutInstance(instance) => self.instance(instance),
             Command::PutCheck(check) => self.check(check),
             Command::RemoveInstance(node, id) | Command::HoldInstance(node, id) => {
-                let old = view.instance(&self.on(node).instance(id))?;
+                let old = view.instance(&self.node_key(node).instance(id))?;
                 self.removal(node, old.map(|row| row.service.as_str()))
             }
             Command::RemoveCheck(node, id) => {
-                let old = view.check(&self.on(node).check(id))?;
+                let old = view.check(&self.node_key(node).check(id))?;
                 self.removal(node, old.map(|row| row.service.as_str()))
             }
             Command::PutCoordinates(all) => {
-                all.iter().try_for_each(|it| self.write(Resource::Node, it.node.as_str()))
+                all.iter().try_for_each(|it| self.require_write(Resource::Node, it.node.as_str()))
             }
-            Command::KvPut(write) => self.write(Resource::Key, &text(write.key.as_bytes())),
-            Command::KvDelete(key, _) => self.write(Resource::Key, &text(key.as_bytes())),
-            Command::KvDeleteTree(prefix) => {
-                Ok(rights.require_all(Resource::Key, &text(prefix.as_bytes()), Access::Write)?)
-            }
+            Command::KvPut(write) => self.require_write(Resource::Key, &text(write.key.as_bytes())),
+            Command::KvDelete(key, _) => self.require_write(Resource::Key, &text(key.as_bytes())),
+            Command::KvDeleteTree(prefix) => Ok(permissions.require_all(
+                Resource::Key,
+                &text(prefix.as_bytes()),
+                Access::Write,
+            )?),
             Command::CreateSession(new) => {
-                self.write(Resource::Session, new.node.as_str())?;
+                self.require_write(Resource::Session, new.node.as_str())?;
                 self.session(new.id)
             }
             Command::DestroySession(id) | Command::ExpireSession(id) => self.session(*id),
-            Command::Transact(all) => (0..all.len())
-                .try_for_each(|at| Decision { operations: &all[..at], ..self }.operation(&all[at])),
+            Command::Transact(operations) => self.transaction(operations),
             Command::CloudMap(request) => self.cloud_map(&request.change),
             Command::CreateQuery(new) | Command::UpdateQuery(new) => self.query(new.id, Some(new)),
             Command::RemoveQuery(id) => self.query(*id, None),
-            Command::PutConfigEntry(entry, _) => Ok(config_entries::put(rights, entry)?),
+            Command::PutConfigEntry(entry, _) => Ok(config_entries::put(permissions, entry)?),
             Command::RemoveConfigEntry { kind, name, .. } => {
-                Ok(config_entries::write(rights, kind, name)?)
+                Ok(config_entries::write(permissions, kind, name)?)
             }
-            Command::PutApp(app) => self.write(Resource::Service, app.service.as_str()),
-            Command::Steer(steer) => self.write(Resource::Service, steer.service.as_str()),
-            // The holder decides what becomes of all instances of the source. The other two commands remove rows whose
-            // service they do not name.
+            Command::PutApp(app) => self.require_write(Resource::Service, app.service.as_str()),
+            Command::Steer(steer) => self.require_write(Resource::Service, steer.service.as_str()),
+            // The holder of a lease decides what becomes of all instances of its source. The other two commands remove
+            // rows whose service they do not name.
             Command::TakeLease(_) | Command::RemoveApp(_) | Command::EndTask(..) => {
-                Ok(rights.require_all(Resource::Service, "", Access::Write)?)
+                Ok(permissions.require_all(Resource::Service, "", Access::Write)?)
             }
             Command::SetHistoryLimits(_)
             | Command::SetTime(_)
             | Command::PutAutopilot(..)
-            | Command::PutVipRange(..) => self.write(Resource::Operator, ""),
-            Command::Acl(change) => match &**change {
-                // It is a part of `force-leave`.
-                Change::Remove(key) if key.is_of(Kind::Enrolment) && rights.operator_write() => {
-                    Ok(())
-                }
-                _ => self.write(Resource::Acl, ""),
-            },
-            // Only servers send the last four. Who may restore a backup can cause any state.
+            | Command::PutVipRange(..) => self.require_write(Resource::Operator, ""),
+            Command::Acl(change) => self.acl(change),
+            // Only servers send the last four. Whoever may restore a backup can cause any state.
             Command::Restore(_)
             | Command::ReapTombstones(_)
             | Command::EndHolds(_)
             | Command::Guest(..)
-            | Command::PutAuthority(..) => self.write(Resource::Acl, ""),
+            | Command::PutAuthority(..) => self.require_write(Resource::Acl, ""),
         }
     }
 
-    /// A node that stays as it is needs no right, so that a service can be registered on it.
+    fn acl(self, change: &Change) -> Permitted {
+        match change {
+            // Removing a node's enrolment is a part of `force-leave`, which operators may use.
+            Change::Remove(key)
+                if key.is_of(Kind::Enrolment) && self.permissions.operator_write() =>
+            {
+                Ok(())
+            }
+            _ => self.require_write(Resource::Acl, ""),
+        }
+    }
+
+    /// A node that stays as it is needs no permission, so that a service can be registered on it.
     fn node(self, node: &Node) -> Permitted {
-        if node.id.is_none() && self.rights.node_write(node.name.as_str()) {
+        if node.id.is_none() && self.permissions.node_write(node.name.as_str()) {
             return Ok(());
         }
-        let old = self.view.node(&self.on(&node.name))?.value;
+
+        let old = self.view.node(&self.node_key(&node.name))?.value;
         if old.is_some_and(|old| old.claim == *node) {
             return Ok(());
         }
-        self.write(Resource::Node, node.name.as_str())?;
+        self.require_write(Resource::Node, node.name.as_str())?;
+
+        // Taking the id of another node renames that node, which needs the permission for its name too.
         if let Some(id) = node.id.filter(|id| old.is_none_or(|old| old.id != Some(*id)))
-            && let Some(renamed) = self.view.node_by_id(self.rights.tenant(), id)?
+            && let Some(renamed) = self.view.node_by_id(self.permissions.tenant(), id)?
         {
             // Its name is not shown, because the token may not be allowed to read it.
             let permitted =
-                self.rights.require(Resource::Node, renamed.node.as_str(), Access::Write);
+                self.permissions.require(Resource::Node, renamed.node.as_str(), Access::Write);
             permitted.map_err(|lack| Lack { name: id.to_string(), ..lack })?;
         }
         Ok(())
     }
 
     fn instance(self, instance: &Instance) -> Permitted {
-        self.rights.require_for_instance(instance)?;
-        let old = self.view.instance(&self.on(&instance.node).instance(&instance.id))?;
-        let old = old.filter(|old| old.service != instance.service);
-        old.map_or(Ok(()), |old| self.write(Resource::Service, old.service.as_str()))
+        self.permissions.require_for_instance(instance)?;
+
+        let old = self.view.instance(&self.node_key(&instance.node).instance(&instance.id))?;
+        match old {
+            Some(old) if old.service != instance.service => {
+                self.require_write(Resource::Service, old.service.as_str())
+            }
+            _ => Ok(()),
+        }
     }
 
     fn check(self, check: &Check) -> Permitted {
-        let key = self.on(&check.node);
+        let key = self.node_key(&check.node);
         let node = check.node.as_str();
         if let Some(old) = self.view.check(&key.check(&check.id))? {
-            self.rights.require_for_check(node, old.service.as_str())?;
+            self.permissions.require_for_check(node, old.service.as_str())?;
         }
-        let service = match self.written(&check.node, check.instance.as_str()) {
-            _ if check.instance.is_empty() => None,
-            None => self.view.instance(&key.instance(&check.instance))?.map(|row| &row.service),
-            Some(new) => Some(&new.service),
+
+        let service = if check.instance.is_empty() {
+            None
+        } else if let Some(new) = self.written_earlier(&check.node, check.instance.as_str()) {
+            Some(&new.service)
+        } else {
+            self.view.instance(&key.instance(&check.instance))?.map(|row| &row.service)
         };
-        Ok(self.rights.require_for_check(node, service.map_or("", |name| name.as_str()))?)
+        Ok(self.permissions.require_for_check(node, service.map_or("", |name| name.as_str()))?)
     }
 
     /// The instance with this id, if an earlier command writes it.
-    fn written(&self, node: &NodeName, id: &str) -> Option<&Instance> {
+    fn written_earlier(&self, node: &NodeName, id: &str) -> Option<&Instance> {
         let within = self.operations.iter().filter_map(|it| it.does.as_deref());
         let mut instances = self.earlier.iter().chain(within).filter_map(|command| {
             if let Command::PutInstance(instance) = command { Some(&**instance) } else { None }
@@ -243,106 +274,131 @@ impl Decision<'_> {
         })
     }
 
-    /// The right to write a service includes removing its instances and their checks; `None` if there is no such row.
+    /// Removing an instance or a check needs the permission to write either its service or its node.
+    ///
+    /// `service` is `None` if there is no such row, and empty for a check of the node.
     fn removal(self, node: &NodeName, service: Option<&str>) -> Permitted {
         match service {
-            Some(name) if !name.is_empty() && self.rights.service_write(name) => Ok(()),
-            _ => self.write(Resource::Node, node.as_str()),
+            Some(name) if !name.is_empty() && self.permissions.service_write(name) => Ok(()),
+            _ => self.require_write(Resource::Node, node.as_str()),
         }
     }
 
     fn session(self, id: SessionId) -> Permitted {
-        let old = self.view.session(self.rights.tenant(), id)?.value;
-        old.map_or(Ok(()), |old| self.write(Resource::Session, old.node.as_str()))
+        let old = self.view.session(self.permissions.tenant(), id)?.value;
+        old.map_or(Ok(()), |old| self.require_write(Resource::Session, old.node.as_str()))
     }
 
     /// A query without a name belongs to all who know its id.
     fn query(self, id: QueryId, new: Option<&PreparedQuery>) -> Permitted {
-        let tenant = self.rights.tenant();
+        let tenant = self.permissions.tenant();
         self.view.require(crate::Interest::Queries(tenant))?;
+
         let old = self.view.state().queries.get(&(tenant, id)).map(|row| &row.claim);
         let mut named = old.into_iter().chain(new).filter(|query| query.is_named());
-        named.try_for_each(|query| self.write(Resource::Query, &query.name))
+        named.try_for_each(|query| self.require_write(Resource::Query, &query.name))
     }
 
-    /// The rows that an operation returns are filtered afterwards.
-    fn operation(self, operation: &Operation) -> Permitted {
-        let rights = self.rights;
-        let text = String::from_utf8_lossy;
-        if let Some(Selection::KvTree(prefix)) = &operation.shows
-            && !rights.key_list(&text(prefix.as_bytes()))
-        {
-            rights.require(Resource::Key, &text(prefix.as_bytes()), Access::List)?;
+    fn transaction(self, operations: &[Operation]) -> Permitted {
+        for (at, operation) in operations.iter().enumerate() {
+            Decision { operations: &operations[..at], ..self }.operation(operation)?;
         }
+        Ok(())
+    }
+
+    /// Checks one operation of a transaction. The rows that it returns are not checked here, but filtered afterwards.
+    fn operation(self, operation: &Operation) -> Permitted {
+        let permissions = self.permissions;
+        let text = String::from_utf8_lossy;
+
+        if let Some(Selection::KvTree(prefix)) = &operation.shows
+            && !permissions.key_list(&text(prefix.as_bytes()))
+        {
+            permissions.require(Resource::Key, &text(prefix.as_bytes()), Access::List)?;
+        }
+
         let command = operation.does.as_deref();
-        let target = command.and_then(|command| match command {
-            Command::PutInstance(it) => {
-                Some((RowName::Instance(it.node.clone(), it.id.clone()), false))
-            }
-            Command::PutCheck(it) => Some((RowName::Check(it.node.clone(), it.id.clone()), false)),
-            Command::RemoveInstance(node, id) => {
-                Some((RowName::Instance(node.clone(), id.clone()), true))
-            }
-            Command::RemoveCheck(node, id) => {
-                Some((RowName::Check(node.clone(), id.clone()), true))
-            }
-            _ => None,
-        });
+        let target = command.and_then(instance_or_check_of);
+
+        // A condition reveals something about its row, so the token must be allowed to read that row. The command's
+        // own instance or check is exempt, because the command is checked below.
         match operation.expects.as_ref().map(|expected| &expected.row) {
-            Some(row) if target.as_ref().is_some_and(|(target, _)| target == row) => {}
+            Some(row) if target.as_ref() == Some(row) => {}
             Some(RowName::Kv(key)) => {
-                rights.require(Resource::Key, &text(key.as_bytes()), Access::Read)?
+                permissions.require(Resource::Key, &text(key.as_bytes()), Access::Read)?
             }
             Some(RowName::Node(node) | RowName::Instance(node, _) | RowName::Check(node, _))
                 if !node.is_empty() =>
             {
-                rights.require(Resource::Node, node.as_str(), Access::Read)?
+                permissions.require(Resource::Node, node.as_str(), Access::Read)?
             }
             _ => {}
         }
-        // Clients repeat the removal of their instances in transactions, and name the service there.
-        if let Some((row, true)) = &target
-            && rights.allows_any(Resource::Service, Access::Write)
+
+        // Clients repeat the removal of their instances in transactions. Once the row is gone its service is unknown,
+        // so the permission to write any service is enough.
+        if let Some(row) = &target
+            && matches!(command, Some(Command::RemoveInstance(..) | Command::RemoveCheck(..)))
+            && permissions.allows_any(Resource::Service, Access::Write)
         {
-            self.view.require(row.interest(rights.tenant()))?;
-            if self.view.state().row_named(rights.tenant(), row).is_none() {
+            self.view.require(row.interest(permissions.tenant()))?;
+            if self.view.state().row_named(permissions.tenant(), row).is_none() {
                 return Ok(());
             }
         }
+
         command.map_or(Ok(()), |command| self.command(command))
     }
 
-    /// A namespace is a zone of DNS, so it is for operators.
+    /// A Cloud Map service is protected by its name in Consul. A namespace is a DNS zone, so only operators may
+    /// change it.
     fn cloud_map(self, change: &cloud_map::Change) -> Permitted {
         use cloud_map::Change;
-        let directory = self.view.cloud_map(self.rights.tenant())?;
-        let stored = |id: &Text| match directory.service(id) {
-            Some(service) => self.write(Resource::Service, service.consul_name.as_str()),
-            None => self.write(Resource::Operator, ""),
+
+        let directory = self.view.cloud_map(self.permissions.tenant())?;
+        let require_for_service = |id: &Text| match directory.service(id) {
+            Some(service) => self.require_write(Resource::Service, service.consul_name.as_str()),
+            None => self.require_write(Resource::Operator, ""),
         };
+
         match change {
-            Change::CreateService(new) => self.write(Resource::Service, new.consul_name.as_str()),
-            Change::Register(instance) => self.instance(instance).and(stored(instance.node.text())),
+            Change::CreateService(new) => {
+                self.require_write(Resource::Service, new.consul_name.as_str())
+            }
+            Change::Register(instance) => {
+                self.instance(instance).and(require_for_service(instance.node.text()))
+            }
             Change::UpdateService { id, .. }
             | Change::DeleteService(id)
             | Change::ChangeAttributes { id, .. }
             | Change::ChangeTags { id, .. }
             | Change::Deregister(id, _)
-            | Change::SetHealth { service: id, .. } => stored(id),
+            | Change::SetHealth { service: id, .. } => require_for_service(id),
             Change::CreateNamespace(_)
             | Change::UpdateNamespace { .. }
             | Change::DeleteNamespace(_)
             | Change::AssociateVpc(..)
-            | Change::DisassociateVpc(..) => self.write(Resource::Operator, ""),
-            Change::Probed { .. } | Change::SettleHealth => self.write(Resource::Acl, ""),
+            | Change::DisassociateVpc(..) => self.require_write(Resource::Operator, ""),
+            Change::Probed { .. } | Change::SettleHealth => self.require_write(Resource::Acl, ""),
         }
     }
 
-    fn write(self, resource: Resource, name: &str) -> Permitted {
-        Ok(self.rights.require(resource, name, Access::Write)?)
+    fn require_write(self, resource: Resource, name: &str) -> Permitted {
+        Ok(self.permissions.require(resource, name, Access::Write)?)
     }
 
-    fn on(self, node: &NodeName) -> NodeKey {
-        NodeKey::new(self.rights.tenant(), node)
+    fn node_key(self, node: &NodeName) -> NodeKey {
+        NodeKey::new(self.permissions.tenant(), node)
+    }
+}
+
+/// The instance or check that a command writes or removes.
+fn instance_or_check_of(command: &Command) -> Option<RowName> {
+    match command {
+        Command::PutInstance(new) => Some(RowName::Instance(new.node.clone(), new.id.clone())),
+        Command::PutCheck(new) => Some(RowName::Check(new.node.clone(), new.id.clone())),
+        Command::RemoveInstance(node, id) => Some(RowName::Instance(node.clone(), id.clone())),
+        Command::RemoveCheck(node, id) => Some(RowName::Check(node.clone(), id.clone())),
+        _ => None,
     }
 }

@@ -27,12 +27,12 @@ pub struct Exceeded {
 /// Checks commands against all quotas of a token, as if no other write ran.
 pub fn check_all(
     view: &View,
-    rights: &Authorizer,
+    permissions: &Authorizer,
     commands: &[Command],
 ) -> Held<Result<(), Exceeded>> {
-    for quota in rights.quotas() {
-        let added = growth(view, rights.tenant(), quota, commands)?;
-        if let Err(exceeded) = check(view, rights.tenant(), quota, added, added)? {
+    for quota in permissions.quotas() {
+        let added = growth(view, permissions.tenant(), quota, commands)?;
+        if let Err(exceeded) = check(view, permissions.tenant(), quota, added, added)? {
             return Ok(Err(exceeded));
         }
     }

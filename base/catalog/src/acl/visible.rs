@@ -1,4 +1,4 @@
-//! A view without the rows that a token may not read, for readers that do not check rights themselves.
+//! A view without the rows that a token may not read, for readers that do not check permissions themselves.
 
 use super::{Access, Authorizer, Resource};
 use crate::state::State;
@@ -38,15 +38,19 @@ impl Authorizer {
 impl View {
     /// This view without the rows that a token may not read, without tokens and without the history. Reads all rows of
     /// the tables of which the token may read only a part.
-    pub fn visible_to(&self, rights: &Authorizer) -> View {
+    pub fn visible_to(&self, permissions: &Authorizer) -> View {
         let mut state = self.state().clone();
-        if !rights.reads_registry() {
-            hide_registry(self.state(), rights, &mut state);
+        if !permissions.reads_registry() {
+            hide_registry(self.state(), permissions, &mut state);
         }
         let text = String::from_utf8_lossy;
-        if !rights.allows_all(Resource::Key, "", Access::Read) {
-            keep::<kv::Values>(&mut state, |key, _| rights.key_read(&text(key.key.as_bytes())));
-            keep::<kv::Tombstones>(&mut state, |key, _| rights.key_read(&text(key.key.as_bytes())));
+        if !permissions.allows_all(Resource::Key, "", Access::Read) {
+            keep::<kv::Values>(&mut state, |key, _| {
+                permissions.key_read(&text(key.key.as_bytes()))
+            });
+            keep::<kv::Tombstones>(&mut state, |key, _| {
+                permissions.key_read(&text(key.key.as_bytes()))
+            });
         }
         // No such reader uses these.
         (state.sessions, state.queries, state.config_entries, state.cloud_map) = Default::default();
@@ -58,19 +62,20 @@ impl View {
     }
 }
 
-fn hide_registry(whole: &State, rights: &Authorizer, state: &mut State) {
-    let is_shown =
-        |key: &crate::InstanceKey| whole.instance(key).is_some_and(|it| rights.instance_read(it));
+fn hide_registry(whole: &State, permissions: &Authorizer, state: &mut State) {
+    let is_shown = |key: &crate::InstanceKey| {
+        whole.instance(key).is_some_and(|it| permissions.instance_read(it))
+    };
     keep::<checks::Checks>(state, |key, row| match row.instance.is_empty() {
-        true => rights.node_read(row.node.as_str()),
+        true => permissions.node_read(row.node.as_str()),
         false => is_shown(&key.node_key().instance(&row.instance)),
     });
     keep::<holds::Holds>(state, |key, _| is_shown(key));
-    keep::<services::Instances>(state, |_, row| rights.instance_read(row));
-    keep::<apps::Apps>(state, |_, row| rights.service_read(row.service.as_str()));
-    keep::<nodes::Nodes>(state, |key, _| rights.node_read(key.node.as_str()));
-    keep::<nodes::NodeMarks>(state, |key, _| rights.node_read(key.node.as_str()));
-    keep::<coordinates::Coordinates>(state, |(key, _), _| rights.node_read(key.node.as_str()));
+    keep::<services::Instances>(state, |_, row| permissions.instance_read(row));
+    keep::<apps::Apps>(state, |_, row| permissions.service_read(row.service.as_str()));
+    keep::<nodes::Nodes>(state, |key, _| permissions.node_read(key.node.as_str()));
+    keep::<nodes::NodeMarks>(state, |key, _| permissions.node_read(key.node.as_str()));
+    keep::<coordinates::Coordinates>(state, |(key, _), _| permissions.node_read(key.node.as_str()));
     let left = state.clone();
     keep::<services::Services>(state, |key, _| left.instances_of_service(key).next().is_some());
     keep::<vips::Addresses>(state, |((tenant, _), name), _| {

@@ -138,7 +138,7 @@ impl Damper {
         let settings = &self.settings;
         self.tracked.retain(|key, tracked| {
             tracked.flaps.expire(now, settings);
-            if let Some(one) = tracked.examine((view, now), key, settings, &mut plan) {
+            if let Some(one) = tracked.examine(view, now, key, settings, &mut plan) {
                 let service = ServiceKey::new(key.tenant, &one.row.service);
                 services.entry(service).or_default().push(one);
             }
@@ -156,7 +156,7 @@ impl Damper {
             for (one, is_granted) in flapping.iter().zip(granted) {
                 let Some(tracked) = self.tracked.get_mut(&one.key) else { continue };
                 match is_granted {
-                    true => tracked.withhold(one, (view.index(), now), settings, &mut plan),
+                    true => tracked.withhold(one, view.index(), now, settings, &mut plan),
                     false => tracked.spare(one, &mut plan),
                 }
             }
@@ -203,7 +203,8 @@ impl Tracked {
     /// Returns the instance if it is to be withheld, and otherwise plans the removal of its check.
     fn examine<'v>(
         &mut self,
-        (view, now): (&'v View, Timestamp),
+        view: &'v View,
+        now: Timestamp,
         key: &InstanceKey,
         settings: &Settings,
         plan: &mut Plan,
@@ -231,7 +232,8 @@ impl Tracked {
             Some(suppression) => {
                 // The history may have dropped the last change before it was read.
                 let is_up = Condition::of(state, key).is_some_and(|it| it.is_up());
-                suppression.up_since = suppression.up_since.or(Some(now)).filter(|_| is_up);
+                suppression.up_since =
+                    if is_up { suppression.up_since.or(Some(now)) } else { None };
                 return Some(Flapping { key: key.clone(), row, check, suppression: *suppression });
             }
         };
@@ -245,7 +247,8 @@ impl Tracked {
     fn withhold(
         &mut self,
         one: &Flapping,
-        (index, now): (Index, Timestamp),
+        index: Index,
+        now: Timestamp,
         settings: &Settings,
         plan: &mut Plan,
     ) {

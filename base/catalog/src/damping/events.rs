@@ -75,7 +75,11 @@ fn changed_by(entry: &HistoryEntry, now: &State, settings: &Settings) -> BTreeSe
             }
             _ => return None,
         };
-        let row = now.instance(&key).filter(|_| key.tenant == Tenant::DEFAULT)?;
+        if key.tenant != Tenant::DEFAULT {
+            return None;
+        }
+
+        let row = now.instance(&key)?;
         let row = now.served_instead(key.tenant, row).unwrap_or(row);
         (is_mark || settings.applies_to(row)).then(|| key.node_key().instance(&row.id))
     };

@@ -9,28 +9,28 @@ use model::{Folded, ServiceQuery, Tenant, TextMap};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Criteria {
     pub(super) tenant: Tenant,
-    pub(super) wanted: ServiceQuery,
-    pub(super) rights: Authorizer,
+    pub(super) query: ServiceQuery,
+    pub(super) permissions: Authorizer,
 }
 
 impl Criteria {
     /// Judges instances of the query's service, and leaves out those that may not be read.
     pub fn judge<'v>(&self, view: &'v View, offers: Vec<Offer<'v>>) -> Vec<Judged<'v>> {
-        let wanted = &self.wanted;
-        let tags = wanted.tags.iter().flatten().filter(|tag| !tag.starts_with('!'));
+        let query = &self.query;
+        let tags = query.tags.iter().flatten().filter(|tag| !tag.starts_with('!'));
         let tags = tags.map(|tag| Folded::new(tag)).collect();
-        let terms = Terms { tags, ..Terms::dns(wanted.only_passing) };
-        let ignored = wanted.ignored_checks.as_deref().unwrap_or_default();
+        let terms = Terms { tags, ..Terms::dns(query.only_passing) };
+        let ignored = query.ignored_checks.as_deref().unwrap_or_default();
         let judge = Judge::new(terms, view, self.tenant).ignoring(ignored);
 
         let readable = offers.into_iter().filter(|offer| {
-            self.rights.service_read(offer.instance.service.as_str())
-                && self.rights.node_read(offer.node.name.as_str())
+            self.permissions.service_read(offer.instance.service.as_str())
+                && self.permissions.node_read(offer.node.name.as_str())
         });
 
         let mut explained = 0;
         let judged = readable.map(|offer| {
-            let mut others = unselected(wanted, offer).peekable();
+            let mut others = unselected(query, offer).peekable();
             if let (None, Ok(health)) = (others.peek(), judge.judge(offer.instance)) {
                 return (offer, Ok(health));
             }
@@ -45,18 +45,18 @@ impl Criteria {
 }
 
 /// The conditions of a query that only queries have, and that an instance does not meet.
-fn unselected<'a>(wanted: &'a ServiceQuery, of: Offer<'a>) -> impl Iterator<Item = Cause> + 'a {
-    let excluded = wanted.tags.iter().flatten().filter_map(|tag| tag.strip_prefix('!'));
+fn unselected<'a>(query: &'a ServiceQuery, of: Offer<'a>) -> impl Iterator<Item = Cause> + 'a {
+    let excluded = query.tags.iter().flatten().filter_map(|tag| tag.strip_prefix('!'));
     let excluded = excluded.filter(move |tag| has_tag(of.instance, &Folded::new(tag)));
-    let lacks = |who: &'static str, wanted: &'a Option<TextMap>, has: &'a Option<TextMap>| {
-        let pairs = wanted.iter().flatten();
+    let lacks = |who: &'static str, required: &'a Option<TextMap>, has: &'a Option<TextMap>| {
+        let pairs = required.iter().flatten();
         pairs
             .filter(move |(key, value)| has.as_ref().and_then(|has| has.get(key)) != Some(*value))
             .map(move |(key, value)| format!("{who} has no metadata {key}={value}"))
     };
     excluded
         .map(|tag| format!("it has the tag {tag:?}"))
-        .chain(lacks("its node", &wanted.node_meta, &of.node.meta))
-        .chain(lacks("it", &wanted.service_meta, &of.instance.meta))
+        .chain(lacks("its node", &query.node_meta, &of.node.meta))
+        .chain(lacks("it", &query.service_meta, &of.instance.meta))
         .map(|text| Cause::Unselected(text.into()))
 }

@@ -1,4 +1,7 @@
 //! On a server: collects the rows that an agent lacks.
+//!
+//! The history says which keys have changed since the agent's position, and the current view supplies their rows. If
+//! the history does not continue from that position, the agent gets all rows of its interests again.
 
 use super::needs::Needs;
 use super::{Changes, Position};
@@ -17,75 +20,94 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 impl View {
-    /// The changes for an agent that has the rows of `held` at `from`, and also wants those of `wanted`.
+    /// The changes for an agent that has the rows of the interests `held` as of `from`, and now also asks for the
+    /// rows of the interests `added`.
     ///
-    /// `sent` is the view of the agent's last changes, if the caller has kept it. It only saves sending all coordinates.
+    /// `sent` is the view from which the agent's last changes were made, if the caller has kept it. It saves sending
+    /// coordinates and service names that have not changed.
     pub fn changes(
         &self,
         from: Position,
         sent: Option<&View>,
         held: &Interests,
-        wanted: &[Interest],
+        added: &[Interest],
     ) -> Changes {
-        self.collect(from, sent, (held, wanted), true)
+        self.collect(from, sent, held, added, true)
     }
 
-    /// The same, with or without the whole table of access control.
+    /// Like [`View::changes`]. `has_acl` says whether an agent that starts over gets all objects of access control.
     pub(super) fn collect(
         &self,
         from: Position,
         sent: Option<&View>,
-        (held, wanted): (&Interests, &[Interest]),
+        held: &Interests,
+        added: &[Interest],
         has_acl: bool,
     ) -> Changes {
         let state = self.state();
         let is_whole = !state.continues(from);
         let mut all = held.clone();
-        wanted.iter().for_each(|interest| _ = all.insert(interest.clone()));
-        let mut rows = Collector { needs: Needs { interests: held, state }, rows: BTreeMap::new() };
-        let has_all_coordinates = !is_whole && rows.coordinates_since(from.index, sent);
-        // A row that the agent has for an old interest may now be kept for a new one, so it must learn of its removal.
-        rows.needs.interests = &all;
-        let near = if is_whole { Vec::new() } else { rows.changed_since(from.index) };
-        if is_whole {
-            rows.table::<leases::Leases>();
-            if has_acl {
-                rows.table::<acl::Objects>();
-            }
-            held.iter().for_each(|interest| rows.interest(interest));
+        for interest in added {
+            all.insert(interest.clone());
         }
-        wanted.iter().for_each(|interest| rows.interest(interest));
+
+        let mut collector = Collector::new(state, held);
+        let has_all_coordinates = !is_whole && collector.add_coordinates_since(from.index, sent);
+
+        // A row that the agent has for an old interest may now be kept for a new one, so it must learn of its removal.
+        collector.needs.interests = &all;
+        let mut near = Vec::new();
+        if is_whole {
+            collector.add_table::<leases::Leases>();
+            if has_acl {
+                collector.add_table::<acl::Objects>();
+            }
+            held.iter().for_each(|interest| collector.add_interest(interest));
+        } else {
+            near = collector.add_changed_since(from.index);
+        }
+        added.iter().for_each(|interest| collector.add_interest(interest));
+
         let has_all_names = all
             .service_names()
             .any(|tenant| is_whole || !held.contains(&Interest::ServiceNames(tenant)));
-        let names = match has_all_names {
-            true => self.all_names(&all),
-            false => self.names_since(from.index, sent, held),
+        let names = if has_all_names {
+            self.all_names(&all)
+        } else {
+            self.names_since(from.index, sent, held)
         };
-        let had_history = !is_whole && held.cover(&Interest::History);
-        let history = state.entries_after(if had_history { from.index } else { Index(0) });
-        let history = all.cover(&Interest::History).then_some(history).into_iter().flatten();
+
+        let history = if all.cover(&Interest::History) {
+            let had_history = !is_whole && held.cover(&Interest::History);
+            let since = if had_history { from.index } else { Index(0) };
+            state.entries_after(since).map(|(index, entry)| (*index, Arc::clone(entry))).collect()
+        } else {
+            Vec::new()
+        };
+
         Changes {
             position: state.position_at(state.index),
             time: state.time,
             tables: state.tables,
             is_whole,
             has_all_coordinates,
-            rows: rows.rows.into_values().collect(),
+            rows: collector.rows.into_values().collect(),
             names,
             has_all_names,
             near,
-            history: history.map(|(index, entry)| (*index, Arc::clone(entry))).collect(),
+            history,
             dropped: state.history.dropped,
             visibility: 0,
             omitted: None,
         }
     }
 
+    /// All service names of the tenants whose list of services is among the interests.
     pub(super) fn all_names(&self, interests: &Interests) -> Vec<(ServiceKey, Listing)> {
         interests.service_names().flat_map(|tenant| self.listings(tenant)).collect()
     }
 
+    /// The service names whose listing may have changed after `index`.
     fn names_since(
         &self,
         index: Index,
@@ -95,10 +117,14 @@ impl View {
         if held.service_names().next().is_none() {
             return Vec::new();
         }
+
         let sent = sent.filter(|view| view.index() == index);
         let keys = self.state().relisted_since(index).into_iter();
         let keys = keys.filter(|key| held.contains(&Interest::ServiceNames(key.tenant)));
-        let names = keys.map(|key| (self.listing(&key), key)).map(|(listing, key)| (key, listing));
+        let names = keys.map(|key| {
+            let listing = self.listing(&key);
+            (key, listing)
+        });
         names.filter(|(key, now)| sent.is_none_or(|then| then.listing(key) != *now)).collect()
     }
 
@@ -107,7 +133,8 @@ impl View {
         self.state().continues(from)
     }
 
-    /// The prefixes whose keys concern an agent besides those of its interests: those near its prefixes without keys.
+    /// The KV prefixes that concern an agent besides its interests: for each held prefix that has no keys, the
+    /// longest prefix that it shares with an existing key.
     pub fn near_prefixes(&self, held: &Interests) -> Vec<KvRowKey> {
         empty_prefixes(self.state(), held).map(|(_, near)| near).collect()
     }
@@ -119,9 +146,9 @@ pub(super) fn rows_of<'i>(
     interests: &Interests,
     of: impl Iterator<Item = &'i Interest>,
 ) -> impl Iterator<Item = Before> {
-    let mut rows = Collector { needs: Needs { interests, state }, rows: BTreeMap::new() };
-    of.for_each(|interest| rows.interest(interest));
-    rows.rows.into_values()
+    let mut collector = Collector::new(state, interests);
+    of.for_each(|interest| collector.add_interest(interest));
+    collector.rows.into_values()
 }
 
 /// The held prefixes without keys, each with the longest prefix that it has in common with a key.
@@ -136,31 +163,41 @@ fn empty_prefixes<'p>(
 /// The rows to send, each once.
 struct Collector<'c> {
     needs: Needs<'c>,
+    /// Despite the type's name, each value is the row as it is now, or its removal.
     rows: BTreeMap<RowKey, Before>,
 }
 
-impl Collector<'_> {
+impl<'c> Collector<'c> {
+    fn new(state: &'c State, interests: &'c Interests) -> Self {
+        Collector { needs: Needs { interests, state }, rows: BTreeMap::new() }
+    }
+
     /// Adds the rows that changed after an index. Returns the empty prefixes near which a key changed.
-    fn changed_since(&mut self, index: Index) -> Vec<KvRowKey> {
+    fn add_changed_since(&mut self, index: Index) -> Vec<KvRowKey> {
         let Needs { state, interests } = self.needs;
         let reads_all = index < state.index && interests.have_rows_without_key();
         let mut keys = Vec::new();
         // The agent may have rows on these nodes that no interest needed for a while, and that it needs again now.
         let mut nodes = BTreeSet::new();
+
         for (_, entry) in state.entries_after(index) {
             keys.extend(entry.rows.iter().filter_map(|row| match row {
                 PastRow::Kv(key, _) => Some(key),
                 PastRow::Row(_) => None,
             }));
+
             let is_on_known_node =
                 |row| !nodes.is_empty() && node_of(row).is_some_and(|key| nodes.contains(&key));
             if reads_all
                 || entry.rows.iter().any(|row| self.may_concern(row) || is_on_known_node(row))
             {
-                nodes.extend(entry.rows.iter().filter(|_| !reads_all).filter_map(node_of));
-                entry.rows.iter().for_each(|row| self.changed(row));
+                if !reads_all {
+                    nodes.extend(entry.rows.iter().filter_map(node_of));
+                }
+                entry.rows.iter().for_each(|row| self.add_changed(row));
             }
         }
+
         if keys.is_empty() {
             return Vec::new();
         }
@@ -170,17 +207,20 @@ impl Collector<'_> {
     }
 
     /// Adds the coordinates that changed after an index. Returns whether it had to add all of them.
-    fn coordinates_since(&mut self, index: Index, sent: Option<&View>) -> bool {
+    fn add_coordinates_since(&mut self, index: Index, sent: Option<&View>) -> bool {
         let Needs { state, interests } = self.needs;
         if state.tables.coordinates <= index
             || !interests.cover(&Interest::Coordinates(Tenant::DEFAULT))
         {
             return false;
         }
+
+        // Coordinates have no history, so their changes can only be found by comparing two views.
         let Some(sent) = sent.filter(|view| view.index() == index) else {
-            self.table::<coordinates::Coordinates>();
+            self.add_table::<coordinates::Coordinates>();
             return true;
         };
+
         for difference in sent.state().coordinates.diff(&state.coordinates) {
             let (DiffItem::Add(key, _)
             | DiffItem::Update { new: (key, _), .. }
@@ -215,7 +255,7 @@ impl Collector<'_> {
     }
 
     /// Adds a row as it is now, or its removal if the agent may have it and no longer needs it.
-    fn changed(&mut self, past: &PastRow) {
+    fn add_changed(&mut self, past: &PastRow) {
         let state = self.needs.state;
         let (before, was_needed) = match past {
             PastRow::Row(before) => (before, self.needs.row(before)),
@@ -225,45 +265,49 @@ impl Collector<'_> {
             }
         };
         let now = state.row_now(before);
-        // The agent may have been of a version without ACLs while they were disabled.
+
+        // ACLs have just been enabled. Until then, the agent may have run a version that did not keep their objects.
         if matches!(before, Before::Acl((_, key), None) if *key == Kind::Enabled.key("")) {
-            self.table::<acl::Objects>();
+            self.add_table::<acl::Objects>();
         }
+
         if !self.needs.row(&now) {
             if was_needed {
                 self.rows.insert(now.key(), now.without_row());
             }
             return;
         }
+
+        // An instance that is new to an interest brings its node and its checks, even if those have not changed.
         if let (Before::Instance(key, old), Before::Instance(_, Some(new))) = (before, &now)
             && !old.as_ref().is_some_and(|old| is_needed_alike(old, new))
             && !self.needs.whole_node(&key.node_key())
         {
-            self.instance(key.tenant, new);
+            self.add_instance(key.tenant, new);
         }
         self.rows.insert(now.key(), now);
     }
 
     /// Adds all rows of an interest.
-    fn interest(&mut self, interest: &Interest) {
+    fn add_interest(&mut self, interest: &Interest) {
         let state = self.needs.state;
         match interest {
-            Interest::Node(key) => self.node(key),
+            Interest::Node(key) => self.add_node(key),
             Interest::Service(key) => {
                 self.add(Before::Service(key.clone(), state.services.get(key).copied()));
-                state.instances_of_service(key).for_each(|row| self.instance(key.tenant, row));
+                state.instances_of_service(key).for_each(|row| self.add_instance(key.tenant, row));
             }
-            Interest::Owner(tenant, _) => self.interest(&Interest::Registry(*tenant)),
+            Interest::Owner(tenant, _) => self.add_interest(&Interest::Registry(*tenant)),
             Interest::Address(tenant, ip) => {
                 for key in state.by_address.nodes(*tenant, *ip) {
                     self.add(state.row_now(&Before::Node(key.clone(), None)));
                 }
                 for row in state.by_address.instances(*tenant, *ip) {
-                    self.instance(*tenant, row);
+                    self.add_instance(*tenant, row);
                 }
             }
-            Interest::Key(key) => self.keys(key, |found| found == key),
-            Interest::Kv(prefix) => self.keys(prefix, |found| found.is_below(prefix)),
+            Interest::Key(key) => self.add_keys(key, |found| found == key),
+            Interest::Kv(prefix) => self.add_keys(prefix, |found| found.is_below(prefix)),
             Interest::Session(tenant, id) => {
                 self.add(state.row_now(&Before::Session((*tenant, *id), None)));
             }
@@ -271,10 +315,12 @@ impl Collector<'_> {
         }
     }
 
-    fn node(&mut self, key: &NodeKey) {
+    /// Adds a node with all its instances and checks.
+    fn add_node(&mut self, key: &NodeKey) {
         let state = self.needs.state;
         self.add(state.row_now(&Before::Node(key.clone(), None)));
         self.add(state.row_now(&Before::NodeMark(key.clone(), None)));
+
         for row in state.instances_of(key) {
             self.add(state.row_now(&Before::Hold(key.instance(&row.id), None)));
             self.add(Before::Instance(key.instance(&row.id), Some(Arc::clone(row))));
@@ -285,39 +331,44 @@ impl Collector<'_> {
     }
 
     /// Adds an instance with the rows that may be needed because of it.
-    fn instance(&mut self, tenant: Tenant, row: &Arc<Row<Instance>>) {
+    fn add_instance(&mut self, tenant: Tenant, row: &Arc<Row<Instance>>) {
         let state = self.needs.state;
         let node = NodeKey::new(tenant, &row.node);
         self.add(state.row_now(&Before::Node(node.clone(), None)));
+
         let other = state.other_row(tenant, row);
+
+        // The empty id selects the checks of the node itself.
         let mut ids = vec![""];
         for row in std::iter::once(row).chain(other) {
             self.add(Before::Instance(node.instance(&row.id), Some(Arc::clone(row))));
             ids.push(row.id.as_str());
         }
+
         for row in ids.iter().flat_map(|id| state.checks_of_instance(tenant, row.node.as_str(), id))
         {
             self.add(Before::Check(node.check(&row.id), Some(Arc::clone(row))));
         }
     }
 
-    /// Adds the values and tombstones from a key on, as long as `is_wanted`.
-    fn keys(&mut self, first: &KvRowKey, is_wanted: impl Fn(&KvRowKey) -> bool) {
+    /// Adds the values and tombstones from a key on, as long as `is_in_range`.
+    fn add_keys(&mut self, first: &KvRowKey, is_in_range: impl Fn(&KvRowKey) -> bool) {
         let state = self.needs.state;
-        for (key, row) in state.kv.range(first.clone()..).take_while(|(key, _)| is_wanted(key)) {
+        for (key, row) in state.kv.range(first.clone()..).take_while(|(key, _)| is_in_range(key)) {
             self.add(Before::Kv(key.clone(), Some(Arc::clone(row))));
         }
-        let stones = state.tombstones.range(first.clone()..);
-        for (key, stone) in stones.take_while(|(key, _)| is_wanted(key)) {
-            self.add(Before::Tombstone(key.clone(), Some(*stone)));
+
+        let tombstones = state.tombstones.range(first.clone()..);
+        for (key, tombstone) in tombstones.take_while(|(key, _)| is_in_range(key)) {
+            self.add(Before::Tombstone(key.clone(), Some(*tombstone)));
         }
     }
 
-    fn table<T: Listed>(&mut self) {
+    fn add_table<T: Listed>(&mut self) {
         T::all(self.needs.state).for_each(|(key, row)| self.add(T::before(key, Some(row))));
     }
 
-    /// Adds a row if it is needed.
+    /// Adds a row if the agent needs it. It replaces a removal that was collected for the same key.
     fn add(&mut self, row: Before) {
         let key = row.key();
         if !self.rows.get(&key).is_some_and(Before::exists) && self.needs.row(&row) {
@@ -338,6 +389,8 @@ pub(super) fn node_of(row: &PastRow) -> Option<NodeKey> {
 
 /// Whether two versions of an instance belong to the same interests.
 fn is_needed_alike(old: &Row<Instance>, new: &Row<Instance>) -> bool {
-    (&old.service, &old.owner, &old.address, old.is_task())
-        == (&new.service, &new.owner, &new.address, new.is_task())
+    old.service == new.service
+        && old.owner == new.owner
+        && old.address == new.address
+        && old.is_task() == new.is_task()
 }

@@ -29,21 +29,24 @@ impl View {
         &self,
         from: Position,
         sent: Option<&View>,
-        (held, wanted): (&Interests, &[Interest]),
+        (held, added): (&Interests, &[Interest]),
         (before, now): (Option<&Visibility>, &Visibility),
     ) -> Changes {
         let before = before.filter(|before| self.continues(from) && now.continues(before));
         let from = before.map_or(Position::default(), |_| from);
-        let mut changes = self.collect(from, sent, (held, wanted), !now.is_filtered());
+        let mut changes = self.collect(from, sent, held, added, !now.is_filtered());
+
         let mut all = held.clone();
-        wanted.iter().for_each(|interest| _ = all.insert(interest.clone()));
+        added.iter().for_each(|interest| _ = all.insert(interest.clone()));
         let readable = Readable { to: now, state: self.state(), interests: &all };
         if now.is_filtered() {
             let mut concerned = match before {
                 Some(to) => filter_changed(
                     &mut changes,
                     readable,
-                    (Readable { to, interests: held, ..readable }, from.index, sent),
+                    Readable { to, interests: held, ..readable },
+                    from.index,
+                    sent,
                 ),
                 None => {
                     changes.rows =
@@ -54,7 +57,7 @@ impl View {
             concerned.extend(self.filter_names(&mut changes, readable, before));
             let (incomplete, complete): (Vec<_>, _) = concerned
                 .into_iter()
-                .chain(wanted.iter().cloned())
+                .chain(added.iter().cloned())
                 .partition(|it| lacks_rows(readable, it));
             changes.omitted = Some(Omitted {
                 hides_unlisted_keys: now.hides_unlisted_keys(),
@@ -65,6 +68,7 @@ impl View {
             let rows = changes.rows.into_iter().filter(|row| readable.row(row));
             changes.rows = rows.map(|row| readable.without_secrets(row)).collect();
         }
+
         filter_history(&mut changes.history, readable);
         if before.is_none_or(|before| before.fingerprint() != now.fingerprint()) {
             let had = before.map(|before| before.objects.clone()).unwrap_or_default();
@@ -92,7 +96,7 @@ impl View {
         }
         let has_changed = changes.has_all_names || !changes.names.is_empty();
         changes.names.retain(|(key, _)| now.service(key));
-        interests.filter(|_| has_changed).collect()
+        if has_changed { interests.collect() } else { Vec::new() }
     }
 }
 
@@ -124,7 +128,9 @@ impl Visibility {
 fn filter_changed(
     changes: &mut Changes,
     now: Readable,
-    (before, index, sent): (Readable, Index, Option<&View>),
+    before: Readable,
+    index: Index,
+    sent: Option<&View>,
 ) -> BTreeSet<Interest> {
     let state = now.state;
     let held = before.interests;
@@ -133,7 +139,9 @@ fn filter_changed(
         None => Cow::Owned(state.as_of(index).expect("the history continues there").state),
     });
     let then = || Readable { state: &past, ..before };
-    let (mut rows, mut concerned) = (BTreeMap::<RowKey, Before>::new(), Concerned::default());
+
+    let mut rows = BTreeMap::<RowKey, Before>::new();
+    let mut concerned = Concerned::default();
     let mut unchanged = dependent_rows(&changes.rows, now, then);
     // The agent may need checks without their instances.
     if held.cover(&Interest::Checks(Tenant::DEFAULT))
@@ -141,6 +149,7 @@ fn filter_changed(
     {
         unchanged.extend(dependent_rows(&instances_since(state, index), now, then));
     }
+
     for row in std::mem::take(&mut changes.rows) {
         let shown = now.sent(&row).or_else(|| {
             let old = past.row_now(&row);
@@ -153,6 +162,7 @@ fn filter_changed(
         });
         rows.extend(shown.map(|row| (row.key(), row)));
     }
+
     if let Some(to) = &now.to.difference(before.to) {
         let all = rows_of(state, held, held.iter());
         unchanged.extend(all.filter(|row| Readable { to, ..now }.row(row)));
@@ -161,6 +171,7 @@ fn filter_changed(
                 state.history.entries.iter().map(|(at, it)| (*at, Arc::clone(it))).collect();
         }
     }
+
     for row in unchanged {
         let shown = now.sent(&row);
         // A new row is among the changed ones.
@@ -169,6 +180,7 @@ fn filter_changed(
             rows.entry(row.key()).or_insert(shown.unwrap_or_else(|| row.without_row()));
         }
     }
+
     changes.rows = rows.into_values().collect();
     concerned.among(held)
 }
@@ -277,12 +289,13 @@ fn lacks_rows(readable: Readable, interest: &Interest) -> bool {
         | Interest::Checks(_)
         | Interest::Registry(_)
         | Interest::CloudMap(_) => {
-            !readable.to.readers.iter().any(|rights| rights.reads_registry())
+            !readable.to.readers.iter().any(|permissions| permissions.reads_registry())
                 && (in_table::<nodes::Nodes>(readable) || in_table::<services::Instances>(readable))
         }
         Interest::ServiceNames(_) => {
-            !readable.in_registry(|rights| rights.allows_all(Resource::Service, "", Access::Read))
-                && state.services.keys().any(|key| !readable.service(key))
+            !readable.in_registry(|permissions| {
+                permissions.allows_all(Resource::Service, "", Access::Read)
+            }) && state.services.keys().any(|key| !readable.service(key))
         }
         Interest::Kv(prefix) => {
             let mut below =

@@ -88,15 +88,15 @@ impl Replica {
         is_covered
     }
 
-    /// Applies the changes that a server computed for this position, these interests and `wanted`.
-    pub fn apply(&mut self, changes: Changes, wanted: &[Interest]) -> Touched {
+    /// Applies the changes that a server computed for this position, these interests and `added`.
+    pub fn apply(&mut self, changes: Changes, added: &[Interest]) -> Touched {
         let Changes { position, time, tables, is_whole, rows, near, history, dropped, .. } =
             changes;
-        wanted.iter().for_each(|interest| _ = self.interests.insert(interest.clone()));
+        added.iter().for_each(|interest| _ = self.interests.insert(interest.clone()));
         let mode = |it: Option<&Omitted>| it.map(|it| it.hides_unlisted_keys);
         let is_filtered_anew = mode(self.omitted.as_deref()) != mode(changes.omitted.as_ref());
-        let known = self.omitted.take().filter(|_| !is_whole);
-        self.omitted = changes.omitted.map(|news| Arc::new(news.after(known.as_deref())));
+        let known = if is_whole { None } else { self.omitted.take() };
+        self.omitted = changes.omitted.map(|omitted| Arc::new(omitted.after(known.as_deref())));
         self.visibility = changes.visibility;
         let is_renamed = self.apply_names(changes.names, is_whole || changes.has_all_names);
         // Clients wait for the index of the list too. A server wakes no agent for that alone, but its heartbeats have it.
@@ -220,7 +220,8 @@ impl<'w> Writing<'w> {
 
     fn remove_unneeded_on_nodes(&mut self, interests: &Interests) {
         for key in std::mem::take(&mut self.nodes) {
-            let (state, needs) = (&*self.state, Needs { interests, state: self.state });
+            let state = &*self.state;
+            let needs = Needs { interests, state };
             if needs.whole_node(&key) {
                 continue;
             }

@@ -60,34 +60,36 @@ impl View {
     }
 
     /// Whether a token's result with these keys lacks rows that the server has left out.
-    pub fn omits(&self, rights: &Authorizer, watches: &[Watch]) -> bool {
+    pub fn omits(&self, permissions: &Authorizer, watches: &[Watch]) -> bool {
         let Some(omitted) = self.omitted.as_ref().filter(|it| !it.incomplete.is_empty()) else {
             return false;
         };
         let lacks = |interest| omitted.incomplete.cover(&interest);
-        let all = |resource| rights.allows_all(resource, "", Access::Read);
+        let all = |resource| permissions.allows_all(resource, "", Access::Read);
         watches.iter().any(|watch| match watch {
             Watch::Nodes(tenant) => lacks(Interest::Nodes(*tenant)) && !all(Resource::Node),
             Watch::Coordinates(tenant) => {
                 lacks(Interest::Coordinates(*tenant)) && !all(Resource::Node)
             }
             Watch::Services(tenant) => {
-                lacks(Interest::Services(*tenant)) && !rights.reads_registry()
+                lacks(Interest::Services(*tenant)) && !permissions.reads_registry()
                     || omitted.incomplete.contains(&Interest::ServiceNames(*tenant))
                         && !all(Resource::Service)
             }
-            Watch::Checks(tenant) => lacks(Interest::Checks(*tenant)) && !rights.reads_registry(),
+            Watch::Checks(tenant) => {
+                lacks(Interest::Checks(*tenant)) && !permissions.reads_registry()
+            }
             Watch::Node(key) => {
                 lacks(Interest::Node(key.clone()))
-                    && !(rights.node_read(key.node.as_str()) && all(Resource::Service))
+                    && !(permissions.node_read(key.node.as_str()) && all(Resource::Service))
             }
             Watch::Service(key) => {
                 lacks(Interest::Service(key.clone()))
-                    && !(rights.service_read(key.service.as_str()) && all(Resource::Node))
+                    && !(permissions.service_read(key.service.as_str()) && all(Resource::Node))
             }
             Watch::KvPrefix(key) => {
                 lacks(Interest::Kv(key.clone()))
-                    && !rights.allows_all(Resource::Key, &key.key.to_string(), Access::Read)
+                    && !permissions.allows_all(Resource::Key, &key.key.to_string(), Access::Read)
             }
             Watch::Sessions(tenant) => {
                 lacks(Interest::Sessions(*tenant)) && !all(Resource::Session)

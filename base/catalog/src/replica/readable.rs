@@ -86,20 +86,20 @@ impl Readable<'_> {
     }
 
     fn is_executed(self, row: &Instance) -> bool {
-        self.to.executions.iter().any(|(service, rights)| {
+        self.to.executions.iter().any(|(service, permissions)| {
             (Folded::same(row.service.as_str(), service.as_str()) || mesh::serves(row, service))
-                && rights.instance_read(row)
+                && permissions.instance_read(row)
         })
     }
 
     /// With `enable_key_list_policy`, the agent must know the name of a key that its token may not list.
     pub fn key(self, key: &KvRowKey) -> bool {
         let name = String::from_utf8_lossy(key.key.as_bytes());
-        let is_listed = |rights: &Authorizer| {
+        let is_listed = |permissions: &Authorizer| {
             let mut above = self.interests.prefixes().filter(|prefix| key.is_below(prefix));
-            rights.key_list(&name)
+            permissions.key_list(&name)
                 || self.interests.contains(&Interest::Key(key.clone()))
-                || above.any(|prefix| rights.key_list(&prefix.key.to_string()))
+                || above.any(|prefix| permissions.key_list(&prefix.key.to_string()))
         };
         !self.to.is_filtered()
             || self

@@ -1,6 +1,6 @@
 //! On a server: the keys by which a change finds the agents that it concerns.
 //!
-//! An agent has the topics of its interests and of its rights, and a change has those of its rows. If they have none in
+//! An agent has the topics of its interests and of its permissions, and a change has those of its rows. If they have none in
 //! common, the agent's changes are empty. So a server reads each entry once, however many agents it has.
 
 use super::collect::node_of;

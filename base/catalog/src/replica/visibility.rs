@@ -118,7 +118,11 @@ impl Visibility {
 
     /// Adds the prepared query with this name or id, which everyone may execute.
     pub fn add_query(&mut self, view: &View, name: &str) {
-        let Some(row) = query::find(view, TENANT, name).filter(|_| self.is_filtered()) else {
+        if !self.is_filtered() {
+            return;
+        }
+
+        let Some(row) = query::find(view, TENANT, name) else {
             return;
         };
         if self.queries.insert(row.id).is_none() {
@@ -137,7 +141,8 @@ impl Visibility {
         }
         self.digests.insert(token.digest());
         let Some(row) = view.acl(TENANT).presented(&token) else { return };
-        let (Some(real), digest) = (row.token(), self.alias(secret).digest()) else { return };
+        let Some(real) = row.token() else { return };
+        let digest = self.alias(secret).digest();
         let alias = model::acl::Token {
             accessor: Uuid::from_u128(digest.0[1]),
             digest,

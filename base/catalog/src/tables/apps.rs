@@ -21,7 +21,9 @@ impl Rows for Apps {
     const INTEREST: fn(Tenant) -> Interest = Interest::Services;
     const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Services);
     const VISIBLE: Visible<Self> = |by, _, row| {
-        by.in_registry(|rights| row.is_some_and(|row| rights.service_read(row.service.as_str())))
+        by.in_registry(|permissions| {
+            row.is_some_and(|row| permissions.service_read(row.service.as_str()))
+        })
     };
     const NAME: Name<Self> = |((_, source), id)| Some(format!("app/{source}{id}"));
 

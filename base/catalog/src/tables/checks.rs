@@ -44,8 +44,9 @@ impl Rows for Checks {
         let old = state.checks.put(key.tenant, key.sort_key(), row.clone());
         let old_owner = old.as_ref().map(|row| &row.owner);
         let new_owner = row.as_ref().map(|row| &row.owner);
-        let node = (key.tenant, &key.node);
-        state.by_source.count(node, old_owner, new_owner, |owned| &mut owned.checks);
+        state
+            .by_source
+            .count(key.tenant, &key.node, old_owner, new_owner, |owned| &mut owned.checks);
 
         let is_failing = |row: &&Arc<Row<Check>>| row.status != Status::Passing;
         let was_failing = old.as_ref().filter(is_failing).cloned();

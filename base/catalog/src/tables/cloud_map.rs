@@ -210,7 +210,7 @@ impl Tx<'_> {
             Change::DisassociateVpc(id, vpc) => Reply::Id(self.disassociate_vpc(&id, &vpc, by)?),
             Change::CreateService(service) => Reply::Id(self.create_service(*service, by)?),
             Change::UpdateService { id, description, dns, health } => {
-                Reply::Id(self.update_service(&id, description, (dns, health), by)?)
+                Reply::Id(self.update_service(&id, description, dns, health, by)?)
             }
             Change::DeleteService(id) => done(self.delete_service(&id)?),
             Change::ChangeAttributes { id, set, remove } => {

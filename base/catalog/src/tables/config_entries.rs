@@ -92,8 +92,9 @@ impl Tx<'_> {
 }
 
 fn is_visible(by: Readable, entry: &ConfigEntry) -> bool {
-    let is_read =
-        |rights: &Authorizer| config_entries::read(rights, &entry.kind, &entry.name).is_ok();
+    let is_read = |permissions: &Authorizer| {
+        config_entries::read(permissions, &entry.kind, &entry.name).is_ok()
+    };
     by.any(is_read)
         || match (entry.kind.as_str(), entry.name.as_str()) {
             // Blocking queries depend on its existence.

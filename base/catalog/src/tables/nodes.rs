@@ -44,8 +44,9 @@ impl Rows for Nodes {
         state.by_address.move_node(key, old_address, new_address.as_ref());
 
         let old_owner = old.as_ref().map(|old| &old.owner);
-        let node = (key.tenant, &key.node);
-        state.by_source.count(node, old_owner, new_owner.as_ref(), |owned| &mut owned.nodes);
+        state
+            .by_source
+            .count(key.tenant, &key.node, old_owner, new_owner.as_ref(), |owned| &mut owned.nodes);
         let old = old.and_then(|old| old.id);
         if let Some(id) = old.filter(|id| Some(*id) != new)
             && state.node_ids.get(&(key.tenant, id)) == Some(key)

@@ -27,7 +27,8 @@ impl BySource {
     #[inline]
     pub fn count(
         &mut self,
-        (tenant, node): (Tenant, &Folded),
+        tenant: Tenant,
+        node: &Folded,
         old: Option<&Owner>,
         new: Option<&Owner>,
         of: fn(&mut Owned) -> &mut usize,
@@ -35,13 +36,14 @@ impl BySource {
         let old = old.filter(|owner| owner.is_source());
         let new = new.filter(|owner| owner.is_source());
         if old != new {
-            self.recount((tenant, node), old, new, of);
+            self.recount(tenant, node, old, new, of);
         }
     }
 
     fn recount(
         &mut self,
-        (tenant, node): (Tenant, &Folded),
+        tenant: Tenant,
+        node: &Folded,
         old: Option<&Owner>,
         new: Option<&Owner>,
         of: fn(&mut Owned) -> &mut usize,

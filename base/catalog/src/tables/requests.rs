@@ -41,12 +41,13 @@ pub const REQUESTS_KEPT: usize = 16_384;
 /// limit, a client could fill the memory with transactions that return whole trees of keys.
 pub const RESULTS_KEPT: u64 = 8 << 20;
 
-/// The outcomes of nearly all entries, by their number of commands: each was applied. A registration has one command for
-/// its node, one for its instance and one for each check.
+/// The outcomes "every command was applied", indexed by the number of commands. Nearly all entries share one of
+/// these: a registration has one command for its node, one for its instance and one for each check.
 static DONE: LazyLock<[Arc<Outcome>; 8]> = LazyLock::new(|| {
     std::array::from_fn(|commands| Arc::new(Outcome::Done(vec![Reply::Done; commands])))
 });
 
+/// Stands in for transaction results that were dropped or were too large to keep.
 static TOO_LATE: LazyLock<Arc<Outcome>> =
     LazyLock::new(|| Arc::new(Outcome::Refused(Rejection::TooLateToKnow)));
 
@@ -54,9 +55,11 @@ static TOO_LATE: LazyLock<Arc<Outcome>> =
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Requests {
     outcomes: OrdMap<RequestKey, (Timestamp, Arc<Outcome>)>,
+    /// The keys of `outcomes`, oldest first.
     order: OrdMap<(Timestamp, RequestKey), ()>,
-    /// The transactions whose results are still kept, with the estimated size of these.
+    /// The transactions whose results are still kept, oldest first, with the estimated size of the results in bytes.
     results: OrdMap<(Timestamp, RequestKey), u64>,
+    /// The sum of the sizes in `results`.
     results_bytes: u64,
     /// The time of the newest outcome that was dropped.
     pub forgotten: Option<Timestamp>,
@@ -84,11 +87,15 @@ impl Requests {
         };
         self.outcomes.insert(request, (time, outcome));
         self.order.insert((time, request), ());
+
+        // Only the outcomes of transactions have a weight.
         if (1..=RESULTS_KEPT).contains(&weight) {
             self.results.insert((time, request), weight);
             self.results_bytes += weight;
             self.forget_results();
         }
+
+        // At time zero nothing has expired, so this only enforces the limit on the number.
         self.forget(Timestamp(0));
     }
 
@@ -106,29 +113,33 @@ impl Requests {
 
     /// Drops the outcomes that are too old or too many; returns their number.
     pub fn forget(&mut self, now: Timestamp) -> usize {
-        let mut forgotten = 0;
+        let mut dropped = 0;
         while let Some(((time, request), ())) = self.order.get_min().cloned() {
             let is_expired = time.0.saturating_add(REQUEST_WINDOW) <= now.0;
             if !is_expired && self.outcomes.len() <= REQUESTS_KEPT {
                 break;
             }
+
             self.order.remove(&(time, request));
             if let Some(weight) = self.results.remove(&(time, request)) {
                 self.results_bytes -= weight;
             }
             self.outcomes.remove(&request);
+
             self.forgotten = self.forgotten.max(Some(time));
-            forgotten += 1;
+            dropped += 1;
         }
-        forgotten
+        dropped
     }
 
     /// The same outcomes after the log's time was set back to `now`. They are kept for the whole window again.
     pub fn set_back(&self, now: Timestamp) -> Requests {
+        // It must stay before `now`, or new requests would be refused as possible retries.
         let forgotten = self.forgotten.min(Some(Timestamp(now.0.saturating_sub(1))));
         let mut moved = Requests { forgotten, ..Requests::default() };
-        self.iter()
-            .for_each(|(request, time, outcome)| moved.remember(*request, time.min(now), outcome));
+        for (request, time, outcome) in self.iter() {
+            moved.remember(*request, time.min(now), outcome);
+        }
         moved
     }
 

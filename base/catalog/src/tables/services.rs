@@ -45,8 +45,9 @@ impl Rows for Instances {
         let old = state.instances.put(key.tenant, key.sort_key(), row.clone());
         let old_owner = old.as_ref().map(|row| &row.owner);
         let new_owner = row.as_ref().map(|row| &row.owner);
-        let node = (key.tenant, &key.node);
-        state.by_source.count(node, old_owner, new_owner, |owned| &mut owned.instances);
+        state
+            .by_source
+            .count(key.tenant, &key.node, old_owner, new_owner, |owned| &mut owned.instances);
 
         let old_claim = old.as_ref().map(|row| &row.claim);
         let new_claim = row.as_ref().map(|row| &row.claim);

@@ -17,7 +17,8 @@ impl Rows for Table {
     const COUNTED: Option<&'static str> = Some("steering");
     const INTEREST: fn(Tenant) -> Interest = Interest::Services;
     // The rows name nodes and instances. An agent finds their effect in the instances that it may read.
-    const VISIBLE: Visible<Self> = |by, _, _| by.in_registry(|rights| rights.reads_registry());
+    const VISIBLE: Visible<Self> =
+        |by, _, _| by.in_registry(|permissions| permissions.reads_registry());
     const NAME: Name<Self> = |key| Some(format!("steering/{}", key.service));
 
     fn weight(_: &ServiceKey, row: Option<&Self::Row>) -> u64 {

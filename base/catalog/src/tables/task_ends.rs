@@ -19,7 +19,8 @@ impl Rows for TaskEnds {
     const COUNTED: Option<&'static str> = Some("task_ends");
     const INTEREST: fn(Tenant) -> Interest = Interest::Services;
     // The id of a task names its app. A source needs these permissions in any case.
-    const VISIBLE: Visible<Self> = |by, _, _| by.in_registry(|rights| rights.reads_registry());
+    const VISIBLE: Visible<Self> =
+        |by, _, _| by.in_registry(|permissions| permissions.reads_registry());
 }
 
 impl View {

@@ -50,17 +50,17 @@ pub fn after(view: &View, changes: impl IntoIterator<Item = Change>) -> View {
     apply(view, [(Index(view.index().0 + 1), entry_of(changes))]).view
 }
 
-pub fn rights(view: &View, number: u8) -> Authorizer {
+pub fn permissions(view: &View, number: u8) -> Authorizer {
     view.authorizer(&catalog::Token::new(&format!("s{number}")))
 }
 
-/// The rights of a token with these policies.
+/// The permissions of a token with these policies.
 fn with(default_allows: bool, policies: &[&str]) -> Authorizer {
     let numbers: Vec<u8> = (0..).take(policies.len()).collect();
     let all =
         numbers.iter().zip(policies).map(|(n, rules)| Change::Create(policy(*n, rules), None));
     let all = all.chain([enabled(default_allows), token(0, links(&numbers, &[]))]);
-    rights(&after(&View::default(), all), 0)
+    permissions(&after(&View::default(), all), 0)
 }
 
 #[test]
@@ -111,12 +111,19 @@ fn the_default_policy_never_gives_acls_and_mesh_follows_operator() {
 
 #[test]
 fn another_case_evades_no_rule_for_a_service_and_the_reason_names_the_rule() {
-    let rights = with(true, &[r#"service "Db" { policy = "deny" } key "a" { policy = "deny" }"#]);
-    assert!(!rights.service_read("dB") && !rights.intention_read("db") && rights.key_read("A"));
-    let reason = rights.reason(Resource::Service, "DB", Access::Read);
+    let permissions =
+        with(true, &[r#"service "Db" { policy = "deny" } key "a" { policy = "deny" }"#]);
+    assert!(
+        !permissions.service_read("dB")
+            && !permissions.intention_read("db")
+            && permissions.key_read("A")
+    );
+    let reason = permissions.reason(Resource::Service, "DB", Access::Read);
     assert_eq!(reason, r#"policy "p0" has the rule service "db" { policy = "deny" }"#);
     assert!(
-        rights.reason(Resource::Key, "", Access::Write).ends_with(r#"key "a" { policy = "deny" }"#)
+        permissions
+            .reason(Resource::Key, "", Access::Write)
+            .ends_with(r#"key "a" { policy = "deny" }"#)
     );
 }
 
@@ -131,10 +138,18 @@ fn identities_and_policies_apply_only_in_their_datacenters() {
     let nodes = vec![of("n1", "dc1")];
     let links = Links { services, nodes, templated: vec![dns], ..links(&[0], &[]) };
     let changes = [Change::Create(Object::Policy(far), None), token(0, links), enabled(false)];
-    let rights = rights(&after(&View::default(), changes), 0);
-    assert!(rights.service_write("web") && rights.service_write("web-sidecar-proxy"));
-    assert!(rights.node_write("n1") && rights.query_read("q") && rights.service_read("db"));
-    assert!(!rights.service_write("db") && !rights.node_write("n2") && !rights.operator_read());
+    let permissions = permissions(&after(&View::default(), changes), 0);
+    assert!(permissions.service_write("web") && permissions.service_write("web-sidecar-proxy"));
+    assert!(
+        permissions.node_write("n1")
+            && permissions.query_read("q")
+            && permissions.service_read("db")
+    );
+    assert!(
+        !permissions.service_write("db")
+            && !permissions.node_write("n2")
+            && !permissions.operator_read()
+    );
 }
 
 #[test]
@@ -147,8 +162,8 @@ fn a_token_expires_by_the_later_of_two_clocks() {
     };
     let now = view.time().0;
     let view = after(&view, [expiring(0, now), expiring(1, now + 1)]);
-    assert!(rights(&view, 0).is_unknown() && !rights(&view, 0).key_read("a"));
-    assert!(rights(&view, 1).key_read("a") && rights(&view, 2).is_unknown());
+    assert!(permissions(&view, 0).is_unknown() && !permissions(&view, 0).key_read("a"));
+    assert!(permissions(&view, 1).key_read("a") && permissions(&view, 2).is_unknown());
     let mut late = catalog::Token::new("s1");
     late.present_at(Timestamp(now + 1));
     assert!(view.authorizer(&late).is_unknown());
@@ -246,7 +261,7 @@ fn a_change_against_the_rules_of_the_table_changes_nothing() {
         assert!(applied.touched.is_empty(), "{change:?}");
     }
     let view = after(&view, [Change::Remove(Kind::AuthMethod.key("m"))]);
-    assert!(rights(&view, 3).is_unknown() && !rights(&view, 4).is_unknown());
+    assert!(permissions(&view, 3).is_unknown() && !permissions(&view, 4).is_unknown());
     assert_eq!(view.acl(Tenant::DEFAULT).all(Kind::BindingRule).count(), 0);
 }
 
@@ -299,20 +314,20 @@ proptest! {
         name in "[ab]{0,3}",
     ) {
         let texts: Vec<String> = policies.iter().map(|lines| text(lines)).collect();
-        let rights = with(default, &texts.iter().map(String::as_str).collect::<Vec<_>>());
+        let permissions = with(default, &texts.iter().map(String::as_str).collect::<Vec<_>>());
         let expected = |name: &str, needed: Access| {
             let matches = |(is_prefix, of, _): &&Line| if *is_prefix { name.starts_with(of) } else { name == of };
             let best = policies.iter().flatten().filter(matches).max_by_key(|it| (!it.0, it.1.len(), it.2));
             best.map_or(default, |it| it.2 != Access::Deny && it.2 >= needed)
         };
         for needed in [Access::Read, Access::List, Access::Write] {
-            prop_assert_eq!(rights.allows(Resource::Key, &name, needed), expected(&name, needed));
+            prop_assert_eq!(permissions.allows(Resource::Key, &name, needed), expected(&name, needed));
         }
         let mut below = vec![name.clone()];
         for _ in 0..4 {
             below = below.iter().flat_map(|it| ["", "a", "b", "c"].map(|more| format!("{it}{more}"))).collect();
         }
-        prop_assert_eq!(rights.key_write_prefix(&name), below.iter().all(|it| expected(it, Access::Write)));
+        prop_assert_eq!(permissions.key_write_prefix(&name), below.iter().all(|it| expected(it, Access::Write)));
     }
 
     #[test]
@@ -328,12 +343,12 @@ proptest! {
             prop_assert_eq!(&load(&save(&next.view)).expect("read"), next.view.state());
             let held = replica.view(Acl::Off, Interests::default());
             for number in 0..3 {
-                let now = rights(&next.view, number);
-                let there = rights(&held, number);
+                let now = permissions(&next.view, number);
+                let there = permissions(&held, number);
                 prop_assert_eq!((&now, now.accessor()), (&there, there.accessor()));
                 let watch = catalog::Token::new(&format!("s{number}")).watch();
                 let is_woken = next.touched.concerns(&watch) && on_agent.concerns(&watch);
-                prop_assert!(is_woken || now == rights(&view, number));
+                prop_assert!(is_woken || now == permissions(&view, number));
                 let secrets = held.restricted(Default::default());
                 prop_assert_eq!(secrets.secret_of(Tenant::DEFAULT, id(number)), Ok(None));
             }

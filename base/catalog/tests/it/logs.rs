@@ -131,7 +131,10 @@ impl Writer {
             let which = self.sent.len() - 1 - self.dice.below(self.sent.len().min(10));
             let mut again = self.sent[which].0.clone();
             match self.dice.below(6) {
-                0..2 => (again.time, again.first_tried) = (Timestamp(self.time), None),
+                0..2 => {
+                    again.time = Timestamp(self.time);
+                    again.first_tried = None;
+                }
                 // Forwarded to another leader, which gives it a new timestamp.
                 2..4 => {
                     again.first_tried = Some(first_tried(&again));

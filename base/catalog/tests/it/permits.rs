@@ -1,6 +1,6 @@
-//! The rights that commands need, and the stored form of the objects about nodes.
+//! The permissions that commands need, and the stored form of the objects about nodes.
 
-use crate::acl::{after, entry_of, links, policy, rights, token};
+use crate::acl::{after, entry_of, links, permissions, policy, token};
 use crate::bytes::{load, save};
 use crate::golden::check_bytes;
 use catalog::acl::{Change, digest};
@@ -41,7 +41,8 @@ fn check(commands: &[Command], lacks: &str) {
         ..Operation::default()
     };
     for commands in [commands, &[Command::Transact(commands.iter().map(does).collect())]] {
-        let found = view.permit_all(&rights(&view, 0), commands).err().map(|it| it.to_string());
+        let found =
+            view.permit_all(&permissions(&view, 0), commands).err().map(|it| it.to_string());
         assert_eq!(
             found.unwrap_or_default().trim_start_matches("the token lacks permission "),
             lacks

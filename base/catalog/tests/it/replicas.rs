@@ -103,7 +103,8 @@ pub fn view_of(replica: &Replica) -> View {
 /// Brings a replica up to date, through the bytes that are sent.
 fn follow(
     replica: &mut Replica,
-    (server, last): (&View, Option<&View>),
+    server: &View,
+    last: Option<&View>,
     wanted: &[Interest],
 ) -> Touched {
     let read = |one| decode_interest(&encode_interest(one)).expect("what was written is read");
@@ -117,7 +118,7 @@ fn follow(
 /// The replica of an agent that requests these interests now.
 fn fresh(server: &View, interests: &Interests) -> Replica {
     let mut replica = Replica::default();
-    follow(&mut replica, (server, None), &interests.iter().cloned().collect::<Vec<_>>());
+    follow(&mut replica, server, None, &interests.iter().cloned().collect::<Vec<_>>());
     replica
 }
 
@@ -140,7 +141,7 @@ fn an_agent_answers_as_its_server_and_holds_no_other_rows() {
             let wanted = Vec::from_iter(dice.one_in(2).then(|| interest(&mut dice, server)));
             *(if server.continues(replica.position()) { &mut continued } else { &mut repeated }) +=
                 1;
-            let touched = follow(&mut replica, (server, last.as_ref()), &wanted);
+            let touched = follow(&mut replica, server, last.as_ref(), &wanted);
             let view = view_of(&replica);
             assert_eq!((view.index(), view.tables()), (server.index(), server.tables()));
             for interest in replica.interests().iter() {
@@ -202,7 +203,7 @@ fn a_key_near_an_empty_prefix_wakes_its_readers_without_being_sent() {
     for _ in 0..300 {
         let (_, applied) = writer.step();
         let continues = writer.view.continues(replica.position());
-        let touched = follow(&mut replica, (&writer.view, None), &[]);
+        let touched = follow(&mut replica, &writer.view, None, &[]);
         let at_server = Watch::KvPrefix(writer.view.kv_nearest(&prefix).expect(HELD));
         let at_agent = Watch::KvPrefix(view_of(&replica).kv_nearest(&prefix).expect(HELD));
         if continues {

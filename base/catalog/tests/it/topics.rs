@@ -1,4 +1,4 @@
-//! An agent that shares no topic with a change gets nothing for it, for random logs, interests and rights.
+//! An agent that shares no topic with a change gets nothing for it, for random logs, interests and permissions.
 
 use crate::acl::policy;
 use crate::logs::Dice;
@@ -10,11 +10,11 @@ use model::Tenant;
 use std::collections::BTreeSet;
 
 /// Whether a change has a topic of an agent.
-fn concerns([then, now]: [&View; 2], interests: &Interests, rights: &Visibility) -> bool {
+fn concerns(then: &View, now: &View, interests: &Interests, permissions: &Visibility) -> bool {
     let mut own: BTreeSet<Topic> = interests.iter().flat_map(Interest::topics).collect();
     own.extend(then.near_prefixes(interests).into_iter().map(|it| Topic::Rows(Interest::Kv(it))));
     own.insert(Topic::Everybody);
-    rights.topics_since(&Visibility::default(), |topic, _| _ = own.insert(topic));
+    permissions.topics_since(&Visibility::default(), |topic, _| _ = own.insert(topic));
     let has = |changed: &Topic| {
         own.iter().any(|it| match (it, changed) {
             (Topic::Rows(Interest::Kv(prefix)), Topic::Rows(Interest::Key(key))) => {
@@ -59,7 +59,7 @@ fn check(seed: u64) -> usize {
                 2 => Visibility::new(view, Exposure::AllButSecrets, None),
                 _ => Visibility::new(view, Exposure::All, None),
             });
-            if !concerns([&then, &now], &interests, &before) {
+            if !concerns(&then, &now, &interests, &before) {
                 let changes = now.visible_changes(
                     then.position(),
                     Some(&then),

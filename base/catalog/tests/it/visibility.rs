@@ -86,7 +86,8 @@ pub fn visibility(view: &View, tokens: &[Token], executes: bool) -> Visibility {
 
 fn follow(
     replica: &mut Replica,
-    (server, last): (&View, Option<&View>),
+    server: &View,
+    last: Option<&View>,
     wanted: &[Interest],
     both: (Option<&Visibility>, &Visibility),
 ) {
@@ -101,11 +102,12 @@ fn follow(
     replica.apply(decode_changes(&bytes).expect("it is read"), wanted);
 }
 
-/// The rows of a view, each with whether one of these rights may read it or it is on the agent's node.
-fn rows(view: &View, rights: &[Authorizer]) -> BTreeSet<(String, bool)> {
+/// The rows of a view, each with whether one of these permissions may read it or it is on the agent's node.
+fn rows(view: &View, permissions: &[Authorizer]) -> BTreeSet<(String, bool)> {
     let view = view.restricted(catalog::Holdings::Everything);
-    let may =
-        |node: &str, test: &dyn Fn(&Authorizer) -> bool| node == "n2" || rights.iter().any(test);
+    let may = |node: &str, test: &dyn Fn(&Authorizer) -> bool| {
+        node == "n2" || permissions.iter().any(test)
+    };
     let mut found = BTreeSet::new();
     for it in view.nodes(TENANT).expect(HELD).value {
         found.insert((
@@ -143,13 +145,13 @@ fn rows(view: &View, rights: &[Authorizer]) -> BTreeSet<(String, bool)> {
 
 /// What a token gets for an interest.
 fn answer(view: &View, token: &Token, interest: &Interest) -> String {
-    let rights = view.authorizer(token);
+    let permissions = view.authorizer(token);
     let of_service = |key: &ServiceKey| {
         let offers = view
             .service(key)
             .expect(HELD)
             .into_iter()
-            .filter(|it| rights.instance_read(it.instance));
+            .filter(|it| permissions.instance_read(it.instance));
         let checks = |it| Vec::from_iter(view.checks_for(TENANT, it).map(|row| &row.claim));
         format!(
             "{:?}",
@@ -167,16 +169,16 @@ fn answer(view: &View, token: &Token, interest: &Interest) -> String {
         }
         Interest::ServiceNames(_) => {
             let all = view.service_names(TENANT).expect(HELD).value.into_iter();
-            format!("{:?}", Vec::from_iter(all.filter(|it| rights.service_read(&it.name))))
+            format!("{:?}", Vec::from_iter(all.filter(|it| permissions.service_read(&it.name))))
         }
-        Interest::Key(key) if rights.key_read(&key.key.to_string()) => {
+        Interest::Key(key) if permissions.key_read(&key.key.to_string()) => {
             format!("{:?}", view.kv(key).expect(HELD).value)
         }
-        Interest::Kv(prefix) if rights.key_list(&prefix.key.to_string()) => {
+        Interest::Kv(prefix) if permissions.key_list(&prefix.key.to_string()) => {
             let all = view.kv_list(prefix).expect(HELD).value.into_iter();
             format!(
                 "{:?}",
-                Vec::from_iter(all.filter(|(key, _)| rights.key_read(&key.to_string())))
+                Vec::from_iter(all.filter(|(key, _)| permissions.key_read(&key.to_string())))
             )
         }
         Interest::Query(_, name) => {
@@ -237,20 +239,16 @@ fn check(seed: u64) -> usize {
         let executes = step >= 40;
         let wanted = if step == 40 { of_query.to_vec() } else { vec![interest(&mut dice, server)] };
         let now = visibility(server, &tokens, executes);
-        follow(&mut replica, (server, last.as_ref()), &wanted, (before.as_ref(), &now));
+        follow(&mut replica, server, last.as_ref(), &wanted, (before.as_ref(), &now));
 
         let view = view_of(&replica);
         let mut fresh = Replica::default();
-        follow(
-            &mut fresh,
-            (server, None),
-            &Vec::from_iter(replica.interests().iter().cloned()),
-            (None, &now),
-        );
+        let interests = Vec::from_iter(replica.interests().iter().cloned());
+        follow(&mut fresh, server, None, &interests, (None, &now));
         let all = tokens.iter().cloned().chain(executes.then(|| Token::new(OF_QUERY)));
-        let rights: Vec<_> = all.map(|token| server.authorizer(&token)).collect();
-        let held = rows(&view, &rights);
-        let expected = rows(&view_of(&fresh), &rights);
+        let permissions: Vec<_> = all.map(|token| server.authorizer(&token)).collect();
+        let held = rows(&view, &permissions);
+        let expected = rows(&view_of(&fresh), &permissions);
         assert_eq!(held.symmetric_difference(&expected).next(), None, "seed {seed}, step {step}");
         assert_eq!(held.iter().find(|(_, may_read)| !may_read), None, "seed {seed}, step {step}");
         assert_eq!(
@@ -260,7 +258,8 @@ fn check(seed: u64) -> usize {
         );
         if replica.interests().contains(&Interest::ServiceNames(TENANT)) {
             let mut names = view.service_names(TENANT).expect(HELD).value.into_iter();
-            let is_hidden = |it: &ServiceTags| !rights.iter().any(|one| one.service_read(&it.name));
+            let is_hidden =
+                |it: &ServiceTags| !permissions.iter().any(|one| one.service_read(&it.name));
             assert_eq!(names.find(is_hidden), None, "seed {seed}, step {step}");
         }
         for (token, interest) in
@@ -273,7 +272,7 @@ fn check(seed: u64) -> usize {
             );
         }
         before = Some(now);
-        compared = compared + held.len();
+        compared += held.len();
     }
     compared
 }
@@ -295,7 +294,7 @@ fn no_client_can_present_the_alias_of_a_token_and_an_older_agent_gets_no_secret_
     let older = Visibility::new(&server, Exposure::AllButSecrets, None);
     for (visibility, is_usable) in [(visibility(&server, &[], true), false), (older, true)] {
         let mut replica = Replica::default();
-        follow(&mut replica, (&server, None), &[Interest::Everything], (None, &visibility));
+        follow(&mut replica, &server, None, &[Interest::Everything], (None, &visibility));
         let view = view_of(&replica);
         let alias = Token::new(&view.queries(TENANT).expect(HELD).value[0].token);
         assert_eq!(view.authorizer(&alias) == server.authorizer(&Token::new(OF_QUERY)), is_usable);

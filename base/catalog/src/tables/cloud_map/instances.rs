@@ -10,7 +10,7 @@ use model::{Instance, Row, Status, Text, Timestamp};
 use std::sync::Arc;
 
 impl Tx<'_> {
-    /// Registers an instance, or replaces the one with its id.
+    /// Registers an instance, or replaces the instance with the same id. Returns the id of the operation.
     pub(super) fn register(
         &mut self,
         mut new: Instance,
@@ -19,10 +19,13 @@ impl Tx<'_> {
         let service = self.need_service(new.node.text())?;
         let namespace = self.need_namespace(&service.namespace)?;
         let id = new.id.text().clone();
-        let draft = self.draft(OperationKind::RegisterInstance, &namespace, (&service.id, &id), by);
+
+        let draft = self.draft(OperationKind::RegisterInstance, &namespace, &service.id, &id, by);
         if let Some(earlier) = self.admit(&draft)? {
             return Ok(earlier);
         }
+
+        // Cloud Map's ids are case-sensitive and the ids of rows are not, so the row may need an id of its own.
         let old = self.directory().instance(&service.id, &id).cloned();
         match &old {
             Some(old) => new.id = old.id.clone(),
@@ -36,10 +39,12 @@ impl Tx<'_> {
         if let Some(names) = &mut new.cloud_map {
             names.request = by.token.clone();
         }
+
         let before = self.directory().revision(&service.id);
         self.ensure_node(service.node());
         self.put_instance(new.clone())?;
         self.begin_check(&service, &new, old.is_some())?;
+
         // A registration counts even if it changes nothing.
         let revision =
             Revision { number: before.number + 1, ..self.directory().revision(&service.id) };
@@ -47,6 +52,7 @@ impl Tx<'_> {
         Ok(self.record(draft, service.dns.is_some()))
     }
 
+    /// Removes an instance. Returns the id of the operation.
     pub(super) fn deregister(
         &mut self,
         service: &Text,
@@ -55,11 +61,12 @@ impl Tx<'_> {
     ) -> Result<Text, CloudMapError> {
         let service = self.need_service(service)?;
         let namespace = self.need_namespace(&service.namespace)?;
-        let draft =
-            self.draft(OperationKind::DeregisterInstance, &namespace, (&service.id, id), by);
+
+        let draft = self.draft(OperationKind::DeregisterInstance, &namespace, &service.id, id, by);
         if let Some(earlier) = self.admit(&draft)? {
             return Ok(earlier);
         }
+
         let instance = self.need_instance(&service, id)?;
         self.remove_instance(&instance.node, &instance.id);
         Ok(self.record(draft, service.dns.is_some()))
@@ -80,21 +87,23 @@ impl Tx<'_> {
         if service.health != HealthConfig::Custom {
             return Err(CloudMapError::NoCustomHealth(service.id.clone()).into());
         }
+
         let instance = self.need_instance(&service, id)?;
         if delay_ms == 0 || is_healthy == self.is_passing(&instance) {
             return self.write_health(&instance, is_healthy);
         }
+
+        // Only the time is stored: the pending status is always the opposite of the current one.
         let key = self.instance_key(&instance);
         if !self.state.cloud_map.pending_health.contains_key(&key) {
-            self.write::<PendingHealth>(
-                &key,
-                Some(Timestamp(self.time.0.saturating_add(delay_ms))),
-            );
+            let due = Timestamp(self.time.0.saturating_add(delay_ms));
+            self.write::<PendingHealth>(&key, Some(due));
             self.touched.touch(Watch::CloudMapServices(self.tenant));
         }
         Ok(())
     }
 
+    /// Stores the result of a probe. It is ignored if the instance is gone or its service is no longer probed.
     pub(super) fn set_probed(
         &mut self,
         service: &Text,
@@ -102,15 +111,21 @@ impl Tx<'_> {
         is_healthy: bool,
         output: Text,
     ) -> Result<(), Rejection> {
-        let all = self.directory();
-        let is_probed =
-            all.service(service).is_some_and(|row| matches!(row.health, HealthConfig::Probed(_)));
-        match all.instance(service, id).filter(|_| is_probed) {
+        let directory = self.directory();
+        let is_probed = directory
+            .service(service)
+            .is_some_and(|row| matches!(row.health, HealthConfig::Probed(_)));
+        if !is_probed {
+            return Ok(());
+        }
+
+        match directory.instance(service, id) {
             Some(instance) => self.put_check(instance.cloud_map_check(is_healthy, output)),
             None => Ok(()),
         }
     }
 
+    /// Flips each custom status whose delay has passed.
     pub(super) fn settle_health(&mut self) -> Result<(), Rejection> {
         let due = self.directory().pending_health().filter(|(_, due)| *due <= self.time);
         let due: Vec<_> = due.filter_map(|(key, _)| self.state.instance(key).cloned()).collect();
@@ -125,13 +140,16 @@ impl Tx<'_> {
         old: Option<&Instance>,
         new: Option<&Instance>,
     ) {
-        let [old, new] =
-            [old, new].map(|row| row.filter(|row| row.listed_in_cloud_map().is_some()));
+        let old = old.filter(|row| row.listed_in_cloud_map().is_some());
+        let new = new.filter(|row| row.listed_in_cloud_map().is_some());
         if new.is_none() {
             self.mark::<PendingHealth>(key, None);
         }
+
         let service = self.key(key.node.text());
         let Some(revision) = self.state.cloud_map.revisions.get(&service) else { return };
+
+        // The metadata holds the instance's attributes. Changes to the rest of the row do not count.
         if old.map(|row| &row.meta) != new.map(|row| &row.meta) {
             let added = i64::from(new.is_some()) - i64::from(old.is_some());
             let instances = revision.instances.saturating_add_signed(added);
@@ -145,12 +163,12 @@ impl Tx<'_> {
         &mut self,
         service: &Service,
         new: &Instance,
-        is_known: bool,
+        was_registered: bool,
     ) -> Result<(), Rejection> {
         let initial = new.meta.as_ref().and_then(|meta| meta.get(attribute::INITIAL_HEALTH));
         match (&service.health, initial) {
             (HealthConfig::None, _) => Ok(()),
-            (HealthConfig::Custom, None) if is_known => Ok(()),
+            (HealthConfig::Custom, None) if was_registered => Ok(()),
             (HealthConfig::Custom, Some(status)) => {
                 self.write_health(new, status.as_str() != "UNHEALTHY")
             }
@@ -158,6 +176,7 @@ impl Tx<'_> {
         }
     }
 
+    /// Sets the status now, and cancels a pending change.
     fn write_health(&mut self, instance: &Instance, is_healthy: bool) -> Result<(), Rejection> {
         self.mark::<PendingHealth>(&self.instance_key(instance), None);
         let output = if is_healthy { "HEALTHY" } else { "UNHEALTHY" };
@@ -169,12 +188,13 @@ impl Tx<'_> {
         self.state.check(&key).is_none_or(|check| check.status != Status::Critical)
     }
 
-    /// Whether the row with this id is that of an instance whose id differs in case.
+    /// Whether the row with this id already belongs to an instance whose id differs only in case.
     fn is_taken(&self, new: &Instance) -> bool {
         let row = self.state.instance(&self.instance_key(new));
         row.is_some_and(|row| row.cloud_map.is_some() && row.id != new.id)
     }
 
+    /// Checks that the service and its namespace have room for one more instance.
     fn check_quotas(&self, service: &Service, quotas: Quotas) -> Result<(), CloudMapError> {
         let count = |id: &Text| self.directory().revision(id).instances;
         if count(&service.id) >= quotas.service_instances {
@@ -183,6 +203,8 @@ impl Tx<'_> {
                 quotas.service_instances,
             ));
         }
+
+        // Zero means that namespaces have no limit.
         let limit = quotas.namespace_instances;
         if limit > 0
             && self.directory().service_ids(&service.namespace).map(count).sum::<u64>() >= limit

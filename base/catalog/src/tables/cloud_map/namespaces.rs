@@ -8,9 +8,6 @@ use model::cloud_map::{Conflict, Namespace, NamespaceKind, OperationKind, Vpc};
 use model::{Row, Text};
 use std::sync::Arc;
 
-/// The target of an operation on the namespace itself.
-const ITSELF: (&str, &str) = ("", "");
-
 impl Tx<'_> {
     /// Creates a namespace. A second private one of the same name in a VPC is no rejection but a failed operation,
     /// as on AWS.
@@ -19,7 +16,7 @@ impl Tx<'_> {
         mut namespace: Namespace,
         by: &Submission,
     ) -> Result<Text, CloudMapError> {
-        let mut draft = self.draft(OperationKind::CreateNamespace, &namespace, ITSELF, by);
+        let mut draft = self.namespace_draft(OperationKind::CreateNamespace, &namespace, by);
         if let Some(earlier) = self.admit(&draft)? {
             return Ok(earlier);
         }
@@ -50,7 +47,7 @@ impl Tx<'_> {
         by: &Submission,
     ) -> Result<Text, CloudMapError> {
         let old = self.need_namespace(id)?;
-        let draft = self.draft(OperationKind::UpdateNamespace, &old, ITSELF, by);
+        let draft = self.namespace_draft(OperationKind::UpdateNamespace, &old, by);
         if let Some(earlier) = self.admit(&draft)? {
             return Ok(earlier);
         }
@@ -70,7 +67,7 @@ impl Tx<'_> {
     ) -> Result<Text, CloudMapError> {
         let old =
             self.need_namespace(id).map_err(|absent| self.being_deleted(id).unwrap_or(absent))?;
-        let draft = self.draft(OperationKind::DeleteNamespace, &old, ITSELF, by);
+        let draft = self.namespace_draft(OperationKind::DeleteNamespace, &old, by);
         if let Some(earlier) = self.admit(&draft)? {
             return Ok(earlier);
         }
@@ -124,7 +121,7 @@ impl Tx<'_> {
             zone.vpcs = vpcs;
         }
         self.put_namespace(namespace, Some(old));
-        self.record(self.draft(OperationKind::ChangeVpcs, old, ITSELF, by), true)
+        self.record(self.namespace_draft(OperationKind::ChangeVpcs, old, by), true)
     }
 
     fn need_private(&self, id: &Text) -> Result<Arc<Row<Namespace>>, CloudMapError> {

@@ -24,12 +24,23 @@ pub(super) struct Draft {
 }
 
 impl Tx<'_> {
-    /// An operation on a namespace, or with their ids on a service or an instance in it.
+    /// An operation on a namespace itself.
+    pub(super) fn namespace_draft(
+        &self,
+        kind: OperationKind,
+        namespace: &Namespace,
+        by: &Submission,
+    ) -> Draft {
+        self.draft(kind, namespace, "", "", by)
+    }
+
+    /// An operation in a namespace. The ids `service` and `instance` are empty where they do not apply.
     pub(super) fn draft(
         &self,
         kind: OperationKind,
         namespace: &Namespace,
-        (service, instance): (&str, &str),
+        service: &str,
+        instance: &str,
         by: &Submission,
     ) -> Draft {
         // A namespace is identified by its name, so that one is not created while another of its name is deleted.

@@ -46,12 +46,13 @@ impl Tx<'_> {
         &mut self,
         id: &Text,
         description: Option<Text>,
-        (dns, health): (Option<DnsConfig>, HealthConfig),
+        dns: Option<DnsConfig>,
+        health: HealthConfig,
         by: &Submission,
     ) -> Result<Text, CloudMapError> {
         let old = self.need_service(id)?;
         let namespace = self.need_namespace(&old.namespace)?;
-        let draft = self.draft(OperationKind::UpdateService, &namespace, (id, ""), by);
+        let draft = self.draft(OperationKind::UpdateService, &namespace, id, "", by);
         if let Some(earlier) = self.admit(&draft)? {
             return Ok(earlier);
         }

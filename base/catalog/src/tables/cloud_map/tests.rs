@@ -47,7 +47,8 @@ fn id_of(seed: u8) -> Text {
 }
 
 fn new_service(name: &str, health: HealthConfig) -> Change {
-    let (name, consul_name) = (name.into(), name.into());
+    let consul_name = name.into();
+    let name = name.into();
     let service = Service { namespace: id_of(1), name, consul_name, health, ..Service::default() };
     Change::CreateService(Box::new(service))
 }

@@ -1,4 +1,4 @@
-//! The rights for keys that are read as rows, as templates do, and not through `/v1/kv`.
+//! The permissions for keys that are read as rows, as templates do, and not through `/v1/kv`.
 
 use crate::{Authorizer, Interest};
 

@@ -23,7 +23,7 @@ pub const BACKUP_SECRET_HEADER: &str = "x-rutter-backup-secret";
 /// Which archive to save.
 #[derive(Debug, Clone)]
 pub struct SaveRequest {
-    /// The rights of whoever saves it.
+    /// The permissions of whoever saves it.
     pub credential: Credential,
     /// Whether it has what a server has now. Otherwise it has every acknowledged write, and needs a leader.
     pub is_stale: bool,
@@ -49,7 +49,7 @@ pub struct RestoreRequest {
     pub pieces: Receiver<Bytes>,
     /// Who restores it.
     pub author: Author,
-    /// Their rights.
+    /// Their permissions.
     pub credential: Credential,
     /// Whether an archive of another cluster replaces the data of this one.
     pub force: bool,

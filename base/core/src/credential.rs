@@ -6,7 +6,7 @@ use catalog::acl::quotas::Exceeded;
 use catalog::{Authorizer, Token, View};
 use std::sync::Arc;
 
-/// The rights with which a request is made. A server does not check its own requests again.
+/// The permissions with which a request is made. A server does not check its own requests again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Credential {
     /// Each command must be allowed to one of them.
@@ -22,7 +22,7 @@ impl Credential {
     pub const OWN: Credential =
         Credential { tokens: Vec::new(), is_own: true, is_unchecked: false };
 
-    /// The rights of this token alone. A recovery token never leaves its agent.
+    /// The permissions of this token alone. A recovery token never leaves its agent.
     pub fn of(token: &Token) -> Credential {
         let sent = Some(token).filter(|it| it.is_stored() && !it.is_anonymous());
         Credential {
@@ -63,8 +63,8 @@ impl Denied {
         test: impl FnOnce(&Authorizer) -> Result<(), Lack>,
     ) -> Result<(), Denied> {
         match view.authorizer(token) {
-            rights if rights.is_unknown() => Err(Denied::UnknownToken),
-            rights => Ok(test(&rights)?),
+            permissions if permissions.is_unknown() => Err(Denied::UnknownToken),
+            permissions => Ok(test(&permissions)?),
         }
     }
 }

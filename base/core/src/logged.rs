@@ -1,17 +1,17 @@
-//! Remembers which complaints were logged, so that each is logged once while it lasts.
+//! Remembers which diagnostics were logged, so that each is logged once while it lasts.
 
 use crate::Diagnostic;
 use std::collections::BTreeSet;
 
-/// How many new complaints are logged at a time; `rutter sources` and `rutter sinks` list them all.
+/// How many new diagnostics are logged at a time; `rutter sources` and `rutter sinks` list them all.
 const MAX_LOGGED: usize = 10;
 
-/// The complaints at the last call of [`LoggedDiagnostics::update`].
+/// The diagnostics at the last call of [`LoggedDiagnostics::update`].
 #[derive(Debug, Default)]
 pub struct LoggedDiagnostics(BTreeSet<Diagnostic>);
 
 impl LoggedDiagnostics {
-    /// Takes the current complaints. Returns those to log, and whether there were some before and none now.
+    /// Takes the current diagnostics. Returns those to log, and whether there were some before and none now.
     pub fn update<'c>(
         &mut self,
         current: impl IntoIterator<Item = &'c Diagnostic>,
@@ -29,14 +29,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_complaint_is_logged_once_while_it_lasts() {
-        let complaint = |n: usize| Diagnostic { cause: "late", detail: n.to_string() };
+    fn a_diagnostic_is_logged_once_while_it_lasts() {
+        let diagnostic = |n: usize| Diagnostic { cause: "late", detail: n.to_string() };
         let mut logged = LoggedDiagnostics::default();
         assert_eq!(logged.update([]), (vec![], false));
-        assert_eq!(logged.update(&[complaint(1)]), (vec![complaint(1)], false));
-        assert_eq!(logged.update(&[complaint(1), complaint(2)]), (vec![complaint(2)], false));
+        assert_eq!(logged.update(&[diagnostic(1)]), (vec![diagnostic(1)], false));
+        assert_eq!(logged.update(&[diagnostic(1), diagnostic(2)]), (vec![diagnostic(2)], false));
         assert_eq!(logged.update([]), (vec![], true));
-        let many: Vec<Diagnostic> = (0..50).map(complaint).collect();
+        let many: Vec<Diagnostic> = (0..50).map(diagnostic).collect();
         assert_eq!(logged.update(&many).0.len(), MAX_LOGGED);
     }
 }

@@ -61,9 +61,10 @@ impl Reconciler {
         finds_refused: bool,
         mut done: impl FnMut(&Command),
     ) -> Result<Reconciled, WriteError> {
-        let is_mixed = !commands.iter().all(Command::may_use_reserve);
+        // Kept for a second attempt in case the disk is nearly full. If all commands may use the disk's reserve, a
+        // second attempt would fare no better.
         let mut withdrawals = Vec::new();
-        if is_mixed {
+        if !commands.iter().all(Command::may_use_reserve) {
             withdrawals.extend(commands.iter().filter(|command| withdraws(command)).cloned());
         }
 
@@ -77,6 +78,7 @@ impl Reconciler {
         proposed
     }
 
+    /// Proposes the commands in batches, and splits a batch that fails in order to find the commands at fault.
     async fn propose_all(
         &self,
         writer: &dyn Writer,
@@ -86,20 +88,24 @@ impl Reconciler {
     ) -> Result<Reconciled, WriteError> {
         let mut reconciled = Reconciled::default();
         let mut batches = Batches::new(commands);
-        let mut proposed = FuturesOrdered::new();
+        let mut in_flight = FuturesOrdered::new();
         let mut failure = None;
         // A command that depends on one which is still being split would be rejected, too.
-        let most = if finds_refused { 1 } else { MAX_PROPOSED };
+        let max_in_flight = if finds_refused { 1 } else { MAX_PROPOSED };
+
         loop {
-            while proposed.len() < most && failure.is_none() {
+            while in_flight.len() < max_in_flight && failure.is_none() {
                 let Some(batch) = batches.next() else { break };
-                if !proposed.is_empty() && batch.iter().flatten().any(removes) {
+
+                // A removal waits for the earlier entries, which may hold the replacement of what it removes.
+                if !in_flight.is_empty() && batch.iter().flatten().any(removes) {
                     batches.put_back(batch);
                     break;
                 }
-                proposed.push_back(self.propose_batch(writer, batch));
+                in_flight.push_back(self.propose_batch(writer, batch));
             }
-            let Some((batch, result)) = proposed.next().await else { break };
+
+            let Some((batch, result)) = in_flight.next().await else { break };
             match result {
                 Ok(Committed { outcome: Outcome::Done(_), .. }) => {
                     reconciled.entries += 1;
@@ -119,19 +125,23 @@ impl Reconciler {
                         reconciled.too_large.push((first, error));
                     }
                 }
+                // If the agent itself is denied, a smaller batch would be denied too.
                 Err(WriteError::Denied(why)) if !matches!(*why, Denied::Agent(_)) => {
                     let first = batch[0][0].clone();
                     if batches.split(batch) == Split::Alone {
                         reconciled.denied.push((first, *why));
                     }
                 }
-                // The outcome of the others is awaited, so that none is applied after a later comparison.
+                // The entries in flight are still awaited. Otherwise one of them could be applied after the caller
+                // has compared its rows with the catalog again.
                 Err(other) => failure = failure.or(Some(other)),
             }
         }
+
         failure.map_or(Ok(reconciled), Err)
     }
 
+    /// Proposes a batch as one entry, and hands the batch back so that it can be split.
     async fn propose_batch(
         &self,
         writer: &dyn Writer,

@@ -39,7 +39,7 @@ pub trait Sink: Send {
     /// resolves when it is done.
     fn apply<'a>(&'a mut self, view: &'a Arc<View>) -> BoxFuture<'a, Applied>;
 
-    /// Called before a view that shows other rows because the sink's rights have changed, which its indexes do not say.
+    /// Called before a view that shows other rows because the sink's permissions have changed, which its indexes do not say.
     fn rights_changed(&mut self) {}
 
     /// Resolves when the sink must be applied again although the catalog has not changed. Dropping the future and

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use tokio::sync::Notify;
 
+/// The keys are spread over this many locks, so that subscribers rarely wait for each other.
 const SHARDS: usize = 16;
 
 /// All waiters of one catalog. Clones share them.
@@ -27,10 +28,11 @@ struct Inner {
     /// up with lengths that are in use.
     prefix_lengths: Mutex<BTreeMap<usize, usize>>,
     hasher: RandomState,
-    next: AtomicU64,
+    next_id: AtomicU64,
     woken: AtomicU64,
 }
 
+/// For each watched key, the signals of its subscriptions by their ids.
 type Shard = HashMap<Watch, HashMap<u64, Arc<Signal>>>;
 
 /// A subscription to changes of some keys; ends when dropped.
@@ -59,7 +61,7 @@ pub enum Changed {
 }
 
 impl Signal {
-    /// Without a key, all keys have changed.
+    /// Reports that `key` has changed; `None` means that any key may have.
     fn wake(&self, key: Option<&Watch>) {
         if let Some(changed) = self.changed.get() {
             match (&mut *lock(changed), key) {
@@ -67,6 +69,8 @@ impl Signal {
                 (changed, _) => *changed = Changed::Unknown,
             }
         }
+
+        // `notify_one` stores a permit, so a subscriber that is not waiting yet still sees the change.
         self.notify.notify_one();
     }
 }
@@ -74,7 +78,7 @@ impl Signal {
 impl Waiters {
     /// Subscribes to changes of these keys.
     pub fn subscribe(&self, watches: &[Watch]) -> Subscription {
-        let id = self.inner.next.fetch_add(1, Ordering::Relaxed);
+        let id = self.inner.next_id.fetch_add(1, Ordering::Relaxed);
         let waiters = self.clone();
         let signal = Arc::default();
         let mut subscription = Subscription { waiters, id, watches: Vec::new(), signal };
@@ -110,24 +114,33 @@ impl Waiters {
     }
 
     fn wake_all(&self) -> usize {
-        let shards = self.inner.shards.iter();
-        shards
-            .map(|shard| lock(shard).values().map(|waiting| notify(waiting, None)).sum::<usize>())
-            .sum()
+        let mut woken = 0;
+        for shard in &self.inner.shards {
+            for waiting in lock(shard).values() {
+                woken += notify(waiting, None);
+            }
+        }
+        woken
     }
 
+    /// Wakes the subscriptions to a key and, for a KV key, to each of its prefixes.
     fn wake_key(&self, watch: &Watch) -> usize {
-        let exact = lock(self.shard(watch)).get(watch).map_or(0, |it| notify(it, Some(watch)));
-        let Watch::Kv(row) = watch else { return exact };
+        let mut woken = self.wake_exact(watch);
+        let Watch::Kv(row) = watch else { return woken };
+
         let key = row.key.as_bytes();
+        // Copied, so that this lock is not held together with the lock of a shard.
         let lengths: Vec<usize> =
             lock(&self.inner.prefix_lengths).range(..=key.len()).map(|(len, _)| *len).collect();
-        let of_prefixes = lengths.into_iter().map(|len| {
-            let prefix = KvRowKey { tenant: row.tenant, key: KvKey::new(&key[..len]) };
-            let watch = Watch::KvPrefix(prefix);
-            lock(self.shard(&watch)).get(&watch).map_or(0, |it| notify(it, Some(&watch)))
-        });
-        exact + of_prefixes.sum::<usize>()
+        for length in lengths {
+            let prefix = KvRowKey { tenant: row.tenant, key: KvKey::new(&key[..length]) };
+            woken += self.wake_exact(&Watch::KvPrefix(prefix));
+        }
+        woken
+    }
+
+    fn wake_exact(&self, watch: &Watch) -> usize {
+        lock(self.shard(watch)).get(watch).map_or(0, |waiting| notify(waiting, Some(watch)))
     }
 
     fn shard(&self, watch: &Watch) -> &Mutex<Shard> {
@@ -136,6 +149,7 @@ impl Waiters {
     }
 }
 
+/// Wakes the subscriptions of one key, and returns their number.
 fn notify(waiting: &HashMap<u64, Arc<Signal>>, key: Option<&Watch>) -> usize {
     waiting.values().for_each(|signal| signal.wake(key));
     waiting.len()
@@ -154,11 +168,13 @@ impl Subscription {
                 let mut lengths = lock(&self.waiters.inner.prefix_lengths);
                 *lengths.entry(prefix.key.as_bytes().len()).or_default() += 1;
             }
+
             let mut shard = lock(self.waiters.shard(watch));
             shard.entry(watch.clone()).or_default().insert(self.id, Arc::clone(&self.signal));
         }
+
         if self.watches.is_empty() {
-            // A blocking query keeps no spare capacity.
+            // Most subscriptions belong to blocking queries and never grow, so spare capacity would be wasted.
             self.watches.reserve_exact(watches.len());
         }
         self.watches.extend_from_slice(watches);
@@ -172,7 +188,7 @@ impl Subscription {
         self.signal.notify.notified().await;
     }
 
-    /// From now on, records which keys change. That pays for a subscriber with many keys.
+    /// From now on, records which keys change, so that a subscriber with many keys need not read them all again.
     pub fn record(&self) {
         self.signal.changed.get_or_init(|| Box::new(Mutex::new(Changed::Unknown)));
     }
@@ -197,6 +213,7 @@ impl Drop for Subscription {
                 }
             }
             drop(shard);
+
             if let Watch::KvPrefix(prefix) = watch {
                 let mut lengths = lock(&self.waiters.inner.prefix_lengths);
                 let length = prefix.key.as_bytes().len();

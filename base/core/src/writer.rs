@@ -9,7 +9,7 @@ use model::{Author, Index, Owner, RequestKey, Tenant};
 pub struct Proposal {
     /// The author of the write.
     pub author: Author,
-    /// The rights with which a client agent sends it.
+    /// The permissions with which a client agent sends it.
     pub credential: Credential,
     /// The owner of the written rows.
     pub owner: Owner,

@@ -95,15 +95,14 @@ impl Published {
     fn replace(&mut self, set: Set) {
         self.parts_read_at.retain(|name, _| set.parts.contains_key(name));
         for (name, part) in &set.parts {
-            self.parts_read_at
-                .entry(name.clone())
-                .or_insert(self.read_at.filter(|_| part.unread.is_none()));
+            let read_at = if part.unread.is_none() { self.read_at } else { None };
+            self.parts_read_at.entry(name.clone()).or_insert(read_at);
         }
         self.set = Some(Arc::new(set));
     }
 
     fn count_read(&mut self) {
-        self.reads = self.reads + 1;
+        self.reads += 1;
         self.read_at = Some(Instant::now());
         self.failure = None;
     }

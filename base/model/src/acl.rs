@@ -32,7 +32,7 @@ pub struct Token {
     pub digest: SecretDigest,
     /// What it is for.
     pub description: Text,
-    /// Where its rights come from.
+    /// Where its permissions come from.
     pub links: Links,
     /// Whether it is valid only in the datacenter that created it.
     pub is_local: bool,
@@ -44,7 +44,7 @@ pub struct Token {
     pub expires: Option<Timestamp>,
 }
 
-/// Where the rights of a token or a role come from. A link to an object that was deleted has no effect.
+/// Where the permissions of a token or a role come from. A link to an object that was deleted has no effect.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Links {
     /// The ids of policies.
@@ -103,7 +103,7 @@ pub struct Role {
     pub name: Text,
     /// What it is for.
     pub description: Text,
-    /// Where its rights come from.
+    /// Where its permissions come from.
     pub links: Links,
 }
 

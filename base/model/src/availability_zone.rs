@@ -16,7 +16,7 @@ impl Node {
 impl Instance {
     /// Its availability zone: that of its locality, else Cloud Map's attribute, else its node's. Never empty.
     pub fn availability_zone<'z>(&'z self, node: &'z Node) -> Option<&'z Text> {
-        let attributes = self.meta.as_ref().filter(|_| self.cloud_map.is_some());
+        let attributes = if self.cloud_map.is_some() { self.meta.as_ref() } else { None };
         of_locality(self.locality.as_deref())
             .or_else(|| of_meta(attributes, attribute::AVAILABILITY_ZONE))
             .or_else(|| node.availability_zone())

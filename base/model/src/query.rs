@@ -101,6 +101,6 @@ impl PreparedQuery {
     /// The id in a text, if that is a UUID with hyphens and nothing else.
     pub fn parse_id(text: &str) -> Option<QueryId> {
         const HYPHENATED: usize = 36;
-        Uuid::try_parse(text).ok().filter(|_| text.len() == HYPHENATED)
+        if text.len() == HYPHENATED { Uuid::try_parse(text).ok() } else { None }
     }
 }

@@ -14,7 +14,7 @@ impl fmt::Display for Index {
     }
 }
 
-/// An isolated set of names and rights; the first part of every key.
+/// An isolated set of names and permissions; the first part of every key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Tenant(pub u32);
 

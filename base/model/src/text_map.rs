@@ -125,8 +125,8 @@ mod tests {
                 let numbered = keys.chars().enumerate();
                 numbered.map(|(at, key)| (Text::from(key), Text::from(at.to_string())))
             };
-            let (map, tree): (TextMap, BTreeMap<Text, Text>) =
-                (entries().collect(), entries().collect());
+            let map: TextMap = entries().collect();
+            let tree: BTreeMap<Text, Text> = entries().collect();
             assert!(map.iter().eq(&tree), "{map:?}, {tree:?}");
             for key in ["", "a", "b", "c", "x", "z"] {
                 assert_eq!(map.get(key), tree.get(key), "{key} of {keys}");

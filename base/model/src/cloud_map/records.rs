@@ -50,7 +50,8 @@ impl DnsConfig {
         let get = |key| instance.meta.as_ref()?.get(key).map(Text::as_str);
         let v4 = get(IPV4).and_then(|text| text.parse().ok()).map(IpAddr::V4);
         let v6 = get(IPV6).and_then(|text| text.parse().ok()).map(IpAddr::V6);
-        let port = get(PORT).and_then(|text| text.parse().ok()).filter(|_| v4.or(v6).is_some());
+        let has_address = v4.is_some() || v6.is_some();
+        let port = if has_address { get(PORT).and_then(|text| text.parse().ok()) } else { None };
         let address =
             |ip: Option<IpAddr>| get(ALIAS).map(RecordData::Alias).or(ip.map(RecordData::Address));
         let mut records = Vec::new();

@@ -6,7 +6,7 @@ use crate::{
     Text, TextMap, Timestamp,
 };
 
-/// The keys of attributes that have a meaning.
+/// The keys of the instance attributes that Cloud Map or rutter interprets.
 pub mod attribute {
     /// The IPv4 address.
     pub const IPV4: &str = "AWS_INSTANCE_IPV4";
@@ -26,7 +26,7 @@ pub mod attribute {
     pub const AVAILABILITY_ZONE: &str = "AVAILABILITY_ZONE";
 }
 
-/// The type of the check that has an instance's health.
+/// The type of the check that stores an instance's health.
 pub const CHECK_KIND: &str = "cloud-map";
 
 /// A service; its key is its id.
@@ -70,10 +70,10 @@ pub struct DnsConfig {
 /// How many instances a DNS response has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Routing {
-    /// Several.
+    /// A response lists several instances.
     #[default]
     Multivalue,
-    /// One.
+    /// A response lists one instance.
     Weighted,
 }
 
@@ -93,7 +93,7 @@ pub enum RecordType {
 /// Who decides whether an instance is healthy.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum HealthConfig {
-    /// Nobody.
+    /// The service has no health check.
     #[default]
     None,
     /// A client, or the source of the instance.
@@ -118,9 +118,9 @@ pub struct Probe {
 pub enum ProbeProtocol {
     /// An HTTP request.
     Http,
-    /// The same with TLS; the certificate is not verified.
+    /// An HTTPS request; the certificate is not verified.
     Https,
-    /// A connection.
+    /// A TCP connection, without a request.
     Tcp,
 }
 
@@ -156,7 +156,7 @@ impl DnsConfig {
 }
 
 impl Service {
-    /// The node of its instances.
+    /// The node that holds the service's instances. Cloud Map has no nodes, so each service gets one, named by its id.
     pub fn node(&self) -> NodeName {
         NodeName::new(self.id.clone())
     }
@@ -177,6 +177,7 @@ impl Service {
     /// The row of an instance. Its attributes are its metadata, and its only tag is the name of the namespace.
     pub fn instance(&self, namespace: &Namespace, id: &str, attributes: TextMap) -> Instance {
         use attribute::{ALIAS, CNAME, IPV4, IPV6, PORT};
+
         let address = [IPV4, IPV6, CNAME, ALIAS].into_iter().find_map(|key| attributes.get(key));
         let membership = Membership {
             namespace: namespace.id.clone(),
@@ -185,6 +186,7 @@ impl Service {
             request: Text::default(),
         };
         let cloud_map = Some(Box::new(membership));
+
         Instance {
             node: self.node(),
             id: id.into(),
@@ -199,18 +201,22 @@ impl Service {
 }
 
 impl Instance {
-    /// Its names in Cloud Map, if that lists it: a task is listed from when it runs until it is being stopped.
+    /// The instance's names in Cloud Map; `None` if Cloud Map does not list it. A task is listed from the time it
+    /// runs until it is being stopped.
     pub fn listed_in_cloud_map(&self) -> Option<&Membership> {
         let membership = self.cloud_map.as_deref().filter(|names| !names.instance.is_empty())?;
-        (!matches!(self.phase, Phase::Staging | Phase::Killing)).then_some(membership)
+        match self.phase {
+            Phase::Staging | Phase::Killing => None,
+            _ => Some(membership),
+        }
     }
 
-    /// The id of the check that has its health in Cloud Map.
+    /// The id of the check that stores the instance's health in Cloud Map.
     pub fn cloud_map_check_id(&self) -> CheckId {
         CheckId::new(format!("cloud-map:{}", self.id))
     }
 
-    /// That check with a result.
+    /// The check that stores the instance's health in Cloud Map, with the given result.
     pub fn cloud_map_check(&self, is_healthy: bool, output: Text) -> Check {
         let details = CheckDetails { kind: Text::new(CHECK_KIND), ..CheckDetails::default() };
         Check {

@@ -107,11 +107,13 @@ pub fn evaluate_in_catalog(
     let found = view.instance(&instance)?.is_some();
     // As for a target on this agent, flap damping is not passed on: it does not know what the alias's service can spare.
     let own = view.instance_checks(&instance).filter(|check| !is_damping(check));
-    let of_node = view.node_checks(&node).filter(|_| !target.instance.is_empty());
+    let of_node = if target.instance.is_empty() { None } else { Some(view.node_checks(&node)) };
     let is_on_this_node = target.node.fold() == here.fold();
     // Other nodes may have a check with the same ID, which is not this alias.
     let alias = if is_on_this_node { alias.clone() } else { CheckId::default() };
-    let checks = own.chain(of_node).map(|row| TargetCheck { check: &row.claim, unproven: false });
+    let checks = own
+        .chain(of_node.into_iter().flatten())
+        .map(|row| TargetCheck { check: &row.claim, unproven: false });
     Ok(evaluate(&alias, target, found, checks))
 }
 

@@ -74,15 +74,18 @@ impl Spec {
         let definition = definition.unwrap_or(&fallback);
         let critical = count(definition.failures_before_critical);
         let warning = count(definition.failures_before_warning);
-        let limit = definition.deregister_critical_service_after.positive();
+        // A check of the node has no instance to deregister.
+        let limit = if check.instance.is_empty() {
+            None
+        } else {
+            definition.deregister_critical_service_after.positive()
+        };
         Spec {
             kind: Kind::of(definition),
             success_before_passing: count(definition.success_before_passing),
             failures_before_warning: if warning == 0 { critical } else { warning },
             failures_before_critical: critical,
-            critical_limit: limit
-                .filter(|_| !check.instance.is_empty())
-                .map(|limit| limit.max(MIN_CRITICAL_LIMIT)),
+            critical_limit: limit.map(|limit| limit.max(MIN_CRITICAL_LIMIT)),
             instance: check.instance.fold(),
         }
     }
@@ -261,7 +264,7 @@ impl Checks {
             failures: spec.failures_before_critical,
             // The status is unknown until the first result, so the time until the instance is
             // reaped starts with that.
-            critical_since: since.filter(|_| status == Status::Critical),
+            critical_since: if status == Status::Critical { since } else { None },
             spec,
             reported: String::new(),
             due,

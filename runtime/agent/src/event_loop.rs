@@ -17,7 +17,7 @@ use crate::handle::{Config, Definitions, MAX_QUEUED};
 use crate::local::{Local, Operation};
 use crate::probe::Observation;
 use crate::store::{Done, Store};
-use crate::sync::{self, CatalogTags, Failure, MAX_RETRY, Report, Syncer, is_wanted};
+use crate::sync::{self, CatalogTags, Failure, MAX_RETRY, Report, Syncer, is_still_registered};
 use crate::time::Moment;
 use algorithms::backoff::Jitter;
 use aliases::{Round, TargetRows};
@@ -96,11 +96,14 @@ enum Event {
     Requested(Request),
     Stored(Done),
     StoreEnded,
-    Ended(Result<(Id, Task), JoinError>),
+    TaskEnded(Result<(Id, Task), JoinError>),
+    /// A row in the catalog that an alias check follows has changed.
     TargetsChanged,
-    Surrounded(Surroundings),
+    SurroundingsChanged(Surroundings),
+    /// The catalog was replaced by a backup.
     Restored,
     TokenChanged,
+    /// The earliest timer has expired.
     Due,
     Stop,
 }
@@ -116,6 +119,7 @@ enum Task {
 pub struct EventLoop {
     config: Config,
     access: CatalogAccess,
+    /// What is registered on this node.
     local: Local,
     checks: Checks,
     aliases: Aliases,
@@ -124,11 +128,13 @@ pub struct EventLoop {
     alias_round: Option<Id>,
     syncer: Syncer,
     store: Store,
+    /// Shows `local` to the agent's handles.
     publish: watch::Sender<Local>,
     metrics: Arc<Metrics>,
     jitter: Jitter,
     started: Instant,
-    tickets: u64,
+    /// The ticket of the last change that was passed to the store, which confirms changes by their tickets.
+    last_ticket: u64,
     /// Changes that the store has not confirmed, oldest first.
     storing: VecDeque<Storing>,
     /// Whether the store is to be compacted.
@@ -139,14 +145,17 @@ pub struct EventLoop {
     result_waiters: Vec<observations::ResultWaiter>,
     /// Checks with a report that is not stored yet.
     reported: BTreeSet<Folded>,
+    /// When the reports in `reported` are to be stored.
     report_due: Option<Moment>,
     tasks: JoinSet<Task>,
-    probes: HashMap<Id, (Folded, u64)>,
+    probes: HashMap<Id, RunningProbe>,
+    /// The rows that are registered here, but that another reconciler owns in the catalog.
     conflicts: BTreeSet<Conflict>,
     outputs: Outputs,
     disk: DiskState,
     /// Why the store no longer accepts operations.
     broken: Option<String>,
+    /// Whether the store's thread has ended, so that its channel must no longer be polled.
     store_is_gone: bool,
 }
 
@@ -159,6 +168,13 @@ pub struct Outputs {
     pub standing: watch::Sender<Standing>,
 }
 
+/// What a probe's task is working on. It is kept outside of the task, so that it survives a panic there.
+struct RunningProbe {
+    check: Folded,
+    run: u64,
+}
+
+/// A change that waits for the store's confirmation.
 struct Storing {
     ticket: u64,
     operation: Operation,
@@ -166,7 +182,9 @@ struct Storing {
     reply: Option<Reply>,
 }
 
+/// A caller that waits for its change to reach the catalog.
 struct Waiting {
+    /// The number that the syncer gave to the change.
     change: u64,
     until: Moment,
     reply: Reply,
@@ -206,7 +224,7 @@ impl EventLoop {
             metrics,
             jitter: Jitter::default(),
             started: Instant::now(),
-            tickets: 0,
+            last_ticket: 0,
             storing: VecDeque::new(),
             compaction: Compaction::No,
             waiting: VecDeque::new(),
@@ -221,6 +239,7 @@ impl EventLoop {
             broken: None,
             store_is_gone: false,
         };
+
         let all: Vec<Folded> = event_loop.local.checks().map(|(id, _)| id.clone()).collect();
         for id in &all {
             event_loop.watch(id);
@@ -239,9 +258,12 @@ impl EventLoop {
     ) {
         let mut surroundings = self.config.surroundings.take();
         let mut restores = Restores::of(&self.access.reader);
-        let mut other_tokens = Box::pin(self.config.tokens.changed());
+        let mut tokens_changed = Box::pin(self.config.tokens.changed());
+
         loop {
             self.start_due_work();
+
+            // The order is the priority: new requests come last, so that a flood of them cannot hold up running work.
             let due = self.started + self.next_due().0;
             let event = tokio::select! {
                 biased;
@@ -249,27 +271,28 @@ impl EventLoop {
                 done = done.recv(), if !self.store_is_gone => {
                     done.map_or(Event::StoreEnded, Event::Stored)
                 }
-                Some(ended) = self.tasks.join_next_with_id() => Event::Ended(ended),
+                Some(ended) = self.tasks.join_next_with_id() => Event::TaskEnded(ended),
                 () = self.target_rows.changed() => Event::TargetsChanged,
-                Some(now) = next(&mut surroundings) => Event::Surrounded(now),
+                Some(now) = next_surroundings(&mut surroundings) => Event::SurroundingsChanged(now),
                 () = restores.next() => Event::Restored,
-                () = &mut other_tokens => Event::TokenChanged,
+                () = &mut tokens_changed => Event::TokenChanged,
                 () = tokio::time::sleep_until(due) => Event::Due,
                 Some(report) = reports.recv() => Event::Requested(report),
                 request = requests.recv(), if self.accepts_changes() => {
                     request.map_or(Event::Stop, Event::Requested)
                 }
             };
+
             match event {
-                Event::Requested(request) => self.handle(request),
+                Event::Requested(request) => self.handle_request(request),
                 Event::Stored(done) => self.stored(done),
                 Event::StoreEnded => self.store_ended(),
-                Event::Ended(ended) => self.task_ended(ended),
+                Event::TaskEnded(ended) => self.task_ended(ended),
                 Event::TargetsChanged => self.targets_changed(),
-                Event::Surrounded(now) => self.syncer.surrounded(now, self.now()),
+                Event::SurroundingsChanged(now) => self.syncer.surrounded(now, self.now()),
                 Event::Restored => self.syncer.compare_now(self.now()),
                 Event::TokenChanged => {
-                    other_tokens.set(self.config.tokens.changed());
+                    tokens_changed.set(self.config.tokens.changed());
                     self.syncer.compare_now(self.now());
                 }
                 Event::Due => {
@@ -279,6 +302,7 @@ impl EventLoop {
                 Event::Stop => break,
             }
         }
+
         self.close().await;
     }
 
@@ -286,22 +310,20 @@ impl EventLoop {
         Moment(self.started.elapsed())
     }
 
+    /// Whether to take further requests from the queue. Reports of TTL checks have a queue of their own.
     fn accepts_changes(&self) -> bool {
         self.storing.len() < MAX_STORING && self.compaction != Compaction::Needed
     }
 
     fn next_due(&self) -> Moment {
-        let mut due = self.checks.next_due();
-        for other in [
+        let timers = [
             self.syncer.next_due(),
             self.aliases.next_due(),
             self.waiting.front().map(|waiting| waiting.until),
             self.report_due,
             self.disk.rewrite_due,
-        ] {
-            due = other.map_or(due, |other| other.min(due));
-        }
-        due
+        ];
+        timers.into_iter().flatten().fold(self.checks.next_due(), Moment::min)
     }
 
     /// Starts compaction and synchronisation if they are due.
@@ -309,27 +331,31 @@ impl EventLoop {
         if self.compaction == Compaction::No && self.store.needs_compaction() {
             self.compaction = Compaction::Needed;
         }
+
+        // Compaction rewrites the store from `local`, which lacks the changes that are not confirmed yet.
         if self.compaction == Compaction::Needed && self.storing.is_empty() {
             self.compaction = Compaction::Running;
             self.store.compact(&self.local.operations());
         }
+
         if let Some(pass) = self.syncer.begin(self.now()) {
             let access = self.access.clone();
             let local = self.local.clone();
-            let of_files = self.config.tokens.get(rutter_core::TokenUse::Registration);
-            self.tasks
-                .spawn(async move { Task::Synced(sync::run(access, local, pass, of_files).await) });
+            let token_for_files = self.config.tokens.get(rutter_core::TokenUse::Registration);
+            self.tasks.spawn(async move {
+                Task::Synced(sync::run(access, local, pass, token_for_files).await)
+            });
         }
     }
 
-    fn handle(&mut self, request: Request) {
+    fn handle_request(&mut self, request: Request) {
         match request {
             Request::Change { operation, author, reply } => self.change(operation, author, reply),
             Request::Observe { id, status, output, reply } => {
                 self.observe(id, status, output, reply);
             }
             Request::FreshResult { id, reply } => self.request_result(id.fold(), reply),
-            // Only if the process is shutting down, the receiver is gone.
+            // The receiver is gone only if the process is shutting down.
             Request::ApplyFiles { files, reply } => drop(reply.send(self.apply_files(&files))),
         }
     }
@@ -338,7 +364,7 @@ impl EventLoop {
     fn read_reports(&mut self, reports: &mut Receiver<Request>) {
         for _ in 0..MAX_QUEUED {
             let Ok(report) = reports.try_recv() else { return };
-            self.handle(report);
+            self.handle_request(report);
         }
     }
 
@@ -349,6 +375,7 @@ impl EventLoop {
             debug!(elapsed_s = late.as_secs_f64(), "agent starved, extending the TTLs of checks");
             self.checks.step(Input::Starved(late), now);
         }
+
         if self.checks.next_due() <= now {
             let outputs = self.checks.step(Input::Tick, now);
             self.execute(outputs);
@@ -356,9 +383,12 @@ impl EventLoop {
         if self.aliases.next_due().is_some_and(|due| due <= now) {
             self.evaluate_due_aliases();
         }
+
+        // A caller that has waited long enough still succeeds: its change is accepted, and a later pass writes it.
         while let Some(waiting) = self.waiting.pop_front_if(|waiting| waiting.until <= now) {
             answer(Some(waiting.reply), Ok(()));
         }
+
         if self.report_due.is_some_and(|due| due <= now) {
             self.store_reports();
         }
@@ -368,32 +398,36 @@ impl EventLoop {
     }
 
     fn task_ended(&mut self, ended: Result<(Id, Task), JoinError>) {
-        let (task, brought) = match ended {
-            Ok((task, brought)) => (task, Some(brought)),
-            Err(lost) => {
-                warn!(error = %lost, "a task of the agent failed");
-                (lost.id(), None)
+        match ended {
+            Ok((task, Task::Probed(observation))) => {
+                if let Some(probe) = self.probes.remove(&task) {
+                    self.probe_ended(probe.check, probe.run, observation);
+                }
             }
-        };
-        match (brought, self.probes.remove(&task)) {
-            (Some(Task::Synced(result)), _) => self.pass_ended(result),
-            (Some(Task::Probed(observation)), Some((id, run))) => {
-                self.probe_ended(id, run, observation);
+            Ok((_, Task::Synced(result))) => self.pass_ended(result),
+            Ok((_, Task::AliasRound(round))) => self.round_ended(round),
+            Err(error) => {
+                warn!(%error, "a task of the agent failed");
+                self.task_failed(error.id());
             }
-            (None, Some((id, run))) => {
-                self.probe_ended(id, run, Observation::critical("the check could not be run"));
-            }
-            (Some(Task::AliasRound(round)), _) => self.round_ended(round),
-            (None, None) if self.alias_round == Some(task) => self.round_lost(),
-            // All other tasks are passes of anti-entropy.
-            (None, None) => {
-                let now = self.now();
-                self.syncer.failed(now, &mut self.jitter, MAX_RETRY);
-            }
-            (Some(Task::Probed(_)), None) => {}
         }
     }
 
+    /// Handles a task that ended without a result, so that only its id says what it was doing.
+    fn task_failed(&mut self, task: Id) {
+        if let Some(probe) = self.probes.remove(&task) {
+            let observation = Observation::critical("the check could not be run");
+            self.probe_ended(probe.check, probe.run, observation);
+        } else if self.alias_round == Some(task) {
+            self.round_lost();
+        } else {
+            // All other tasks are passes of anti-entropy.
+            let now = self.now();
+            self.syncer.failed(now, &mut self.jitter, MAX_RETRY);
+        }
+    }
+
+    /// Handles the result of a pass of anti-entropy, and answers the callers whose changes it has written.
     fn pass_ended(&mut self, result: Result<Report, Failure>) {
         let now = self.now();
         match result {
@@ -401,11 +435,13 @@ impl EventLoop {
                 self.metrics.synced();
                 self.metrics.sync_entries.fetch_add(report.entries as u64, Ordering::Relaxed);
                 debug!(commands = report.commands, "catalog synced");
+
                 let has_new_conflicts = self.note_conflicts(report.conflicts, report.everything);
                 self.copy_tags(report.tags);
                 if report.vouched.is_some() {
                     self.outputs.standing.send_modify(|standing| standing.vouched = report.vouched);
                 }
+
                 let up_to = self.syncer.succeeded(now, &mut self.jitter);
                 if !self.conflicts.is_empty() {
                     self.syncer.retry_conflicts(has_new_conflicts, now);
@@ -413,6 +449,7 @@ impl EventLoop {
                 if report.refused > 0 {
                     self.syncer.compare_soon(now);
                 }
+
                 while let Some(done) = self.waiting.pop_front_if(|one| one.change <= up_to) {
                     answer(Some(done.reply), Ok(()));
                 }
@@ -442,13 +479,15 @@ impl EventLoop {
         for Conflict { row, owner } in found.difference(&self.conflicts) {
             warn!(%row, %owner, "row registered here is owned by another reconciler, not changed");
         }
+
         if everything {
             self.conflicts = found;
         } else {
             self.conflicts.extend(found);
             let local = &self.local;
-            self.conflicts.retain(|conflict| is_wanted(conflict, local));
+            self.conflicts.retain(|conflict| is_still_registered(conflict, local));
         }
+
         self.metrics.conflicts.store(self.conflicts.len() as u64, Ordering::Relaxed);
         has_new
     }
@@ -461,6 +500,7 @@ impl EventLoop {
         if !has_leader {
             return answer(Some(reply), Ok(()));
         }
+
         let until = self.now() + VISIBLE_LIMIT;
         self.waiting.push_back(Waiting { change, until, reply });
     }
@@ -469,6 +509,7 @@ impl EventLoop {
         self.tasks.shutdown().await;
         self.rewrite_if_unwritable();
         self.store_reports();
+
         let store = self.store;
         // Joins the store's thread, which first syncs pending writes.
         let closed = tokio::task::spawn_blocking(move || drop(store)).await;
@@ -480,7 +521,9 @@ impl EventLoop {
 }
 
 /// The next change of the surroundings; `None` at once if there are none.
-async fn next(surroundings: &mut Option<watch::Receiver<Surroundings>>) -> Option<Surroundings> {
+async fn next_surroundings(
+    surroundings: &mut Option<watch::Receiver<Surroundings>>,
+) -> Option<Surroundings> {
     let surroundings = surroundings.as_mut()?;
     surroundings.changed().await.ok()?;
     Some(*surroundings.borrow_and_update())

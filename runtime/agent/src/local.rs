@@ -375,7 +375,7 @@ impl Local {
             held.check.output = earlier.check.output.clone();
             let proves = matches!(held.kind(), Kind::Probe(_) | Kind::Alias);
             held.unproven = earlier.unproven && proves;
-            held.expires = earlier.expires.filter(|_| matches!(held.kind(), Kind::Ttl(_)));
+            held.expires = if matches!(held.kind(), Kind::Ttl(_)) { earlier.expires } else { None };
             let instance = earlier.check.instance.fold();
             self.attached.remove(&(instance.clone(), id.clone()));
             touched.watched.push(instance);

@@ -32,7 +32,7 @@ const UNSUPPORTED: &str = "this version does not support checks of this kind";
 type Results = OrdMap<Folded, (Status, Text)>;
 
 /// The checks of one owner, by key.
-struct Wanted {
+struct Desired {
     owner: Owner,
     checks: BTreeMap<Folded, Check>,
 }
@@ -40,13 +40,13 @@ struct Wanted {
 /// Runs checks until it is dropped.
 pub struct Prober {
     scripts: Scripts,
-    wanted: mpsc::UnboundedSender<Wanted>,
+    desired: mpsc::UnboundedSender<Desired>,
     results: watch::Receiver<Results>,
 }
 
 /// Starts without checks and with the agent's limits. Must be called within a runtime.
 pub fn start(config: &Config) -> Prober {
-    let (wanted, requests) = mpsc::unbounded_channel();
+    let (desired, requests) = mpsc::unbounded_channel();
     let (publish, results) = watch::channel(Results::new());
     let runner = Runner {
         config: config.clone(),
@@ -59,7 +59,7 @@ pub fn start(config: &Config) -> Prober {
         started: Instant::now(),
     };
     tokio::spawn(runner.run(requests));
-    Prober { scripts: config.scripts, wanted, results }
+    Prober { scripts: config.scripts, desired, results }
 }
 
 fn key(owner: &Owner, check: &Check) -> Folded {
@@ -94,7 +94,7 @@ impl rutter_core::Prober for Prober {
             }
         }
         // If the receiver is gone, the process is shutting down.
-        let _ = self.wanted.send(Wanted { owner: owner.clone(), checks: accepted });
+        let _ = self.desired.send(Desired { owner: owner.clone(), checks: accepted });
         rejected
     }
 
@@ -127,24 +127,24 @@ struct Runner {
 
 /// Everything that can wake the task.
 enum Event {
-    Wanted(Wanted),
+    Desired(Desired),
     Ended(Result<(Id, Observation), JoinError>),
     Due,
     Stop,
 }
 
 impl Runner {
-    async fn run(mut self, mut wanted: mpsc::UnboundedReceiver<Wanted>) {
+    async fn run(mut self, mut desired: mpsc::UnboundedReceiver<Desired>) {
         loop {
             let due = self.started + self.checks.next_due().0;
             let event = tokio::select! {
-                wanted = wanted.recv() => wanted.map_or(Event::Stop, Event::Wanted),
+                desired = desired.recv() => desired.map_or(Event::Stop, Event::Desired),
                 Some(ended) = self.running.join_next_with_id() => Event::Ended(ended),
                 () = tokio::time::sleep_until(due) => Event::Due,
             };
             let now = Moment(self.started.elapsed());
             match event {
-                Event::Wanted(wanted) => self.follow(wanted, now),
+                Event::Desired(desired) => self.follow(desired, now),
                 Event::Ended(ended) => self.ended(ended, now),
                 Event::Due => {
                     let outputs = self.checks.step(Input::Tick, now);
@@ -156,8 +156,8 @@ impl Runner {
     }
 
     /// Checks with an unchanged definition keep their schedule.
-    fn follow(&mut self, wanted: Wanted, now: Moment) {
-        let Wanted { owner, checks } = wanted;
+    fn follow(&mut self, desired: Desired, now: Moment) {
+        let Desired { owner, checks } = desired;
         let gone = self.known.iter().filter(|(id, (of, definition))| {
             let same = |check: &Check| check.definition.as_deref() == Some(&**definition);
             *of == owner && !checks.get(*id).is_some_and(same)

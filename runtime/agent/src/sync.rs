@@ -10,7 +10,7 @@ mod plan;
 mod tokens;
 
 pub use pass::{Failure, Report, run};
-pub use plan::{CatalogTags, Scope, is_wanted};
+pub use plan::{CatalogTags, Scope, is_still_registered};
 
 use crate::local::Touched;
 use crate::time::Moment;

@@ -87,7 +87,7 @@ impl Aliases {
     /// When the next evaluation is due.
     pub fn next_due(&self) -> Option<Moment> {
         let local = self.local.timers.first().map(|(due, _)| *due);
-        let catalog = self.catalog.due.filter(|_| !self.catalog.running);
+        let catalog = if self.catalog.running { None } else { self.catalog.due };
         local.into_iter().chain(catalog).min()
     }
 

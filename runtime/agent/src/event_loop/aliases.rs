@@ -64,9 +64,11 @@ impl EventLoop {
                 self.set_alias_result(id, observation);
             }
         }
-        for (id, error) in round.failed.into_iter().filter(|_| failed_again) {
-            let text = format!("Failure checking aliased node or service: {error}");
-            self.set_alias_result(id, Observation::critical(text));
+        if failed_again {
+            for (id, error) in round.failed {
+                let text = format!("Failure checking aliased node or service: {error}");
+                self.set_alias_result(id, Observation::critical(text));
+            }
         }
     }
 

@@ -25,19 +25,23 @@ impl EventLoop {
         if let Some(why) = &self.broken {
             return answer(reply, Err(RegisterError::Store(why.clone())));
         }
-        let permitted = self.permits(&operation).and_then(|()| self.local.admits(&operation));
+
+        let permitted = self.check_scripts(&operation).and_then(|()| self.local.admits(&operation));
         if let Err(refusal) = permitted {
             return answer(reply, Err(refusal));
         }
+
         // The size is not checked when the store is read, so that registrations that were accepted
         // under a higher limit are kept.
         let payload = store::encode(&operation);
-        if let Err(refusal) = self.fits(&payload) {
+        if let Err(refusal) = self.check_size(&payload) {
             return answer(reply, Err(refusal));
         }
+
         self.append(operation, payload, author, reply);
     }
 
+    /// Passes a change to the store, and keeps it until the store confirms its ticket.
     fn append(
         &mut self,
         operation: Operation,
@@ -47,9 +51,9 @@ impl EventLoop {
     ) {
         self.rewrite_if_unwritable();
 
-        self.tickets += 1;
-        self.store.append(payload, self.tickets);
-        self.storing.push_back(Storing { ticket: self.tickets, operation, author, reply });
+        self.last_ticket += 1;
+        self.store.append(payload, self.last_ticket);
+        self.storing.push_back(Storing { ticket: self.last_ticket, operation, author, reply });
     }
 
     /// Passes all changes to the store that are needed to match the definitions in the agent's
@@ -61,21 +65,27 @@ impl EventLoop {
         if let Some(why) = &self.broken {
             return Err(RegisterError::Store(why.clone()));
         }
+
+        // The changes are first tried on a copy, so that nothing is stored if one of them is rejected.
         let operations =
             self.local.operations_for(&files.services, &files.checks, &files.check_tokens);
         let mut after = self.local.clone();
         let mut payloads = Vec::with_capacity(operations.len());
         for operation in &operations {
-            self.permits(operation)?;
+            self.check_scripts(operation)?;
             let payload = store::encode(operation);
-            self.fits(&payload)?;
+            self.check_size(&payload)?;
             payloads.push(payload);
             after.apply(operation.clone())?;
         }
+
         // A check is also removed if its service is no longer defined.
-        if let Some(lost) = files.checks.iter().find(|is| after.check(&is.id.fold()).is_none()) {
+        if let Some(lost) =
+            files.checks.iter().find(|check| after.check(&check.id.fold()).is_none())
+        {
             return Err(RegisterError::UnknownInstance(lost.instance.to_string()));
         }
+
         let mut answers = Vec::with_capacity(operations.len());
         for (operation, payload) in operations.into_iter().zip(payloads) {
             let (reply, answer) = oneshot::channel();
@@ -87,7 +97,7 @@ impl EventLoop {
         Ok(answers)
     }
 
-    fn fits(&self, payload: &[u8]) -> Result<(), RegisterError> {
+    fn check_size(&self, payload: &[u8]) -> Result<(), RegisterError> {
         let size = payload.len();
         let limit = self.config.registration_max_size;
         if size > limit { Err(RegisterError::TooLarge { size, limit }) } else { Ok(()) }
@@ -95,7 +105,7 @@ impl EventLoop {
 
     /// Scripts are rejected here and not when the store is read: a check that was accepted while
     /// they were enabled is kept, and its output says why it does not run.
-    fn permits(&self, operation: &Operation) -> Result<(), RegisterError> {
+    fn check_scripts(&self, operation: &Operation) -> Result<(), RegisterError> {
         let by_files = self.config.scripts != Scripts::Off;
         let by_api = self.config.scripts == Scripts::On;
         let (checks, permitted) = match operation {
@@ -105,6 +115,7 @@ impl EventLoop {
             Operation::DefineCheck(check, _) => (std::slice::from_ref(&**check), by_files),
             _ => return Ok(()),
         };
+
         let mut definitions = checks.iter().filter_map(|check| check.definition.as_deref());
         if !permitted && definitions.any(probe::is_script) {
             return Err(RegisterError::ScriptsDisabled);
@@ -133,6 +144,7 @@ impl EventLoop {
         self.store_broke(why);
     }
 
+    /// Completes the pending changes with tickets up to `up_to`, in the order in which they were stored.
     fn appended(&mut self, up_to: u64, result: &Result<(), Loss>) {
         while let Some(storing) = self.storing.pop_front_if(|storing| storing.ticket <= up_to) {
             self.apply(storing, result);
@@ -150,10 +162,12 @@ impl EventLoop {
         }
     }
 
+    /// Applies a change on which the store has reported, or tells its caller why it failed.
     fn apply(&mut self, storing: Storing, stored: &Result<(), Loss>) {
         let Storing { operation, author, reply, .. } = storing;
         match stored {
             Ok(()) => {}
+            // Some changes must take effect even while the disk cannot be written.
             Err(Loss::NotWritten(_))
                 if self.broken.is_none() && operation.works_without_store() => {}
             Err(Loss::NotWritten(why)) => {
@@ -163,6 +177,7 @@ impl EventLoop {
                 return answer(reply, Err(RegisterError::Unknown(why.clone())));
             }
         }
+
         self.warn_undiscoverable(&operation);
         // An earlier change may have made this one invalid after it was checked.
         let touched = match self.local.apply(operation) {
@@ -171,16 +186,16 @@ impl EventLoop {
         };
         count(&self.metrics.changes);
         self.publish.send_replace(self.local.clone());
+
         for id in &touched.checks {
             self.watch(id);
             self.schedule_alias(id);
         }
         let now = self.now();
-        touched
-            .instances
-            .iter()
-            .chain(&touched.watched)
-            .for_each(|id| self.aliases.instance_changed(id, now));
+        for id in touched.instances.iter().chain(&touched.watched) {
+            self.aliases.instance_changed(id, now);
+        }
+
         self.update_catalog(&touched, author.as_ref(), reply);
     }
 
@@ -216,14 +231,17 @@ impl EventLoop {
             self.checks.step(Input::Forget(id.clone()), now);
             return;
         };
+
         let spec = held.spec();
         let first = match spec.kind {
             Kind::Alias | Kind::Passive => Default::default(),
+            // A random delay keeps checks that are registered together from running together.
             Kind::Probe(interval) => self.jitter.below(interval),
             // The TTL begins with a registration, and again with a restart of the agent, which accepted
             // no reports while it was down.
             Kind::Ttl(ttl) => ttl,
         };
+
         let status = held.check.status.clone();
         self.checks.step(Input::Watch { id: id.clone(), spec, status, first }, now);
     }

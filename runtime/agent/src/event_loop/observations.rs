@@ -1,6 +1,6 @@
 //! Results of checks: they update the state, and the catalog if the status changed.
 
-use super::{EventLoop, Reply, Task, answer};
+use super::{EventLoop, Reply, RunningProbe, Task, answer};
 use crate::checks::{Input, Kind, Output, cut_output};
 use crate::counters::count;
 use crate::handle::Scripts;
@@ -172,7 +172,7 @@ impl EventLoop {
         count(&self.metrics.check_runs);
         debug!(check = %id, kind = prepared.kind, "check run");
         let task = self.tasks.spawn(async move { Task::Probed(prepared.result.await) });
-        self.probes.insert(task.id(), (id, run));
+        self.probes.insert(task.id(), RunningProbe { check: id, run });
     }
 
     /// Deregisters an instance that was critical for too long.

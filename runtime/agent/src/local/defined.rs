@@ -22,7 +22,7 @@ impl Local {
     ) -> Vec<Operation> {
         let mut operations = Vec::new();
         let mut instances = BTreeSet::new();
-        let mut wanted = BTreeSet::new();
+        let mut desired = BTreeSet::new();
         // The same file may be read twice.
         let services: BTreeMap<Folded, &Registration> =
             services.iter().map(|service| (service.instance.id.fold(), service)).collect();
@@ -30,13 +30,13 @@ impl Local {
             checks.iter().map(|check| (check.id.fold(), check)).collect();
         for registration in services.values().copied() {
             instances.insert(registration.instance.id.fold());
-            wanted.extend(registration.checks.iter().map(|check| check.id.fold()));
+            desired.extend(registration.checks.iter().map(|check| check.id.fold()));
             if !self.defines(registration) {
                 operations.push(Operation::Define(Box::new(registration.clone())));
             }
         }
         for check in checks.values().copied() {
-            wanted.insert(check.id.fold());
+            desired.insert(check.id.fold());
             let on = check.instance.fold();
             let defined = services.get(&on).map(|service| &service.instance);
             let instance = defined.or(self.instances.get(&on).map(Arc::as_ref));
@@ -45,7 +45,7 @@ impl Local {
                 operations.push(Operation::DefineCheck(Box::new(check.clone()), token.cloned()));
             }
         }
-        operations.extend(self.gone(&instances, &wanted));
+        operations.extend(self.gone(&instances, &desired));
         operations
     }
 
@@ -87,14 +87,14 @@ impl Local {
         token: Option<&Secret>,
     ) -> bool {
         let Some(held) = self.checks.get(&check.id.fold()) else { return false };
-        let wanted = self.new_check(check.clone(), instance, true);
+        let desired = self.new_check(check.clone(), instance, true);
         let known = Check {
             status: held.check.status.clone(),
             output: held.check.output.clone(),
-            ..wanted.check
+            ..desired.check
         };
         let LocalCheck { expires, unproven, .. } = **held;
-        **held == LocalCheck { check: known, expires, unproven, token: token.cloned(), ..wanted }
+        **held == LocalCheck { check: known, expires, unproven, token: token.cloned(), ..desired }
     }
 }
 

@@ -117,7 +117,7 @@ impl Frames {
             if self.left > 0 {
                 let (content, rest) = bytes.split_at(self.left.min(bytes.len()));
                 output.push(content);
-                self.left = self.left - content.len();
+                self.left -= content.len();
                 bytes = rest;
                 continue;
             }

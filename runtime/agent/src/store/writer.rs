@@ -317,7 +317,7 @@ impl Writer {
         let previous_waiting = std::mem::take(&mut self.previous_waiting);
         let until = (previous_waiting > 1).then(|| Instant::now() + BATCH_DELAY);
         while payload.len() < BATCH_BYTES {
-            let deadline = until.filter(|_| waiting < previous_waiting * 2);
+            let deadline = if waiting < previous_waiting * 2 { until } else { None };
             let left = deadline.map_or(Duration::ZERO, |until| until - Instant::now());
             match jobs.recv_timeout(left) {
                 Ok(Job::Append { payload: more, ticket: later }) => {

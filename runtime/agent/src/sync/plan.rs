@@ -27,7 +27,7 @@ impl Scope {
 }
 
 /// Whether a row that another reconciler owns is still registered here.
-pub fn is_wanted(conflict: &Conflict, local: &Local) -> bool {
+pub fn is_still_registered(conflict: &Conflict, local: &Local) -> bool {
     match &conflict.row {
         Contested::Instance(key) => local.instance(&key.id).is_some(),
         Contested::Check(key) => local.check(&key.id).is_some(),
@@ -66,21 +66,24 @@ pub fn plan(view: &View, local: &Local, owner: &Owner, scope: &Scope) -> Held<Pl
 
     let has_failed = failed_at.is_some();
     let mut planner = Planner { view, local, owner, scope, node, has_failed, tags: Vec::new() };
-    let instances = planner.instances()?;
-    let checks = planner.checks()?;
+    let instances = planner.desired_instances()?;
+    let checks = planner.desired_checks()?;
     let here = DesiredNode { name: local.node().clone(), address: Text::EMPTY, instances, checks };
-    let wanted = Desired { nodes: vec![here] };
-    let found = if scope.everything {
-        reconcile(view, Tenant::DEFAULT, owner, &wanted)?
+    let desired = Desired { nodes: vec![here] };
+
+    let difference = if scope.everything {
+        reconcile(view, Tenant::DEFAULT, owner, &desired)?
     } else {
-        additions(view, Tenant::DEFAULT, owner, &wanted)?
+        additions(view, Tenant::DEFAULT, owner, &desired)?
     };
-    let mut commands = found.writes;
-    commands.extend(found.removals);
+    let mut commands = difference.writes;
+    commands.extend(difference.removals);
     if !scope.everything {
-        planner.removals(&mut commands)?;
+        // `additions` sees only a part of the registrations, so it cannot tell which rows to remove.
+        planner.add_removals(&mut commands)?;
     }
-    Ok(Plan { commands, conflicts: found.conflicts, tags: planner.tags, failed_at })
+
+    Ok(Plan { commands, conflicts: difference.conflicts, tags: planner.tags, failed_at })
 }
 
 struct Planner<'p> {
@@ -89,12 +92,14 @@ struct Planner<'p> {
     owner: &'p Owner,
     scope: &'p Scope,
     node: NodeKey,
+    /// Whether the catalog has this node as failed.
     has_failed: bool,
     tags: Vec<CatalogTags>,
 }
 
 impl Planner<'_> {
-    fn instances(&mut self) -> Held<Vec<Instance>> {
+    /// The instances in scope as they should be in the catalog. Collects overridden tags in `self.tags`.
+    fn desired_instances(&mut self) -> Held<Vec<Instance>> {
         let ids: BTreeSet<Folded> = if self.scope.everything {
             self.local.instances().map(|(id, _)| id.clone()).collect()
         } else {
@@ -103,73 +108,86 @@ impl Planner<'_> {
             let of_checks = of_checks.map(|held| held.check.instance.fold());
             self.scope.instances.iter().cloned().chain(of_checks).collect()
         };
-        let mut wanted = Vec::with_capacity(ids.len());
+
+        let mut desired = Vec::with_capacity(ids.len());
         for id in ids {
             let Some(before) = self.local.instance(&id) else { continue };
             let row = self.view.instance(&self.node.instance(&before.id))?;
             let mut instance = Instance::clone(before);
-            // If another reconciler owns the row, its tags are not copied.
-            if let Some(row) = row.filter(|row| row.owner == *self.owner || !row.owner.reconciles())
+
+            // With `enable_tag_override` the catalog's tags win, unless the instance has just been registered again or
+            // another reconciler owns the row.
+            if let Some(row) = row
+                && before.enable_tag_override
+                && before.tags != row.tags
+                && !self.scope.instances.contains(&id)
+                && (row.owner == *self.owner || !row.owner.reconciles())
             {
-                let overridden = before.enable_tag_override && before.tags != row.tags;
-                if overridden && !self.scope.instances.contains(&id) {
-                    instance.tags = row.tags.clone();
-                    let before = Arc::clone(before);
-                    let tags = row.tags.clone();
-                    self.tags.push(CatalogTags { id, before, tags });
-                }
+                instance.tags = row.tags.clone();
+                self.tags.push(CatalogTags {
+                    id,
+                    before: Arc::clone(before),
+                    tags: row.tags.clone(),
+                });
             }
-            wanted.push(instance);
+            desired.push(instance);
         }
-        Ok(wanted)
+        Ok(desired)
     }
 
-    fn checks(&mut self) -> Held<Vec<Check>> {
+    /// The checks in scope as they should be in the catalog.
+    fn desired_checks(&mut self) -> Held<Vec<Check>> {
         let ids: Vec<Folded> = if self.scope.everything {
             self.local.checks().map(|(id, _)| id.clone()).collect()
         } else {
             self.scope.checks.iter().cloned().collect()
         };
-        let mut wanted = Vec::with_capacity(ids.len());
+
+        let mut desired = Vec::with_capacity(ids.len());
         for id in ids {
             let Some(held) = self.local.check(&id) else { continue };
             let row = self.view.check(&self.node.check(&held.check.id))?;
             let existing = row.filter(|row| row.owner == *self.owner).map(|row| &row.claim);
-            wanted.push(self.desired_check(held, existing, self.scope.checks.contains(&id)));
+            desired.push(self.desired_check(held, existing, self.scope.checks.contains(&id)));
         }
-        Ok(wanted)
+        Ok(desired)
     }
 
     /// The check as it should be in the catalog, given the existing row.
     fn desired_check(&self, held: &LocalCheck, existing: Option<&Check>, changed: bool) -> Check {
         let mut check = held.check.clone();
+
         // The leader applies this limit if the agent is gone. The rest of the definition may have secrets.
         let limit = held.definition.as_deref().map(|it| it.deregister_critical_service_after);
         check.definition = limit.filter(|limit| limit.positive().is_some()).map(|limit| {
             let only = CheckDefinition::default();
             Box::new(CheckDefinition { deregister_critical_service_after: limit, ..only })
         });
+
         let Some(existing) = existing else { return check };
         // A restart is usually brief, so the last status still holds. After a failure of the node, it proves nothing.
         if held.unproven && !self.has_failed {
             check.status = existing.status.clone();
             check.output = existing.output.clone();
         } else if !changed && check.status == existing.status {
+            // A new output alone is not urgent. The syncer puts the check in scope for it after a delay.
             check.output = existing.output.clone();
         }
         check
     }
 
     /// Removes rows that this agent owns and that are no longer registered.
-    fn removals(&self, commands: &mut Vec<Command>) -> Held<()> {
+    fn add_removals(&self, commands: &mut Vec<Command>) -> Held<()> {
         let NodeKey { tenant, node } = self.node.clone();
         let name = self.local.node();
+
         for id in self.scope.instances.iter().filter(|id| self.local.instance(id).is_none()) {
             let key = InstanceKey { tenant, node: node.clone(), id: id.clone() };
             if let Some(row) = self.view.instance(&key)?.filter(|row| row.owner == *self.owner) {
                 commands.push(Command::RemoveInstance(name.clone(), row.id.clone()));
             }
         }
+
         for id in self.scope.checks.iter().filter(|id| self.local.check(id).is_none()) {
             let key = CheckKey { tenant, node: node.clone(), id: id.clone() };
             if let Some(row) = self.view.check(&key)?.filter(|row| row.owner == *self.owner) {

@@ -1,6 +1,6 @@
 //! Tests of the changes to the catalog and of the schedule.
 
-use super::plan::{is_wanted, plan};
+use super::plan::{is_still_registered, plan};
 use super::*;
 use crate::local::{Local, Operation};
 use catalog::{Claim, Command, Entry, NodeKey, Outcome, View, apply};
@@ -236,7 +236,7 @@ fn a_row_of_another_reconciler_is_reported_and_not_changed() {
     let node = NodeKey::new(Tenant::DEFAULT, &"n1".into());
     let row = Contested::Instance(node.instance(&"task".into()));
     assert_eq!(conflicts, [Conflict { row, owner: marathon() }]);
-    assert!(is_wanted(&conflicts[0], &world.local));
+    assert!(is_still_registered(&conflicts[0], &world.local));
     world.change(Operation::Deregister("task".into()));
     assert_eq!(world.pass(&everything()), (vec![], vec![]));
     assert_eq!(world.rows(), ["agent/n1 own 3", "source/marathon/main Task 1"]);
@@ -344,7 +344,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 impl World {
     /// Executes a step. A local change is synced alone, as the agent does it.
-    fn take(&mut self, step: Step) {
+    fn apply_step(&mut self, step: Step) {
         let id = |number: u8| format!("i{number}");
         match step {
             Step::Register(number, port, checked, enable_tag_override) => {
@@ -438,7 +438,7 @@ proptest! {
     ) {
         let mut world = World::new();
         for step in steps {
-            world.take(step);
+            world.apply_step(step);
         }
         world.guarded_pass(&everything());
         world.assert_converged();

@@ -157,11 +157,11 @@ impl<'t> Tokens<'t> {
                 .instance(&node.instance(&new.id))?
                 .filter(|old| old.owner != *owner && old.service != new.service);
             let denied = (is_defined || other.is_some()).then(|| {
-                denial(view, token, |rights| {
+                denial(view, token, |permissions| {
                     other.iter().try_for_each(|old| {
-                        rights.require(Resource::Service, old.service.as_str(), Access::Write)
+                        permissions.require(Resource::Service, old.service.as_str(), Access::Write)
                     })?;
-                    rights.require_for_instance(new)
+                    permissions.require_for_instance(new)
                 })
             });
             found.extend(denied.flatten().map(|why| (Operation::Deregister(new.id.clone()), why)));
@@ -177,9 +177,9 @@ impl<'t> Tokens<'t> {
                 .filter(|old| old.owner != *owner && old.service != new.service);
             let mut services = other.map(|old| &old.service).into_iter().chain([&new.service]);
             let denied = (is_defined || other.is_some()).then(|| {
-                denial(view, token, |rights| {
+                denial(view, token, |permissions| {
                     services.try_for_each(|service| {
-                        rights.require_for_check(node.node.as_str(), service.as_str())
+                        permissions.require_for_check(node.node.as_str(), service.as_str())
                     })
                 })
             });
@@ -208,17 +208,15 @@ impl<'t> Tokens<'t> {
     }
 
     fn of_instance(self, id: &Folded) -> Option<(bool, &'t Secret)> {
-        self.effective(self.local.origin(id))
+        let (is_defined, token) = self.local.origin(id);
+        self.effective(is_defined, token)
     }
 
     fn of_check(self, id: &Folded) -> Option<(bool, &'t Secret)> {
-        self.local.check(id).and_then(|held| self.effective((held.defined, held.token.as_ref())))
+        self.local.check(id).and_then(|held| self.effective(held.defined, held.token.as_ref()))
     }
 
-    fn effective(
-        self,
-        (is_defined, token): (bool, Option<&'t Secret>),
-    ) -> Option<(bool, &'t Secret)> {
+    fn effective(self, is_defined: bool, token: Option<&'t Secret>) -> Option<(bool, &'t Secret)> {
         Some((
             is_defined,
             token.or(Some(self.of_files).filter(|it| is_defined && !it.0.is_empty()))?,

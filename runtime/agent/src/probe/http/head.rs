@@ -65,7 +65,7 @@ enum Body {
 impl HeadReader {
     /// Parses more bytes. Once the head of the final response is complete, returns it with the
     /// bytes after it.
-    pub fn take<'b>(&mut self, mut bytes: &'b [u8]) -> Result<Option<(Head, &'b [u8])>, String> {
+    pub fn feed<'b>(&mut self, mut bytes: &'b [u8]) -> Result<Option<(Head, &'b [u8])>, String> {
         while let Some(end) = bytes.iter().position(|byte| *byte == b'\n') {
             let (line, rest) = bytes.split_at(end + 1);
             self.add(line)?;
@@ -118,7 +118,8 @@ impl HeadReader {
             self.field = Some(trim(line).to_vec());
             return Ok(None);
         }
-        let (Some(status), fields) = (self.status.take(), mem::take(&mut self.fields)) else {
+        let fields = mem::take(&mut self.fields);
+        let Some(status) = self.status.take() else {
             return Ok(None);
         };
         let body = fields.body(status.version)?;
@@ -206,7 +207,7 @@ impl Fields {
             return Err("invalid empty Content-Length \"\"".to_owned());
         }
         let digits = first.iter().all(u8::is_ascii_digit);
-        let number = std::str::from_utf8(first).ok().filter(|_| digits);
+        let number = if digits { std::str::from_utf8(first).ok() } else { None };
         let number = number.and_then(|text| text.parse::<i64>().ok()?.try_into().ok());
         number.map(Some).ok_or_else(|| format!("bad Content-Length {}", shown(first)))
     }

@@ -59,7 +59,7 @@ impl<S: AsyncRead + Unpin> Normalized<S> {
                     false => Ok(()),
                 });
             }
-            let parsed = head.take(part.filled());
+            let parsed = head.feed(part.filled());
             let parsed = parsed.map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))?;
             if let Some((found, rest)) = parsed {
                 self.ready = found.canonical();

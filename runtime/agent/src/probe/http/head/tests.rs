@@ -9,12 +9,12 @@ const TAKEN: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n";
 /// Parses a response, both at once and byte by byte, and returns the canonical head.
 #[track_caller]
 fn read(response: &[u8]) -> Result<Option<String>, String> {
-    let whole = HeadReader::default().take(response)?.map(|(head, rest)| {
+    let whole = HeadReader::default().feed(response)?.map(|(head, rest)| {
         assert!(response.ends_with(rest));
         String::from_utf8(head.canonical()).expect("the test data is ASCII")
     });
     let mut reader = HeadReader::default();
-    let mut parts = response.iter().map(|byte| reader.take(std::slice::from_ref(byte)));
+    let mut parts = response.iter().map(|byte| reader.feed(std::slice::from_ref(byte)));
     let found = parts.find_map(|part| part.expect("it was accepted at once"));
     let found = found.map(|(head, _)| String::from_utf8(head.canonical()).expect("as before"));
     assert_eq!(found, whole);
@@ -170,7 +170,7 @@ fn an_incomplete_head_is_read_up_to_a_limit() {
     }
     let mut reader = HeadReader::default();
     let why = loop {
-        match reader.take(&[b'y'; 1 << 20]) {
+        match reader.feed(&[b'y'; 1 << 20]) {
             Ok(found) => assert_eq!(found, None),
             Err(why) => break why,
         }

@@ -181,7 +181,7 @@ fn respond<'q, 'b>(
         ZoneMatch::Inside(zone, _) => &zone.rules,
         _ => &ResponseRules::CONSUL,
     };
-    let edns = question.edns.as_ref().filter(|_| rules.answers_edns);
+    let edns = if rules.answers_edns { question.edns.as_ref() } else { None };
     let limit = Limit::of(edns, rules, context, out.len());
     let mut writer = Writer::new(out, question, limit.bytes);
     writer.set_limit(limit.bytes - edns.map_or(0, Edns::answer_length));
@@ -299,7 +299,7 @@ impl<'a, 'p, 'b> Answer<'a, 'p, 'b> {
             zone_match: place,
             apex,
             rules,
-            edns: question.edns.as_ref().filter(|_| rules.answers_edns),
+            edns: if rules.answers_edns { question.edns.as_ref() } else { None },
             limit,
             writer,
             scratch,

@@ -23,7 +23,7 @@ pub struct Config {
     pub node: String,
     /// The availability zone of this node; none by default.
     pub availability_zone: Option<Text>,
-    /// The token whose rights all clients have.
+    /// The token whose permissions all clients have.
     pub token: catalog::Token,
     /// How long resolvers may cache records of nodes; default 0 s. A longer TTL delays changes.
     pub node_ttl: Duration,
@@ -212,7 +212,7 @@ impl Config {
     pub(crate) fn preferred_zone(&self, datacenter: &str) -> Option<&Text> {
         let applies = self.prefer == Prefer::AvailabilityZone
             && datacenter.eq_ignore_ascii_case(&self.datacenter);
-        self.availability_zone.as_ref().filter(|_| applies)
+        if applies { self.availability_zone.as_ref() } else { None }
     }
 
     /// The TTL of a service: by its exact name, else by the longest matching prefix, else by `*`, else 0.

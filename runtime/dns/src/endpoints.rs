@@ -32,16 +32,16 @@ pub struct Endpoint {
 }
 
 impl Live {
-    /// The served instances of a service that these rights show, by node and id. `tag` is as in a name, so it may be
+    /// The served instances of a service that these permissions show, by node and id. `tag` is as in a name, so it may be
     /// `PORT.port`. The view is that of `datacenter`, which is `None` for the own one.
     pub fn endpoints(
         &self,
         (view, datacenter): (&View, Option<&str>),
         (service, tag): (&ServiceKey, &str),
-        rights: &Authorizer,
+        permissions: &Authorizer,
     ) -> Held<Vec<Endpoint>> {
         let encoder = self.encoder_of(datacenter);
-        let rows = encoder.rows_for(view, (view.service(service)?, &service.service), rights);
+        let rows = encoder.rows_for(view, view.service(service)?, &service.service, permissions);
         let port = port_of(tag.as_bytes()).map(|name| Folded::new(&String::from_utf8_lossy(name)));
         let port = port.filter(|port| rows.iter().any(|(_, draft)| draft.ports.contains_key(port)));
         let hash = encoder.tag(&Folded::new(tag));

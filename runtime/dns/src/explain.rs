@@ -142,7 +142,7 @@ impl Names for Live {
         let obtain = |part: &Part| rows.with_part(part);
 
         let Composed { reply, out, encoded } =
-            match compose((&options, base), &question, asked.tcp, &viewer, obtain) {
+            match compose(&options, base, &question, asked.tcp, &viewer, obtain) {
                 Ok(composed) if is_hidden => {
                     return Some(hidden(code_name(composed.reply.rcode), None));
                 }
@@ -157,7 +157,7 @@ impl Names for Live {
                 if datacenter.map_or(!is_elsewhere, |named| *named == *encoded.datacenter)
                     && reply.why != Why::Empty(Absence::Unreachable) =>
             {
-                let mut service = OfService::new(view, encoder, (scheme, key), tag);
+                let mut service = OfService::new(view, encoder, scheme, key, tag);
                 service.fall_back_by_type(asked.qtype);
                 service.instances(asked.qtype, asked.on)
             }
@@ -167,7 +167,7 @@ impl Names for Live {
             _ => Vec::new(),
         };
         let preference = (scheme == CONSUL && !instances.is_empty())
-            .then(|| near::preference((encoder, &encoded), &lookup, asked.qtype))
+            .then(|| near::preference(encoder, &encoded, &lookup, asked.qtype))
             .flatten();
         if let Some(preference) = preference.as_ref().filter(|it| it.omits_far()) {
             near::omit_far(view, preference, &mut instances);
@@ -240,7 +240,8 @@ struct Composed<'e> {
 /// Makes the response; a SERVFAIL if rows would have to be obtained first. Host names that recursors would have to
 /// resolve have no addresses in it.
 fn compose<'e>(
-    (options, encoded): (&Options, &'e EncodedView),
+    options: &Options,
+    encoded: &'e EncodedView,
     question: &Question<'_>,
     tcp: bool,
     viewer: &Viewer,
@@ -359,12 +360,7 @@ struct OfService<'v> {
 }
 
 impl<'v> OfService<'v> {
-    fn new(
-        view: &'v View,
-        encoder: &'v Encoder,
-        (scheme, key): (usize, &[u8]),
-        tag: &'v [u8],
-    ) -> Self {
+    fn new(view: &'v View, encoder: &'v Encoder, scheme: usize, key: &[u8], tag: &'v [u8]) -> Self {
         let key = String::from_utf8_lossy(key).into_owned();
         let port = port_of(tag).map(|name| Folded::new(&String::from_utf8_lossy(name)));
         let mut service =
@@ -437,7 +433,9 @@ impl<'v> OfService<'v> {
                 causes = Causes::default();
             }
             let missing = rows.iter().find_map(|row| row.missing.as_deref());
-            if let Some(missing) = missing.filter(|_| !is_served) {
+            if let Some(missing) = missing
+                && !is_served
+            {
                 causes.push(missing.clone());
             }
             if !rows.iter().any(|row| self.is_meant(row)) {

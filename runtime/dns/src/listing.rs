@@ -53,14 +53,14 @@ pub(crate) fn parse(name: &str) -> Option<Name> {
 
 /// The addresses of the name server that the zone names itself.
 fn of_server(apex: &Apex) -> impl Iterator<Item = ZoneRecord> {
-    let server = apex.server.iter();
+    let server = apex.server.iter().filter(|server| server.primary.below.is_some());
     server.flat_map(|server| {
         let address = |ip: &IpAddr| ZoneRecord {
             name: dotted(&server.primary.name),
             data: RecordData::Address(*ip),
             instance: None,
         };
-        server.addresses.iter().filter(|_| server.primary.below.is_some()).map(address)
+        server.addresses.iter().map(address)
     })
 }
 

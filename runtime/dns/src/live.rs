@@ -59,7 +59,7 @@ pub struct Live {
 }
 
 impl Live {
-    /// Gives all clients the rights of another token.
+    /// Gives all clients the permissions of another token.
     pub fn set_token(&self, token: catalog::Token) {
         self.table.reconfigure(&self.table.encoder().config_with(token));
     }

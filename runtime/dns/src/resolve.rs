@@ -69,8 +69,16 @@ impl Live {
                 }
             }
             let names = std::mem::take(&mut scratch.unresolved);
-            let recursors = (self.recursion.as_ref()?, &options.routes);
-            hosts.resolve(names, qtype, recursors, IpAddr::V4(Ipv4Addr::UNSPECIFIED)).await;
+            let recursion = self.recursion.as_ref()?;
+            hosts
+                .resolve(
+                    names,
+                    qtype,
+                    recursion,
+                    &options.routes,
+                    IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+                )
+                .await;
         }
         None
     }

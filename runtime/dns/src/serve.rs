@@ -20,12 +20,16 @@ const MAX_QUESTION: usize = 4096;
 /// The largest UDP payload. Memory pages are allocated only when responses need them.
 const MAX_ANSWER: usize = 65_507;
 
+/// The pause after the socket could not be read, so that a lasting error does not keep a CPU busy.
+const ERROR_PAUSE: Duration = Duration::from_millis(100);
+
 /// The state of one thread.
 pub(crate) struct Worker {
     pub responder: Responder,
     pub socket: Arc<Socket>,
     /// Index of the thread, which selects its CPU.
     pub nth: usize,
+    /// The queue of the slow path, for queries that cannot be answered from the table at once.
     pub slow: mpsc::Sender<Job>,
     pub tally: Arc<Tally>,
     pub stop: Arc<AtomicBool>,
@@ -40,6 +44,7 @@ impl Worker {
         if let Err(error) = net::udp::pin_to_cpu(self.nth) {
             tracing::debug!(%error, "dns thread cannot be pinned to a cpu");
         }
+
         while !self.stop.load(Ordering::Relaxed) {
             if catch_unwind(AssertUnwindSafe(|| self.serve())).is_err() {
                 self.tally.count(Count::Panics);
@@ -49,6 +54,7 @@ impl Worker {
         }
     }
 
+    /// Receives and answers batches of queries until the worker is stopped.
     fn serve(&mut self) {
         let mut batch = Batch::new(SLOTS, MAX_QUESTION, MAX_ANSWER);
         while !self.stop.load(Ordering::Relaxed) {
@@ -58,12 +64,13 @@ impl Worker {
                 Err(error) => {
                     self.tally.count(Count::ReceiveErrors);
                     tracing::warn!(%error, "dns socket cannot be read");
-                    std::thread::sleep(Duration::from_millis(100));
+                    std::thread::sleep(ERROR_PAUSE);
                 }
             }
         }
     }
 
+    /// Answers all queries of a batch from the same view, and sends the responses together.
     fn answer(&mut self, batch: &mut Batch) {
         let mut round = self.responder.round();
         for slot in 0..batch.received() {
@@ -73,6 +80,7 @@ impl Worker {
                 self.tally.count(Count::Oversized);
                 continue;
             };
+
             match round.answer_from(client, Channel::Udp, packet, out) {
                 Outcome::Reply(reply) => {
                     self.tally.answered(&reply);
@@ -83,12 +91,15 @@ impl Worker {
                     self.tally.detoured(reason);
                     let packet = packet.into();
                     let job = Job { packet, peer: batch.peer(slot), socket: self.socket.clone() };
+
+                    // This thread must never wait. If the slow path is full, the query is dropped and the client retries.
                     if self.slow.try_send(job).is_err() {
                         self.tally.count(Count::Shed);
                     }
                 }
             }
         }
+
         let sent = self.socket.send(batch);
         if sent.dropped > 0 {
             self.tally.add(Count::Unsent, sent.dropped);

@@ -177,7 +177,7 @@ impl Slow {
             Err(Verdict::Error(code)) => return refused(packet, code),
             Err(_) => return refused(packet, rcode::FORMERR),
         };
-        let answered = self.answer_question(channel, (&plain, &question), client).await;
+        let answered = self.answer_question(channel, &plain, &question, client).await;
         Some(answered.unwrap_or_else(|| self.fail(channel, &question)))
     }
 
@@ -185,7 +185,8 @@ impl Slow {
     async fn answer_question(
         &self,
         channel: Channel,
-        (packet, question): (&[u8], &Question<'_>),
+        packet: &[u8],
+        question: &Question<'_>,
         Client { ip, mut permit }: Client,
     ) -> Answered {
         let mut obtained = Obtained::default();
@@ -196,8 +197,8 @@ impl Slow {
         loop {
             // The encoded view is released before anything is awaited.
             let composed = match &rows {
-                Some(encoded) => self.compose((channel, ip), encoded, question, &obtained),
-                None => self.compose((channel, ip), &self.table.load(), question, &obtained),
+                Some(encoded) => self.compose(channel, ip, encoded, question, &obtained),
+                None => self.compose(channel, ip, &self.table.load(), question, &obtained),
             };
             match composed {
                 // A name outside our zones is refused whatever the catalog contains.
@@ -211,7 +212,7 @@ impl Slow {
                 Ok(answered) => return Some(answered),
                 Err(Missing::Response) => {
                     drop(permit.take());
-                    let answered = self.forward(channel, (packet, question), ip).await;
+                    let answered = self.forward(channel, packet, question, ip).await;
                     if answered.is_some() {
                         return answered;
                     }
@@ -220,9 +221,11 @@ impl Slow {
                 Err(Missing::Hosts(names, random)) => {
                     drop(permit.take());
                     let options = Arc::clone(&self.settings.load());
-                    let recursors = (&self.recursion, &options.routes);
                     obtained.random = Some(random);
-                    obtained.hosts.resolve(names, question.qtype, recursors, ip).await;
+                    obtained
+                        .hosts
+                        .resolve(names, question.qtype, &self.recursion, &options.routes, ip)
+                        .await;
                     host_rounds += 1;
                     obtained.hosts.is_final = host_rounds == HOST_ROUNDS;
                 }
@@ -249,7 +252,8 @@ impl Slow {
     /// A response from an encoded view, or else what is missing.
     fn compose(
         &self,
-        (channel, client): (Channel, IpAddr),
+        channel: Channel,
+        client: IpAddr,
         encoded: &EncodedView,
         question: &Question<'_>,
         obtained: &Obtained,

@@ -12,7 +12,7 @@ use arc_swap::{ArcSwap, Guard};
 use catalog::{Holdings, Touched, View};
 use rutter_core::Projection;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// The rows of a catalog with more instances than this are freed on a thread of their own, when all are dropped at once.
 const MAX_FREED_INLINE: usize = 4096;
@@ -25,7 +25,7 @@ pub struct Table {
     publisher: Mutex<Publisher>,
     datacenter: String,
     /// The tables of other datacenters, which have the same settings.
-    others: Mutex<Vec<std::sync::Weak<Table>>>,
+    others: Mutex<Vec<Weak<Table>>>,
 }
 
 /// The state behind the lock that all changes of the table take.
@@ -35,6 +35,7 @@ struct Publisher {
     retired: Vec<Retired>,
     /// For each part that is being encoded, the changes that it has missed.
     missed: HashMap<u64, Touched>,
+    /// The newest key of `missed`.
     last_build: u64,
 }
 
@@ -63,7 +64,8 @@ fn table_of(config: &Config, datacenter: &str) -> Arc<Table> {
     })
 }
 
-/// Only Consul's names have a datacenter.
+/// The settings for the table of another datacenter. It needs no other naming scheme, because only Consul's names
+/// can select a datacenter.
 fn only_consul(config: &Config) -> Config {
     Config { is_translated: config.translates_wan, schemes: Vec::new(), ..config.clone() }
 }
@@ -73,13 +75,14 @@ impl Table {
     pub fn of_datacenter(&self, name: &str) -> Arc<Table> {
         let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
         others.retain(|other| other.strong_count() > 0);
-        let known =
-            others.iter().filter_map(|it| it.upgrade()).find(|other| other.datacenter == name);
-        known.unwrap_or_else(|| {
-            let new = table_of(&only_consul(self.encoder().config()), name);
-            others.push(Arc::downgrade(&new));
-            new
-        })
+        let known = others.iter().filter_map(Weak::upgrade).find(|other| other.datacenter == name);
+        if let Some(known) = known {
+            return known;
+        }
+
+        let new = table_of(&only_consul(self.encoder().config()), name);
+        others.push(Arc::downgrade(&new));
+        new
     }
 
     /// The newest encoded view. Dropping the guard never frees it, because the publisher keeps it longer.
@@ -96,7 +99,7 @@ impl Table {
         let mut publisher = self.lock();
 
         let others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
-        for other in others.iter().filter_map(|other| other.upgrade()) {
+        for other in others.iter().filter_map(Weak::upgrade) {
             other.reconfigure(&only_consul(config));
         }
 
@@ -106,10 +109,13 @@ impl Table {
 
         // The next publish waits for the lock, so it sees both changes.
         self.encoder.store(Arc::new(encoder));
-        publisher.note(&Touched::everything());
+        publisher.note_missed(&Touched::everything());
         self.replace(&mut publisher, next, true);
     }
 
+    /// Shows `next` to readers, and frees the earlier views that no reader uses any more.
+    ///
+    /// `is_abandoned` says that `next` may share no rows with the view that it replaces.
     fn replace(&self, publisher: &mut Publisher, next: EncodedView, is_abandoned: bool) {
         let before = Arc::clone(&self.current.load().zones);
         if !Arc::ptr_eq(&before, &next.zones) {
@@ -140,12 +146,13 @@ impl Table {
 
 impl Publisher {
     /// Notes a change for all parts that are being encoded.
-    fn note(&mut self, touched: &Touched) {
+    fn note_missed(&mut self, touched: &Touched) {
         self.missed.values_mut().for_each(|missed| missed.merge(touched));
     }
 }
 
 impl Retired {
+    /// Drops the view, on another thread if that would hold up the publisher.
     fn free(self) {
         let is_large = || self.encoded.view.counts().any(|(_, rows)| rows > MAX_FREED_INLINE);
         if self.is_abandoned && is_large() {
@@ -163,6 +170,7 @@ impl Projection for Table {
         let encoder = self.encoder.load();
         let before = self.current.load_full();
 
+        // If the encoder cannot follow the change, the table starts empty, and queries fill it again.
         let followed = encoder.next(&before, view, touched);
         let is_abandoned = followed.is_none();
         let next = followed.unwrap_or_else(|| encoder.empty(view));
@@ -172,9 +180,11 @@ impl Projection for Table {
             let hint = "set acl.tokens.dns to a valid token";
             tracing::warn!(hint, "the token of DNS no longer exists, so queries fail");
         }
+
+        // Otherwise `replace` would count this reference as a reader, and keep the old view.
         drop(before);
 
-        publisher.note(touched);
+        publisher.note_missed(touched);
         self.replace(&mut publisher, next, is_abandoned);
     }
 }

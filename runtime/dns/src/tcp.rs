@@ -38,7 +38,7 @@ impl Acceptor {
                 _ = stop.wait_for(|stop| *stop) => return,
             };
             match accepted {
-                Ok((stream, client)) => self.take(stream, client, tls.clone()),
+                Ok((stream, client)) => self.admit(stream, client, tls.clone()),
                 Err(error) => {
                     // Most likely the process has no free file descriptors; closing connections will free some.
                     tracing::warn!(%error, "dns connection cannot be accepted");
@@ -48,7 +48,7 @@ impl Acceptor {
         }
     }
 
-    fn take(self: &Arc<Self>, stream: TcpStream, client: SocketAddr, tls: Option<Tls>) {
+    fn admit(self: &Arc<Self>, stream: TcpStream, client: SocketAddr, tls: Option<Tls>) {
         let Ok(permit) = self.connections.acquire(client.ip()) else {
             self.tally.count(Count::ConnectionsRefused);
             return;

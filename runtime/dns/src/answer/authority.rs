@@ -221,7 +221,9 @@ impl<'a> Answer<'a, '_, '_> {
         let owner = Owner::Earlier { at: target_at, copy: NS, suffix: Some(at) };
         self.scratch.select(servers, None, Want::Ip);
         let mut left = NAME_SERVERS;
-        while let (1.., Some(place)) = (left, self.scratch.pick(servers)) {
+        while let Some(place) = self.scratch.pick(servers)
+            && left > 0
+        {
             let Some(ip) = place.find(servers).1.any() else { continue };
             if !self.scratch.is_new(servers, super::service::key(ip)) {
                 continue;

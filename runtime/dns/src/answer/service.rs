@@ -1,4 +1,7 @@
 //! Services: addresses, or SRV records with their glue.
+//!
+//! Glue is what the additional section says about the target of an SRV record: its addresses and its node's TXT records.
+//! It is written after all SRV records, so room for it is reserved while they are selected.
 
 mod near;
 
@@ -24,7 +27,16 @@ pub(super) fn key(ip: IpAddr) -> u128 {
 const GLUE: u128 = 1 << 127;
 
 /// Length of a record's type, class, TTL and data length fields.
-const FIXED: usize = 10;
+const RECORD_FIELDS: usize = 10;
+
+/// Length of an SRV record's priority, weight and port, which precede its target.
+const SRV_FIELDS: usize = 6;
+
+/// Length of a compression pointer.
+const POINTER: usize = 2;
+
+/// The first offset that the 14 bits of a compression pointer cannot reach (RFC 1035 §4.1.4).
+const POINTER_REACH: usize = 0x4000;
 
 impl<'a> Answer<'a, '_, '_> {
     /// Answers a query for the rows under a key of a scheme. Inlined, because moving the answer costs as much as a
@@ -42,27 +54,34 @@ impl<'a> Answer<'a, '_, '_> {
             None if encoded.is_absent(scheme, key) => return self.no_such_service(scheme, key),
             None => return Err(Detour::Service(scheme, key.into())),
         };
+
         let want = Want::of(self.question.qtype, scheme);
         let names_port = port_of(tag).is_some();
         let (service, tag) = encoded.selected(service, tag);
         let (service, selected) = self.select(service, tag, want);
         self.candidates = selected.wanted;
+
         if selected.served == 0 {
             // An empty row stands for a service that DNS clients may not read, or that an agent knows to be absent.
             if encoded.rows(scheme).service(key).is_some_and(|row| row.chunks.is_empty()) {
                 return self.no_such_service(scheme, key);
             }
+
             self.explain_empty(service, tag, want);
             if names_port && self.why == Why::Empty(Absence::NoSuchTag) {
                 self.why = Why::Empty(Absence::NoSuchPort);
             }
+
+            // NXDOMAIN would tell resolvers that no name below this one exists either (RFC 8020).
             let is_empty_non_terminal = tag.is_some_and(|tag| has_tag_below(service, tag))
                 || encoded.rows(scheme).has_key_below(key) == Some(true);
-            return Ok(match is_empty_non_terminal {
-                true => self.no_data(Absence::OnlyBelow),
-                false => self.no_such_name(Absence::NoSuchService),
+            return Ok(if is_empty_non_terminal {
+                self.no_data(Absence::OnlyBelow)
+            } else {
+                self.no_such_name(Absence::NoSuchService)
             });
         }
+
         match want {
             Want::V4 | Want::V6 | Want::Ip if selected.wanted > 0 => {
                 self.candidates = self.prefer_near(service, tag, want, selected.wanted);
@@ -73,15 +92,16 @@ impl<'a> Answer<'a, '_, '_> {
                 None => self.put_targets(service),
                 Some(_) => self.put_targets_near_first(service, tag),
             },
+            // If this guard holds, `put_one_alias` has written the response.
             _ if selected.hosts > 0 && self.put_one_alias(service, tag, selected.hosts) => {}
-            // Names in Consul's zone have addresses or nothing.
+            // Outside of Consul's zone, a name without addresses answers with its SRV records instead.
             Want::Ip if scheme != CONSUL && service.wanted(Want::Srv) > 0 => {
                 self.candidates = self.scratch.select(service, tag, Want::Srv).wanted;
                 self.put_targets(service);
             }
             _ => {
                 self.explain_type(service, tag, want);
-                let absence = self.missing(service, tag, want);
+                let absence = self.reason_for_no_data(service, tag, want);
                 return Ok(self.no_data(absence));
             }
         }
@@ -102,7 +122,12 @@ impl<'a> Answer<'a, '_, '_> {
     }
 
     /// The reason for an empty response if no instance has the wanted records.
-    fn missing(&mut self, service: &ServiceRow, tag: Option<u64>, want: Want) -> Absence {
+    fn reason_for_no_data(
+        &mut self,
+        service: &ServiceRow,
+        tag: Option<u64>,
+        want: Want,
+    ) -> Absence {
         let addresses = self.scratch.select(service, tag, Want::Ip);
         let has_addresses = addresses.wanted > 0 || addresses.hosts > 0;
         match want {
@@ -147,6 +172,7 @@ impl<'a> Answer<'a, '_, '_> {
         if selected.served > 0 {
             return (service, selected);
         }
+
         match service.fallback() {
             Some(fallback) => (fallback, self.scratch.select(fallback, tag, want)),
             None => (service, selected),
@@ -159,28 +185,33 @@ impl<'a> Answer<'a, '_, '_> {
         // `_tcp` may be a service. Otherwise it may be the parent of names such as `_web._tcp` (RFC 2782), for
         // any tag; the existing tags are not searched.
         let may_be_tag = || key.starts_with(b"_") && self.question.name.label(0) == key;
-        match is_empty_non_terminal.unwrap_or_else(may_be_tag) {
-            true => Ok(self.no_data(Absence::OnlyBelow)),
-            false => self.unknown(Absence::NoSuchService),
+        if is_empty_non_terminal.unwrap_or_else(may_be_tag) {
+            Ok(self.no_data(Absence::OnlyBelow))
+        } else {
+            self.unknown(Absence::NoSuchService)
         }
     }
 
     /// Writes each different address once, in random order, up to the limits.
     fn put_addresses(&mut self, service: &ServiceRow, want: Want) {
-        let most = self.most_addresses();
+        let max_addresses = self.most_addresses();
         let ttl = service.ttl();
+
+        // Where each of the first records begins, so that a small response can be cut back below.
         let mut marks: [Option<Mark>; 8] = [None; 8];
         let mut written = 0;
         if self.scratch.obey_weights(service) {
             self.shorten(Cut::Weights);
         }
+
         while let Some(place) = self.scratch.pick(service) {
-            let row = place.find(service).1;
-            let Some(ip) = row.address(want).filter(|ip| self.scratch.is_new(service, key(*ip)))
-            else {
+            let (_, row) = place.find(service);
+            let Some(ip) = row.address(want) else { continue };
+            if !self.scratch.is_new(service, key(ip)) {
                 continue;
-            };
-            if written == most {
+            }
+
+            if written == max_addresses {
                 self.shorten(Cut::Addresses);
                 break;
             }
@@ -193,12 +224,15 @@ impl<'a> Answer<'a, '_, '_> {
                 self.overflow(Cut::Size);
                 break;
             }
+
             self.mark_error_room();
-            if let Some(place) = marks.get_mut(written) {
-                *place = Some(mark);
+            if let Some(slot) = marks.get_mut(written) {
+                *slot = Some(mark);
             }
             written += 1;
         }
+
+        // A small response must also fit without compression, because forwarders may encode it again.
         if self.overflowed && self.limit.is_small {
             while written > 1 && self.writer.uncompressed_length() > super::SMALL {
                 written -= 1;
@@ -222,10 +256,15 @@ impl<'a> Answer<'a, '_, '_> {
         self.scratch.accepted.clear();
         let ttl = service.ttl().srv;
         let selection = service.selection();
+
+        // The bytes that are reserved for glue, and the length that the message would have without compression.
         let mut glue_size = 0;
         let mut plain = self.writer.uncompressed_length();
-        let whole = self.question.name.wire_length();
-        let head = FIXED + if self.context.options.compresses { 2 } else { whole };
+
+        let owner_length = self.question.name.wire_length();
+        let head =
+            RECORD_FIELDS + if self.context.options.compresses { POINTER } else { owner_length };
+
         while let Some(place) = self.scratch.pick(service) {
             let (chunk, row) = place.find(service);
             if !self.scratch.is_new(service, u128::from(row.identity)) {
@@ -235,24 +274,28 @@ impl<'a> Answer<'a, '_, '_> {
                 self.shorten(limit);
                 break;
             }
+
             let (numbers, labels) = chunk.srv_data(row);
             let rest = if row.target == Target::Host { &[] } else { self.original_domain() };
-            let target_at = self.writer.length() + head + 6;
+            let target_at = self.writer.length() + head + SRV_FIELDS;
             let is_repeated = self.has_glue_of(labels, row);
             let glue =
                 if is_repeated { Glue::NONE } else { self.glue(labels.len(), row, target_at) };
             let data = numbers.len() + labels.len() + rest.len();
             let size = head + data;
             let fits = size + glue_size + glue.size <= self.writer.room();
-            let first = self.scratch.accepted.is_empty();
+
+            let is_first = self.scratch.accepted.is_empty();
             if self.scratch.accepted.len() == self.limit.targets {
                 self.overflow(self.size_limit());
                 break;
             }
-            if !(fits || first) {
+            // The first record is written even if its glue does not fit.
+            if !fits && !is_first {
                 self.overflow(Cut::Size);
                 break;
             }
+
             let before = self.writer.mark();
             let parts = [numbers, labels, rest];
             let owner = Owner::Question;
@@ -260,11 +303,13 @@ impl<'a> Answer<'a, '_, '_> {
                 self.overflow(Cut::Size);
                 break;
             }
-            plain += whole + FIXED + data + glue.plain;
+
+            plain += owner_length + RECORD_FIELDS + data + glue.plain;
             glue_size += if fits { glue.size } else { 0 };
             let accepted =
                 Accepted { at: place, target_at, plain, before, glue: fits, is_repeated };
             self.scratch.accepted.push(accepted);
+
             if !fits {
                 // A single record is complete; only its glue is missing.
                 if !self.has_more_targets(service) {
@@ -274,6 +319,7 @@ impl<'a> Answer<'a, '_, '_> {
                 break;
             }
         }
+
         self.cut_small();
         self.mark_error_room_for_targets();
         self.put_apex_records_for_any();
@@ -285,16 +331,19 @@ impl<'a> Answer<'a, '_, '_> {
     /// Whether an earlier SRV record has the same target and addresses. Only in zones other than Consul's, in
     /// which instances may share a target. Remembers the glue.
     fn has_glue_of(&mut self, labels: &[u8], row: &Row) -> bool {
-        row.target == Target::Labels && {
-            let hash = self.context.encoded.hash((labels, row.v4, row.v6));
-            !self.scratch.notes(GLUE | u128::from(hash))
+        if row.target != Target::Labels {
+            return false;
         }
+
+        let hash = self.context.encoded.hash((labels, row.v4, row.v6));
+        let is_new = self.scratch.notes(GLUE | u128::from(hash));
+        !is_new
     }
 
     /// Whether there are more different targets that were not selected yet.
     fn has_more_targets(&mut self, service: &ServiceRow) -> bool {
         while let Some(place) = self.scratch.pick(service) {
-            let row = place.find(service).1;
+            let (_, row) = place.find(service);
             if self.scratch.is_new(service, u128::from(row.identity)) {
                 return true;
             }
@@ -327,6 +376,8 @@ impl<'a> Answer<'a, '_, '_> {
         if !(self.overflowed && self.limit.is_small) {
             return;
         }
+
+        // At least one record stays.
         while let [_, .., last] = self.scratch.accepted[..] {
             if last.plain <= super::SMALL {
                 break;
@@ -340,7 +391,9 @@ impl<'a> Answer<'a, '_, '_> {
     /// Reserves space for an extended error before the glue, or else before the last SRV record.
     fn mark_error_room_for_targets(&mut self) {
         self.mark_error_room();
-        if let ([_, .., last], true) = (&self.scratch.accepted[..], self.overflowed) {
+        if self.overflowed
+            && let [_, .., last] = &self.scratch.accepted[..]
+        {
             let before = last.before;
             self.mark_error_room_before(before);
         }
@@ -355,19 +408,23 @@ impl<'a> Answer<'a, '_, '_> {
     fn glue(&self, labels: usize, row: &Row, target_at: usize) -> Glue {
         let Some(any) = row.any() else { return Glue::NONE };
         let domain = self.original_domain().len();
-        // A pointer; the labels again where a pointer cannot reach; or the complete name.
-        let tail = if self.context.options.compresses { 2 } else { domain };
-        let is_near = self.context.options.compresses && target_at < 0x4000;
-        let earlier = |labels: usize| if is_near { 2 } else { labels + tail };
+
+        // An earlier name is repeated as a pointer if one reaches it. Otherwise its labels are written again, followed by
+        // a pointer to the domain or, without compression, by the domain itself.
+        let tail = if self.context.options.compresses { POINTER } else { domain };
+        let is_reachable = self.context.options.compresses && target_at < POINTER_REACH;
+        let earlier = |labels: usize| if is_reachable { POINTER } else { labels + tail };
         let address = |ip: IpAddr| if ip.is_ipv4() { 4 } else { 16 };
+
         let mut glue = Glue {
-            size: earlier(labels) + FIXED + address(any),
-            plain: labels + domain + FIXED + address(any),
+            size: earlier(labels) + RECORD_FIELDS + address(any),
+            plain: labels + domain + RECORD_FIELDS + address(any),
         };
         if let Some(other) = row.other() {
-            glue.size += earlier(labels) + FIXED + address(other);
-            glue.plain += labels + domain + FIXED + address(other);
+            glue.size += earlier(labels) + RECORD_FIELDS + address(other);
+            glue.plain += labels + domain + RECORD_FIELDS + address(other);
         }
+
         if self.has_texts(row) {
             let node = row.node.target.len();
             let owner = match row.target {
@@ -375,8 +432,8 @@ impl<'a> Answer<'a, '_, '_> {
                 _ => node + tail,
             };
             for text in row.node.texts() {
-                glue.size += owner + FIXED + text.len();
-                glue.plain += node + domain + FIXED + text.len();
+                glue.size += owner + RECORD_FIELDS + text.len();
+                glue.plain += node + domain + RECORD_FIELDS + text.len();
             }
         }
         glue
@@ -397,6 +454,7 @@ impl<'a> Answer<'a, '_, '_> {
         let at = accepted.target_at;
         let domain = self.domain_at();
         let ttl = service.ttl().srv;
+
         if let Some(host) = chunk.host_name(row) {
             let was_short = self.is_short();
             self.put_host_glue(host, at, ttl);
@@ -405,7 +463,12 @@ impl<'a> Answer<'a, '_, '_> {
             }
             return;
         }
-        let (Some(any), false) = (row.any(), accepted.is_repeated) else { return };
+
+        let Some(any) = row.any() else { return };
+        if accepted.is_repeated {
+            return;
+        }
+
         let owner = Owner::Earlier { at, copy: chunk.srv_data(row).1, suffix: Some(domain) };
         // Its space was reserved, but the glue of an earlier host name may have used it.
         let is_whole = self.put_address(Section::Additional, owner, any, ttl)
@@ -415,6 +478,7 @@ impl<'a> Answer<'a, '_, '_> {
         } else if !self.is_short() && !self.repeats_target(service, nth) {
             self.shorten_uncounted(Cut::Additional);
         }
+
         if !accepted.glue || !self.has_texts(row) {
             return;
         }

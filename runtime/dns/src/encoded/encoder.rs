@@ -60,7 +60,7 @@ pub(super) struct ReadableView<'v> {
 impl<'v> ReadableView<'v> {
     fn new(view: &'v View, encoder: &Encoder) -> ReadableView<'v> {
         let judge = Judge::new(encoder.terms.clone(), view, TENANT);
-        let authorizer = encoder.rights(view);
+        let authorizer = encoder.permissions(view);
         ReadableView { view, authorizer, judge, with_same_task: false }
     }
 }
@@ -138,8 +138,8 @@ impl Encoder {
         Encoder::with_hasher(config, &self.datacenter, self.hasher.clone())
     }
 
-    /// The rights of DNS clients.
-    pub fn rights(&self, view: &View) -> Authorizer {
+    /// The permissions of DNS clients.
+    pub fn permissions(&self, view: &View) -> Authorizer {
         view.authorizer(&self.config.token)
     }
 
@@ -190,7 +190,7 @@ impl Encoder {
         let rows = (0..self.schemes.len()).map(|at| self.empty_rows(at)).collect();
         let mut encoded = EncodedView::new(
             Arc::clone(view),
-            self.rights(view),
+            self.permissions(view),
             &self.datacenter,
             self.zones(view),
             rows,
@@ -224,14 +224,16 @@ impl Encoder {
         })
     }
 
-    /// The rows of these instances under a key of Consul's scheme, for a client with its own rights.
+    /// The rows of these instances under a key of Consul's scheme, for a client with its own permissions.
     pub fn rows_for<'v>(
         &self,
         view: &'v View,
-        (offers, key): (Vec<Offer<'v>>, &Folded),
-        rights: &Authorizer,
+        offers: Vec<Offer<'v>>,
+        key: &Folded,
+        permissions: &Authorizer,
     ) -> Vec<(Offer<'v>, Draft)> {
-        let readable = ReadableView { authorizer: rights.clone(), ..ReadableView::new(view, self) };
+        let readable =
+            ReadableView { authorizer: permissions.clone(), ..ReadableView::new(view, self) };
         let rows = |offer: Offer<'v>| {
             let drafts =
                 self.rows_under(&readable, &self.facts(offer.node), offer.into(), CONSUL, key);
@@ -299,7 +301,7 @@ impl Encoder {
 
     /// The facts of a node; `None` if DNS clients may not read it.
     fn readable_node(&self, encoded: &EncodedView, row: &Arc<Row<Node>>) -> Option<Arc<NodeFacts>> {
-        encoded.rights.node_read(row.name.as_str()).then(|| self.facts_of(Some(row)))
+        encoded.permissions.node_read(row.name.as_str()).then(|| self.facts_of(Some(row)))
     }
 
     /// The keys of an entity in a scheme, perhaps with repetitions.

@@ -76,18 +76,19 @@ fn mask(chunk: &Chunk, want: Want) -> u64 {
 
 impl ServiceRow {
     fn new(
-        (ttl, selection): (Ttl, Selection),
+        ttl: Ttl,
+        selection: Selection,
         chunks: Vec<Arc<Chunk>>,
         ports: Box<[(Folded, ServiceRow)]>,
     ) -> ServiceRow {
         let mut so_far = [0; Want::ALL.len()];
-        let sums = chunks.iter().filter(|_| chunks.len() > 1).map(|chunk| {
+        let sums = chunks.iter().map(|chunk| {
             for want in Want::ALL {
                 so_far[want as usize] += mask(chunk, want).count_ones();
             }
             so_far
         });
-        let sums = sums.collect();
+        let sums = if chunks.len() > 1 { sums.collect() } else { Default::default() };
         let withheld = chunks.iter().map(|chunk| chunk.withheld(None).count_ones()).sum();
         let is_plain = ports.is_empty() && ttl == Ttl::from(ttl.v4) && selection == Selection::All;
         let is_steered = chunks.iter().any(|chunk| chunk.is_steered);
@@ -387,7 +388,7 @@ impl ServiceDraft {
 
     pub fn finish(self, ttl: Ttl, selection: Selection) -> ServiceRow {
         let ports = self.ports.into_iter().map(|(name, port)| (name, port.finish(ttl, selection)));
-        ServiceRow::new((ttl, selection), self.chunks, ports.collect())
+        ServiceRow::new(ttl, selection, self.chunks, ports.collect())
     }
 }
 

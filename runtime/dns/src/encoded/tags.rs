@@ -11,8 +11,8 @@ use std::hash::BuildHasher;
 pub(crate) fn tag_hashes(hasher: &RandomState, tags: &[Text], has_ports: bool) -> Vec<u64> {
     let hash = |tag: &str| hasher.hash_one(Folded::new(tag).as_str().as_bytes());
     let all = tags.iter().flat_map(|tag| {
-        let ends = tag.match_indices('.').filter(|_| tag.len() < dnswire::MAX_NAME);
-        let ends = ends.map(|(at, _)| above(hash(&tag[at + 1..])));
+        let queryable = if tag.len() < dnswire::MAX_NAME { tag.as_str() } else { "" };
+        let ends = queryable.match_indices('.').map(|(at, _)| above(hash(&tag[at + 1..])));
         std::iter::once(hash(tag)).chain(ends)
     });
     all.chain(has_ports.then(|| above(hash("port")))).collect()

@@ -23,7 +23,7 @@ pub(crate) struct EncodedView {
     /// The catalog view that the rows are from.
     pub view: Arc<View>,
     /// The permissions of DNS clients in that view.
-    pub rights: Authorizer,
+    pub permissions: Authorizer,
     /// The zones, with their naming schemes.
     pub zones: Arc<Zones>,
     /// The rows of each scheme, Consul's first.
@@ -139,7 +139,7 @@ impl EncodedView {
     /// An encoded view without rows.
     pub(super) fn new(
         view: Arc<View>,
-        rights: Authorizer,
+        permissions: Authorizer,
         datacenter: &str,
         zones: Arc<Zones>,
         rows: Box<[SchemeRows]>,
@@ -148,9 +148,9 @@ impl EncodedView {
         EncodedView {
             has_registry: view.require(Interest::Registry(TENANT)).is_ok(),
             view,
-            may_hide: !rights.reads_registry(),
-            has_unknown_token: rights.is_unknown(),
-            rights,
+            may_hide: !permissions.reads_registry(),
+            has_unknown_token: permissions.is_unknown(),
+            permissions,
             zones,
             rows,
             nodes: Map::with_hasher(hasher.clone()),
@@ -192,7 +192,9 @@ impl EncodedView {
 
     /// How many near instances are enough in this response; `None` also for a prepared query that has its own order.
     pub fn enough_near_now(&self) -> Option<NonZeroU32> {
-        self.enough_near.filter(|_| !self.query.as_ref().is_some_and(|query| query.is_sorted))
+        let enough = self.enough_near?;
+        let has_own_order = self.query.as_ref().is_some_and(|query| query.is_sorted);
+        if has_own_order { None } else { Some(enough) }
     }
 
     /// A node by its name. ASCII letters must be lower-cased.

@@ -95,7 +95,7 @@ impl ZoneName {
     }
 
     /// The targets of its SRV records. If it has none: its addresses with this port, or else with those of the instances.
-    pub fn endpoints(&self, rights: &Authorizer, port: Option<u16>) -> Vec<Endpoint> {
+    pub fn endpoints(&self, permissions: &Authorizer, port: Option<u16>) -> Vec<Endpoint> {
         let rows = self.encoded.rows(self.scheme);
         let Some(service) = rows.service(self.key.as_str().as_bytes()) else { return Vec::new() };
         let has_srv = service.answering(Want::Srv).wanted(Want::Srv) > 0;
@@ -107,7 +107,7 @@ impl ZoneName {
             let rows = chunk.rows().iter().enumerate().filter(|(at, _)| wanted >> at & 1 == 1);
             for (_, row) in rows {
                 let endpoint = if has_srv { of_srv(chunk, row) } else { of_address(row, port) };
-                endpoints.extend(self.completed(endpoint, row, rights));
+                endpoints.extend(self.completed(endpoint, row, permissions));
             }
         }
 
@@ -120,13 +120,13 @@ impl ZoneName {
         &self,
         mut endpoint: Endpoint,
         row: &Row,
-        rights: &Authorizer,
+        permissions: &Authorizer,
     ) -> Option<Endpoint> {
         let view = &self.encoded.view;
         let Some(key) = row.instance() else {
-            return rights.node_read(row.node.key.as_str()).then_some(endpoint);
+            return permissions.node_read(row.node.key.as_str()).then_some(endpoint);
         };
-        let instance = view.state().instance(&key).filter(|it| rights.instance_read(it))?;
+        let instance = view.state().instance(&key).filter(|it| permissions.instance_read(it))?;
         let node = view.state().node(&key.node_key())?;
 
         if endpoint.port == 0 {

@@ -9,7 +9,8 @@ use model::{InstanceId, NodeName, Tenant};
 
 /// How the response for a name of Consul's scheme prefers a zone; `None` if it does not.
 pub(super) fn preference(
-    (encoder, encoded): (&Encoder, &EncodedView),
+    encoder: &Encoder,
+    encoded: &EncodedView,
     lookup: &Lookup<'_>,
     qtype: u16,
 ) -> Option<Preference> {

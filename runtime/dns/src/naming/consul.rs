@@ -40,6 +40,8 @@ pub(crate) fn parse(name: &Name, before: usize, qtype: u16) -> Lookup<'_> {
         };
         return entity;
     }
+
+    // No label names a type, so the name is the domain itself or lies just below it.
     match datacenter(name, 0, before) {
         Datacenter::Named(b"ns") if before == 1 => Lookup::NameServer,
         Datacenter::Own => Lookup::EmptyNonTerminal { datacenter: None },
@@ -57,16 +59,21 @@ enum Datacenter<'n> {
     Malformed,
 }
 
+/// The labels after the type's label do not name a datacenter.
+struct Malformed;
+
 impl<'n> Datacenter<'n> {
-    fn name(self) -> Result<Option<&'n [u8]>, ()> {
+    /// The datacenter's name; `None` for the agent's own datacenter.
+    fn name(self) -> Result<Option<&'n [u8]>, Malformed> {
         match self {
             Datacenter::Own => Ok(None),
             Datacenter::Named(name) => Ok(Some(name)),
-            Datacenter::Malformed => Err(()),
+            Datacenter::Malformed => Err(Malformed),
         }
     }
 }
 
+/// Parses the labels `from..to` as a datacenter.
 fn datacenter(name: &Name, from: usize, to: usize) -> Datacenter<'_> {
     match to - from {
         0 => Datacenter::Own,
@@ -79,46 +86,55 @@ fn datacenter(name: &Name, from: usize, to: usize) -> Datacenter<'_> {
 fn empty_non_terminal(datacenter: Datacenter<'_>) -> Lookup<'_> {
     match datacenter.name() {
         Ok(datacenter) => Lookup::EmptyNonTerminal { datacenter },
-        Err(()) => Lookup::NoSuchName,
+        Err(Malformed) => Lookup::NoSuchName,
     }
 }
 
-fn service<'n>(name: &'n Name, parts: usize, datacenter: Datacenter<'n>) -> Lookup<'n> {
-    let (Ok(datacenter), 1..) = (datacenter.name(), parts) else { return Lookup::NoSuchName };
-    let (service, tag) = match (parts, name.label(0)) {
+/// Parses the first `labels` labels as `[TAG.]SERVICE` or `_SERVICE._TAG`. In the first form, the tag may contain dots.
+fn service<'n>(name: &'n Name, labels: usize, datacenter: Datacenter<'n>) -> Lookup<'n> {
+    let Ok(datacenter) = datacenter.name() else { return Lookup::NoSuchName };
+    if labels == 0 {
+        return Lookup::NoSuchName;
+    }
+
+    let (service, tag) = match (labels, name.label(0)) {
+        // The form of RFC 2782. Consul reads the protocol as a tag, and `_tcp` as no tag.
         (2, [b'_', service @ ..]) if name.label(1).starts_with(b"_") => {
             let tag = &name.label(1)[1..];
             (service, if tag == b"tcp" { &[][..] } else { tag })
         }
-        _ => (name.label(parts - 1), name.joined(0, parts - 1)),
+        _ => (name.label(labels - 1), name.joined(0, labels - 1)),
     };
+
     if service.is_empty() {
         return Lookup::Invalid;
     }
     Lookup::Rows { key: service, tag, datacenter }
 }
 
-fn node<'n>(name: &'n Name, parts: usize, datacenter: Datacenter<'n>) -> Lookup<'n> {
-    match (datacenter.name(), parts) {
-        (Ok(datacenter), 1..) => Lookup::Node { node: name.joined(0, parts), datacenter },
+/// Parses the first `labels` labels as the name of a node, which may contain dots.
+fn node<'n>(name: &'n Name, labels: usize, datacenter: Datacenter<'n>) -> Lookup<'n> {
+    match datacenter.name() {
+        Ok(datacenter) if labels > 0 => Lookup::Node { node: name.joined(0, labels), datacenter },
         _ => Lookup::NoSuchName,
     }
 }
 
-/// In the form of RFC 2782, `_NAME._PROTOCOL`, the protocol is ignored.
+/// Parses the first `labels` labels as a prepared query. In the form of RFC 2782, `_NAME._PROTOCOL`, the protocol is
+/// ignored.
 #[cold]
-fn query<'n>(name: &'n Name, parts: usize, datacenter: Datacenter<'n>) -> Lookup<'n> {
+fn query<'n>(name: &'n Name, labels: usize, datacenter: Datacenter<'n>) -> Lookup<'n> {
     let Ok(datacenter) = datacenter.name() else { return Lookup::NoSuchName };
-    let query = match name.joined(0, parts - 1) {
-        [b'_', query @ ..] if name.label(parts - 1).starts_with(b"_") => query,
-        _ => name.joined(0, parts),
+    let query = match name.joined(0, labels - 1) {
+        [b'_', query @ ..] if name.label(labels - 1).starts_with(b"_") => query,
+        _ => name.joined(0, labels),
     };
     Lookup::Query { query, datacenter }
 }
 
-/// Labels after `addr` are ignored.
-fn address(name: &Name, parts: usize) -> Lookup<'_> {
-    if parts != 1 {
+/// Parses `HEX.addr`. Labels after `addr` are ignored.
+fn address(name: &Name, labels: usize) -> Lookup<'_> {
+    if labels != 1 {
         return Lookup::NoSuchName;
     }
     match parse_address(name.label(0)) {
@@ -127,12 +143,14 @@ fn address(name: &Name, parts: usize) -> Lookup<'_> {
     }
 }
 
+/// Decodes 8 hex digits as an IPv4 address, or 32 as an IPv6 address.
 fn parse_address(label: &[u8]) -> Option<IpAddr> {
     let mut bytes = [0; 16];
     let bytes = bytes.get_mut(..label.len() / 2)?;
     for (byte, digits) in bytes.iter_mut().zip(label.chunks(2)) {
         *byte = digit(digits[0])? << 4 | digit(digits[1])?;
     }
+
     match label.len() {
         8 => <[u8; 4]>::try_from(&*bytes).ok().map(|ip| IpAddr::V4(Ipv4Addr::from(ip))),
         32 => <[u8; 16]>::try_from(&*bytes).ok().map(|ip| IpAddr::V6(Ipv6Addr::from(ip))),
@@ -140,6 +158,7 @@ fn parse_address(label: &[u8]) -> Option<IpAddr> {
     }
 }
 
+/// The value of a lower-case hex digit.
 pub(super) fn digit(letter: u8) -> Option<u8> {
     match letter {
         b'0'..=b'9' => Some(letter - b'0'),
@@ -154,6 +173,7 @@ pub(crate) fn address_label(address: IpAddr, out: &mut [u8; 33]) -> &[u8] {
         IpAddr::V4(v4) => &v4.octets()[..],
         IpAddr::V6(v6) => &v6.octets()[..],
     };
+
     out[0] = bytes.len() as u8 * 2;
     for (to, byte) in out[1..].chunks_exact_mut(2).zip(bytes) {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";

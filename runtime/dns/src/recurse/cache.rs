@@ -69,10 +69,12 @@ impl Cache {
         let age = now.saturating_duration_since(entry.received);
         let response = entry.response.as_ref();
         let lifetime = response.and_then(|response| response.lifetime).unwrap_or_default();
-        if let Some(response) = response.filter(|_| age < lifetime) {
+        if let Some(response) = response
+            && age < lifetime
+        {
             return Found::Fresh(Arc::clone(response), Age::Cached(age.as_secs() as u32));
         }
-        let stale = response.filter(|_| age < lifetime + KEPT_STALE).cloned();
+        let stale = if age < lifetime + KEPT_STALE { response.cloned() } else { None };
         let is_recent = |at: Instant| now.saturating_duration_since(at) < KEPT_FAILURE;
         match &entry.failed {
             Some((at, why)) if is_recent(*at) => Found::Failed(Arc::clone(why), stale),

@@ -71,7 +71,8 @@ impl Hosts {
         &mut self,
         names: Vec<Box<[u8]>>,
         qtype: u16,
-        (recursion, routes): (&Arc<Recursion>, &Routes),
+        recursion: &Arc<Recursion>,
+        routes: &Routes,
         client: IpAddr,
     ) {
         let mut pending = JoinSet::new();

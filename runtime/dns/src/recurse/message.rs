@@ -82,7 +82,11 @@ impl Query {
         if question.opcode != opcode::QUERY || class != IN || is_transfer {
             return None;
         }
-        let opt = packet.get(HEADER + question.section.len()..).filter(|_| question.edns.is_some());
+        let opt = if question.edns.is_some() {
+            packet.get(HEADER + question.section.len()..)
+        } else {
+            None
+        };
         let offered = question.edns.map_or(SMALL, |edns| edns.udp_size);
         let mut lower = question.section.to_vec();
         // Length bytes are at most 63 and no letters.
@@ -255,7 +259,8 @@ impl Response {
             _ if is_truncated => None,
             (Some(negative), Some(shortest)) => Some(negative.min(shortest)),
             // Without an SOA nothing says how long it holds (RFC 2308 §5).
-            (None, shortest) => shortest.filter(|_| !is_negative),
+            (None, _) if is_negative => None,
+            (None, shortest) => shortest,
             (Some(_), None) => None,
         };
         let most = if is_negative { MAX_NEGATIVE } else { MAX_CACHE_TIME };

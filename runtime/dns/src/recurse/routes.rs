@@ -139,9 +139,12 @@ impl Route {
 impl Zone {
     fn parse(text: &str) -> Result<Zone, BadDomain> {
         let mut wire = Vec::new();
-        let is_name = dnswire::to_wire(text.as_bytes(), &mut wire);
-        let name = Name::parse(&wire).ok().filter(|_| is_name);
-        let name = name.ok_or_else(|| BadDomain(text.to_owned()))?;
+        let bad_domain = || BadDomain(text.to_owned());
+        if !dnswire::to_wire(text.as_bytes(), &mut wire) {
+            return Err(bad_domain());
+        }
+
+        let name = Name::parse(&wire).map_err(|_| bad_domain())?;
         Ok(Zone { labels: name.labels(), dotted: name.joined(0, name.labels()).into() })
     }
 

@@ -19,7 +19,8 @@ impl Slow {
     pub(super) async fn forward(
         &self,
         channel: Channel,
-        (packet, question): (&[u8], &Question<'_>),
+        packet: &[u8],
+        question: &Question<'_>,
         client: IpAddr,
     ) -> Answered {
         let options = Arc::clone(&self.settings.load());

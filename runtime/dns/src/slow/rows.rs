@@ -42,6 +42,7 @@ impl Default for Lanes {
 /// How expensive it is to obtain some rows.
 #[derive(Debug, Clone, Copy)]
 enum Cost {
+    /// Cheap enough to run on the calling thread.
     Small,
     /// Large once; the table keeps the result.
     Build,
@@ -55,7 +56,7 @@ impl Cost {
 
         // For DNS, a node that it may not read does not exist, so all nodes are encoded.
         let is_hidden =
-            matches!(part, Part::Node(node) if !encoded.rights.node_read(node.as_str()));
+            matches!(part, Part::Node(node) if !encoded.permissions.node_read(node.as_str()));
         let is_large = is_hidden || part.is_large(view);
 
         if is_large && !encoded.has(part) { Cost::Build } else { Cost::Small }
@@ -81,7 +82,8 @@ impl Cost {
 }
 
 impl Lanes {
-    /// Does work where its cost allows; `None` if too much of it is waiting.
+    /// Runs small work at once, and large work on a blocking thread once it has a permit.
+    /// Returns `None` if too many executions are waiting, or if the work panics.
     async fn run<T: Send + 'static>(
         &self,
         cost: Cost,
@@ -107,14 +109,18 @@ impl Lanes {
 
 impl Slow {
     /// The table and the reader of another datacenter, or else of this one.
-    fn site<'s>(&'s self, datacenter: Option<&'s Other>) -> (&'s Arc<Table>, &'s dyn Reader) {
+    fn table_and_reader<'s>(
+        &'s self,
+        datacenter: Option<&'s Other>,
+    ) -> (&'s Arc<Table>, &'s dyn Reader) {
         match datacenter {
             Some(other) => (&other.table, &*other.reader),
             None => (&self.table, &*self.own),
         }
     }
 
-    /// Calls `attempt` with each view that has the rows that it lacked; `None` if that takes too long.
+    /// Calls `attempt`, and again after fetching the rows that it lacked, until it has a result.
+    /// Returns `None` if that fails or takes too long.
     async fn in_time<T, F: Future<Output = Held<Option<T>>>>(
         &self,
         reader: &dyn Reader,
@@ -125,14 +131,15 @@ impl Slow {
         timeout(self.hold, evaluation).await.ok()?.ok()?
     }
 
-    /// Adds a part to the rows so far, or to a copy of the table; `None` if it cannot be obtained in time.
+    /// Adds a part to `rows`, which the query has obtained so far, or else to a copy of the table.
+    /// Returns `None` if the part cannot be obtained in time.
     pub(super) async fn add_part(
         &self,
         datacenter: Option<&Other>,
         rows: Option<EncodedView>,
         part: Part,
     ) -> Option<EncodedView> {
-        let (table, reader) = self.site(datacenter);
+        let (table, reader) = self.table_and_reader(datacenter);
         let attempt = |view: Arc<View>| {
             let cost = Cost::of_part(table, &view, &part);
             let table = Arc::clone(table);
@@ -153,14 +160,14 @@ impl Slow {
         Some(rows)
     }
 
-    /// The same for the result of a prepared query.
+    /// Like [`Slow::add_part`], for the result of a prepared query.
     pub(super) async fn add_query(
         &self,
         datacenter: Option<&Other>,
         rows: Option<EncodedView>,
         request: QueryRequest,
     ) -> Option<EncodedView> {
-        let (table, reader) = self.site(datacenter);
+        let (table, reader) = self.table_and_reader(datacenter);
         let attempt = |view: Arc<View>| {
             let cost = Cost::of_query(table, &view, &request);
             let base = rows.clone().unwrap_or_else(|| EncodedView::clone(&table.load()));
@@ -181,7 +188,8 @@ impl Slow {
         Some(encoded)
     }
 
-    /// The result of a query that has no instance in its own datacenter, from the first other one that has any.
+    /// Executes a query that found no instance in its `home` datacenter in its failover datacenters, and returns the
+    /// first result that has instances.
     async fn fail_over(
         &self,
         home: Option<&Other>,
@@ -193,9 +201,13 @@ impl Slow {
         let own = Other { name, table: Arc::clone(&self.table), reader: Arc::clone(&self.own) };
         let home = home.unwrap_or(&own);
 
-        let others: Vec<&Other> =
-            [&own].into_iter().chain(&options.others).filter(|it| it.name != home.name).collect();
-        let readers: Vec<_> = others.iter().map(|it| (it.name.as_str(), &it.reader)).collect();
+        let others: Vec<&Other> = [&own]
+            .into_iter()
+            .chain(&options.others)
+            .filter(|other| other.name != home.name)
+            .collect();
+        let readers: Vec<_> =
+            others.iter().map(|other| (other.name.as_str(), &other.reader)).collect();
 
         let home_view = home.reader.view();
         let query = request.resolve(&home_view).ok()?.ok()?;
@@ -218,6 +230,8 @@ impl Slow {
 
             async move { self.lanes.run(cost?, work).await.unwrap_or(Ok(None)) }
         };
-        rutter_core::fail_over(&query, &readers, execute).await.0
+
+        let (result, ..) = rutter_core::fail_over(&query, &readers, execute).await;
+        result
     }
 }

@@ -62,7 +62,8 @@ fn answer(responder: &mut Responder, channel: Channel, name: &str, kind: &str) -
 fn check(
     world: &World,
     responder: &mut Responder,
-    (name, kind): (&str, &str),
+    name: &str,
+    kind: &str,
     members: &[Member],
 ) -> bool {
     let here = format!("{name} {kind} {members:?}");
@@ -72,7 +73,8 @@ fn check(
     let spills = near.len() < enough as usize;
     let omits = kind == "A" && !spills;
     let first: BTreeSet<String> = near.iter().map(|it| it.record(kind, 1)).collect();
-    let rest = far.iter().filter(|_| !omits).map(|it| it.record(kind, if spills { 1 } else { 2 }));
+    let far_served = if omits { &[][..] } else { &far[..] };
+    let rest = far_served.iter().map(|it| it.record(kind, if spills { 1 } else { 2 }));
     let rest: BTreeSet<String> = rest.filter(|record| !first.contains(record)).collect();
     for (channel, most) in [(Channel::Tcp, usize::MAX), (Channel::Udp, 3)] {
         let records = answer(responder, channel, name, kind);
@@ -96,7 +98,8 @@ fn check(
     let omitted =
         explained.instances.iter().filter(|(.., causes)| causes.first == [Cause::Far("a".into())]);
     let omitted: BTreeSet<String> = omitted.map(|(_, id, _)| id.to_string()).collect();
-    let expected = far.iter().filter(|_| omits).map(|it| format!("w{}", it.port));
+    let far_omitted = if omits { &far[..] } else { &[] };
+    let expected = far_omitted.iter().map(|it| format!("w{}", it.port));
     assert_eq!(omitted, expected.collect(), "{here}");
     spills
 }
@@ -131,8 +134,7 @@ fn near_instances_come_first_and_far_ones_only_where_they_are_needed() {
                 [("web.service.consul", &members), ("v1.web.service.consul", &tagged)]
             {
                 for kind in ["A", "SRV"] {
-                    outcomes[usize::from(check(&world, &mut responder, (name, kind), members))] +=
-                        1;
+                    outcomes[usize::from(check(&world, &mut responder, name, kind, members))] += 1;
                 }
             }
             for _ in 0..3 {

@@ -112,14 +112,14 @@ impl Encoder {
 
     fn add_address(&self, encoded: &mut EncodedView, view: &View, ip: IpAddr) -> Held<()> {
         let (nodes, offers) = view.at_address(TENANT, ip)?;
-        let rights = &encoded.rights;
+        let permissions = &encoded.permissions;
 
-        let nodes = nodes.into_iter().filter(|node| rights.node_read(node.name.as_str()));
+        let nodes = nodes.into_iter().filter(|node| permissions.node_read(node.name.as_str()));
         let nodes = nodes.map(|node| Pointer::Node(self.facts_of(Some(node))));
 
         // The address of an instance's own node has the name of that node.
         let has_name = |offer: &Offer<'_>| {
-            offer.node.address.parse() != Ok(ip) && rights.instance_read(offer.instance)
+            offer.node.address.parse() != Ok(ip) && permissions.instance_read(offer.instance)
         };
         let services: BTreeSet<Folded> = offers
             .into_iter()

@@ -15,8 +15,8 @@ fn have_same_rows(old: &Config, new: &Config) -> bool {
 
 impl EncodedView {
     /// Whether other permissions show the same rows. Editing a policy mostly changes nothing for DNS.
-    pub(super) fn shows_the_same_to(&self, rights: &Authorizer) -> bool {
-        self.rights == *rights || !self.may_hide && rights.reads_registry()
+    pub(super) fn shows_the_same_to(&self, permissions: &Authorizer) -> bool {
+        self.permissions == *permissions || !self.may_hide && permissions.reads_registry()
     }
 }
 
@@ -24,7 +24,7 @@ impl Encoder {
     /// The encoded view with this encoder's settings, with all parts of `before` that they do not affect.
     pub fn take_over(&self, previous: &Encoder, before: &EncodedView) -> EncodedView {
         let mut encoded = self.empty(&before.view);
-        if !before.shows_the_same_to(&encoded.rights)
+        if !before.shows_the_same_to(&encoded.permissions)
             || !have_same_rows(&previous.config, &self.config)
         {
             return encoded;

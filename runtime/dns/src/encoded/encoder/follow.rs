@@ -87,17 +87,17 @@ impl Encoder {
         view: &Arc<View>,
         touched: &Touched,
     ) -> Option<EncodedView> {
-        let rights = self.rights(view);
+        let permissions = self.permissions(view);
         let has_registry = view.require(Interest::Registry(TENANT)).is_ok();
         let has_lost_rows = before.has_registry && !has_registry
             || before.has_all_nodes && view.require(Interest::Nodes(TENANT)).is_err();
-        if touched.is_everything() || has_lost_rows || !before.shows_the_same_to(&rights) {
+        if touched.is_everything() || has_lost_rows || !before.shows_the_same_to(&permissions) {
             return None;
         }
 
         let mut encoded = before.clone();
         encoded.view = Arc::clone(view);
-        encoded.rights = rights;
+        encoded.permissions = permissions;
         encoded.has_registry = has_registry;
 
         self.drop_outdated(&mut encoded, touched);

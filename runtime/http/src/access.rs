@@ -45,7 +45,7 @@ pub struct AccessSettings {
 /// What happens while no leader confirms tokens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum DownPolicy {
-    /// Tokens keep their last known rights, and unknown ones are refused.
+    /// Tokens keep their last known permissions, and unknown ones are refused.
     #[default]
     ExtendCache,
     /// All tokens are refused.
@@ -63,8 +63,8 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// The rights of the request's token.
-    pub fn rights(&self, view: &View) -> Authorizer {
+    /// The permissions of the request's token.
+    pub fn permissions(&self, view: &View) -> Authorizer {
         view.authorizer(&self.token.lock().unwrap_or_else(PoisonError::into_inner).0)
     }
 
@@ -76,7 +76,7 @@ impl Caller {
     /// Whether it may learn which rules decide.
     pub fn may_inspect(&self, view: &View) -> bool {
         let other = || self.inspector.as_ref().is_some_and(|it| view.authorizer(it).acl_read());
-        self.rights(view).acl_read() || other()
+        self.permissions(view).acl_read() || other()
     }
 
     /// Adds to a refusal which token lacks the right and, for those who may read ACLs, why.
@@ -91,16 +91,20 @@ impl Caller {
             Problem::Unverified(Unverified::Unknown) => return unknown(),
             other => return other,
         };
-        let rights = self.rights(&view);
-        if rights.is_unknown() {
+        let permissions = self.permissions(&view);
+        if permissions.is_unknown() {
             return unknown();
         }
         let needed = right
             .split_once(':')
             .and_then(|(resource, access)| Resource::named(resource).zip(Access::named(access)));
-        let needed = needed.filter(|_| self.may_inspect(&view));
-        let reason = needed.map(|(resource, access)| rights.reason(resource, &name, access));
-        let denial = Some(Box::new(Denial { accessor: rights.accessor(), reason }));
+        let reason = match needed {
+            Some((resource, access)) if self.may_inspect(&view) => {
+                Some(permissions.reason(resource, &name, access))
+            }
+            _ => None,
+        };
+        let denial = Some(Box::new(Denial { accessor: permissions.accessor(), reason }));
         Problem::Denied { right, name, denial }
     }
 }
@@ -139,14 +143,14 @@ impl Call {
             self.token.recover(shared.context.identity.node_name.as_str());
         }
         reader.present(&self.token);
-        let rights = view.authorizer(&self.token);
-        self.remember_token(rights.accessor());
+        let permissions = view.authorizer(&self.token);
+        self.remember_token(permissions.accessor());
         let inspector = self.caller.as_ref().and_then(|caller| caller.inspector.as_ref());
         let is_inspector_new = inspector.inspect(|it| reader.present(it)).is_some_and(|it| {
             view.is_filtered() && view.authorizer(it).is_unknown() && reader.contact().0
         });
         let is_open = !self.is_identified && self.dialect().is_open(self.endpoint);
-        if is_recovery || !rights.is_enforced() || is_open {
+        if is_recovery || !permissions.is_enforced() || is_open {
             return Some(Ok(()));
         }
         let is_down = || {
@@ -156,7 +160,7 @@ impl Call {
         if settings.down_policy != DownPolicy::ExtendCache && is_down() {
             return Some(self.without_leader());
         }
-        (!rights.is_unknown() && !is_inspector_new).then(|| self.count_write(&rights))
+        (!permissions.is_unknown() && !is_inspector_new).then(|| self.count_write(&permissions))
     }
 
     /// Checks a token that this node does not know, and which may just have been created through another.
@@ -171,10 +175,10 @@ impl Call {
         let Ok(view) = reader.current(Consistency::Default).await else {
             return self.without_leader();
         };
-        let rights = view.authorizer(&self.token);
-        self.must_be_known(&rights)?;
-        self.remember_token(rights.accessor());
-        self.count_write(&rights)
+        let permissions = view.authorizer(&self.token);
+        self.must_be_known(&permissions)?;
+        self.remember_token(permissions.accessor());
+        self.count_write(&permissions)
     }
 
     /// Goes on with the token that a dialect has found for the request's own credentials; without one, with the
@@ -191,8 +195,12 @@ impl Call {
     }
 
     /// Rejects a token that does not exist or has expired.
-    pub fn must_be_known(&self, rights: &Authorizer) -> Result<(), Problem> {
-        if rights.is_unknown() { Err(Problem::Unverified(Unverified::Unknown)) } else { Ok(()) }
+    pub fn must_be_known(&self, permissions: &Authorizer) -> Result<(), Problem> {
+        if permissions.is_unknown() {
+            Err(Problem::Unverified(Unverified::Unknown))
+        } else {
+            Ok(())
+        }
     }
 
     fn without_leader(&mut self) -> Result<(), Problem> {
@@ -207,9 +215,9 @@ impl Call {
         Ok(())
     }
 
-    fn count_write(&self, rights: &Authorizer) -> Result<(), Problem> {
+    fn count_write(&self, permissions: &Authorizer) -> Result<(), Problem> {
         if self.class == Class::Write && !self.is_forwarded() {
-            self.quotas.admit_write(rights)
+            self.quotas.admit_write(permissions)
         } else {
             Ok(())
         }

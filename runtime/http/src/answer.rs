@@ -190,7 +190,9 @@ impl Answer {
         *response.status_mut() = self.status;
         let headers = response.headers_mut();
         headers.reserve(self.headers.len() + 4);
-        if let Some(kind) = kind.filter(|_| !has_own_type) {
+        if let Some(kind) = kind
+            && !has_own_type
+        {
             headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
         }
         headers.insert(header::VARY, HeaderValue::from_static("Accept-Encoding"));

@@ -93,9 +93,14 @@ impl Settings {
     /// The names for which an own endpoint of this data is blocked.
     pub fn blocked(&self, data: Data) -> Blocked {
         let names = self.block_endpoints.iter().flat_map(|prefix| {
-            data.paths().iter().filter_map(move |path| match path.starts_with(prefix) {
-                true => Some(""),
-                false => prefix.strip_prefix(path).filter(|_| path.ends_with('/')),
+            data.paths().iter().filter_map(move |path| {
+                if path.starts_with(prefix) {
+                    Some("")
+                } else if path.ends_with('/') {
+                    prefix.strip_prefix(path)
+                } else {
+                    None
+                }
             })
         });
         Blocked { data, prefixes: names.map(|name| name.as_bytes().into()).collect() }

@@ -51,7 +51,7 @@ const OVERHEAD: usize = 256;
 /// A cached response to a read.
 #[derive(Debug, Clone)]
 pub struct CachedRead {
-    /// The body.
+    /// The rendered body.
     pub body: Body,
     /// The view that it was made from, and how long it is valid.
     pub info: Arc<ReadInfo>,
@@ -62,7 +62,7 @@ pub struct CachedRead {
 pub struct ReadInfo {
     /// The catalog keys that it was made from.
     pub watches: Vec<Watch>,
-    /// Whether rows were omitted because of the caller's rights.
+    /// Whether rows were omitted because of the caller's permissions.
     pub filtered: bool,
     /// The number of views that had been published before that view was loaded.
     pub since: u64,
@@ -81,25 +81,26 @@ impl ReadInfo {
     ///
     /// A newer response is not: it would be sent with the index of the older view, and the client's next blocking query
     /// would miss the change.
-    fn is_valid_at(&self, at: Index, marks: &KeyVersions) -> bool {
+    fn is_valid_at(&self, at: Index, versions: &KeyVersions) -> bool {
         if self.at == at {
-            return !marks.is_replaced(self.since);
+            return !versions.is_replaced(self.since);
         }
-        self.until_changed && self.at < at && marks.untouched(&self.watches, self.since)
+        self.until_changed && self.at < at && versions.untouched(&self.watches, self.since)
     }
 
     /// Whether a later response to the same read has the same content.
-    fn has_same_content(&self, later: &ReadInfo, marks: &KeyVersions) -> bool {
-        self.at == later.at || self.at < later.at && marks.untouched(&self.watches, self.since)
+    fn has_same_content(&self, later: &ReadInfo, versions: &KeyVersions) -> bool {
+        self.at == later.at || (self.at < later.at && versions.untouched(&self.watches, self.since))
     }
 }
 
-/// The cache.
+/// The rendered responses and rows of one HTTP server, within a budget of bytes.
 pub struct ResponseCache {
     store: Store<Cached>,
     rows: RowTexts,
     /// The text of long lists.
     pub(crate) chunks: Chunks,
+    /// The locks of [`ResponseCache::single_flight`]. Different reads may share a lock.
     in_flight: [Mutex<()>; IN_FLIGHT_LOCKS],
     shared: SharedResponses,
     hasher: RandomState,
@@ -117,6 +118,7 @@ enum Cached {
     },
 }
 
+/// A response in the store. The store is indexed by hash, so the key is kept to rule out collisions.
 struct StoredRead {
     key: OwnedKey,
     info: Arc<ReadInfo>,
@@ -145,23 +147,30 @@ impl ResponseCache {
     }
 
     /// Finds the response to a read that is valid for the view with this index.
-    pub fn find_read(&self, key: &ReadKey, marks: &KeyVersions, at: Index) -> Option<CachedRead> {
-        let cached = self.peek(key, marks, at);
+    pub fn find_read(
+        &self,
+        key: &ReadKey,
+        versions: &KeyVersions,
+        at: Index,
+    ) -> Option<CachedRead> {
+        let cached = self.peek(key, versions, at);
         self.metrics.count_lookup(Kind::Read, cached.is_some());
         cached
     }
 
     /// As [`ResponseCache::find_read`], without counting a hit or a miss.
-    pub fn peek(&self, key: &ReadKey, marks: &KeyVersions, at: Index) -> Option<CachedRead> {
+    pub fn peek(&self, key: &ReadKey, versions: &KeyVersions, at: Index) -> Option<CachedRead> {
         let hash = self.hasher.hash_one(key);
         let stored = self.store.find(hash, |value| match value {
-            Cached::Read(read) if read.key.equals(key) && read.info.is_valid_at(at, marks) => {
+            Cached::Read(read) if read.key.equals(key) && read.info.is_valid_at(at, versions) => {
                 Some((read.body.clone(), Arc::clone(&read.info)))
             }
             _ => None,
         });
+
+        // The fallback: a response that is not in the store, but that other requests still hold.
         let being_sent =
-            || self.shared.find(hash, key).filter(|read| read.info.is_valid_at(at, marks));
+            || self.shared.find(hash, key).filter(|read| read.info.is_valid_at(at, versions));
 
         match stored {
             Some((StoredBody::Text(text), info)) => {
@@ -189,7 +198,7 @@ impl ResponseCache {
         key: &ReadKey,
         info: ReadInfo,
         body: Body,
-        marks: &KeyVersions,
+        versions: &KeyVersions,
     ) -> Body {
         if info.watches.is_empty() {
             return body;
@@ -203,31 +212,39 @@ impl ResponseCache {
             self.insert(hash, Cached::Read(Box::new(read)), overhead + size);
         };
 
-        match &body {
-            _ if !info.until_changed => {}
-            Body::Json(text) if overhead + text.len() <= self.store.budget() / 4 => {
-                keep(StoredBody::Text(text.clone()), text.len());
-                return body;
-            }
-            Body::Long(list) => {
-                if let Some(outline) = list.outline_for_cache() {
-                    let size = outline.memory();
-                    keep(StoredBody::Chunks(outline), size);
+        // A response that is valid for one view only is not stored, but may still be shared.
+        if info.until_changed {
+            match &body {
+                // The limit keeps a single response from evicting most others.
+                Body::Json(text) if overhead + text.len() <= self.store.budget() / 4 => {
+                    keep(StoredBody::Text(text.clone()), text.len());
+                    return body;
                 }
+                Body::Long(list) => {
+                    if let Some(outline) = list.outline_for_cache() {
+                        let size = outline.memory();
+                        keep(StoredBody::Chunks(outline), size);
+                    }
+                }
+                _ => {}
             }
-            _ => {}
         }
 
-        self.shared.store(hash, key, CachedRead { body, info }, marks)
+        self.shared.store(hash, key, CachedRead { body, info }, versions)
     }
 
     /// Returns a text in another encoding from the cache, or calls `encode` and caches the result.
-    pub fn encoded(&self, text: &Bytes, wanted: Encoding, encode: impl FnOnce() -> Bytes) -> Bytes {
+    pub fn encoded(
+        &self,
+        text: &Bytes,
+        desired: Encoding,
+        encode: impl FnOnce() -> Bytes,
+    ) -> Bytes {
         let address = |text: &Bytes| (text.as_ptr().addr(), text.len());
-        let hash = self.hasher.hash_one((address(text), wanted));
+        let hash = self.hasher.hash_one((address(text), desired));
         let found = self.store.find(hash, |value| match value {
             Cached::Encoded { source, encoding, encoded }
-                if address(source) == address(text) && *encoding == wanted =>
+                if address(source) == address(text) && *encoding == desired =>
             {
                 Some(encoded.clone())
             }
@@ -242,7 +259,7 @@ impl ResponseCache {
         if size <= self.store.budget() / 2 {
             let entry = Cached::Encoded {
                 source: text.clone(),
-                encoding: wanted,
+                encoding: desired,
                 encoded: encoded.clone(),
             };
             self.insert(hash, entry, size);
@@ -284,7 +301,7 @@ impl ResponseCache {
         self.hasher.build_hasher()
     }
 
-    /// The size of the cache.
+    /// The bytes of the cached responses and rows, without the chunks of long lists.
     pub fn bytes(&self) -> usize {
         self.store.bytes() + self.rows.bytes()
     }

@@ -146,7 +146,7 @@ impl Call {
         self.site.as_ref().map(|site| &site.membership).or(self.context.membership.as_ref())
     }
 
-    /// The token's rights in the current view of that datacenter.
+    /// The token's permissions in the current view of that datacenter.
     pub fn authorizer(&self) -> Authorizer {
         self.here().reader.view().authorizer(&self.token)
     }
@@ -160,23 +160,27 @@ impl Call {
     /// Rejects the request unless the token may read all nodes and services, for a response that is not filtered.
     pub fn must_read_registry(&self) -> Result<(), Problem> {
         use catalog::acl::{Access, Resource};
-        let rights = self.authorizer();
+        let permissions = self.authorizer();
         Problem::unless(
-            rights.allows_all(Resource::Service, "", Access::Read),
+            permissions.allows_all(Resource::Service, "", Access::Read),
             "service:read",
             "",
         )?;
-        Problem::unless(rights.allows_all(Resource::Node, "", Access::Read), "node:read", "")
+        Problem::unless(permissions.allows_all(Resource::Node, "", Access::Read), "node:read", "")
     }
 
-    /// The rights with which a client agent sends the request's work to a server.
+    /// The permissions with which a client agent sends the request's work to a server.
     pub fn credential(&self) -> Credential {
         Credential::of(&self.token)
     }
 
     /// The token that is kept with a registration at this agent; `None` without ACLs.
     pub fn token_to_keep(&self) -> Option<model::acl::Secret> {
-        self.caller.as_ref().filter(|_| self.token.is_stored()).map(|_| self.token.secret().clone())
+        if self.caller.is_some() && self.token.is_stored() {
+            Some(self.token.secret().clone())
+        } else {
+            None
+        }
     }
 
     /// The author that the log stores with the request's writes.
@@ -263,7 +267,7 @@ impl Call {
             && !commands.iter().all(is_of_keys)
         {
             // The rows that are replaced may be missing here, so the server decides; unless it has become an older one.
-            match Box::pin(self.send(owner.clone(), access, authorizer, (commands.clone(), true)))
+            match Box::pin(self.send(owner.clone(), access, authorizer, commands.clone(), true))
                 .await
             {
                 Err(Problem::Write(WriteError::Unsupported(_)))
@@ -279,7 +283,7 @@ impl Call {
             }))
             .await?;
         }
-        self.send(owner, access, authorizer, (commands, false)).await
+        self.send(owner, access, authorizer, commands, false).await
     }
 
     /// Writes a change of ACLs that its endpoint has authorized: a login, a logout and a bootstrap need no right.
@@ -291,7 +295,7 @@ impl Call {
     ) -> Result<bool, Problem> {
         let commands = vec![Command::Acl(Box::new(change))];
         conditions_held(
-            self.send(self.dialect().owner(), access, authorizer, (commands, false)).await?,
+            self.send(self.dialect().owner(), access, authorizer, commands, false).await?,
             "",
         )
     }
@@ -301,7 +305,8 @@ impl Call {
         owner: Owner,
         access: &CatalogAccess,
         authorizer: &Authorizer,
-        (commands, is_unchecked): (Vec<Command>, bool),
+        commands: Vec<Command>,
+        is_unchecked: bool,
     ) -> Result<Outcome, Problem> {
         let _reserved = match authorizer.quotas().count() {
             0 => None,

@@ -129,11 +129,13 @@ impl Identity {
             ("ft_fs", 1),
             ("ft_si", 1),
         ];
-        let of_server = of_server.into_iter().filter(|_| self.server);
-        for (name, value) in
-            [("vsn", 2), ("vsn_min", 2), ("vsn_max", 3)].into_iter().chain(of_server)
-        {
+        for (name, value) in [("vsn", 2), ("vsn_min", 2), ("vsn_max", 3)] {
             tags.insert(name, value.to_string());
+        }
+        if self.server {
+            for (name, value) in of_server {
+                tags.insert(name, value.to_string());
+            }
         }
         if self.bootstrap {
             tags.insert("bootstrap", "1".to_owned());

@@ -1,6 +1,6 @@
 //! The HTTP server: several APIs (dialects) for one catalog.
 //!
-//! A request goes to the first dialect of its port that claims it, and there to an endpoint. The rights of
+//! A request goes to the first dialect of its port that claims it, and there to an endpoint. The permissions of
 //! its token are determined in the view that it reads. A read is a pure function of that view, so a blocking
 //! query evaluates the same function again.
 //!

@@ -33,7 +33,7 @@ use std::sync::Arc;
 pub struct ReadInput<'c> {
     /// The catalog at one index.
     pub view: &'c Arc<View>,
-    /// The caller's rights.
+    /// The caller's permissions.
     pub auth: &'c Authorizer,
     /// The request.
     pub call: &'c Call,
@@ -55,7 +55,7 @@ pub struct ReadOutput {
     pub index: Index,
     /// The keys whose changes affect it.
     pub watches: Vec<Watch>,
-    /// Whether rows were omitted because of the caller's rights.
+    /// Whether rows were omitted because of the caller's permissions.
     pub filtered: bool,
 }
 
@@ -89,7 +89,7 @@ pub struct Read {
     /// How its requests are parsed and its results sent.
     pub format: &'static dyn ReadFormat,
     /// Returns its index in a view. Only for reads whose responses can be cached: they depend on nothing but
-    /// the view, the path, the parameters and the caller's rights.
+    /// the view, the path, the parameters and the caller's permissions.
     pub index: Option<IndexOf>,
     /// The callers for which this is true share their cached responses. It must imply every permission that `evaluate`
     /// checks.
@@ -359,7 +359,10 @@ impl<'d> ReadRequest<'d> {
         since: u64,
         reader: &dyn Reader,
     ) -> ReadOutput {
-        let Some(marks) = reader.marks().filter(|_| self.options.at.is_none()) else {
+        if self.options.at.is_some() {
+            return found;
+        }
+        let Some(marks) = reader.marks() else {
             return found;
         };
         if !matches!(found.body, Body::Json(_) | Body::Long(_)) {

@@ -1,4 +1,7 @@
 //! Handles a request from its dialect and endpoint to the encoded response.
+//!
+//! A request is routed, admitted by the rate limits, authenticated, handled and encoded, in that order. As many steps as
+//! possible run at once in `Router::call`; only a step that has to wait continues in a future.
 
 use crate::access::forward::ForAgents;
 use crate::access::{Caller, audit};
@@ -46,7 +49,7 @@ pub struct Listener {
     pub socket: OwnedFd,
     /// A request goes to the first dialect that claims it, or to the last one if none does.
     pub dialects: Vec<Arc<dyn Dialect>>,
-    /// Its TLS, if it has any.
+    /// The port's TLS settings; `None` for plain text only.
     pub tls: Option<Tls>,
 }
 
@@ -71,6 +74,8 @@ pub fn serve(
     let ending = CancellationToken::new();
     let limits = context.limits.clone();
     let traffic = context.metrics.traffic();
+
+    // The dialects of all ports are kept in one list, in which each port has a range.
     let mut sockets = Vec::new();
     let mut mounted = Vec::new();
     for Listener { socket, dialects, tls } in listeners {
@@ -78,12 +83,15 @@ pub fn serve(
             let error = "a port for HTTP without a dialect";
             return Err(std::io::Error::new(ErrorKind::InvalidInput, error));
         }
+
         let first = mounted.len();
         mounted.extend(dialects.into_iter().map(Mounted::new));
         sockets.push((socket, first..mounted.len(), tls));
     }
+
     let own = mounted.len();
     mounted.push(Mounted::new(local));
+
     let shared = Arc::new(Shared {
         cache: ResponseCache::new(context.settings.cache_bytes, context.metrics.cache()),
         context,
@@ -94,20 +102,18 @@ pub fn serve(
         since: Timestamp::now(),
         ending: ending.clone(),
     });
-    let ids = Arc::new(Ids::new());
-    let router = Router {
-        shared: Arc::clone(&shared),
-        ids: Arc::clone(&ids),
-        dialects: own..own + 1,
-        tls: None,
+
+    let ids = Arc::new(RequestIds::new());
+    let router_for = |dialects, tls| -> Arc<dyn Service> {
+        Arc::new(Router { shared: Arc::clone(&shared), ids: Arc::clone(&ids), dialects, tls })
     };
-    let listeners = sockets.into_iter().map(|(socket, dialects, tls)| {
-        let router = Router { shared: Arc::clone(&shared), ids: Arc::clone(&ids), dialects, tls };
-        (socket, Arc::new(router) as Arc<dyn Service>)
-    });
+    let listeners =
+        sockets.into_iter().map(|(socket, dialects, tls)| (socket, router_for(dialects, tls)));
+
     let server = net::http::serve(listeners.collect(), limits, traffic, ending)?;
-    let local = server.local(Arc::new(router));
+    let local = server.local(router_for(own..own + 1, None));
     shared.dialects[own].dialect.start(&shared);
+
     Ok(Server {
         server,
         rates: Arc::clone(&shared.context.settings.rates),
@@ -127,7 +133,7 @@ impl Server {
         self.local.clone()
     }
 
-    /// The same for the requests that client agents pass on.
+    /// Consul's API for the requests that client agents forward to this server.
     pub fn for_agents(&self) -> Arc<dyn rutter_core::ServerApi> {
         Arc::new(ForAgents {
             rates: Arc::clone(&self.rates),
@@ -144,7 +150,7 @@ impl Server {
 
 /// A dialect on a port, with its metrics.
 pub struct Mounted {
-    /// The dialect.
+    /// The API that routes and answers the requests.
     pub dialect: Arc<dyn Dialect>,
     metrics: EndpointMetrics,
 }
@@ -158,7 +164,7 @@ impl Mounted {
 /// Handles the requests of one port.
 struct Router {
     shared: Arc<Shared>,
-    ids: Arc<Ids>,
+    ids: Arc<RequestIds>,
     /// The port's dialects, as a range of `Shared::dialects`.
     dialects: Range<usize>,
     tls: Option<Tls>,
@@ -174,50 +180,55 @@ impl Service for Router {
     fn call(&self, request: Request) -> net::http::ResponseFuture {
         let mut exchange =
             Exchange::begin(&self.shared, self.dialect_of(&request), &self.ids, &request);
-        match exchange.dialect().route(&self.shared.context, &request) {
-            Routing::Bare(answer) => Box::pin(ready(exchange.respond_bare(answer))),
-            Routing::Refused(answer) => Box::pin(ready(exchange.respond_unrouted(answer))),
-            Routing::Endpoint(matched) => {
-                let route = RouteMatch::of(&matched);
-                let is_write = matches!(route.class, Class::Heartbeat | Class::Write);
-                if is_write && !self.shared.context.settings.may_write_for(&request) {
-                    let answer = exchange.dialect().refuse(&Problem::Restricted);
-                    return Box::pin(ready(exchange.respond_unrouted(answer)));
-                }
-                if let Err(problem) =
-                    self.shared.context.settings.rates.admit(route.class, route.endpoint.pattern)
-                {
-                    let answer = exchange.answer_or_error(Err(problem));
-                    return exchange.respond(route, answer);
-                }
-                let handler = matched.handler;
-                let mut call = exchange.call(route, request, matched);
-                call.find_site();
-                let checked =
-                    call.check_forwarded().map_or_else(|it| Some(Err(it)), |()| call.check_token());
-                exchange.caller.clone_from(&call.caller);
-                match checked {
-                    Some(Ok(())) => exchange.hidden = call.dialect().report_hidden(&call),
-                    Some(Err(problem)) => {
-                        let answer = exchange.answer_or_error(Err(problem));
-                        return exchange.respond(route, answer);
-                    }
-                    None => return Box::pin(confirm_and_handle(exchange, route, handler, call)),
-                }
-                match handler {
-                    _ if call.is_for_server() => Box::pin(forward(exchange, route, handler, call)),
-                    Handler::Read(read) => match read::answer_at_once(call, &read) {
-                        Ok(answer) => exchange.respond(route, answer),
-                        Err(call) => Box::pin(handle(exchange, route, handler, call)),
-                    },
-                    _ => Box::pin(handle(exchange, route, handler, call)),
-                }
-            }
+        let matched = match exchange.dialect().route(&self.shared.context, &request) {
+            Routing::Endpoint(matched) => matched,
+            Routing::Bare(answer) => return Box::pin(ready(exchange.respond_bare(answer))),
+            Routing::Refused(answer) => return Box::pin(ready(exchange.respond_unrouted(answer))),
+        };
+        let route = RouteMatch::of(&matched);
+        let handler = matched.handler;
+
+        let settings = &self.shared.context.settings;
+        let is_write = matches!(route.class, Class::Heartbeat | Class::Write);
+        if is_write && !settings.may_write_for(&request) {
+            let answer = exchange.dialect().refuse(&Problem::Restricted);
+            return Box::pin(ready(exchange.respond_unrouted(answer)));
+        }
+        if let Err(problem) = settings.rates.admit(route.class, route.endpoint.pattern) {
+            return exchange.refuse(route, problem);
+        }
+
+        let mut call = exchange.new_call(route, request, matched);
+        call.find_site();
+        if let Err(problem) = call.check_forwarded() {
+            return exchange.refuse(route, problem);
+        }
+
+        let token_check = call.check_token();
+        exchange.caller.clone_from(&call.caller);
+        match token_check {
+            Some(Ok(())) => exchange.hidden = call.dialect().report_hidden(&call),
+            Some(Err(problem)) => return exchange.refuse(route, problem),
+            // The token cannot be checked without asking a server.
+            None => return Box::pin(confirm_and_handle(exchange, route, handler, call)),
+        }
+
+        if call.is_for_server() {
+            return Box::pin(forward(exchange, route, handler, call));
+        }
+        match handler {
+            Handler::Read(read) => match read::answer_at_once(call, &read) {
+                Ok(answer) => exchange.respond(route, answer),
+                // Not a failure: the read cannot be answered at once, and hands the call back.
+                Err(call) => Box::pin(handle(exchange, route, handler, call)),
+            },
+            _ => Box::pin(handle(exchange, route, handler, call)),
         }
     }
 }
 
 impl Router {
+    /// The index of the first dialect of this port that claims the request, or else of its last dialect.
     fn dialect_of(&self, request: &Request) -> usize {
         let last = self.dialects.end - 1;
         let mut others = self.dialects.start..last;
@@ -258,12 +269,17 @@ struct Exchange {
     id: HeaderValue,
     gzip: bool,
     caller: Option<Arc<Caller>>,
-    /// Why the response may be incomplete.
+    /// A header that tells the client why the response may be incomplete.
     hidden: Option<Box<(HeaderName, HeaderValue)>>,
 }
 
 impl Exchange {
-    fn begin(shared: &Arc<Shared>, dialect: usize, ids: &Ids, request: &Request) -> Exchange {
+    fn begin(
+        shared: &Arc<Shared>,
+        dialect: usize,
+        ids: &RequestIds,
+        request: &Request,
+    ) -> Exchange {
         let headers = &request.head.headers;
         Exchange {
             shared: Arc::clone(shared),
@@ -287,7 +303,8 @@ impl Exchange {
         &*self.shared.dialects[self.dialect].dialect
     }
 
-    fn call(&self, route: RouteMatch, request: Request, matched: Matched) -> Box<Call> {
+    /// Bundles the request with everything that its handler needs.
+    fn new_call(&self, route: RouteMatch, request: Request, matched: Matched) -> Box<Call> {
         Box::new(Call {
             shared: Arc::clone(&self.shared),
             dialect: self.dialect,
@@ -307,7 +324,6 @@ impl Exchange {
         })
     }
 
-    /// Logs the response.
     fn log(&self, answer: &Answer) {
         debug!(
             method = %self.method, path = self.path, status = answer.status.as_u16(),
@@ -320,16 +336,17 @@ impl Exchange {
     fn respond_unrouted(&self, mut answer: Answer) -> Response {
         self.dialect().report_acls(&mut answer, &self.shared.context);
         let mut response = self.respond_bare(answer);
-        self.add_configured(&mut response);
+        self.add_configured_headers(&mut response);
         response
     }
 
-    /// The same without the configured headers.
+    /// Like [`Exchange::respond_unrouted`], but without the configured headers and those about ACLs.
     fn respond_bare(&self, answer: Answer) -> Response {
         let context = &self.shared.context;
         let status = answer.status.as_u16();
         context.metrics.count_request("none", "other", status, self.began.elapsed(), false);
         self.log(&answer);
+
         let encoding = Encoding { pretty: context.identity.dev_mode, gzip: self.gzip };
         answer.with(REQUEST_ID, self.id.clone()).finish(encoding, &self.shared.cache)
     }
@@ -372,11 +389,13 @@ impl Exchange {
                 metrics.count_request(route, method, status.as_u16(), took, could_wait);
             }
         }
+
         self.log(&answer);
         self.audit(route, &answer);
+
         let mut answer = self.dialect().add_headers(answer, &self.id);
-        if let (Some((name, notice)), StatusCode::OK | StatusCode::NOT_FOUND) =
-            (self.hidden.as_deref(), answer.status)
+        if let Some((name, notice)) = self.hidden.as_deref()
+            && matches!(answer.status, StatusCode::OK | StatusCode::NOT_FOUND)
         {
             answer = answer.with(name.clone(), notice.clone());
         }
@@ -390,6 +409,7 @@ impl Exchange {
     fn audit(&self, route: RouteMatch, answer: &Answer) {
         let context = &self.shared.context;
         let Some(log) = &context.settings.access.audit else { return };
+
         let accessor = self.caller.as_ref().and_then(|caller| caller.accessor());
         let event = audit::Event {
             accessor_id: accessor.map(|id| id.to_string()).unwrap_or_default(),
@@ -403,24 +423,34 @@ impl Exchange {
         event.write_to(&**log);
     }
 
+    /// Responds with the dialect's error for a problem.
+    fn refuse(self, route: RouteMatch, problem: Problem) -> net::http::ResponseFuture {
+        let answer = self.answer_or_error(Err(problem));
+        self.respond(route, answer)
+    }
+
     /// The encoded response. If encoding needs a permit, the future waits for one.
     fn respond(self, route: RouteMatch, answer: Answer) -> net::http::ResponseFuture {
         let encoding = self.encoding(route);
         if !can_finish_inline(&answer, encoding) {
             return Box::pin(self.finish(route, answer));
         }
+
         let mut response = self.record(route, answer).finish(encoding, &self.shared.cache);
-        self.add_configured(&mut response);
+        self.add_configured_headers(&mut response);
         Box::pin(ready(response))
     }
 
+    /// Encodes the response, after waiting for a permit if that is expensive.
     async fn finish(self, route: RouteMatch, answer: Answer) -> Response {
         let encoding = self.encoding(route);
         let request_info = self.request_info(route);
         let on_overload = match request_info.class {
+            // The write has already happened, so overload must not turn its response into an error.
             Class::Heartbeat | Class::Write => OnOverload::Proceed,
             Class::Read | Class::Bulk => OnOverload::Wait,
         };
+
         let permit = self
             .shared
             .scheduler
@@ -430,13 +460,15 @@ impl Exchange {
             Ok(permit) => (permit, answer),
             Err(problem) => (None, self.answer_or_error(Err(problem))),
         };
+
         let answer = self.record(route, answer);
         let mut response = scheduler::finish(permit.as_ref(), answer, encoding, &self.shared.cache);
-        self.add_configured(&mut response);
+        self.add_configured_headers(&mut response);
         response
     }
 
-    fn add_configured(&self, response: &mut Response) {
+    /// Adds the headers from the agent's configuration, unless the response already has them.
+    fn add_configured_headers(&self, response: &mut Response) {
         for (name, value) in &self.shared.context.settings.response_headers {
             response.headers_mut().entry(name).or_insert_with(|| value.clone());
         }
@@ -446,21 +478,21 @@ impl Exchange {
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-rutter-request-id");
 
 /// The headers in which a client or proxy may send a request id, in order of precedence.
-static REQUEST_IDS: [HeaderName; 2] = [REQUEST_ID, HeaderName::from_static("x-request-id")];
+static REQUEST_ID_HEADERS: [HeaderName; 2] = [REQUEST_ID, HeaderName::from_static("x-request-id")];
 
 /// The longest request id that is accepted, because the log stores it with each write.
 const MAX_REQUEST_ID: usize = 128;
 
 /// Assigns ids to requests.
-struct Ids {
+struct RequestIds {
     /// Random, per process.
     seed: (u64, u64),
     next: AtomicU64,
 }
 
-impl Ids {
-    fn new() -> Ids {
-        Ids { seed: Uuid::new_v4().as_u64_pair(), next: AtomicU64::new(0) }
+impl RequestIds {
+    fn new() -> RequestIds {
+        RequestIds { seed: Uuid::new_v4().as_u64_pair(), next: AtomicU64::new(0) }
     }
 
     /// The id that the client sent, if it is printable and short enough; otherwise a new one.
@@ -469,7 +501,10 @@ impl Ids {
             (1..=MAX_REQUEST_ID).contains(&id.len())
                 && id.as_bytes().iter().all(u8::is_ascii_graphic)
         };
-        let sent = REQUEST_IDS.iter().find_map(|name| headers.get(name).filter(fits));
+
+        let sent = REQUEST_ID_HEADERS.iter().find_map(|name| headers.get(name).filter(fits));
+
+        // Copied, because a clone would keep the connection's read buffer alive.
         let sent = sent.and_then(|id| HeaderValue::from_bytes(id.as_bytes()).ok());
         sent.unwrap_or_else(|| self.make())
     }
@@ -479,6 +514,8 @@ impl Ids {
     fn make(&self) -> HeaderValue {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let halves = [mix(number ^ self.seed.0), mix(number.wrapping_add(self.seed.1))];
+
+        // Both halves as 32 hexadecimal digits.
         let mut text = [0; 32];
         for (half, text) in halves.into_iter().zip(text.chunks_exact_mut(16)) {
             for (digit, shift) in text.iter_mut().zip((0..16).rev()) {
@@ -489,29 +526,26 @@ impl Ids {
     }
 }
 
-/// Handles a request whose token this node does not know, if the leader does.
+/// Asks a server about a token that this node cannot check by itself, and then handles the request.
 async fn confirm_and_handle(
     mut exchange: Exchange,
     route: RouteMatch,
     handler: Handler,
     mut call: Box<Call>,
 ) -> Response {
-    match call.confirm_token().await {
-        Ok(()) => {
-            exchange.hidden = call.dialect().report_hidden(&call);
-            if call.is_for_server() {
-                return forward(exchange, route, handler, call).await;
-            }
-            handle(exchange, route, handler, call).await
-        }
-        Err(problem) => {
-            let answer = exchange.answer_or_error(Err(problem));
-            exchange.finish(route, answer).await
-        }
+    if let Err(problem) = call.confirm_token().await {
+        let answer = exchange.answer_or_error(Err(problem));
+        return exchange.finish(route, answer).await;
     }
+
+    exchange.hidden = call.dialect().report_hidden(&call);
+    if call.is_for_server() {
+        return forward(exchange, route, handler, call).await;
+    }
+    handle(exchange, route, handler, call).await
 }
 
-/// Has the server of this agent handle a request.
+/// Forwards a request to this agent's server. If that yields neither a response nor an error, it is handled here.
 async fn forward(
     exchange: Exchange,
     route: RouteMatch,
@@ -525,6 +559,7 @@ async fn forward(
     exchange.finish(route, answer).await
 }
 
+/// Runs the endpoint's handler on this node, and encodes its response.
 async fn handle(
     exchange: Exchange,
     route: RouteMatch,
@@ -547,6 +582,7 @@ async fn handle(
             },
         }
     };
+
     let answer = handling.instrument(span).await;
     exchange.finish(route, answer).await
 }

@@ -88,7 +88,7 @@ pub struct RequestInfo<'p> {
 pub struct Work<'p> {
     /// The request that it belongs to.
     pub request_info: RequestInfo<'p>,
-    /// The caller's rights, if they decide how many rows the response has.
+    /// The caller's permissions, if they decide how many rows the response has.
     pub auth: Option<&'p Authorizer>,
     /// Whether it lists what is below the path, which has another size than the path itself.
     pub is_list: bool,

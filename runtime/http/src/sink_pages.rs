@@ -28,7 +28,11 @@ pub fn must_use(call: &Call, page: &str) -> Result<(), Problem> {
 pub fn must_read_keys(call: &Call, sink: &dyn SinkAccess, page: &str) -> Result<(), Problem> {
     let Some(prefix) = sink.keys_of_page(page) else { return Ok(()) };
     reject_if(call.context.settings.blocked(Data::Keys).has_below(prefix))?;
-    let rights = call.authorizer();
-    Problem::unless(rights.allows_all(Resource::Key, prefix, Access::Read), "key:read", prefix)?;
-    Problem::unless(rights.key_list(prefix), "key:list", prefix)
+    let permissions = call.authorizer();
+    Problem::unless(
+        permissions.allows_all(Resource::Key, prefix, Access::Read),
+        "key:read",
+        prefix,
+    )?;
+    Problem::unless(permissions.key_list(prefix), "key:list", prefix)
 }

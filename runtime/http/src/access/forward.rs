@@ -120,10 +120,10 @@ impl Call {
             When::Filtered => is_filtered,
             When::Distant => is_filtered && self.site.is_some(),
             When::NodesHidden => {
-                let rights = view.authorizer(&self.token);
+                let permissions = view.authorizer(&self.token);
                 is_filtered
-                    && !rights.allows_all(Resource::Node, "", Access::Read)
-                    && rights.allows_any(Resource::Service, Access::Read)
+                    && !permissions.allows_all(Resource::Node, "", Access::Read)
+                    && permissions.allows_any(Resource::Service, Access::Read)
             }
             When::Requested => false,
         }

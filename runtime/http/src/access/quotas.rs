@@ -36,16 +36,16 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Quotas {
     /// Counts a write. A token may use the writes of one second at once.
-    pub fn admit_write(&self, rights: &Authorizer) -> Result<(), Problem> {
+    pub fn admit_write(&self, permissions: &Authorizer) -> Result<(), Problem> {
         const SECOND: Duration = Duration::from_secs(1);
-        for quota in rights.quotas() {
+        for quota in permissions.quotas() {
             let Some(most) = quota.writes_per_second else { continue };
             let now = Instant::now();
             let mut counters = lock(&self.counters);
             if counters.len() >= MANY_COUNTERS && counters.len() == counters.capacity() {
                 counters.retain(|_, used_until| *used_until > now);
             }
-            let key = (rights.accessor().unwrap_or_default(), quota.name.clone());
+            let key = (permissions.accessor().unwrap_or_default(), quota.name.clone());
             let used_until = counters.entry(key).or_insert(now);
             let cost = SECOND.checked_div(u32::try_from(most).unwrap_or(u32::MAX));
             match cost.map(|cost| now.max(*used_until) + cost) {
@@ -62,14 +62,14 @@ impl Call {
     pub async fn reserve(
         &self,
         access: &CatalogAccess,
-        rights: &Authorizer,
+        permissions: &Authorizer,
         commands: &[Command],
     ) -> Result<Reservation<'_>, Problem> {
         let reader = &*access.reader;
         let limit = self.context.settings.hold_limit;
-        let tenant = rights.tenant();
+        let tenant = permissions.tenant();
         let mut reservation = Reservation(&self.quotas, Vec::new());
-        for quota in rights.quotas() {
+        for quota in permissions.quotas() {
             let added = |view: &View| growth(view, tenant, quota, commands);
             let added = rutter_core::evaluate(reader, reader.view(), limit, added).await?;
             if added == Amounts::default() {

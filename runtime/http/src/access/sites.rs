@@ -8,7 +8,9 @@ use std::sync::Arc;
 impl Call {
     /// Takes the datacenter from `?dc`, if the endpoint has that. An unknown one is reported where it is used.
     pub fn find_site(&mut self) {
-        if let Some(name) = self.query.given("dc").filter(|_| self.endpoint.takes_datacenter) {
+        if let Some(name) = self.query.given("dc")
+            && self.endpoint.takes_datacenter
+        {
             self.site = self.context.datacenters.site(name);
         }
     }
@@ -32,9 +34,11 @@ impl Call {
 
     /// Begins to follow the other datacenter.
     pub(super) async fn reach_site(&self) -> Result<(), Problem> {
-        let Some(site) = self.site.as_ref().filter(|_| self.must_reach_site()) else {
+        let Some(site) = &self.site else { return Ok(()) };
+        if !self.must_reach_site() {
             return Ok(());
-        };
+        }
+
         let reader = &site.access.reader;
         if reader.current(Consistency::Default).await.is_ok()
             || reader.following() == Following::Active

@@ -27,8 +27,11 @@ const SIGNAL_PACE: Duration = Duration::from_secs(1);
 
 /// What a waiting request remembers of its previous result. The result itself may be large and is dropped.
 pub(super) struct PreviousResult {
+    /// A hash of the body.
     pub fingerprint: u64,
+    /// The index that the result is reported with.
     index: Index,
+    /// The catalog keys that the result depends on.
     watches: Vec<Watch>,
     /// The index of the view that it was evaluated on.
     at: Index,
@@ -81,11 +84,14 @@ impl ReadRequest<'_> {
             // The client got this index from another server, so an older result would go back in time.
             Box::pin(catch_up(reader, Index(self.options.index), self.options.wait)).await;
         }
+
+        // The block drops the result, which may be large, before the wait begins.
         let mut previous = {
             let (found, at) = Box::pin(self.evaluate_current(reader)).await?;
             if self.options.index == 0 || found.index.0 > self.options.index {
                 return Ok(found);
             }
+
             self.on_overload = OnOverload::Wait;
             self.call.request.waits();
             PreviousResult::of(&found, self.fingerprint(&found.body, Recipients::None).await, at)
@@ -112,6 +118,7 @@ impl ReadRequest<'_> {
         let shared = Arc::clone(&self.call.shared);
         let has_token = self.call.caller.is_some();
         let mut waiting = None;
+
         if previous.has_token != has_token {
             previous.has_token = has_token;
             previous.subscription = None;
@@ -121,7 +128,7 @@ impl ReadRequest<'_> {
         loop {
             // The order is subscribe, evaluate, wait, so that no change is missed. If no view was published
             // since the last evaluation, that one is still valid.
-            let is_new = previous.subscription.is_none();
+            let is_new_subscription = previous.subscription.is_none();
             let subscription = previous.subscription.get_or_insert_with(|| {
                 let mut subscription = reader.subscribe(&previous.watches);
                 if has_token {
@@ -129,11 +136,12 @@ impl ReadRequest<'_> {
                 }
                 subscription
             });
-            let is_valid = !is_new || reader.view().index() == previous.at;
+            let is_up_to_date = !is_new_subscription || reader.view().index() == previous.at;
             let group = previous.is_large.then(|| self.join_group(reader));
             // The metric counts the request only from here on, because now only a change of its keys wakes it.
             waiting.get_or_insert_with(|| shared.context.metrics.track_waiting());
-            if is_valid {
+
+            if is_up_to_date {
                 tokio::select! {
                     biased;
                     () = subscription.changed(), if Instant::now() < deadline => {}
@@ -141,14 +149,18 @@ impl ReadRequest<'_> {
                     () = shared.ending.cancelled() => return Err(ReadError::Stopped.into()),
                 }
             }
-            let changed = self.evaluate_changed(reader, previous, group.as_ref(), is_valid);
+
+            let changed = self.evaluate_changed(reader, previous, group.as_ref(), is_up_to_date);
             if let Some(now) = Box::pin(changed).await? {
                 return Ok(now);
             }
 
+            // The content is the same, but the client also waits for the new index, so the wait is cut short.
             if previous.signals_by_index && previous.index.0 > self.options.index {
                 deadline = deadline.min(began + SIGNAL_PACE + jitter(SIGNAL_PACE));
             }
+
+            // A broad query that was woken in vain may pause, so that frequent changes do not keep it evaluating.
             if let Some(pause) = self.pace.pause(&previous.watches, pauses) {
                 pauses += 1;
                 let end = deadline.min(Instant::now() + pause);
@@ -157,6 +169,7 @@ impl ReadRequest<'_> {
                 }
             }
         }
+
         Box::pin(self.evaluate_at_timeout(reader, previous)).await
     }
 
@@ -165,7 +178,9 @@ impl ReadRequest<'_> {
         self.call.cache.join(&self.read_key(&reader.view().authorizer(&self.call.token)))
     }
 
-    /// Evaluates the read again, and returns the result if it has changed. `is_touched` is whether one of its keys has.
+    /// Evaluates the read again, and returns the result if it has changed.
+    ///
+    /// `is_touched` is true if a change of a watched key woke the request, and false if it only may have missed one.
     async fn evaluate_changed(
         &mut self,
         reader: &dyn Reader,
@@ -177,20 +192,24 @@ impl ReadRequest<'_> {
         if let Some(group) = group {
             group.set(&now.body);
         }
-        let others = group.is_some_and(|group| Arc::strong_count(group) > 1);
-        let recipients = if others { Recipients::Many } else { Recipients::One };
+
+        let has_other_waiters = group.is_some_and(|group| Arc::strong_count(group) > 1);
+        let recipients = if has_other_waiters { Recipients::Many } else { Recipients::One };
         let fingerprint = self.fingerprint(&now.body, recipients).await;
+
         // If the request's index is higher than the catalog's, the client has seen another history, and the query
         // waits until the catalog has reached it.
         let has_changed = now.index.0 >= self.options.index && fingerprint != previous.fingerprint;
         let metrics = &self.call.context.metrics;
-        if has_changed || is_touched && now.body == Body::NothingBelow {
+        if has_changed || (is_touched && now.body == Body::NothingBelow) {
             metrics.count_wake(Wake::Changed);
             previous.replace(&now, fingerprint, at);
             return Ok(Some(now));
         }
+
         metrics.count_wake(Wake::Unchanged);
-        // Otherwise the index may be that of a whole table, which unrelated changes increase.
+
+        // Other reads keep their index: it may be that of a whole table, which unrelated changes increase.
         if self.read.format.follows_rows() || previous.signals_by_index {
             previous.index = now.index;
         }
@@ -208,6 +227,7 @@ impl ReadRequest<'_> {
         self.call.context.metrics.count_wake(Wake::TimedOut);
         let (mut now, at) = self.evaluate_current(reader).await?;
         let fingerprint = self.fingerprint(&now.body, Recipients::One).await;
+
         if fingerprint == previous.fingerprint && !previous.signals_by_index {
             now.index = previous.index;
         }

@@ -1,6 +1,6 @@
 //! `?at=`: a read of the catalog as it was at an index or a time.
 //!
-//! The state is restored from the history for each request, and read with the rights that the token has now.
+//! The state is restored from the history for each request, and read with the permissions that the token has now.
 
 use super::ReadRequest;
 use crate::answer::Answer;
@@ -106,7 +106,9 @@ fn time_of(text: &str, now: &Zoned) -> Option<jiff::Timestamp> {
         return now.timestamp().checked_sub(SignedDuration::from_nanos(nanos).abs()).ok();
     }
     // Days and weeks, which Go lacks. jiff would also read a time of day as a duration.
-    if let Some(span) = text.parse::<Span>().ok().filter(|_| !text.contains(':')) {
+    if !text.contains(':')
+        && let Ok(span) = text.parse::<Span>()
+    {
         return Some(now.checked_sub(span.abs()).ok()?.timestamp());
     }
     if let Some(time) = with_name_of_zone(text, now.time_zone()) {
@@ -124,7 +126,10 @@ fn time_of(text: &str, now: &Zoned) -> Option<jiff::Timestamp> {
     let padded = if text.find(':') == Some(1) { format!("0{text}") } else { text.to_owned() };
     // jiff would ignore an offset after a time.
     let is_plain = padded.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte));
-    let time = padded.parse::<Time>().ok().filter(|_| is_plain)?;
+    if !is_plain {
+        return None;
+    }
+    let time = padded.parse::<Time>().ok()?;
     let today = now.with().time(time).build().ok()?;
     Some(if today > *now { today.yesterday().ok()? } else { today }.timestamp())
 }

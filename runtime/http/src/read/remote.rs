@@ -38,14 +38,14 @@ struct LastResults(Mutex<(HashMap<Key, LastResult>, usize)>);
 struct LastResult {
     /// `None` if it was too long.
     output: Option<ReadOutput>,
-    rights: Authorizer,
+    permissions: Authorizer,
     at: Instant,
     bytes: usize,
 }
 
 impl LastResults {
-    fn get(&self, key: &Key, rights: &Authorizer) -> Option<LastResult> {
-        self.lock().0.get(key).filter(|last| last.rights == *rights).cloned()
+    fn get(&self, key: &Key, permissions: &Authorizer) -> Option<LastResult> {
+        self.lock().0.get(key).filter(|last| last.permissions == *permissions).cloned()
     }
 
     fn insert(&self, key: Key, last: LastResult) {
@@ -138,20 +138,20 @@ impl ReadRequest<'_> {
                 ENTRY_BYTES + key.0.len() + output.as_ref().map_or(0, |_| response.body.len());
             let at = Instant::now().checked_sub(age).unwrap_or_else(Instant::now);
             self.last_results()
-                .insert(key, LastResult { output, rights: self.rights(), at, bytes });
+                .insert(key, LastResult { output, permissions: self.permissions(), at, bytes });
         }
         forward::answer(response)
     }
 
     fn last_result(&self) -> Option<LastResult> {
-        self.last_results().get(&self.remote_key(), &self.rights())
+        self.last_results().get(&self.remote_key(), &self.permissions())
     }
 
     fn last_results(&self) -> Arc<LastResults> {
         self.call.shared.state(LastResults::default)
     }
 
-    fn rights(&self) -> Authorizer {
+    fn permissions(&self) -> Authorizer {
         self.call.here().reader.view().authorizer(&self.call.token)
     }
 

@@ -43,7 +43,7 @@ impl Job for SinkJob {
         JobStatus {
             applied,
             behind: self.position.behind(),
-            complaints: JobStatus::excerpt(&self.progress.borrow().complaints),
+            complaints: JobStatus::excerpt(&self.progress.borrow().diagnostics),
             ..status
         }
     }
@@ -69,13 +69,13 @@ pub(crate) fn compete(
 }
 
 /// Frees the leases that this node has for other sinks than these, perhaps from before its start.
-pub(crate) fn free_others(wanted: &[Configured], tools: &Tools) {
+pub(crate) fn free_others(desired: &[Configured], tools: &Tools) {
     let Some(access) = tools.datacenters.as_ref().map(|it| it.here()) else { return };
 
     for (held, lease) in access.reader.view().leases(Tenant::DEFAULT) {
-        let is_wanted = wanted.iter().any(|sink| owner(sink) == *held);
+        let is_desired = desired.iter().any(|sink| owner(sink) == *held);
 
-        if sink_of(held).is_some() && lease.names(&tools.node) && !is_wanted {
+        if sink_of(held).is_some() && lease.names(&tools.node) && !is_desired {
             tokio::spawn(access.leases.hand_over(held));
         }
     }

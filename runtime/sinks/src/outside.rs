@@ -56,12 +56,12 @@ pub struct Known {
     pub error: Option<String>,
 }
 
-/// Where one sink reads, and with which rights.
+/// Where one sink reads, and with which permissions.
 #[derive(Clone, Default)]
 pub struct Outside {
     datacenters: Option<Datacenters>,
     certificates: Option<Arc<dyn Certificates>>,
-    rights: Rights,
+    permissions: Rights,
     /// The sink, as the holder of its token.
     label: String,
     /// Whether the sink has had all that it needs once, so that a new host name must not hold it up.
@@ -97,7 +97,7 @@ impl Outside {
         Outside {
             datacenters,
             certificates,
-            rights: tools.tokens.of_sink(settings),
+            permissions: tools.tokens.of_sink(settings),
             label,
             has_begun: false,
         }
@@ -154,7 +154,10 @@ async fn limited<T, E: ToString>(attempt: impl Future<Output = Result<T, E>>) ->
 
 impl Slot {
     fn set(&self, json: serde_json::Value) {
-        self.change(|known| (known.json, known.error) = (Some(json), None));
+        self.change(|known| {
+            known.json = Some(json);
+            known.error = None;
+        });
     }
 
     fn change(&self, change: impl FnOnce(&mut Known)) {
@@ -222,7 +225,7 @@ impl Follows {
         });
     }
 
-    /// Has everything read again when it is next needed, because the rights have changed.
+    /// Has everything read again when it is next needed, because the permissions have changed.
     pub fn restart(&mut self) {
         self.tasks.clear();
     }

@@ -14,17 +14,17 @@ pub const TOKEN: Key = Key::text_or(
     "",
 );
 
-/// A view, rights, and what they show of it.
+/// A view, permissions, and what they show of it.
 type Filtered = (Weak<View>, Authorizer, Weak<View>);
 
-/// The agent's tokens, and the views that were filtered for sinks, which those with the same rights share.
+/// The agent's tokens, and the views that were filtered for sinks, which those with the same permissions share.
 #[derive(Clone, Default)]
 pub struct Tokens {
     agent: AgentTokens,
     filtered: Arc<Mutex<Vec<Filtered>>>,
 }
 
-/// The rights of one sink.
+/// The permissions of one sink.
 #[derive(Clone, Default)]
 pub struct Rights {
     tokens: Tokens,
@@ -37,7 +37,7 @@ impl Tokens {
         Tokens { agent, filtered: Arc::default() }
     }
 
-    /// The rights of the sink with these settings.
+    /// The permissions of the sink with these settings.
     pub fn of_sink(&self, settings: &Settings) -> Rights {
         Rights { tokens: self.clone(), own: Token::new(settings.text(&TOKEN)) }
     }
@@ -63,16 +63,16 @@ impl Rights {
         self.tokens.agent.changed()
     }
 
-    /// The sink's rights in a view. A token that can read nothing is taken for a mistake, so that the sink keeps what
+    /// The sink's permissions in a view. A token that can read nothing is taken for a mistake, so that the sink keeps what
     /// it has instead of removing everything.
     pub fn of(&self, view: &View, reads_keys: bool) -> Result<Authorizer, Diagnostic> {
-        let rights = view.authorizer(&self.token());
-        let any = |resource| rights.allows_any(resource, Access::Read);
+        let permissions = view.authorizer(&self.token());
+        let any = |resource| permissions.allows_any(resource, Access::Read);
         let cause = match any(Resource::Service) && any(Resource::Node)
             || reads_keys && any(Resource::Key)
         {
-            true => return Ok(rights),
-            false if rights.is_unknown() => "token does not exist or has expired",
+            true => return Ok(permissions),
+            false if permissions.is_unknown() => "token does not exist or has expired",
             false => "token may read no instance",
         };
         let detail = "nothing is changed until the sink's `token`, or the agent's default token, has \
@@ -80,20 +80,20 @@ impl Rights {
         Err(Diagnostic { cause, detail: detail.to_owned() })
     }
 
-    /// A view with only the rows that these rights include. It may read all rows, so it is for a thread that may block.
-    pub fn visible(&self, view: &Arc<View>, rights: &Authorizer) -> Arc<View> {
-        if !rights.is_enforced() {
+    /// A view with only the rows that these permissions include. It may read all rows, so it is for a thread that may block.
+    pub fn visible(&self, view: &Arc<View>, permissions: &Authorizer) -> Arc<View> {
+        if !permissions.is_enforced() {
             return Arc::clone(view);
         }
         let mut filtered = lock(&self.tokens.filtered);
         filtered.retain(|(.., shown)| shown.strong_count() > 0);
         let is_same =
-            |(of, with, _): &&Filtered| of.as_ptr() == Arc::as_ptr(view) && with == rights;
+            |(of, with, _): &&Filtered| of.as_ptr() == Arc::as_ptr(view) && with == permissions;
         if let Some(known) = filtered.iter().find(is_same).and_then(|(.., shown)| shown.upgrade()) {
             return known;
         }
-        let shown = Arc::new(view.visible_to(rights));
-        filtered.push((Arc::downgrade(view), rights.clone(), Arc::downgrade(&shown)));
+        let shown = Arc::new(view.visible_to(permissions));
+        filtered.push((Arc::downgrade(view), permissions.clone(), Arc::downgrade(&shown)));
         shown
     }
 }

@@ -10,7 +10,7 @@ use crate::gauges::Gauges;
 use crate::leases::{self, SinkJob};
 use crate::mutex::lock;
 use catalog::acl::{Access, Resource};
-use catalog::{Interest, View, Watch};
+use catalog::{Authorizer, Interest, View, Watch};
 use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
 use rutter_core::{
@@ -31,19 +31,19 @@ const MAX_APPLY: Duration = Duration::from_secs(30);
 /// How long a sink waits for a leader after its start, before it applies the rows that this node has saved.
 const CATCH_UP: Duration = Duration::from_secs(5);
 
-/// The time between two attempts of a client agent to fetch all services.
+/// The pause after a failed attempt to reach the leader or, on a client agent, to fetch all services.
 const FETCH_PAUSE: Duration = Duration::from_millis(500);
 
-/// All sinks that run. Dropped, they end, and the outside stays as it is.
+/// All sinks that run. Dropping it ends them, and leaves their targets as they are.
 pub struct Running {
     reader: Arc<dyn Reader>,
     sources: Arc<dyn Sources>,
     tools: Tools,
-    followed: Mutex<Vec<Followed>>,
+    followed: Mutex<Vec<RunningSink>>,
 }
 
-/// One sink.
-struct Followed {
+/// The handle of one sink's task.
+struct RunningSink {
     configured: Configured,
     metrics: Metrics,
     access: Arc<dyn SinkAccess>,
@@ -54,14 +54,14 @@ struct Followed {
     candidacy: Option<Candidacy>,
 }
 
-/// The state of a sink, with what only metrics have.
+/// A sink's report, with the values that only its metrics show.
 pub(crate) struct SinkState {
     /// `KIND/NAME`.
     pub label: String,
     pub report: SinkReport,
-    /// By how many entries the outside is older than the catalog.
+    /// How many log entries the sink's target is behind the catalog.
     pub lag: u64,
-    /// When the outside matched a view last, after a change.
+    /// When the sink last applied a view completely.
     pub succeeded: Option<SystemTime>,
 }
 
@@ -70,7 +70,7 @@ pub(crate) struct SinkState {
 pub(crate) struct Progress {
     /// When it began to apply a view, if it has not ended yet.
     began: Option<Instant>,
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
     succeeded: Option<SystemTime>,
 }
 
@@ -82,34 +82,43 @@ impl Running {
 
     /// Runs these sinks from now on: new ones start, unchanged ones go on, and others end without a change outside.
     /// Must be called in a runtime.
-    pub fn follow(&self, wanted: &[Configured]) {
+    pub fn follow(&self, desired: &[Configured]) {
         let mut followed = lock(&self.followed);
-        let (mut kept, mut ended): (Vec<Followed>, Vec<Followed>) = std::mem::take(&mut *followed)
-            .into_iter()
-            .partition(|one| wanted.contains(&one.configured));
+        let (mut kept, mut ended): (Vec<RunningSink>, Vec<RunningSink>) =
+            std::mem::take(&mut *followed)
+                .into_iter()
+                .partition(|one| desired.contains(&one.configured));
         for one in &mut ended {
             one.task.abort();
             one.candidacy = None;
         }
-        for configured in wanted {
+
+        for configured in desired {
             if !kept.iter().any(|one| one.configured == *configured) {
-                let has_labels = |one: &mut Followed| one.configured.has_labels_of(configured);
+                // A sink whose settings have changed replaces its predecessor, and keeps the metrics with its labels.
+                let has_labels = |one: &mut RunningSink| one.configured.has_labels_of(configured);
                 let previous = ended.extract_if(.., has_labels).next();
                 info!(sink = label(configured), "sink started");
                 kept.push(self.start(configured, previous.map(|one| one.task)));
             }
         }
+
         for one in ended {
             info!(sink = label(&one.configured), "sink ended, what it updated stays as it is");
             one.metrics.remove();
             self.reader.configure_tokens(&label(&one.configured), Vec::new());
         }
+
         *followed = kept;
-        leases::free_others(wanted, &self.tools);
+        leases::free_others(desired, &self.tools);
     }
 
     /// Starts a sink, once the previous one with its labels has ended.
-    fn start(&self, configured: &Configured, previous: Option<AbortOnDropHandle<()>>) -> Followed {
+    fn start(
+        &self,
+        configured: &Configured,
+        previous: Option<AbortOnDropHandle<()>>,
+    ) -> RunningSink {
         let metrics = self.tools.metrics.of(label(configured));
         let (lease_sender, runs_on) = watch::channel(RunsOn::Undecided);
         let tools = Tools {
@@ -118,6 +127,7 @@ impl Running {
             runs_on: Some(runs_on),
             ..self.tools.clone()
         };
+
         let sink = (configured.factory.open)(&configured.name, &configured.settings, &tools);
         let access = sink.access();
         let (sender, progress) = watch::channel(Progress::default());
@@ -134,26 +144,28 @@ impl Running {
             leases::compete(configured, &self.tools, job, lease_sender)
         });
 
-        let follower = Runner {
+        let runner = Runner {
             label: label(configured),
             reader: Arc::clone(&self.reader),
             watches,
-            rights: self.tools.tokens.of_sink(&configured.settings),
+            permissions: self.tools.tokens.of_sink(&configured.settings),
             applied_with: None,
             is_denied: false,
             position: Arc::clone(&position),
             progress: sender,
             sink,
         };
+
         let first_reads = self.sources.first_reads();
         let task = AbortOnDropHandle::new(tokio::spawn(async move {
             if let Some(previous) = previous {
                 // It was cancelled or has panicked, and neither matters here.
                 drop(previous.await);
             }
-            follower.run(first_reads).await;
+            runner.run(first_reads).await;
         }));
-        Followed {
+
+        RunningSink {
             configured: configured.clone(),
             metrics,
             access,
@@ -211,9 +223,9 @@ impl Sinks for Running {
 
     fn find(&self, kind: &str, name: &str) -> Option<Arc<dyn SinkAccess>> {
         let followed = lock(&self.followed);
-        let is_it =
-            |one: &&Followed| (one.configured.factory.kind, &*one.configured.name) == (kind, name);
-        followed.iter().find(is_it).map(|one| Arc::clone(&one.access))
+        let is_named =
+            |one: &&RunningSink| one.configured.factory.kind == kind && one.configured.name == name;
+        followed.iter().find(is_named).map(|one| Arc::clone(&one.access))
     }
 
     fn positions(&self) -> Vec<(String, Arc<Position>)> {
@@ -222,25 +234,27 @@ impl Sinks for Running {
     }
 }
 
-impl Followed {
+impl RunningSink {
     fn state(&self, newest: Index) -> SinkState {
         let progress = self.progress.borrow();
         let index = self.position.index(newest);
-        let mut complaints = progress.complaints.clone();
+
+        let mut diagnostics = progress.diagnostics.clone();
         let hangs = progress.began.map(|began| began.elapsed()).filter(|took| *took > MAX_APPLY);
         if self.task.is_finished() {
             let detail = "an error in rutter has ended it; restart the agent".to_owned();
-            complaints.push(Diagnostic { cause: "sink has ended", detail });
+            diagnostics.push(Diagnostic { cause: "sink has ended", detail });
         } else if let Some(took) = hangs {
             let detail = format!("it has been applying a view for {} seconds", took.as_secs());
-            complaints.push(Diagnostic { cause: "sink does not respond", detail });
+            diagnostics.push(Diagnostic { cause: "sink does not respond", detail });
         }
+
         let report = SinkReport {
             kind: self.configured.factory.kind,
             name: self.configured.name.clone(),
             index,
             behind: self.position.behind(),
-            complaints,
+            complaints: diagnostics,
         };
         let lag = newest.0 - index.map_or(0, |index| index.0);
         SinkState { label: label(&self.configured), report, lag, succeeded: progress.succeeded }
@@ -252,9 +266,9 @@ struct Runner {
     label: String,
     reader: Arc<dyn Reader>,
     watches: Vec<Watch>,
-    rights: crate::permissions::Rights,
-    /// The rights with which the last view was applied.
-    applied_with: Option<catalog::Authorizer>,
+    permissions: crate::permissions::Rights,
+    /// The permissions with which the last view was applied.
+    applied_with: Option<Authorizer>,
     /// Whether its token may read nothing, so that it is not applied.
     is_denied: bool,
     position: Arc<Position>,
@@ -263,48 +277,57 @@ struct Runner {
 }
 
 impl Runner {
+    /// Applies the newest view after each change, until the task is aborted.
     async fn run(mut self, first_reads: BoxFuture<'static, ()>) {
         let mut logged = LoggedDiagnostics::default();
-        let token = TokenInUse::new(self.rights.own().clone(), format!("the sink {}", self.label));
+        let token =
+            TokenInUse::new(self.permissions.own().clone(), format!("the sink {}", self.label));
         self.reader.configure_tokens(&self.label, vec![token]);
 
-        let mut complaints = self.sink.begin().await;
-        self.log(&mut logged, &complaints);
+        let mut diagnostics = self.sink.begin().await;
+        self.log(&mut logged, &diagnostics);
+
+        // Until the sources have been read, the catalog may lack instances, which the sink would remove from its target.
         let detail = "it is applied when they have been; see `rutter sources`".to_owned();
-        complaints.push(Diagnostic { cause: "sources have not been read yet", detail });
-        self.progress.send_modify(|progress| progress.complaints = complaints);
+        diagnostics.push(Diagnostic { cause: "sources have not been read yet", detail });
+        self.progress.send_modify(|progress| progress.diagnostics = diagnostics);
         first_reads.await;
-        self.progress.send_modify(|progress| progress.complaints.clear());
+        self.progress.send_modify(|progress| progress.diagnostics.clear());
         self.catch_up().await;
 
         let mut subscription = self.reader.subscribe(&self.watches);
         loop {
             let began = Instant::now();
-            let other_token = self.rights.changed();
+
+            // Both subscriptions begin before the view is loaded, so that no change of the permissions is missed.
+            let token_changed = self.permissions.changed();
             // The second key is touched when the leader enables or disables ACLs.
-            let other_rights = self
+            let permission_changes = self
                 .reader
-                .subscribe(&[self.rights.token().watch(), catalog::Token::default().watch()]);
-            rutter_core::introduce(&*self.reader, &self.rights.token()).await;
+                .subscribe(&[self.permissions.token().watch(), catalog::Token::default().watch()]);
+
+            rutter_core::introduce(&*self.reader, &self.permissions.token()).await;
             let view = self.whole_view().await;
             self.progress.send_modify(|progress| progress.began = Some(began));
-            let Applied { is_complete, complaints } = self.apply(&view).await;
-            let may_have_missed = self.watch_anew(&mut subscription, &view);
+            let Applied { is_complete, complaints: diagnostics } = self.apply(&view).await;
+
+            let may_have_missed = self.resubscribe(&mut subscription, &view);
             self.position.applied(view.index(), began, is_complete && !may_have_missed);
-            self.log(&mut logged, &complaints);
+            self.log(&mut logged, &diagnostics);
             self.progress.send_modify(|progress| {
                 progress.began = None;
-                progress.complaints = complaints;
+                progress.diagnostics = diagnostics;
                 if is_complete {
                     progress.succeeded = Some(SystemTime::now());
                 }
             });
+
             if !may_have_missed {
                 tokio::select! {
                     () = subscription.changed() => {}
                     () = self.sink.changed(), if !self.is_denied => {}
-                    () = other_token => {}
-                    () = other_rights.changed() => {}
+                    () = token_changed => {}
+                    () = permission_changes.changed() => {}
                 }
             }
         }
@@ -333,19 +356,22 @@ impl Runner {
         }
     }
 
-    /// Follows the keys that the sink has after a view. Returns whether one of them may have changed since that view.
-    fn watch_anew(&mut self, subscription: &mut Subscription, applied: &View) -> bool {
+    /// Subscribes again if applying a view has changed the keys that the sink watches. Returns whether one of the new
+    /// keys may have changed since that view.
+    fn resubscribe(&mut self, subscription: &mut Subscription, applied: &View) -> bool {
         let watches = self.sink.watches();
         if watches == self.watches {
             return false;
         }
+
         *subscription = self.reader.subscribe(&watches);
         self.reader.consumers().rewatch(&self.position, &watches);
         self.watches = watches;
         !std::ptr::eq(&*self.reader.view(), applied)
     }
 
-    /// The newest view. A client agent first fetches all services: from a part, a sink would remove the others.
+    /// The newest view. A client agent first fetches all services, because a sink that saw only some of them would
+    /// remove the others from its target.
     fn whole_view(&self) -> impl Future<Output = Arc<View>> + use<> {
         let reader = Arc::clone(&self.reader);
         let fetches_rows = self.sink.fetches_rows();
@@ -362,37 +388,52 @@ impl Runner {
         }
     }
 
+    /// The permissions of the sink's token in a view, or why the sink cannot work with them.
+    fn permissions_in(
+        &self,
+        view: &Arc<View>,
+        fetches_rows: bool,
+    ) -> Result<Authorizer, Diagnostic> {
+        let permissions = self.permissions.of(view, fetches_rows);
+        if permissions.is_err() && fetches_rows {
+            // A template may need nothing but the certificate of a service. It checks its rows itself.
+            let of_token = view.authorizer(&self.permissions.token());
+            if of_token.allows_any(Resource::Service, Access::Write) {
+                return Ok(of_token);
+            }
+        }
+        permissions
+    }
+
+    /// Gives the sink the part of a view that its token may read.
     async fn apply(&mut self, view: &Arc<View>) -> Applied {
         let fetches_rows = self.sink.fetches_rows();
-        let rights = match self.rights.of(view, fetches_rows) {
-            Ok(rights) => rights,
-            // A template may need nothing but the certificate of a service. It checks its rows itself.
-            Err(_)
-                if fetches_rows
-                    && view
-                        .authorizer(&self.rights.token())
-                        .allows_any(Resource::Service, Access::Write) =>
-            {
-                view.authorizer(&self.rights.token())
-            }
-            Err(complaint) => {
+        let permissions = match self.permissions_in(view, fetches_rows) {
+            Ok(permissions) => permissions,
+            Err(diagnostic) => {
                 self.is_denied = true;
-                return Applied { is_complete: false, complaints: vec![complaint] };
+                return Applied { is_complete: false, complaints: vec![diagnostic] };
             }
         };
         self.is_denied = false;
-        if self.applied_with.replace(rights.clone()).is_some_and(|before| before != rights) {
+
+        let previous = self.applied_with.replace(permissions.clone());
+        if previous.is_some_and(|before| before != permissions) {
             self.sink.rights_changed();
         }
+
         let mut view = Arc::clone(view);
         // A sink that fetches rows hides them itself.
-        if rights.is_enforced() && !fetches_rows {
-            let own = self.rights.clone();
+        if permissions.is_enforced() && !fetches_rows {
+            let own = self.permissions.clone();
             let whole = Arc::clone(&view);
-            let visible = tokio::task::spawn_blocking(move || own.visible(&whole, &rights)).await;
+            let visible =
+                tokio::task::spawn_blocking(move || own.visible(&whole, &permissions)).await;
             let Ok(visible) = visible else { return Applied::default() };
             view = visible;
         }
+
+        // A slow sink is reported, but not cancelled.
         let mut applying = self.sink.apply(&view);
         tokio::select! {
             applied = &mut applying => return applied,
@@ -403,8 +444,9 @@ impl Runner {
         applying.await
     }
 
-    fn log(&self, logged: &mut LoggedDiagnostics, complaints: &[Diagnostic]) {
-        let (new, is_over) = logged.update(complaints);
+    /// Logs each diagnostic when it first appears, and a notice when none is left.
+    fn log(&self, logged: &mut LoggedDiagnostics, diagnostics: &[Diagnostic]) {
+        let (new, is_over) = logged.update(diagnostics);
         for Diagnostic { cause, detail } in new {
             warn!(sink = self.label, cause, detail, "sink has a complaint");
         }

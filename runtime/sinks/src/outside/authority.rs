@@ -31,7 +31,7 @@ impl Outside {
     }
 
     pub(super) async fn leaf(&self, slot: &Slot, service: &str) -> Result<(), String> {
-        let token = self.rights.token();
+        let token = self.permissions.token();
         if !self
             .datacenters
             .as_ref()
@@ -58,7 +58,10 @@ impl Outside {
         let error = is_late.then(|| {
             format!("that of {service:?} is not renewed, and expires at {}", time(issued.not_after))
         });
-        slot.change(|known| (known.json, known.error) = (Some(json), error));
+        slot.change(|known| {
+            known.json = Some(json);
+            known.error = error;
+        });
         tokio::time::sleep(RETRY).await;
         self.authority()?.due(&issued).await;
         Ok(())

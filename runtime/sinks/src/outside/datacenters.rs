@@ -26,7 +26,7 @@ impl Outside {
             .await
             .ok_or_else(|| format!("there is no path to the datacenter {name:?}"))?;
         let reader = &site.access.reader;
-        let token = self.rights.token();
+        let token = self.permissions.token();
         let in_use =
             rutter_core::TokenInUse::new(token.clone(), format!("the sink {}", self.label));
         reader.configure_tokens(&self.label, vec![in_use]);
@@ -41,7 +41,10 @@ impl Outside {
             let since = jiff::Timestamp::now() - reader.contact().1;
             format!("{name}: no server responds; its rows of {since:.0} are used")
         });
-        slot.change(|known| (known.view, known.error) = (Some(view), error));
+        slot.change(|known| {
+            known.view = Some(view);
+            known.error = error;
+        });
         let is_same = || {
             self.datacenters
                 .as_ref()
@@ -74,18 +77,18 @@ impl Outside {
         reader: &Arc<dyn Reader>,
         rows: &BTreeSet<Interest>,
     ) -> Result<Arc<View>, String> {
-        rutter_core::introduce(&**reader, &self.rights.token()).await;
+        rutter_core::introduce(&**reader, &self.permissions.token()).await;
         let mut view = reader.view();
         while rows.iter().any(|it| view.require(it.clone()).is_err()) {
             view = super::hold_all(reader, rows.iter().cloned()).await?;
         }
         let reads_keys = rows.iter().any(|it| matches!(it, Interest::Key(_) | Interest::Kv(_)));
-        let own = self.rights.clone();
-        let rights = self.rights.of(&view, reads_keys).map_err(|it| it.cause)?;
-        if let Some((right, name)) = rows.iter().find_map(|it| rights.lacks_for(it)) {
+        let own = self.permissions.clone();
+        let permissions = self.permissions.of(&view, reads_keys).map_err(|it| it.cause)?;
+        if let Some((right, name)) = rows.iter().find_map(|it| permissions.lacks_for(it)) {
             return Err(format!("the token needs {right} on {name:?}"));
         }
-        tokio::task::spawn_blocking(move || own.visible(&view, &rights))
+        tokio::task::spawn_blocking(move || own.visible(&view, &permissions))
             .await
             .map_err(|error| error.to_string())
     }

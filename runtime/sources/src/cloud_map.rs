@@ -70,7 +70,8 @@ pub fn join<'s>(items: impl Iterator<Item = &'s Item>) -> Vec<Joined<'s>> {
 pub fn changes(
     view: &View,
     owner: &Owner,
-    (set, services): (&CloudMapSet, &[Joined<'_>]),
+    set: &CloudMapSet,
+    services: &[Joined<'_>],
     random: [u8; 32],
 ) -> Held<Vec<Command>> {
     let directory = view.cloud_map(Tenant::DEFAULT)?;
@@ -125,9 +126,10 @@ pub fn changes(
 /// Adds the rows of the instances whose services exist, each on the node of its service.
 pub fn add_nodes(
     view: &View,
-    (set, services): (&CloudMapSet, &[Joined<'_>]),
+    set: &CloudMapSet,
+    services: &[Joined<'_>],
     nodes: &mut Vec<DesiredNode>,
-    complaints: &mut Vec<Diagnostic>,
+    diagnostics: &mut Vec<Diagnostic>,
 ) -> Held<()> {
     let directory = view.cloud_map(Tenant::DEFAULT)?;
     let namespaces = Namespaces::of(directory, &set.region);
@@ -143,7 +145,7 @@ pub fn add_nodes(
         else {
             if let ServiceRef::Id(id) = reference {
                 let detail = format!("Cloud Map has no service {id}; its instances are not listed");
-                complaints.push(Diagnostic { cause: "service does not exist", detail });
+                diagnostics.push(Diagnostic { cause: "service does not exist", detail });
             }
             continue;
         };
@@ -286,15 +288,21 @@ mod tests {
         source: &str,
         (settings, item): &(CloudMapSet, Item),
     ) -> Vec<String> {
-        let set = (settings, &join([item].into_iter())[..]);
+        let services = join([item].into_iter());
         let owner = Owner::source("ecs", source);
         let reader = catalog.access().reader;
-        let commands = changes(&reader.view(), &owner, set, [source.as_bytes()[0]; 32]).unwrap();
+        let commands =
+            changes(&reader.view(), &owner, settings, &services, [source.as_bytes()[0]; 32])
+                .unwrap();
         if !commands.is_empty() {
             catalog.write_as(owner.clone(), commands);
         }
         let view = reader.view();
-        assert_eq!(changes(&view, &owner, set, [0; 32]).unwrap(), [], "one pass is enough");
+        assert_eq!(
+            changes(&view, &owner, settings, &services, [0; 32]).unwrap(),
+            [],
+            "one pass is enough"
+        );
         let directory = view.cloud_map(Tenant::DEFAULT).unwrap();
         let names = |one: &Service| {
             format!("{}/{}", directory.namespace(&one.namespace).unwrap().name, one.name)
@@ -312,9 +320,9 @@ mod tests {
             Change::CreateNamespace(Box::new(namespace)).into()
         });
         catalog.write(existing.into());
-        let wanted = ["old/a", "new/a", "new/A", "new/b", "other/a"];
-        assert_eq!(apply(&catalog, "a", &set(&wanted, Phase::Staging, None)), [""; 0]);
-        let created = apply(&catalog, "a", &set(&wanted, Phase::Running, None));
+        let desired = ["old/a", "new/a", "new/A", "new/b", "other/a"];
+        assert_eq!(apply(&catalog, "a", &set(&desired, Phase::Staging, None)), [""; 0]);
+        let created = apply(&catalog, "a", &set(&desired, Phase::Running, None));
         assert_eq!(created, ["Old/a", "new/A", "new/b", "other/a"]);
         let view = catalog.access().reader.view();
         assert_eq!(view.cloud_map(Tenant::DEFAULT).unwrap().namespaces().count(), 4);
@@ -329,7 +337,8 @@ mod tests {
         let used = set(&["n/used"], Phase::Staging, None);
         add_nodes(
             &catalog.access().reader.view(),
-            (&used.0, &join([&used.1].into_iter())),
+            &used.0,
+            &join([&used.1].into_iter()),
             &mut nodes,
             &mut Vec::new(),
         )

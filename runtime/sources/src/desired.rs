@@ -56,9 +56,9 @@ fn host_address(listed: &Listed) -> Option<IpAddr> {
     addresses.first().copied()
 }
 
-/// Puts each instance of a set on its node; the complaints are about ids that stand for two instances, of which
+/// Puts each instance of a set on its node; the diagnostics are about ids that stand for two instances, of which
 /// the first is taken.
-pub fn wanted<'s>(
+pub fn desired_rows<'s>(
     places: &Places,
     instances: impl Iterator<Item = &'s Listed>,
 ) -> (Desired, Vec<Diagnostic>) {
@@ -120,9 +120,11 @@ mod tests {
         };
         let instances = [agent("db1.example.com", &["10.0.0.5"]), agent("gone.invalid", &[])];
 
-        let (wanted, _) = wanted(&Places::local(&crate::ThisNode::default()), instances.iter());
-        let found = wanted.nodes.iter().map(|node| {
-            let [name, address] = [node.name.as_str(), node.address.as_str()];
+        let (desired, _) =
+            desired_rows(&Places::local(&crate::ThisNode::default()), instances.iter());
+        let found = desired.nodes.iter().map(|node| {
+            let name = node.name.as_str();
+            let address = node.address.as_str();
             (name, address, node.instances[0].address.as_str())
         });
         let expected = [
@@ -149,9 +151,9 @@ mod tests {
             listed("10.0.0.6", "web", 81),
         ];
 
-        let (wanted, repeated) =
-            wanted(&Places::local(&crate::ThisNode::default()), instances.iter());
-        let ports = wanted.nodes.iter().map(|node| node.instances.iter().map(|is| is.port));
+        let (desired, repeated) =
+            desired_rows(&Places::local(&crate::ThisNode::default()), instances.iter());
+        let ports = desired.nodes.iter().map(|node| node.instances.iter().map(|is| is.port));
         assert_eq!(ports.map(Vec::from_iter).collect::<Vec<_>>(), [[80], [81]]);
         assert_eq!(repeated.len(), 1);
         assert!(repeated[0].detail.contains("instance WEB on ip-10-0-0-5"), "{repeated:?}");

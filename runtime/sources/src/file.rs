@@ -69,10 +69,10 @@ async fn follow(files: Files, publisher: Publisher) {
     let mut changes = Changes::default();
     loop {
         let began = Instant::now();
-        let looked;
-        (directory, looked) = blocking(directory, |directory| directory.look()).await;
+        let scanned;
+        (directory, scanned) = blocking(directory, |directory| directory.scan()).await;
         let took = began.elapsed();
-        match looked.map(|seen| changes.look(seen, interval)) {
+        match scanned.map(|seen| changes.observe(seen, interval)) {
             Ok(None) => {}
             Ok(Some(due)) => {
                 let set;

@@ -10,7 +10,7 @@
 mod apps;
 mod changes;
 mod checks;
-mod complaints;
+mod diagnostics;
 mod handover;
 mod ids;
 mod review;
@@ -18,12 +18,12 @@ mod steps;
 mod task_ends;
 
 use crate::cloud_map::Joined;
-use crate::desired::wanted;
+use crate::desired::desired_rows;
 use crate::place::{Places, ThisNode};
 use crate::{cloud_map, tokens};
 use algorithms::Backoff;
 use catalog::{Command, Held, InstanceKey, NodeKey, TableIndexes, View};
-use complaints::{complaints, subject};
+use diagnostics::{diagnostics, subject};
 use handover::Handover;
 use model::{Author, Check, InstanceId, NodeName, Origin, Owner, Tenant};
 use reconcile::guard::{Guard, Read};
@@ -63,7 +63,7 @@ pub struct Progress {
     /// Whether other owners have rows that the source lists. They may be about to remove them.
     pub is_contested: bool,
     /// What could not be written, and why.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// Makes the catalog match the sets of one source.
@@ -112,12 +112,12 @@ struct Matched {
 
 /// The result of comparing a set with a view of the catalog.
 struct Compared {
-    wanted: Desired,
+    desired: Desired,
     difference: Difference,
     /// How many instances are held.
     held: usize,
     /// Instances that cannot be added, and those that stay although the source does not list them.
-    complaints: Vec<Diagnostic>,
+    diagnostics: Vec<Diagnostic>,
 }
 
 /// Why a pass failed. It is repeated.
@@ -192,7 +192,7 @@ impl SetWriter {
                 };
                 if is_quick {
                     has_news = published.failure.is_some()
-                        || earlier.is_some_and(|it| complaints::differ(&it, &set));
+                        || earlier.is_some_and(|it| diagnostics::differ(&it, &set));
                     self.applied = Some(set);
                 } else if self.full_pass(set, published.reads).await.is_break() {
                     return;
@@ -265,7 +265,7 @@ impl SetWriter {
         let commands = evaluate(reader, view, HOLD_LIMIT, compare).await?;
 
         let reconciled = reconciler.propose(&*self.access.writer, commands, true, |_| {}).await?;
-        Ok(complaints(&[], &reconciled))
+        Ok(diagnostics(&[], &reconciled))
     }
 
     /// Whether the catalog has matched this set, and neither has changed since.
@@ -283,9 +283,9 @@ impl SetWriter {
 
             let refused = self.pass_other_tables(None, &set).await?;
             if !refused.is_empty() {
-                // An unchanged set would otherwise get these complaints again, on top of the last ones.
+                // An unchanged set would otherwise get these diagnostics again, on top of the last ones.
                 self.matched = None;
-                progress.complaints.extend(refused);
+                progress.diagnostics.extend(refused);
             }
 
             Ok::<_, Failure>(Progress { has_tried: true, is_written: true, ..progress })
@@ -306,12 +306,12 @@ impl SetWriter {
             }
             Err(failure) => {
                 self.matched = None;
-                let complaint =
+                let diagnostic =
                     Diagnostic { cause: "catalog not updated", detail: failure.to_string() };
                 self.progress.send_modify(|progress| {
                     progress.has_tried = true;
                     progress.is_written = false;
-                    progress.complaints = vec![complaint];
+                    progress.diagnostics = vec![diagnostic];
                 });
                 false
             }
@@ -337,9 +337,9 @@ impl SetWriter {
             return Ok(Progress::default());
         }
         let whole = set.whole();
-        let progress = self.pass_whole((set, &whole), reads).await?;
+        let progress = self.pass_whole(set, &whole, reads).await?;
         self.is_simple = progress.held == 0
-            && progress.complaints.is_empty()
+            && progress.diagnostics.is_empty()
             && self.kept.is_empty()
             && set.cloud_map.is_none()
             && whole.instances().all(|it| {
@@ -351,7 +351,8 @@ impl SetWriter {
     /// Compares all of a set at once. It comes as it was published, and whole.
     async fn pass_whole(
         &mut self,
-        (published, set): (&Arc<Set>, &Set),
+        published: &Arc<Set>,
+        set: &Set,
         reads: u64,
     ) -> Result<Progress, Failure> {
         let began = Instant::now();
@@ -380,7 +381,7 @@ impl SetWriter {
                 self.compare(view, set, &services, reads)
             })
             .await?;
-            let Compared { wanted, difference, held, complaints: wrong } = compared;
+            let Compared { desired, difference, held, diagnostics: wrong } = compared;
             let Difference { mut writes, removals, conflicts } = difference;
             writes.extend(removals);
             let has_nothing_to_do =
@@ -391,10 +392,10 @@ impl SetWriter {
             self.log_sync(reconciled.commands, began);
             progress.held = held;
             progress.is_contested = !conflicts.is_empty();
-            progress.complaints = complaints(&conflicts, &reconciled);
-            progress.complaints.extend(self.not_run.iter().cloned());
-            progress.complaints.extend(wrong.into_iter().chain(refused.iter().cloned()));
-            self.remember(&wanted, held > 0);
+            progress.diagnostics = diagnostics(&conflicts, &reconciled);
+            progress.diagnostics.extend(self.not_run.iter().cloned());
+            progress.diagnostics.extend(wrong.into_iter().chain(refused.iter().cloned()));
+            self.remember(&desired, held > 0);
             if has_nothing_to_do {
                 self.matched = Some(Matched { set: Arc::clone(published), tables });
             }
@@ -419,7 +420,7 @@ impl SetWriter {
         getrandom::fill(&mut random).map_err(Failure::Random)?;
         let reader = &*self.access.reader;
         let changes =
-            |view: &View| cloud_map::changes(view, &self.owner, (settings, services), random);
+            |view: &View| cloud_map::changes(view, &self.owner, settings, services, random);
         let commands = evaluate(reader, Arc::clone(view), HOLD_LIMIT, changes).await?;
         if commands.is_empty() {
             return Ok(Vec::new());
@@ -428,7 +429,7 @@ impl SetWriter {
         let writer = &*self.access.writer;
         let reconciled = reconciler.propose(writer, commands, true, |_| {}).await?;
         *view = reader.current(Consistency::Default).await?;
-        Ok(complaints(&[], &reconciled))
+        Ok(diagnostics(&[], &reconciled))
     }
 
     /// The identity under which the differences to this view are written.
@@ -460,13 +461,13 @@ impl SetWriter {
     ) -> Held<Compared> {
         let has_hosts = set.instances().any(|listed| !listed.host.is_empty());
         self.places = has_hosts.then(|| Places::new(&self.this, view)).transpose()?;
-        let (mut wanted, mut complaints) = self.rows(view, set, set.items(), services)?;
-        complaints
-            .extend(complaints::of_rows(wanted.nodes.iter().flat_map(|node| &node.instances)));
-        self.fill_in(view, &mut wanted)?;
-        let mut difference = reconcile(view, Tenant::DEFAULT, &self.owner, &wanted)?;
+        let (mut desired, mut diagnostics) = self.rows(view, set, set.items(), services)?;
+        diagnostics
+            .extend(diagnostics::of_rows(desired.nodes.iter().flat_map(|node| &node.instances)));
+        self.fill_in(view, &mut desired)?;
+        let mut difference = reconcile(view, Tenant::DEFAULT, &self.owner, &desired)?;
         let mut kept = removed_instances(&difference.removals);
-        complaints.extend(self.keep_unread(view, &mut difference.removals, set));
+        diagnostics.extend(self.keep_unread(view, &mut difference.removals, set));
         let now = self.began.elapsed();
         let missing = difference.removals.iter().filter_map(removed_id);
         let is_withdrawal = set.is_withdrawal;
@@ -480,8 +481,8 @@ impl SetWriter {
         let kept = self.checks_of(view, &kept);
         difference.writes.extend(self.changes(&kept));
         self.confirm_ends(view, set, &mut difference.removals);
-        self.probe(&wanted, kept);
-        Ok(Compared { wanted, difference, held, complaints })
+        self.probe(&desired, kept);
+        Ok(Compared { desired, difference, held, diagnostics })
     }
 
     /// The rows of these items of a set, whose services of Cloud Map are `services`.
@@ -495,14 +496,15 @@ impl SetWriter {
         let local = Places::local(&self.this);
         let mut gate = self.limit.gate(view, &self.owner);
         let admitted = items.flat_map(|item| &item.instances).filter(|listed| gate.admits(listed));
-        let (mut wanted, mut complaints) = wanted(self.places.as_ref().unwrap_or(&local), admitted);
-        complaints.append(&mut gate.diagnostics);
+        let (mut desired, mut diagnostics) =
+            desired_rows(self.places.as_ref().unwrap_or(&local), admitted);
+        diagnostics.append(&mut gate.diagnostics);
 
-        task_ends::leave_out_ended(view, &mut wanted)?;
+        task_ends::leave_out_ended(view, &mut desired)?;
         if let Some(settings) = &set.cloud_map {
-            cloud_map::add_nodes(view, (settings, services), &mut wanted.nodes, &mut complaints)?;
+            cloud_map::add_nodes(view, settings, services, &mut desired.nodes, &mut diagnostics)?;
         }
-        Ok((wanted, complaints))
+        Ok((desired, diagnostics))
     }
 
     /// Whether a missing instance has ended, or is in another service of Cloud Map now.
@@ -539,11 +541,11 @@ impl SetWriter {
     }
 
     /// Remembers the instances of a set. Without `keeps_others`, earlier ones were removed from the catalog.
-    fn remember(&mut self, wanted: &Desired, keeps_others: bool) {
+    fn remember(&mut self, desired: &Desired, keeps_others: bool) {
         if !keeps_others {
             self.listed = ids::Keys::default();
         }
-        let instances = wanted.nodes.iter().flat_map(|node| &node.instances);
+        let instances = desired.nodes.iter().flat_map(|node| &node.instances);
         instances.for_each(|it| self.listed.insert((it.node.fold(), it.id.fold())));
     }
 
@@ -554,11 +556,11 @@ impl SetWriter {
         }
     }
 
-    /// Logs the complaints that are new since the last call.
+    /// Logs the diagnostics that are new since the last call.
     fn log(&self, published: &Published, logged: &mut LoggedDiagnostics) {
         let progress = self.progress.borrow();
         let wrong = published.set.as_deref().map(Set::complaints).unwrap_or_default();
-        let all = published.failure.iter().chain(&wrong).chain(&progress.complaints);
+        let all = published.failure.iter().chain(&wrong).chain(&progress.diagnostics);
         let (new, is_over) = logged.update(all);
         for Diagnostic { cause, detail } in new {
             warn!(source = %self.owner, cause, detail, "source has a complaint");

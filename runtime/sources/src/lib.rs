@@ -1,7 +1,7 @@
 //! What feeds the catalog from elsewhere.
 //!
 //! A source publishes its whole set ([`rutter_core::Source`]); `follow` makes the catalog match it for all
-//! of them. To add a source: a crate in `integrations` with its [`SourceFactory`]; the configuration, its complaints and
+//! of them. To add a source: a crate in `integrations` with its [`SourceFactory`]; the configuration, its diagnostics and
 //! `rutter sources` follow.
 //!
 //! `place` assigns instances to nodes. `running` starts and ends sources according to the configuration, and `runner`

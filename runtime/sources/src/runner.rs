@@ -50,7 +50,7 @@ struct SourceJob {
 struct Summary {
     of: Weak<Set>,
     listed: usize,
-    complaints: Vec<Diagnostic>,
+    diagnostics: Vec<Diagnostic>,
 }
 
 impl Runner {
@@ -226,8 +226,8 @@ impl Job for SourceJob {
         let set = published.set.as_ref().map(Arc::downgrade).unwrap_or_default();
         if !summary.of.ptr_eq(&set) {
             let listed = published.set.as_deref().map_or(0, Set::listed);
-            let complaints = published.set.as_deref().map(Set::complaints).unwrap_or_default();
-            *summary = Summary { of: set, listed, complaints };
+            let diagnostics = published.set.as_deref().map(Set::complaints).unwrap_or_default();
+            *summary = Summary { of: set, listed, diagnostics };
         }
 
         // A part that fails ages by the source's own rule, as long as another part is read.
@@ -235,14 +235,14 @@ impl Job for SourceJob {
         let is_recent = newest_read.is_some() && !published.is_overdue(newest_read);
 
         let failure = published.failure_or_delay();
-        let complaints = failure.iter().chain(&progress.complaints).chain(&summary.complaints);
+        let diagnostics = failure.iter().chain(&progress.diagnostics).chain(&summary.diagnostics);
         JobStatus {
             is_failing: failure.is_some(),
             since_success: published.read_at.map(|at| at.elapsed()),
             confirms_rows: is_recent && progress.is_written,
             listed: summary.listed,
             held: progress.held,
-            complaints: JobStatus::excerpt(complaints),
+            complaints: JobStatus::excerpt(diagnostics),
             ..JobStatus::default()
         }
     }

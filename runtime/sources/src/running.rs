@@ -53,17 +53,17 @@ impl Running {
 
     /// Runs these sources from now on: what is new starts, what is as it was goes on, and what is gone ends and
     /// its instances are withdrawn. Must be called in a runtime.
-    pub fn follow(&self, wanted: &[Configured]) {
+    pub fn follow(&self, desired: &[Configured]) {
         let mut followed = self.lock();
         let (mut kept, ended): (Vec<Followed>, Vec<Followed>) = std::mem::take(&mut *followed)
             .into_iter()
-            .partition(|one| one.configured.as_ref().is_none_or(|is| wanted.contains(is)));
+            .partition(|one| one.configured.as_ref().is_none_or(|is| desired.contains(is)));
 
         // A source must have stopped before a new block takes its lease again.
         let ended: Vec<(Owner, Token)> =
             ended.into_iter().map(|one| (one.owner, token_of(one.configured.as_ref()))).collect();
 
-        for configured in wanted {
+        for configured in desired {
             if !kept.iter().any(|one| one.configured.as_ref() == Some(configured)) {
                 let owner = owner(configured, &self.this.name);
                 // One that is configured again withdraws nothing any more.
@@ -240,7 +240,8 @@ impl Followed {
         let failure = published.failure_or_delay();
         let faults: BTreeSet<_> =
             set.into_iter().flat_map(Set::items).flat_map(|item| &item.faults).collect();
-        let complaints = obstacle.iter().chain(&failure).chain(&wrong).chain(&progress.complaints);
+        let diagnostics =
+            obstacle.iter().chain(&failure).chain(&wrong).chain(&progress.diagnostics);
         let owned = view.owned(Tenant::DEFAULT, &self.owner);
         Some(SourceReport {
             kind: configured.factory.kind,
@@ -258,7 +259,7 @@ impl Followed {
             listed: set.map_or(0, |set| set.listed()),
             in_catalog: owned.map_or(0, |owned| owned.instances),
             held: progress.held,
-            complaints: complaints.cloned().collect(),
+            complaints: diagnostics.cloned().collect(),
         })
     }
 }

@@ -108,14 +108,14 @@ pub fn named_in(set: &Set) -> Vec<Token> {
     named.collect::<BTreeSet<_>>().into_iter().map(Token::new).collect()
 }
 
-/// The set without the instances whose token may not register them, and a complaint for each.
+/// The set without the instances whose token may not register them, and a diagnostic for each.
 pub fn permitted(view: &View, set: &Set) -> (Set, Vec<Diagnostic>) {
     let mut permitted = set.clone();
-    let mut complaints = Vec::new();
+    let mut diagnostics = Vec::new();
     let mut denied = Vec::new();
     let mut is_permitted = |listed: &Listed| {
-        let (instance, Some(token)) = (&listed.registration.instance, &listed.registration.token)
-        else {
+        let instance = &listed.registration.instance;
+        let Some(token) = &listed.registration.token else {
             return true;
         };
         let Err(why) =
@@ -123,7 +123,7 @@ pub fn permitted(view: &View, set: &Set) -> (Set, Vec<Diagnostic>) {
         else {
             return true;
         };
-        complaints.push(Diagnostic {
+        diagnostics.push(Diagnostic {
             cause: "permission denied",
             detail: format!("instance {}: {why}", instance.id),
         });
@@ -136,5 +136,5 @@ pub fn permitted(view: &View, set: &Set) -> (Set, Vec<Diagnostic>) {
         permitted.put(key, item);
     }
     permitted.ended.extend(denied);
-    (permitted, complaints)
+    (permitted, diagnostics)
 }

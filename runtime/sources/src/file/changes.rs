@@ -33,7 +33,7 @@ pub struct Due {
 impl Changes {
     /// Records the result of a poll. Returns the files if they are to be read now: because complete files have changed,
     /// or because the last read is longer ago than the interval.
-    pub fn look(&mut self, seen: Fingerprint, interval: Duration) -> Option<Due> {
+    pub fn observe(&mut self, seen: Fingerprint, interval: Duration) -> Option<Due> {
         let now = Instant::now();
         let last = self.last.replace(seen.clone());
         let is_busy = |path, mark| last.as_ref().is_some_and(|last| last.get(path) != Some(mark));
@@ -71,9 +71,9 @@ mod tests {
 
     const INTERVAL: Duration = Duration::from_secs(30);
 
-    fn look(changes: &mut Changes, files: &[(&str, u64)]) -> Option<(Vec<String>, Vec<bool>)> {
+    fn observe(changes: &mut Changes, files: &[(&str, u64)]) -> Option<(Vec<String>, Vec<bool>)> {
         let seen = files.iter().map(|(name, size)| (PathBuf::from(name), (*size, 0, 0, 0)));
-        let due = changes.look(seen.collect(), INTERVAL)?;
+        let due = changes.observe(seen.collect(), INTERVAL)?;
         let names = due.complete.iter().map(|path| path.display().to_string());
         Some((names.collect(), due.busy.into_values().collect()))
     }
@@ -84,18 +84,18 @@ mod tests {
         let due = |names: &[&str], busy: &[bool]| {
             Some((names.iter().map(|name| (*name).to_owned()).collect(), busy.to_vec()))
         };
-        assert_eq!(look(&mut changes, &[("a", 1), ("log", 1)]), due(&["a", "log"], &[]));
-        assert_eq!(look(&mut changes, &[("a", 1), ("log", 2)]), None);
-        assert_eq!(look(&mut changes, &[("a", 1), ("b", 1), ("log", 3)]), None, "b may be half");
+        assert_eq!(observe(&mut changes, &[("a", 1), ("log", 1)]), due(&["a", "log"], &[]));
+        assert_eq!(observe(&mut changes, &[("a", 1), ("log", 2)]), None);
+        assert_eq!(observe(&mut changes, &[("a", 1), ("b", 1), ("log", 3)]), None, "b may be half");
         assert_eq!(
-            look(&mut changes, &[("a", 1), ("b", 1), ("log", 4)]),
+            observe(&mut changes, &[("a", 1), ("b", 1), ("log", 4)]),
             due(&["a", "b"], &[false])
         );
-        assert_eq!(look(&mut changes, &[("b", 1), ("log", 9)]), None, "a may be replaced");
-        assert_eq!(look(&mut changes, &[("b", 1), ("log", 5)]), due(&["b"], &[false]));
+        assert_eq!(observe(&mut changes, &[("b", 1), ("log", 9)]), None, "a may be replaced");
+        assert_eq!(observe(&mut changes, &[("b", 1), ("log", 5)]), due(&["b"], &[false]));
         tokio::time::advance(INTERVAL).await;
-        assert_eq!(look(&mut changes, &[("b", 1), ("log", 6)]), due(&["b"], &[true]));
-        assert_eq!(look(&mut changes, &[("b", 1), ("log", 6)]), due(&["b", "log"], &[]));
-        assert_eq!(look(&mut changes, &[("b", 1), ("log", 6)]), None);
+        assert_eq!(observe(&mut changes, &[("b", 1), ("log", 6)]), due(&["b"], &[true]));
+        assert_eq!(observe(&mut changes, &[("b", 1), ("log", 6)]), due(&["b", "log"], &[]));
+        assert_eq!(observe(&mut changes, &[("b", 1), ("log", 6)]), None);
     }
 }

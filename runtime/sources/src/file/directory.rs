@@ -33,7 +33,7 @@ pub struct Directory {
 #[derive(Default)]
 struct File {
     instances: Vec<Listed>,
-    complaints: Vec<Diagnostic>,
+    diagnostics: Vec<Diagnostic>,
     /// Whether it was read without errors before, so that missing instances are known to be removed.
     was_whole: bool,
 }
@@ -44,7 +44,7 @@ impl Directory {
     }
 
     /// Reads the state of the files, not their contents.
-    pub fn look(&mut self) -> Result<Fingerprint, Diagnostic> {
+    pub fn scan(&mut self) -> Result<Fingerprint, Diagnostic> {
         let unreadable = |error: io::Error| Diagnostic {
             cause: "directory cannot be read",
             detail: format!("{}: {error}", self.path.display()),
@@ -107,13 +107,13 @@ impl Directory {
                 &name,
                 Item {
                     instances: file.instances.clone(),
-                    complaints: file.complaints.clone(),
+                    complaints: file.diagnostics.clone(),
                     faults: file.instances.iter().filter_map(|it| list::doubt(path, it)).collect(),
                     ..Item::default()
                 },
             );
             let part = Part {
-                error: file.complaints.first().map(|it| it.detail.clone()),
+                error: file.diagnostics.first().map(|it| it.detail.clone()),
                 unread: (!file.was_whole).then(Unread::any),
             };
             set.parts.extend((part != Part::default()).then_some((name, part)));
@@ -125,15 +125,15 @@ impl Directory {
 impl File {
     /// Reads a file, given its former contents. As long as it has errors, none of its former instances is removed.
     fn after(mut self, path: &Path, before: File) -> File {
-        self.was_whole = self.complaints.is_empty() || before.was_whole;
-        if !self.complaints.is_empty() {
+        self.was_whole = self.diagnostics.is_empty() || before.was_whole;
+        if !self.diagnostics.is_empty() {
             let lacks = |old: &Listed| !self.instances.iter().any(|new| is_same(old, new));
             let kept: Vec<Listed> = before.instances.into_iter().filter(lacks).collect();
             if let Some(first) = kept.first() {
                 let count = kept.len();
                 let first = first.registration.instance.id.as_str();
                 let path = path.display();
-                self.complaints.push(Diagnostic {
+                self.diagnostics.push(Diagnostic {
                     cause: "instances are kept",
                     detail: format!(
                         "{path}: {count} that it listed before, such as {first}, until its mistakes are corrected"
@@ -183,22 +183,22 @@ fn is_ignored(path: &Path) -> bool {
 
 fn read(path: &Path, parse: Definitions) -> File {
     let shown = path.display();
-    let complain =
-        |cause, detail| File { complaints: vec![Diagnostic { cause, detail }], ..File::default() };
+    let unreadable =
+        |cause, detail| File { diagnostics: vec![Diagnostic { cause, detail }], ..File::default() };
     match std::fs::metadata(path) {
         Ok(is) if is.len() > MAX_FILE => {
             let detail = format!("{shown} has {} bytes; at most {MAX_FILE} are read", is.len());
-            return complain("file is too large", detail);
+            return unreadable("file is too large", detail);
         }
         // Reading a pipe or a device may never end. A link to /dev/null is a way to disable a file.
         Ok(is)
             if !is.is_file()
                 && !path.canonicalize().is_ok_and(|it| it == Path::new("/dev/null")) =>
         {
-            return complain("file cannot be read", format!("{shown} is no regular file"));
+            return unreadable("file cannot be read", format!("{shown} is no regular file"));
         }
         Ok(_) => {}
-        Err(error) => return complain("file cannot be read", format!("{shown}: {error}")),
+        Err(error) => return unreadable("file cannot be read", format!("{shown}: {error}")),
     }
     let ending = path.extension().and_then(|ending| ending.to_str()).map(str::to_ascii_lowercase);
     if matches!(ending.as_deref(), Some("hcl" | "json")) {
@@ -206,21 +206,21 @@ fn read(path: &Path, parse: Definitions) -> File {
     }
     let bytes = match std::fs::read(path) {
         Ok(bytes) => bytes,
-        Err(error) => return complain("file cannot be read", format!("{shown}: {error}")),
+        Err(error) => return unreadable("file cannot be read", format!("{shown}: {error}")),
     };
     let text = match gocompat::text::decode(bytes) {
         Ok(text) => text,
         Err(error) => {
-            return complain("file is no text", format!("{shown}:{}: {error}", error.line()));
+            return unreadable("file is no text", format!("{shown}:{}: {error}", error.line()));
         }
     };
     let (instances, refused) = list::parse(&text);
-    let complaint = |(line, why)| Diagnostic {
+    let diagnostic = |(line, why)| Diagnostic {
         cause: "line cannot be read",
         detail: format!("{shown}:{line}: {why}"),
     };
-    let complaints = refused.into_iter().map(complaint).collect();
-    File { instances, complaints, was_whole: false }
+    let diagnostics = refused.into_iter().map(diagnostic).collect();
+    File { instances, diagnostics, was_whole: false }
 }
 
 /// A service runs at its address, or on this node if it has none.
@@ -229,10 +229,10 @@ fn definitions(defined: Defined) -> File {
         host: registration.instance.address.clone(),
         registration,
     };
-    let complaint = |detail| Diagnostic { cause: "definition cannot be read", detail };
+    let diagnostic = |detail| Diagnostic { cause: "definition cannot be read", detail };
     File {
         instances: defined.services.into_iter().map(listed).collect(),
-        complaints: defined.complaints.into_iter().map(complaint).collect(),
+        diagnostics: defined.complaints.into_iter().map(diagnostic).collect(),
         was_whole: false,
     }
 }

@@ -25,21 +25,21 @@ fn definitions(path: &Path) -> Defined {
 fn shown(set: &Set) -> (Vec<String>, Vec<String>, bool) {
     let instance =
         |one: &rutter_core::Listed| format!("{}@{}", one.registration.instance.id, one.host);
-    let complaint = |one: &Diagnostic| one.cause.to_owned();
+    let diagnostic = |one: &Diagnostic| one.cause.to_owned();
     let instances = set.instances().map(instance).collect();
-    (instances, set.complaints().iter().map(complaint).collect(), set.is_partial())
+    (instances, set.complaints().iter().map(diagnostic).collect(), set.is_partial())
 }
 
 fn read(directory: &mut Directory) -> Result<Set, Diagnostic> {
-    let complete = directory.look()?.into_keys().collect();
+    let complete = directory.scan()?.into_keys().collect();
     directory.read(&Due { complete, ..Due::default() })
 }
 
 #[track_caller]
-fn check(directory: &mut Directory, instances: &[&str], complaints: &[&str], is_partial: bool) {
+fn check(directory: &mut Directory, instances: &[&str], diagnostics: &[&str], is_partial: bool) {
     let set = read(directory).expect("the directory can be read");
     let expected = |all: &[&str]| all.iter().map(|one| (*one).to_owned()).collect::<Vec<_>>();
-    assert_eq!(shown(&set), (expected(instances), expected(complaints), is_partial));
+    assert_eq!(shown(&set), (expected(instances), expected(diagnostics), is_partial));
 }
 
 #[test]

@@ -15,11 +15,11 @@ pub(super) fn changes(
 ) -> Held<Vec<Command>> {
     let mut commands = Vec::new();
     let mut compare = |id: &Text, item: Option<&Item>| {
-        let wanted = item.and_then(|item| item.app.as_deref());
+        let desired = item.and_then(|item| item.app.as_deref());
         let stored = view.app(Tenant::DEFAULT, source, id)?.map(|row| &row.claim);
 
-        if wanted != stored {
-            commands.push(match wanted {
+        if desired != stored {
+            commands.push(match desired {
                 Some(app) => Command::PutApp(Box::new(DefinedApp::clone(app))),
                 None => Command::RemoveApp(id.clone()),
             });

@@ -1,13 +1,12 @@
 //! The pass between two full ones: it compares only the items that changed, so its cost does not depend on the others.
 //!
-//! It handles what is usual, and leaves to a full pass all that needs the whole set:
+//! It handles the usual changes, and leaves those that need the whole set to a full pass:
 //!
-//! | a change has | for which the full pass has |
-//! |---|---|
-//! | a missing instance whose end is not confirmed, or one that is kept | the loss guard |
-//! | an id that another item has too; a row of another owner; a refused write | the order of items, and the complaints |
-//! | a check that is run here; a token | the lists of all of them |
-//! | a node that has another address, or whose agent has left | all nodes |
+//! - An instance is kept, or is missing without a confirmed end. The loss guard must decide on it.
+//! - Two items share an id, another owner has the row, or a write is refused. The order of all items decides, and the
+//!   full pass reports the diagnostics.
+//! - An instance has a token, or a check that this node runs. The full pass keeps the lists of both.
+//! - A node's address has changed, or its agent has left.
 
 use super::{Failure, HOLD_LIMIT, SetWriter, removed_id, removed_instances};
 use crate::cloud_map::{self, Joined};
@@ -20,19 +19,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// The old and the new items of a change, all whole.
-type Items<'i> = (&'i [Cow<'i, Item>], &'i [Cow<'i, Item>]);
+/// The items on one side of a change, each made whole by [`Item::whole`].
+type Items<'i> = &'i [Cow<'i, Item>];
 
 /// What a pass over some items has done.
 #[derive(Default)]
 pub(super) struct Written {
+    /// The number of commands that were applied.
     pub commands: usize,
     /// The rows of the new items; `None` if a full pass must follow.
-    pub wanted: Option<Desired>,
+    pub desired: Option<Desired>,
 }
 
 impl SetWriter {
-    /// Makes the catalog, which has the `earlier` set, match this one. Unless it returns true, a full pass must follow.
+    /// Brings the catalog from the `earlier` set to `set`. Returns false if a full pass must follow.
     pub(super) async fn pass_changes(&mut self, earlier: &Set, set: &Set) -> Result<bool, Failure> {
         let began = Instant::now();
         let mut old = Vec::new();
@@ -41,6 +41,7 @@ impl SetWriter {
             old.extend(before.map(Item::whole));
             new.extend(after.map(Item::whole));
         }
+
         let frees_kept = !self.kept.is_empty()
             && (set.parts != earlier.parts || self.kept.iter().any(|id| set.ended.contains(id)));
         if frees_kept || set.is_withdrawal || set.cloud_map != earlier.cloud_map {
@@ -49,20 +50,22 @@ impl SetWriter {
         if old.is_empty() && new.is_empty() {
             return Ok(true);
         }
-        let written = self.pass_items(set, (&old, &new)).await?;
+
+        let written = self.pass_items(set, &old, &new).await?;
         self.log_sync(written.commands, began);
-        Ok(written.wanted.is_some())
+        Ok(written.desired.is_some())
     }
 
     /// Replaces the rows of some old items by those of new ones, which are in this set.
     pub(super) async fn pass_items(
         &mut self,
         set: &Set,
-        (old, new): Items<'_>,
+        old: Items<'_>,
+        new: Items<'_>,
     ) -> Result<Written, Failure> {
         self.matched = None;
         let mut instances = old.iter().chain(new).flat_map(|item| &item.instances);
-        if !instances.all(|it| self.is_plain(it)) || !self.count_ids((old, new)) {
+        if !instances.all(|it| self.is_plain(it)) || !self.count_ids(old, new) {
             return Ok(Written::default());
         }
 
@@ -71,25 +74,27 @@ impl SetWriter {
         let services = cloud_map::join(new.iter().map(Cow::as_ref));
         let settings = set.cloud_map.clone().map(|it| CloudMapSet { origins: None, ..it });
         let refused = self.prepare(&mut view, settings.as_ref(), &services).await?;
+
         let reconciler = self.reconciler(&view)?;
-        let compare = |view: &View| self.compare_items(view, set, (old, new), &services);
-        let Some((wanted, commands)) = evaluate(&*reader, view, HOLD_LIMIT, compare).await? else {
+        let compare = |view: &View| self.compare_items(view, set, old, new, &services);
+        let Some((desired, commands)) = evaluate(&*reader, view, HOLD_LIMIT, compare).await? else {
             return Ok(Written::default());
         };
-        let count = commands.len();
+
+        let planned = commands.len();
         let removed = removed_instances(&commands);
-        let commands =
-            reconciler.propose(&*self.access.writer, commands, false, |_| {}).await?.commands;
-        self.remember(&wanted, true);
-        if commands == count {
+        let reconciled = reconciler.propose(&*self.access.writer, commands, false, |_| {}).await?;
+        let is_all_applied = reconciled.commands == planned;
+
+        self.remember(&desired, true);
+        if is_all_applied {
             for key in removed {
                 self.listed.remove((key.node, key.id));
             }
         }
-        Ok(Written {
-            commands,
-            wanted: (commands == count && refused.is_empty()).then_some(wanted),
-        })
+
+        let is_complete = is_all_applied && refused.is_empty();
+        Ok(Written { commands: reconciled.commands, desired: is_complete.then_some(desired) })
     }
 
     /// Whether an instance can be written without a full pass.
@@ -99,74 +104,90 @@ impl SetWriter {
             && (host.is_empty() || self.places.is_some())
     }
 
-    /// Counts the ids of the new items instead of those of the old ones. Returns whether only these items have them.
-    fn count_ids(&mut self, (old, new): Items<'_>) -> bool {
+    /// Replaces the ids of the old items by those of the new items in `self.ids`. Returns whether no other item and
+    /// no kept instance has any of these ids.
+    fn count_ids(&mut self, old: Items<'_>, new: Items<'_>) -> bool {
         old.iter().flat_map(|item| item.ids()).for_each(|id| self.ids.subtract(&id));
+
+        // At this point, only the ids of unchanged items are counted.
         let mut all = old.iter().chain(new).flat_map(|item| item.ids());
         let is_alone = all.all(|id| !self.ids.contains(&id) && !self.kept.contains(&id));
+
         new.iter().flat_map(|item| item.ids()).for_each(|id| self.ids.add(&id));
         is_alone
     }
 
-    /// The rows of the new items, and the commands that replace those of the old ones.
+    /// The rows of the new items, and the commands that put them in place of the old items' rows.
+    /// Returns `None` if the change needs a full pass.
     pub(super) fn compare_items(
         &self,
         view: &View,
         set: &Set,
-        (old, new): Items<'_>,
+        old: Items<'_>,
+        new: Items<'_>,
         services: &[Joined<'_>],
     ) -> Held<Option<(Desired, Vec<Command>)>> {
-        let [old, new] = [old, new].map(|items| items.iter().map(Cow::as_ref));
+        let old = old.iter().map(Cow::as_ref);
+        let new = new.iter().map(Cow::as_ref);
         let (before, _) = self.rows(view, set, old.clone(), &cloud_map::join(old))?;
-        let (wanted, complaints) = self.rows(view, set, new, services)?;
-        let difference = additions(view, Tenant::DEFAULT, &self.owner, &wanted)?;
-        let mut removals = self.removals(view, &before, &wanted)?;
+        let (desired, diagnostics) = self.rows(view, set, new, services)?;
+        let difference = additions(view, Tenant::DEFAULT, &self.owner, &desired)?;
+        let mut removals = self.removals(view, &before, &desired)?;
+
         let changes_node = |command: &Command| {
             let Command::PutNode(node) = command else { return false };
             let is_new =
                 matches!(view.node_row(&NodeKey::new(Tenant::DEFAULT, &node.name)), Ok(None));
-            !is_new || node.address.is_empty() && services.is_empty()
+            !is_new || (node.address.is_empty() && services.is_empty())
         };
-        let is_usual = complaints.is_empty()
+        let is_usual = diagnostics.is_empty()
             && difference.conflicts.is_empty()
             && !difference.writes.iter().any(changes_node)
             && removals.iter().filter_map(removed_id).all(|id| self.is_no_loss(set, id));
 
         self.confirm_ends(view, set, &mut removals);
-        Ok(is_usual.then(|| (wanted, difference.writes.into_iter().chain(removals).collect())))
+        Ok(is_usual.then(|| (desired, difference.writes.into_iter().chain(removals).collect())))
     }
 
-    /// The commands that remove the source's rows of `before` that are not wanted, and the nodes that are empty then.
-    fn removals(&self, view: &View, before: &Desired, wanted: &Desired) -> Held<Vec<Command>> {
+    /// The commands that remove the source's rows of `before` that are not desired, and the nodes that are empty then.
+    fn removals(&self, view: &View, before: &Desired, desired: &Desired) -> Held<Vec<Command>> {
         let mut nodes = BTreeSet::new();
         let mut instances = BTreeSet::new();
         let mut checks = BTreeSet::new();
-        for node in &wanted.nodes {
+        for node in &desired.nodes {
             let key = NodeKey::new(Tenant::DEFAULT, &node.name);
             instances.extend(node.instances.iter().map(|it| key.instance(&it.id)));
             checks.extend(node.checks.iter().map(|it| key.check(&it.id)));
             nodes.insert(key);
         }
+
         let mut removals = Vec::new();
         for node in &before.nodes {
             let key = NodeKey::new(Tenant::DEFAULT, &node.name);
             let first = removals.len();
-            for old in node.instances.iter().filter(|it| !instances.contains(&key.instance(&it.id)))
-            {
-                let row =
-                    view.instance(&key.instance(&old.id))?.filter(|row| row.owner == self.owner);
-                removals.extend(
-                    row.map(|row| Command::RemoveInstance(row.node.clone(), row.id.clone())),
-                );
+            for old in &node.instances {
+                let instance = key.instance(&old.id);
+                if !instances.contains(&instance)
+                    && let Some(row) = view.instance(&instance)?
+                    && row.owner == self.owner
+                {
+                    removals.push(Command::RemoveInstance(row.node.clone(), row.id.clone()));
+                }
             }
+
+            // Removing an instance also removes its checks.
             let gone = removed_instances(&removals[first..]);
-            for old in node.checks.iter().filter(|it| {
-                !checks.contains(&key.check(&it.id)) && !gone.contains(&key.instance(&it.instance))
-            }) {
-                let row = view.check(&key.check(&old.id))?.filter(|row| row.owner == self.owner);
-                removals
-                    .extend(row.map(|row| Command::RemoveCheck(row.node.clone(), row.id.clone())));
+            for old in &node.checks {
+                let check = key.check(&old.id);
+                if !checks.contains(&check)
+                    && !gone.contains(&key.instance(&old.instance))
+                    && let Some(row) = view.check(&check)?
+                    && row.owner == self.owner
+                {
+                    removals.push(Command::RemoveCheck(row.node.clone(), row.id.clone()));
+                }
             }
+
             if !nodes.contains(&key)
                 && view.node_row(&key)?.is_some_and(|row| row.owner == self.owner)
                 && !view.owns_more_on(&key, &self.owner, gone.len())?

@@ -26,9 +26,9 @@ impl SetWriter {
     }
 
     /// Passes the checks of listed instances and of those that stay to the prober, if they differ from the last ones.
-    pub(super) fn probe(&mut self, wanted: &Desired, kept: Vec<Check>) {
+    pub(super) fn probe(&mut self, desired: &Desired, kept: Vec<Check>) {
         let mut checks = kept;
-        for node in &wanted.nodes {
+        for node in &desired.nodes {
             let run = node.checks.iter().filter(|check| check.definition.is_some());
             let run = run.filter(|check| !alias::is_resolved(node, check));
             checks.extend(run.cloned());
@@ -37,18 +37,18 @@ impl SetWriter {
             return;
         }
         let refused = self.prober.run(&self.owner, checks.clone()).into_iter();
-        let complaint = |(check, why): (Check, &str)| Diagnostic {
+        let diagnostic = |(check, why): (Check, &str)| Diagnostic {
             cause: "check is not run",
             detail: format!("check {} of {} on {}: {why}", check.id, check.instance, check.node),
         };
-        self.not_run = refused.map(complaint).collect();
+        self.not_run = refused.map(diagnostic).collect();
         self.probed = Some(checks);
     }
 
     /// Sets the status of each check that is run here to its last result, or to the status in the catalog if it has not
     /// been run since the start. The status of a check without a definition comes from the source.
-    pub(super) fn fill_in(&self, view: &View, wanted: &mut Desired) -> Held<()> {
-        for node in &mut wanted.nodes {
+    pub(super) fn fill_in(&self, view: &View, desired: &mut Desired) -> Held<()> {
+        for node in &mut desired.nodes {
             let key = NodeKey::new(Tenant::DEFAULT, &node.name);
             for check in node.checks.iter_mut().filter(|check| check.definition.is_some()) {
                 if let Some((status, output)) = self.prober.result(&self.owner, check) {

@@ -3,7 +3,7 @@
 //!
 //! A review writes nothing. At the first difference it ends, and a full pass follows.
 
-use super::{FULL_PASS, Matched, SetWriter, complaints};
+use super::{FULL_PASS, Matched, SetWriter, diagnostics};
 use crate::place::Places;
 use catalog::View;
 use model::Text;
@@ -56,10 +56,10 @@ impl SetWriter {
             return true;
         };
         let mut rest = set.items_from(review.next.clone());
-        let items = take(&mut rest.by_ref().map(|(_, item)| item), STEP);
-        let compared = self.compare_items(&self.access.reader.view(), set, (&[], &items), &[]);
-        let Ok(Some((wanted, commands))) = compared else { return false };
-        if !commands.is_empty() || !is_unremarkable(&wanted) {
+        let items = next_items(&mut rest.by_ref().map(|(_, item)| item), STEP);
+        let compared = self.compare_items(&self.access.reader.view(), set, &[], &items, &[]);
+        let Ok(Some((desired, commands))) = compared else { return false };
+        if !commands.is_empty() || !is_unremarkable(&desired) {
             return false;
         }
         match rest.next() {
@@ -74,7 +74,7 @@ impl SetWriter {
 }
 
 /// Takes items until they have so many instances, and makes them whole.
-pub(super) fn take<'s>(
+pub(super) fn next_items<'s>(
     rest: &mut impl Iterator<Item = &'s Item>,
     most: usize,
 ) -> Vec<Cow<'s, Item>> {
@@ -89,8 +89,8 @@ pub(super) fn take<'s>(
     items
 }
 
-/// Whether a full pass would have no complaint about these rows, whatever the others are.
-pub(super) fn is_unremarkable(wanted: &Desired) -> bool {
-    let rows = wanted.nodes.iter().flat_map(|node| &node.instances);
-    !rows.clone().any(doctor::can_merge) && complaints::of_rows(rows).is_empty()
+/// Whether a full pass would have no diagnostic about these rows, whatever the others are.
+pub(super) fn is_unremarkable(desired: &Desired) -> bool {
+    let rows = desired.nodes.iter().flat_map(|node| &node.instances);
+    !rows.clone().any(doctor::can_merge) && diagnostics::of_rows(rows).is_empty()
 }

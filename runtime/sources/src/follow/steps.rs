@@ -27,14 +27,14 @@ impl SetWriter {
         let mut commands = 0;
         let mut rest = set.items().peekable();
         while rest.peek().is_some() {
-            let items = review::take(&mut rest, LARGE);
-            let written = self.pass_items(set, (&[], &items)).await?;
+            let items = review::next_items(&mut rest, LARGE);
+            let written = self.pass_items(set, &[], &items).await?;
             commands += written.commands;
-            let Some(wanted) = written.wanted.filter(review::is_unremarkable) else {
+            let Some(desired) = written.desired.filter(review::is_unremarkable) else {
                 self.log_sync(commands, began);
                 return Ok(false);
             };
-            for node in wanted.nodes {
+            for node in desired.nodes {
                 nodes.insert(NodeKey::new(Tenant::DEFAULT, &node.name));
                 instances += node.instances.len();
                 checks += node.checks.len();

@@ -208,11 +208,11 @@ async fn a_row_of_another_owner_is_kept_and_reported() {
     source.catalog.write_as(Owner::source("file", "other"), commands);
     assert_eq!(source.read(1..=2, false).await, (1, 0));
     let progress = source.progress.borrow();
-    let [complaint] = &progress.complaints[..] else { panic!("{:?}", progress.complaints) };
-    assert_eq!(complaint.cause, "row belongs to another owner");
+    let [diagnostic] = &progress.diagnostics[..] else { panic!("{:?}", progress.diagnostics) };
+    assert_eq!(diagnostic.cause, "row belongs to another owner");
     assert!(
-        complaint.detail.starts_with("instance db-2 on ip-10-0-0-2 belongs to "),
-        "{complaint:?}"
+        diagnostic.detail.starts_with("instance db-2 on ip-10-0-0-2 belongs to "),
+        "{diagnostic:?}"
     );
 }
 
@@ -454,7 +454,7 @@ async fn a_large_set_with_recipes_is_made_whole_only_if_rows_must_be_removed() {
         let before = catalog.access().reader.view().index();
         let progress =
             follower.pass(&with_recipes(0..items, &made), 0).await.expect("it is written");
-        assert_eq!((progress.held, progress.complaints), (0, Vec::new()));
+        assert_eq!((progress.held, progress.diagnostics), (0, Vec::new()));
         let view = catalog.access().reader.view();
         let owned = view.owned(Tenant::DEFAULT, &owner).expect("all is held");
         assert_eq!(

@@ -127,8 +127,8 @@ async fn a_server_that_has_lost_the_lease_writes_nothing_and_stops() {
     pass(&mut second).await;
     sleep(10 * READ).await;
     assert_eq!(world.instances(), 5, "the first server still lists two");
-    let complaints = first.progress.borrow().complaints.clone();
-    assert_eq!(complaints[0].detail, "the source runs on n2 now");
+    let diagnostics = first.progress.borrow().diagnostics.clone();
+    assert_eq!(diagnostics[0].detail, "the source runs on n2 now");
     first.work.shutdown().await;
     first.published.wait_for(|published| published.set.is_none()).await.expect("it runs");
 }

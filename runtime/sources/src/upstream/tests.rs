@@ -117,9 +117,9 @@ async fn servers_are_tried_in_order_and_the_one_that_answered_is_preferred() {
 async fn a_missing_file_of_authorities_is_no_failed_login() {
     let server = Url::parse("https://127.0.0.1:1").unwrap();
     let upstream = Upstream::new(&settings("ca_file = \"missing.pem\""), &[server]);
-    let complaint = Diagnostic::from(upstream.send("/ping", Request::get).await.err().unwrap());
-    assert_eq!(complaint.cause, "authorities cannot be read");
-    assert!(complaint.detail.starts_with("ca_file: missing.pem: "), "{}", complaint.detail);
+    let diagnostic = Diagnostic::from(upstream.send("/ping", Request::get).await.err().unwrap());
+    assert_eq!(diagnostic.cause, "authorities cannot be read");
+    assert!(diagnostic.detail.starts_with("ca_file: missing.pem: "), "{}", diagnostic.detail);
 }
 
 /// Whether a JSON Web Token is signed with the key.
@@ -188,10 +188,10 @@ async fn a_rejected_token_of_dcos_is_renewed_once() {
 
     fs::write(&file, "{\"uid\": \"rutter\",\n\"private_key\": 17}").unwrap();
     let broken = Upstream::new(&block, std::slice::from_ref(&server.url));
-    let complaint = Diagnostic::from(broken.send("/v2/info", Request::get).await.err().unwrap());
+    let diagnostic = Diagnostic::from(broken.send("/v2/info", Request::get).await.err().unwrap());
     let expected = format!(
         "{}:2: this is no JSON object with uid, private_key and login_endpoint",
         file.display()
     );
-    assert_eq!((complaint.cause, complaint.detail), ("login failed", expected));
+    assert_eq!((diagnostic.cause, diagnostic.detail), ("login failed", expected));
 }

@@ -7,7 +7,7 @@ use reconcile::doctor;
 use rutter_core::{Diagnostic, Item, Reconciled, Set};
 
 /// The rows that could not be written, with the reason.
-pub fn complaints(conflicts: &[Conflict], reconciled: &Reconciled) -> Vec<Diagnostic> {
+pub fn diagnostics(conflicts: &[Conflict], reconciled: &Reconciled) -> Vec<Diagnostic> {
     let conflicts = conflicts.iter().map(|conflict| Diagnostic {
         cause: "row belongs to another owner",
         detail: format!(
@@ -64,7 +64,7 @@ pub fn of_rows<'r>(rows: impl Iterator<Item = &'r model::Instance> + Clone) -> V
     merged.chain(dead).collect()
 }
 
-/// Whether two sets may have different complaints.
+/// Whether two sets may have different diagnostics.
 pub fn differ(earlier: &Set, set: &Set) -> bool {
     fn of(item: Option<&Item>) -> impl Iterator<Item = &Diagnostic> {
         item.into_iter().flat_map(Item::all_complaints)

@@ -23,7 +23,7 @@ pub fn parse(text: &str) -> Result<Tree, SyntaxError> {
     let members = parser.members(0)?;
     match parser.token {
         Token::End => Ok(Tree { place, value: Value::Object(members) }),
-        _ => parser.complain("a key"),
+        _ => parser.fail_expecting("a key"),
     }
 }
 
@@ -31,12 +31,12 @@ pub fn parse(text: &str) -> Result<Tree, SyntaxError> {
 pub fn parse_json(text: &str) -> Result<Tree, SyntaxError> {
     let mut parser = Parser::new(text, Language::Json)?;
     if parser.token == Token::End {
-        return parser.complain("a value");
+        return parser.fail_expecting("a value");
     }
     let tree = parser.value(0)?;
     match parser.token {
         Token::End => Ok(tree),
-        _ => parser.complain("the end of the file"),
+        _ => parser.fail_expecting("the end of the file"),
     }
 }
 
@@ -69,25 +69,25 @@ impl<'t> Parser<'t> {
     }
 
     /// Returns the current token and reads the next one.
-    fn take(&mut self) -> Result<Token, SyntaxError> {
+    fn advance(&mut self) -> Result<Token, SyntaxError> {
         let (next, place) = self.lexer.next()?;
         self.place = place;
         Ok(std::mem::replace(&mut self.token, next))
     }
 
-    fn complain<T>(&self, wanted: &str) -> Result<T, SyntaxError> {
-        Err(self.error(format!("expected {wanted}, found {}", self.token)))
+    fn fail_expecting<T>(&self, expected: &str) -> Result<T, SyntaxError> {
+        Err(self.error(format!("expected {expected}, found {}", self.token)))
     }
 
     fn error(&self, why: String) -> SyntaxError {
         SyntaxError { place: self.place, why }
     }
 
-    fn expect(&mut self, token: &Token, wanted: &str) -> Result<(), SyntaxError> {
+    fn expect(&mut self, token: &Token, expected: &str) -> Result<(), SyntaxError> {
         if self.token == *token {
-            return self.take().map(|_| ());
+            return self.advance().map(|_| ());
         }
-        self.complain(wanted)
+        self.fail_expecting(expected)
     }
 
     fn value(&mut self, depth: usize) -> Result<Tree, SyntaxError> {
@@ -102,7 +102,7 @@ impl<'t> Parser<'t> {
         let value = match &self.token {
             Token::Open('{') => self.object(depth)?,
             Token::Open(_) => self.list(depth)?,
-            Token::Text(_) | Token::Number(_) => match self.take()? {
+            Token::Text(_) | Token::Number(_) => match self.advance()? {
                 Token::Text(text) => Value::Text(text),
                 Token::Number(text) => Value::Number(text),
                 _ => unreachable!("the current token was matched above"),
@@ -111,37 +111,37 @@ impl<'t> Parser<'t> {
                 ("true", _) => self.word(Value::Bool(true))?,
                 ("false", _) => self.word(Value::Bool(false))?,
                 ("null", Language::Json) => self.word(Value::Null)?,
-                _ => return self.complain("a value (strings need double quotes)"),
+                _ => return self.fail_expecting("a value (strings need double quotes)"),
             },
-            _ => return self.complain("a value"),
+            _ => return self.fail_expecting("a value"),
         };
         Ok(Tree { place, value })
     }
 
     fn word(&mut self, value: Value) -> Result<Value, SyntaxError> {
-        self.take()?;
+        self.advance()?;
         Ok(value)
     }
 
     fn list(&mut self, depth: usize) -> Result<Value, SyntaxError> {
-        self.take()?;
+        self.advance()?;
         let mut items = Vec::new();
         while self.token != Token::Close(']') {
             items.push(self.value(depth + 1)?);
             match self.token {
                 Token::Comma => self.comma(']')?,
                 Token::Close(']') => {}
-                _ => return self.complain("`,` or `]`"),
+                _ => return self.fail_expecting("`,` or `]`"),
             }
         }
-        self.take()?;
+        self.advance()?;
         Ok(Value::List(items))
     }
 
     /// Reads a comma. In JSON, another element must follow before `end`.
     fn comma(&mut self, end: char) -> Result<(), SyntaxError> {
         let place = self.place;
-        self.take()?;
+        self.advance()?;
         let why = match self.token {
             _ if self.language == Language::Hcl => return Ok(()),
             Token::Close(c) if c == end => format!("trailing comma before `{end}`; remove it"),
@@ -152,7 +152,7 @@ impl<'t> Parser<'t> {
     }
 
     fn object(&mut self, depth: usize) -> Result<Value, SyntaxError> {
-        self.take()?;
+        self.advance()?;
         let members = match self.language {
             Language::Hcl => self.members(depth)?,
             Language::Json => self.json_members(depth)?,
@@ -167,7 +167,7 @@ impl<'t> Parser<'t> {
         while matches!(self.token, Token::Word(_) | Token::Text(_)) {
             members.push(self.member(depth)?);
             if self.token == Token::Comma {
-                self.take()?;
+                self.advance()?;
             }
         }
         Ok(members)
@@ -181,7 +181,7 @@ impl<'t> Parser<'t> {
         }
         let tree = match self.token {
             Token::Equals => {
-                self.take()?;
+                self.advance()?;
                 self.value(depth + 1)?
             }
             Token::Open('{') => self.value(depth + 1)?,
@@ -189,13 +189,13 @@ impl<'t> Parser<'t> {
                 let labelled = self.member(depth + 1)?;
                 Tree { place: labelled.place, value: Value::Object(vec![labelled]) }
             }
-            _ => return self.complain(&format!("`=` or `{{` after {key:?}")),
+            _ => return self.fail_expecting(&format!("`=` or `{{` after {key:?}")),
         };
         Ok(Member { key, place, tree })
     }
 
     fn key(&mut self) -> Result<String, SyntaxError> {
-        match self.take()? {
+        match self.advance()? {
             Token::Word(key) | Token::Text(key) => Ok(key),
             _ => unreachable!("a member begins with a key"),
         }
@@ -205,7 +205,9 @@ impl<'t> Parser<'t> {
         let mut members = Vec::new();
         while self.token != Token::Close('}') {
             let place = self.place;
-            let Token::Text(_) = self.token else { return self.complain("a key in double quotes") };
+            let Token::Text(_) = self.token else {
+                return self.fail_expecting("a key in double quotes");
+            };
             let key = self.key()?;
             self.expect(&Token::Colon, "`:` after a key")?;
             let tree = self.value(depth + 1)?;
@@ -213,7 +215,7 @@ impl<'t> Parser<'t> {
             match self.token {
                 Token::Comma => self.comma('}')?,
                 Token::Close('}') => {}
-                _ => return self.complain("`,` or `}`"),
+                _ => return self.fail_expecting("`,` or `}`"),
             }
         }
         Ok(members)

@@ -7,7 +7,7 @@
 //!
 //! Source: regex-automata, `hybrid::dfa`.
 
-use super::pattern::{MAX_NESTING, complaint, translate};
+use super::pattern::{MAX_NESTING, diagnostic, translate};
 use super::work::{Halt, Work};
 use regex_automata::Input;
 use regex_automata::hybrid::LazyStateID;
@@ -74,12 +74,12 @@ fn build(written: &str, count: usize, pattern: &str) -> Result<DFA, String> {
     let share = |all: usize| all / count.max(1);
     let syntax = syntax::Config::new().utf8(false).nest_limit(MAX_NESTING);
     let parsed = syntax::parse_with(written, &syntax);
-    let parsed = parsed.map_err(|_| complaint("invalid or unsupported Perl syntax", pattern))?;
+    let parsed = parsed.map_err(|_| diagnostic("invalid or unsupported Perl syntax", pattern))?;
     let config = Config::new()
         .utf8(false)
         .which_captures(WhichCaptures::None)
         .nfa_size_limit(Some(MAX_PATTERN_BYTES.min(share(MAX_PATTERNS_BYTES))));
-    let too_large = || complaint("expression too large", pattern);
+    let too_large = || diagnostic("expression too large", pattern);
     let states = Compiler::new().configure(config).build_from_hir(&parsed);
     let states = states.map_err(|_| too_large())?;
     let config =

@@ -80,9 +80,9 @@ impl Search<'_> {
         }
     }
 
-    fn any_is(&self, wanted: bool, parts: &[Node], row: &dyn Fields) -> Result<bool, Halt> {
+    fn any_is(&self, expected: bool, parts: &[Node], row: &dyn Fields) -> Result<bool, Halt> {
         for part in parts {
-            if self.holds(part, row)? == wanted {
+            if self.holds(part, row)? == expected {
                 return Ok(true);
             }
         }
@@ -328,54 +328,54 @@ impl Comparison<'_, '_> {
 
     fn equals(self, value: &Value<'_>, kind: Kind) -> Result<bool, Halt> {
         Ok(match (value, &self.test.operand) {
-            (Value::Text(is), Operand::Text(wanted)) => self.is_text(is, wanted)?,
-            (Value::Int(is), Operand::Int(wanted)) => is == wanted,
-            (Value::Bool(is), Operand::Bool(wanted)) => is == wanted,
-            (Value::Json(json), Operand::Text(wanted)) => self.is_text(text(*json), wanted)?,
-            (Value::Json(json), Operand::Int(wanted)) => match json {
-                Some(Json::Number(digits)) => digits.parse() == Ok(*wanted),
-                _ => *wanted == 0,
+            (Value::Text(is), Operand::Text(expected)) => self.is_text(is, expected)?,
+            (Value::Int(is), Operand::Int(expected)) => is == expected,
+            (Value::Bool(is), Operand::Bool(expected)) => is == expected,
+            (Value::Json(json), Operand::Text(expected)) => self.is_text(text(*json), expected)?,
+            (Value::Json(json), Operand::Int(expected)) => match json {
+                Some(Json::Number(digits)) => digits.parse() == Ok(*expected),
+                _ => *expected == 0,
             },
-            (Value::Json(json), Operand::Bool(wanted)) => {
+            (Value::Json(json), Operand::Bool(expected)) => {
                 debug_assert!(matches!(kind, Kind::Bool));
-                matches!(json, Some(Json::Bool(true))) == *wanted
+                matches!(json, Some(Json::Bool(true))) == *expected
             }
             _ => false,
         })
     }
 
-    fn is_text(self, is: &str, wanted: &str) -> Result<bool, Halt> {
-        if is.len() != wanted.len() {
+    fn is_text(self, is: &str, expected: &str) -> Result<bool, Halt> {
+        if is.len() != expected.len() {
             return Ok(false);
         }
         self.count(is.len() / BYTES_COMPARED)?;
-        Ok(is == wanted)
+        Ok(is == expected)
     }
 
     fn is_in(self, value: &Value<'_>) -> Result<bool, Halt> {
-        let has_part = |is: &str, wanted: &str| {
+        let has_part = |is: &str, expected: &str| {
             self.count(is.len() / BYTES_SEARCHED)?;
-            Ok(is.contains(wanted))
+            Ok(is.contains(expected))
         };
         Ok(match (value, &self.test.operand) {
-            (Value::Text(is), Operand::Text(wanted)) => has_part(is, wanted)?,
-            (Value::Texts(texts), Operand::Text(wanted)) => {
+            (Value::Text(is), Operand::Text(expected)) => has_part(is, expected)?,
+            (Value::Texts(texts), Operand::Text(expected)) => {
                 self.count(texts.count())?;
-                texts.has(wanted)
+                texts.has(expected)
             }
-            (Value::Map(map), Operand::Text(wanted)) => map.value(wanted).is_some(),
-            (Value::Bytes(bytes), Operand::Int(wanted)) => {
+            (Value::Map(map), Operand::Text(expected)) => map.value(expected).is_some(),
+            (Value::Bytes(bytes), Operand::Int(expected)) => {
                 self.count(bytes.len())?;
-                bytes.iter().any(|byte| i64::from(*byte) == *wanted)
+                bytes.iter().any(|byte| i64::from(*byte) == *expected)
             }
-            (Value::Json(Some(Json::Array(items))), Operand::Text(wanted)) => {
+            (Value::Json(Some(Json::Array(items))), Operand::Text(expected)) => {
                 self.count(items.len())?;
-                items.iter().any(|item| matches!(item, Json::String(is) if is == wanted))
+                items.iter().any(|item| matches!(item, Json::String(is) if is == expected))
             }
-            (Value::Json(json @ Some(Json::Object(_))), Operand::Text(wanted)) => {
-                self.member(*json, wanted)?.is_some()
+            (Value::Json(json @ Some(Json::Object(_))), Operand::Text(expected)) => {
+                self.member(*json, expected)?.is_some()
             }
-            (Value::Json(json), Operand::Text(wanted)) => has_part(text(*json), wanted)?,
+            (Value::Json(json), Operand::Text(expected)) => has_part(text(*json), expected)?,
             _ => false,
         })
     }

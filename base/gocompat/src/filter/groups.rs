@@ -3,7 +3,7 @@
 //! The time of a search is at most proportional to the size of the expression times the length of the
 //! text, so the caller limits the text.
 
-use super::pattern::{MAX_NESTING, complaint, translate_with_groups};
+use super::pattern::{MAX_NESTING, diagnostic, translate_with_groups};
 use regex_automata::nfa::thompson::{self, pikevm::PikeVM};
 use regex_automata::util::syntax;
 use regex_automata::{Input, PatternID};
@@ -25,8 +25,8 @@ impl Groups {
         let built = translate_with_groups(pattern).and_then(|written| {
             let syntax = syntax::Config::new().utf8(false).nest_limit(MAX_NESTING);
             let parsed = syntax::parse_with(&written, &syntax)
-                .map_err(|_| complaint("invalid or unsupported Perl syntax", pattern))?;
-            let too_large = || complaint("expression too large", pattern);
+                .map_err(|_| diagnostic("invalid or unsupported Perl syntax", pattern))?;
+            let too_large = || diagnostic("expression too large", pattern);
             if parsed.properties().explicit_captures_len() > MAX_CAPTURING_GROUPS {
                 return Err(too_large());
             }

@@ -27,8 +27,8 @@ pub fn parse(text: &str) -> Result<Expression, FilterError> {
         return Err(FilterError::TooDeep);
     }
     match parsed {
-        Some(expression) if parser.complaints.is_empty() => Ok(expression),
-        _ => Err(FilterError::Syntax(parser.complaint())),
+        Some(expression) if parser.diagnostics.is_empty() => Ok(expression),
+        _ => Err(FilterError::Syntax(parser.diagnostic())),
     }
 }
 
@@ -42,7 +42,7 @@ struct Parser<'t> {
     furthest: usize,
     expected: Vec<&'static str>,
     /// Errors that rules reported immediately.
-    complaints: Vec<String>,
+    diagnostics: Vec<String>,
     depth: usize,
     too_deep: bool,
 }
@@ -50,8 +50,8 @@ struct Parser<'t> {
 impl<'t> Parser<'t> {
     fn new(text: &'t str) -> Parser<'t> {
         let expected = Vec::new();
-        let complaints = Vec::new();
-        Parser { text, at: 0, furthest: 0, expected, complaints, depth: 0, too_deep: false }
+        let diagnostics = Vec::new();
+        Parser { text, at: 0, furthest: 0, expected, diagnostics, depth: 0, too_deep: false }
     }
 
     fn input(&mut self) -> Option<Expression> {
@@ -132,7 +132,7 @@ impl<'t> Parser<'t> {
         if self.literal("\")\"", ")") {
             return Some(expression);
         }
-        self.complain("grouping", "Unmatched parentheses");
+        self.report("grouping", "Unmatched parentheses");
         self.at = before;
         None
     }
@@ -158,7 +158,7 @@ impl<'t> Parser<'t> {
             if let Some(selector) = self.selector() {
                 return Some(matched(selector, operator, Some(value)));
             }
-            self.complain("match", "Invalid selector");
+            self.report("match", "Invalid selector");
         }
         self.at = before;
         None
@@ -260,13 +260,13 @@ impl<'t> Parser<'t> {
         }
         self.blanks();
         match self.string() {
-            None => self.complain("index", "Invalid index"),
+            None => self.report("index", "Invalid index"),
             Some(name) => {
                 self.blanks();
                 if self.literal("\"]\"", "]") {
                     return Some(name);
                 }
-                self.complain("index", "Unclosed index expression");
+                self.report("index", "Unclosed index expression");
             }
         }
         self.at = before;
@@ -303,7 +303,7 @@ impl<'t> Parser<'t> {
             self.at = stop;
             return Some(self.text[start..stop].to_owned());
         }
-        self.complain("number", "Invalid number literal");
+        self.report("number", "Invalid number literal");
         self.at = start;
         None
     }
@@ -317,14 +317,14 @@ impl<'t> Parser<'t> {
             }
             let Some(length) = self.text[self.at..].find(quote) else {
                 self.at = self.text.len();
-                self.complain("string", "Unterminated string literal");
+                self.report("string", "Unterminated string literal");
                 self.at = start;
                 return None;
             };
             let inner = &self.text[self.at..self.at + length];
             self.at += length + 1;
             return Some(unquote(inner, quote).unwrap_or_else(|| {
-                self.complain_at(start, "string", "invalid syntax");
+                self.report_at(start, "string", "invalid syntax");
                 String::new()
             }));
         }
@@ -377,21 +377,21 @@ impl<'t> Parser<'t> {
         }
     }
 
-    fn complain(&mut self, rule: &str, what: &str) {
-        self.complain_at(self.at, rule, what);
+    fn report(&mut self, rule: &str, what: &str) {
+        self.report_at(self.at, rule, what);
     }
 
-    fn complain_at(&mut self, at: usize, rule: &str, what: &str) {
+    fn report_at(&mut self, at: usize, rule: &str, what: &str) {
         // A rule may be tried again after backtracking, so the same error is recorded only once.
-        let complaint = format!("{}: rule \"{rule}\": {what}", self.place(at));
-        if !self.complaints.contains(&complaint) && self.complaints.len() < MAX_COMPLAINTS {
-            self.complaints.push(complaint);
+        let diagnostic = format!("{}: rule \"{rule}\": {what}", self.place(at));
+        if !self.diagnostics.contains(&diagnostic) && self.diagnostics.len() < MAX_DIAGNOSTICS {
+            self.diagnostics.push(diagnostic);
         }
     }
 
-    fn complaint(mut self) -> String {
-        if !self.complaints.is_empty() {
-            return self.complaints.join("\n");
+    fn diagnostic(mut self) -> String {
+        if !self.diagnostics.is_empty() {
+            return self.diagnostics.join("\n");
         }
         self.expected.sort_unstable_by_key(|name| (*name == END, *name));
         let list = match self.expected.split_last() {
@@ -416,7 +416,7 @@ impl<'t> Parser<'t> {
 }
 
 /// The most errors that are recorded.
-const MAX_COMPLAINTS: usize = 16;
+const MAX_DIAGNOSTICS: usize = 16;
 
 fn matched(selector: Selector, operator: Operator, value: Option<String>) -> Expression {
     Expression::Match(Match { selector, operator, value })

@@ -35,7 +35,7 @@ fn convert(pattern: &str, capturing: &'static str) -> Result<String, String> {
 }
 
 /// Formats an error as Go does.
-pub(super) fn complaint(what: &str, of: &str) -> String {
+pub(super) fn diagnostic(what: &str, of: &str) -> String {
     format!("{what}: `{of}`")
 }
 
@@ -61,19 +61,19 @@ impl<'p> Reader<'p> {
                     item = !self.open()? && item;
                 }
                 '|' => {
-                    self.take(c);
+                    self.copy(c);
                     item = false;
                 }
                 ')' => {
                     if self.groups == 0 {
-                        return Err(complaint("unexpected )", self.all));
+                        return Err(diagnostic("unexpected )", self.all));
                     }
                     self.groups -= 1;
-                    self.take(c);
+                    self.copy(c);
                     item = true;
                 }
                 '*' | '+' | '?' => {
-                    self.take(c);
+                    self.copy(c);
                     again = Some(here);
                 }
                 '{' => match self.count()? {
@@ -91,7 +91,7 @@ impl<'p> Reader<'p> {
             if let Some(here) = again {
                 if !item {
                     let operator = &here[..here.len() - self.rest.len()];
-                    return Err(complaint("missing argument to repetition operator", operator));
+                    return Err(diagnostic("missing argument to repetition operator", operator));
                 }
                 if let Some(rest) = self.rest.strip_prefix('?') {
                     self.rest = rest;
@@ -99,19 +99,19 @@ impl<'p> Reader<'p> {
                 }
                 if let Some(before) = repeated {
                     let both = &before[..before.len() - self.rest.len()];
-                    return Err(complaint("invalid nested repetition operator", both));
+                    return Err(diagnostic("invalid nested repetition operator", both));
                 }
             }
             repeated = again;
         }
         match self.groups {
             0 => Ok(()),
-            _ => Err(complaint("missing closing )", self.all)),
+            _ => Err(diagnostic("missing closing )", self.all)),
         }
     }
 
     /// Copies a character unchanged.
-    fn take(&mut self, c: char) {
+    fn copy(&mut self, c: char) {
         self.rest = &self.rest[c.len_utf8()..];
         self.out.push(c);
     }
@@ -132,7 +132,7 @@ impl<'p> Reader<'p> {
 
     fn item(&mut self, c: char) -> Result<(), String> {
         match c {
-            '.' | '^' | '$' => self.take(c),
+            '.' | '^' | '$' => self.copy(c),
             '[' => self.class()?,
             '\\' => self.escape()?,
             c => self.literal(c),
@@ -150,12 +150,12 @@ impl<'p> Reader<'p> {
         };
         if let Some(named) = inner.strip_prefix("P<").or_else(|| inner.strip_prefix('<')) {
             let Some((name, rest)) = named.split_once('>') else {
-                return Err(complaint("invalid named capture", here));
+                return Err(diagnostic("invalid named capture", here));
             };
             let is_name = |c: char| c == '_' || c.is_ascii_alphanumeric();
             if name.is_empty() || !name.chars().all(is_name) {
                 let capture = &here[..here.len() - rest.len()];
-                return Err(complaint("invalid named capture", capture));
+                return Err(diagnostic("invalid named capture", capture));
             }
             self.rest = rest;
             let is_open = self.opened(self.capturing)?;
@@ -174,7 +174,7 @@ impl<'p> Reader<'p> {
         let good = sign == 0 || sign == 1 && !flags.ends_with('-');
         let (Some(end @ (':' | ')')), true) = (end, good) else {
             let upto = end.map_or(0, char::len_utf8) + flags.len() + 2;
-            return Err(complaint("invalid or unsupported Perl syntax", &here[..upto]));
+            return Err(diagnostic("invalid or unsupported Perl syntax", &here[..upto]));
         };
         self.rest = &inner[flags.len() + 1..];
         if end == ':' {
@@ -189,7 +189,7 @@ impl<'p> Reader<'p> {
     fn opened(&mut self, group: &str) -> Result<bool, String> {
         self.groups += 1;
         if self.groups > MAX_GROUPS {
-            return Err(complaint("expression nests too deeply", self.all));
+            return Err(diagnostic("expression nests too deeply", self.all));
         }
         self.out.push_str(group);
         Ok(true)
@@ -208,13 +208,14 @@ impl<'p> Reader<'p> {
             let plain = digits && (text.len() == 1 || !text.starts_with('0'));
             plain.then(|| text.parse::<u32>().unwrap_or(u32::MAX))
         };
-        let (Some(low), high) = (number(least), most.map(number)) else { return Ok(false) };
+        let Some(low) = number(least) else { return Ok(false) };
+        let high = most.map(number);
         if high == Some(None) {
             return Ok(false);
         }
         let high = high.flatten();
         if low > MAX_COUNT || high.is_some_and(|high| high > MAX_COUNT || low > high) {
-            return Err(complaint("invalid repeat count", &self.rest[..inner.len() + 2]));
+            return Err(diagnostic("invalid repeat count", &self.rest[..inner.len() + 2]));
         }
         self.out.push_str(&self.rest[..inner.len() + 2]);
         self.rest = rest;
@@ -275,7 +276,7 @@ impl<'p> Reader<'p> {
 
     fn unicode_class(&mut self, mut negated: bool) -> Result<String, String> {
         let here = self.rest;
-        let invalid = |of: &str| Err(complaint("invalid character class range", of));
+        let invalid = |of: &str| Err(diagnostic("invalid character class range", of));
         let after = &here[2..];
         let (name, rest) = match (after.strip_prefix('{'), after.chars().next()) {
             (Some(inner), _) => match inner.split_once('}') {
@@ -307,7 +308,7 @@ impl<'p> Reader<'p> {
         let here = self.rest;
         let mut rest = here[1..].chars();
         let Some(c) = rest.next() else {
-            return Err(complaint("trailing backslash at end of expression", ""));
+            return Err(diagnostic("trailing backslash at end of expression", ""));
         };
         let digit = |text: &str, radix: u32| text.chars().next().and_then(|c| c.to_digit(radix));
         let found = match c {
@@ -331,7 +332,7 @@ impl<'p> Reader<'p> {
         };
         let upto = &here[..here.len() - rest.as_str().len()];
         self.rest = rest.as_str();
-        found.ok_or_else(|| complaint("invalid escape sequence", upto))
+        found.ok_or_else(|| diagnostic("invalid escape sequence", upto))
     }
 
     /// Parses a character class in brackets.
@@ -352,7 +353,7 @@ impl<'p> Reader<'p> {
                 let name = &self.rest[..stop + 4];
                 let bare = name[2..name.len() - 2].trim_start_matches('^');
                 if !POSIX.contains(&bare) || name[2..].starts_with("^^") {
-                    return Err(complaint("invalid character class range", name));
+                    return Err(diagnostic("invalid character class range", name));
                 }
                 self.out.push_str(name);
                 self.rest = &self.rest[name.len()..];
@@ -376,19 +377,19 @@ impl<'p> Reader<'p> {
             let high = self.class_character(whole)?;
             if high < low {
                 let range = &here[..here.len() - self.rest.len()];
-                return Err(complaint("invalid character class range", range));
+                return Err(diagnostic("invalid character class range", range));
             }
             self.character(low);
             self.out.push('-');
             self.character(high);
         }
-        self.take(']');
+        self.copy(']');
         Ok(())
     }
 
     fn class_character(&mut self, whole: &str) -> Result<char, String> {
         match self.rest.chars().next() {
-            None => Err(complaint("missing closing ]", whole)),
+            None => Err(diagnostic("missing closing ]", whole)),
             Some('\\') => self.escaped(),
             Some(c) => {
                 self.rest = &self.rest[c.len_utf8()..];

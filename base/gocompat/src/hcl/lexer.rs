@@ -231,7 +231,12 @@ impl<'t> Lexer<'t> {
     /// Reads a character code with this many digits.
     fn code(&mut self, digits: usize, base: u32) -> Option<char> {
         let given = self.rest.get(..digits)?;
-        let code = u32::from_str_radix(given, base).ok().filter(|_| !given.starts_with('+'))?;
+        // `from_str_radix` would accept a sign.
+        if given.starts_with('+') {
+            return None;
+        }
+
+        let code = u32::from_str_radix(given, base).ok()?;
         self.skip(digits);
         char::from_u32(code)
     }
@@ -241,7 +246,7 @@ impl<'t> Lexer<'t> {
     fn code_unit(&mut self) -> Option<char> {
         let unit = |rest: &str| {
             let given = rest.get(..4)?;
-            u16::from_str_radix(given, 16).ok().filter(|_| !given.starts_with('+'))
+            if given.starts_with('+') { None } else { u16::from_str_radix(given, 16).ok() }
         };
         let first = unit(self.rest)?;
         let second = self.rest.get(4..).and_then(|rest| rest.strip_prefix("\\u")).and_then(unit);
@@ -324,8 +329,10 @@ fn hcl_number(given: &str) -> Option<String> {
     };
     let lower = digits.to_ascii_lowercase();
     let based = |digits: &str, base| {
-        let plain = !digits.starts_with(['+', '-']);
-        u64::from_str_radix(digits, base).ok().filter(|_| plain).map(|n| format!("{sign}{n}"))
+        if digits.starts_with(['+', '-']) {
+            return None;
+        }
+        u64::from_str_radix(digits, base).ok().map(|n| format!("{sign}{n}"))
     };
     if let Some(hex) = lower.strip_prefix("0x") {
         return based(hex, 16);

@@ -54,7 +54,7 @@ impl Kind {
     /// The error message for a value of another type, with a suggestion.
     pub fn refusal(self, key: &str, given: &Value) -> String {
         let shown = shown(given);
-        let wanted = match self {
+        let expected = match self {
             Kind::Text => "a string",
             Kind::Whole => "a whole number",
             Kind::Truth => "true or false",
@@ -70,7 +70,7 @@ impl Kind {
             (Kind::Truth, Value::Text(text)) => match text.to_ascii_lowercase().as_str() {
                 "true" | "yes" | "on" | "1" => "true".to_owned(),
                 "false" | "no" | "off" | "0" => "false".to_owned(),
-                _ => return format!("{key} must be {wanted}, not {shown}"),
+                _ => return format!("{key} must be {expected}, not {shown}"),
             },
             (Kind::Duration, Value::Number(number)) if !number.starts_with('-') => {
                 format!("\"{number}s\" for seconds")
@@ -79,9 +79,9 @@ impl Kind {
                 Some(corrected) => format!("{corrected:?}"),
                 None => "it like \"10s\" or \"1h30m\"".to_owned(),
             },
-            _ => return format!("{key} must be {wanted}, not {shown}"),
+            _ => return format!("{key} must be {expected}, not {shown}"),
         };
-        format!("{key} must be {wanted}, not {shown}; write {fix}")
+        format!("{key} must be {expected}, not {shown}; write {fix}")
     }
 }
 
@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn a_duration_needs_a_unit() {
         check(Kind::Duration, r#""1m30s""#, Ok(r#""1m30s""#));
-        let wanted = "key must be a duration with its unit, not";
+        let expected = "key must be a duration with its unit, not";
         for (given, fix) in [
             ("10", r#"10; write "10s" for seconds"#),
             ("1.5", r#"1.5; write "1.5s" for seconds"#),
@@ -154,7 +154,7 @@ mod tests {
             (r#""5M""#, r#""5M"; write "5m""#),
             (r#""soon""#, r#""soon"; write it like "10s" or "1h30m""#),
         ] {
-            check(Kind::Duration, given, Err(&format!("{wanted} {fix}")));
+            check(Kind::Duration, given, Err(&format!("{expected} {fix}")));
         }
     }
 }

@@ -290,9 +290,9 @@ impl Execution<'_> {
         self.spend(1 + operand.fields.len())?;
         let mut value = match &operand.term {
             Term::Function(function) if operand.fields.is_empty() => {
-                return self.call(function, None, (given, piped), dot);
+                return self.call(function, None, given, piped, dot);
             }
-            Term::Function(function) => self.call(function, None, (&[], None), dot)?,
+            Term::Function(function) => self.call(function, None, &[], None, dot)?,
             Term::Dot => dot.clone(),
             Term::Nil => Value::Nil,
             Term::Bool(is) => Value::Bool(*is),
@@ -312,8 +312,8 @@ impl Execution<'_> {
                 _ => None,
             };
             value = match (method, next) {
-                (Some(method), None) => return self.call(method, Some(value), (given, piped), dot),
-                (Some(method), _) => self.call(method, Some(value), (&[], None), dot)?,
+                (Some(method), None) => return self.call(method, Some(value), given, piped, dot),
+                (Some(method), _) => self.call(method, Some(value), &[], None, dot)?,
                 (None, _) => self.field(&value, name)?,
             };
             if let (Value::Nil, Some(next), Dialect::ConsulTemplate) =
@@ -363,7 +363,8 @@ impl Execution<'_> {
         &mut self,
         function: &'static Function,
         receiver: Option<Value>,
-        (given, piped): (&[Operand], Option<Value>),
+        given: &[Operand],
+        piped: Option<Value>,
         dot: &Value,
     ) -> Done<Value> {
         let name = function.name;

@@ -192,24 +192,24 @@ impl Function {
 
     /// An error unless it accepts this many arguments.
     pub fn check_count(&self, count: usize) -> Result<(), String> {
-        let wanted = match self.counts {
+        let expected = match self.counts {
             (least, most) if (least..=most).contains(&count) => return Ok(()),
             (least, ANY) => format!("at least {least}"),
             (least, most) if least == most => least.to_string(),
             (least, most) => format!("{least} to {most}"),
         };
-        Err(format!("wrong number of arguments for {}: want {wanted}, got {count}", self.name))
+        Err(format!("wrong number of arguments for {}: want {expected}, got {count}", self.name))
     }
 }
 
 impl<'a> Arguments<'a> {
-    fn wrong<T>(self, at: usize, wanted: &str) -> Result<T, String> {
+    fn wrong<T>(self, at: usize, expected: &str) -> Result<T, String> {
         let found = match &self.0[at] {
             Value::Nil => "it has no value".to_owned(),
             Value::Bytes(_) => "it is not UTF-8".to_owned(),
             other => format!("it is of type {}", other.kind()),
         };
-        Err(format!("argument {} must be {wanted}, but {found}", at + 1))
+        Err(format!("argument {} must be {expected}, but {found}", at + 1))
     }
 
     /// The string at this position.

@@ -84,8 +84,8 @@ impl<'s> Lexer<'s> {
 
     /// Takes the end of an action, if it is next.
     fn take_close(&mut self, is_spaced: bool) -> bool {
-        let trimmed = self.rest.strip_prefix('-').filter(|_| is_spaced);
-        if trimmed.is_some_and(|rest| rest.starts_with(self.right)) {
+        let trimmed = self.rest.strip_prefix('-');
+        if is_spaced && trimmed.is_some_and(|rest| rest.starts_with(self.right)) {
             self.take(1 + self.right.len());
             self.take_space();
         } else if self.rest.starts_with(self.right) {

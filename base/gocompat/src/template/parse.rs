@@ -131,12 +131,12 @@ impl<'s> Parser<'s> {
         Some(next.token)
     }
 
-    fn take(&mut self, token: &Token<'_>) -> bool {
+    fn skip_if(&mut self, token: &Token<'_>) -> bool {
         self.peek() == Some(token) && self.next().is_some()
     }
 
     fn close(&mut self, of: &str) -> Parsed<()> {
-        match self.take(&Token::Close) {
+        match self.skip_if(&Token::Close) {
             true => Ok(()),
             false => self.error(format!("unexpected text after `{of}`")),
         }
@@ -228,7 +228,7 @@ impl<'s> Parser<'s> {
             if !has_else {
                 return Ok(Node::Branch(arms, Vec::new()));
             }
-            if !self.take(&Token::Word(word)) {
+            if !self.skip_if(&Token::Word(word)) {
                 self.close("else")?;
                 return Ok(Node::Branch(arms, self.last_body(word, line)?));
             }
@@ -293,11 +293,11 @@ impl<'s> Parser<'s> {
         let mut declares = false;
         while let Some(&Token::Variable(name)) = self.peek() {
             self.next();
-            declares = self.take(&Token::Declare);
-            if declares || self.take(&Token::Sign('=')) {
+            declares = self.skip_if(&Token::Declare);
+            if declares || self.skip_if(&Token::Sign('=')) {
                 names.push(name);
                 break;
-            } else if names.len() + 1 < most && self.take(&Token::Sign(',')) {
+            } else if names.len() + 1 < most && self.skip_if(&Token::Sign(',')) {
                 names.push(name);
             } else if names.is_empty() {
                 first = Some(Token::Variable(name));
@@ -307,10 +307,10 @@ impl<'s> Parser<'s> {
             }
         }
         let mut commands = vec![self.command(first)?];
-        while self.take(&Token::Sign('|')) && self.peek() != Some(end) {
+        while self.skip_if(&Token::Sign('|')) && self.peek() != Some(end) {
             commands.push(self.command(None)?);
         }
-        if !self.take(end) {
+        if !self.skip_if(end) {
             return self.error("the parentheses do not match");
         }
         // They are visible only now, so that `$a := add $a 1` reads the earlier one.

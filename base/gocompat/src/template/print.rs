@@ -128,7 +128,7 @@ struct Reader<'r> {
 }
 
 impl<'r> Reader<'r> {
-    fn take(&mut self, sign: char) -> bool {
+    fn skip_if(&mut self, sign: char) -> bool {
         self.rest.strip_prefix(sign).map(|rest| self.rest = rest).is_some()
     }
 
@@ -151,7 +151,7 @@ impl<'r> Reader<'r> {
 
     fn number(&mut self) -> i64 {
         self.index();
-        if self.take('*') {
+        if self.skip_if('*') {
             return if let Some(Value::Int(number)) = self.value() { *number } else { 0 };
         }
         let rest = self.rest.trim_start_matches(|letter: char| letter.is_ascii_digit());
@@ -166,7 +166,7 @@ impl<'r> Reader<'r> {
         self.rest = rest;
         let bounded = |number: i64| (number.unsigned_abs() as usize).min(MAX_WIDTH);
         let width = self.number();
-        let precision = self.take('.').then(|| bounded(self.number()));
+        let precision = self.skip_if('.').then(|| bounded(self.number()));
         self.index();
         let letter = self.rest.chars().next()?;
         self.rest = &self.rest[letter.len_utf8()..];

@@ -267,8 +267,7 @@ fn explode(run: &mut Execution<'_>, pairs: Vec<(Key, Value)>) -> Made {
 
 /// Adds the other arguments to the first one, and returns that.
 pub fn merged(run: &mut Execution<'_>, given: Arguments<'_>, replaces: bool) -> Made {
-    (1..given.0.len())
-        .try_for_each(|at| merge(run, given.map(0)?, given.map(at)?, (replaces, 0)))?;
+    (1..given.0.len()).try_for_each(|at| merge(run, given.map(0)?, given.map(at)?, replaces, 0))?;
     Ok(given.0[0].clone())
 }
 
@@ -276,7 +275,8 @@ fn merge(
     run: &mut Execution<'_>,
     into: &Rc<Map>,
     from: &Map,
-    (replaces, depth): (bool, usize),
+    replaces: bool,
+    depth: usize,
 ) -> Result<(), String> {
     if depth > MAX_DEPTH {
         return Err(too_deep());
@@ -286,7 +286,7 @@ fn merge(
     for (key, new) in entries {
         match (into.get(&key), new) {
             (Some(Value::Map(old)), Value::Map(new)) => {
-                merge(run, &old, &new, (replaces, depth + 1))?
+                merge(run, &old, &new, replaces, depth + 1)?
             }
             (Some(old), _) if old.is_true() && !replaces => {}
             (_, new) => run.change(into, key, Some(new))?,

@@ -53,5 +53,5 @@ fn joined(run: &mut Execution<'_>, given: Arguments<'_>) -> Made {
 }
 
 fn replaced(run: &mut Execution<'_>, given: Arguments<'_>) -> Made {
-    replace(run, given.text(0)?, (given.text(1)?, given.text(2)?), given.int(3)?)
+    replace(run, given.text(0)?, given.text(1)?, given.text(2)?, given.int(3)?)
 }

@@ -44,7 +44,7 @@ pub static FUNCTIONS: &[Function] = &[
         Ok(Value::bytes(if count < 0 { &bytes[bytes.len() - kept..] } else { &bytes[..kept] }))
     }),
     Function::new("replace", 3, 3, |run, given| {
-        replace(run, given.text(2)?, (given.text(0)?, given.text(1)?), -1)
+        replace(run, given.text(2)?, given.text(0)?, given.text(1)?, -1)
     }),
     Function::new("quote", 0, ANY, |run, given| each(run, given, crate::quote)),
     Function::new("squote", 0, ANY, |run, given| each(run, given, |text| format!("'{text}'"))),

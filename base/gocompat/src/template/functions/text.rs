@@ -43,7 +43,7 @@ pub static FUNCTIONS: &[Function] = &[
         replace_matches(run, given.text(0)?, given.text(2)?, given.text(1)?)
     }),
     Function::new("replaceAll", 3, 3, |run, given| {
-        replace(run, given.text(2)?, (given.text(0)?, given.text(1)?), -1)
+        replace(run, given.text(2)?, given.text(0)?, given.text(1)?, -1)
     }),
     Function::of_host("sha256Hex", 1, 1),
     Function::new("split", 2, 2, |run, given| match given.text(1)?.trim() {
@@ -137,7 +137,7 @@ pub fn split<'t>(
 }
 
 /// `strings.Replace`; a negative count replaces all.
-pub fn replace(run: &mut Execution<'_>, text: &str, (old, new): (&str, &str), count: i64) -> Made {
+pub fn replace(run: &mut Execution<'_>, text: &str, old: &str, new: &str, count: i64) -> Made {
     let count = usize::try_from(count).unwrap_or(usize::MAX);
     run.reserve(text.matches(old).take(count).count().saturating_mul(new.len()))?;
     Ok(text.replacen(old, new, count).into())

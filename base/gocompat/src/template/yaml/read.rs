@@ -32,7 +32,7 @@ struct Reader<'r, 'x> {
 }
 
 impl<'r> Reader<'r, '_> {
-    fn take(&mut self) -> Option<&'r Event<'r>> {
+    fn next_event(&mut self) -> Option<&'r Event<'r>> {
         let (event, _) = self.events.get(self.next)?;
         if let Event::Scalar(_, _, anchor @ 1.., _)
         | Event::SequenceStart(anchor @ 1.., _)
@@ -45,7 +45,7 @@ impl<'r> Reader<'r, '_> {
     }
 
     fn value(&mut self, depth: usize) -> Read<Value> {
-        match self.take() {
+        match self.next_event() {
             _ if depth > MAX_DEPTH => Err(too_deep()),
             Some(Event::Scalar(text, style, _, tag)) => scalar(text, *style, tag.as_deref()),
             Some(Event::SequenceStart(..)) => self.list(depth + 1),
@@ -60,7 +60,7 @@ impl<'r> Reader<'r, '_> {
         while self.events.get(self.next).is_some_and(|(next, _)| *next != Event::SequenceEnd) {
             items.push(self.value(depth)?);
         }
-        self.take();
+        self.next_event();
         Ok(Value::list(items))
     }
 
@@ -68,7 +68,7 @@ impl<'r> Reader<'r, '_> {
     fn map(&mut self, depth: usize) -> Read<Value> {
         let mut entries: Vec<(Key, Value)> = Vec::new();
         loop {
-            match self.take() {
+            match self.next_event() {
                 Some(Event::Scalar(key, ScalarStyle::Plain, ..)) if key == "<<" => {
                     merge(&mut entries, &self.value(depth)?)?;
                 }

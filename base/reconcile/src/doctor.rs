@@ -72,8 +72,8 @@ impl Finding {
 }
 
 /// Examines the instances and checks that a token may read.
-pub fn examine(view: &View, rights: &Authorizer, now: Timestamp) -> Held<Vec<Finding>> {
-    let tenant = rights.tenant();
+pub fn examine(view: &View, permissions: &Authorizer, now: Timestamp) -> Held<Vec<Finding>> {
+    let tenant = permissions.tenant();
     view.require(Interest::Registry(tenant))?;
     let nodes = view.nodes(tenant)?.value;
     // Nodes without an id have no agent, such as those that a source lists, so no client is known to run there.
@@ -82,7 +82,7 @@ pub fn examine(view: &View, rights: &Authorizer, now: Timestamp) -> Held<Vec<Fin
     for key in view.service_keys(tenant)? {
         let mut offers = view.service(key)?;
         offers.retain(|offer| {
-            rights.instance_read(offer.instance)
+            permissions.instance_read(offer.instance)
                 && view.served_instead(tenant, offer.instance).is_none()
         });
         for offer in &offers {
@@ -92,7 +92,7 @@ pub fn examine(view: &View, rights: &Authorizer, now: Timestamp) -> Held<Vec<Fin
         findings.extend(duplicates(&offers));
         findings.extend(merges(of_sources(&offers).map(|it| &it.instance.claim)));
     }
-    findings.extend(checks(view, tenant, rights, now)?);
+    findings.extend(checks(view, tenant, permissions, now)?);
     Ok(findings)
 }
 
@@ -162,7 +162,7 @@ fn address(offer: &Offer<'_>, is_one_machine: bool) -> Option<Finding> {
                 "{address} is a loopback address, which works only while all clients are on this machine"
             );
             let note = Finding::new("loopback", text, ADVICE).note_if(true);
-            return Some(note).filter(|_| !row.address.is_empty());
+            return if row.address.is_empty() { None } else { Some(note) };
         }
         () if is_local(address) => (
             "loopback",
@@ -198,7 +198,8 @@ fn duplicates(offers: &[Offer<'_>]) -> Vec<Finding> {
     let mut first: BTreeMap<_, &Instance> = BTreeMap::new();
     let mut findings = Vec::new();
     for offer in offers.iter().filter(|offer| offer.instance.port != 0) {
-        let (row, address): (&Instance, _) = (offer.instance, address_of(offer));
+        let row: &Instance = offer.instance;
+        let address = address_of(offer);
         let host = address.parse::<IpAddr>().map_err(|_| address.to_ascii_lowercase());
         let machine = is_local(address).then(|| row.node.fold());
         let other = *first.entry((host, row.port, machine)).or_insert(row);
@@ -213,12 +214,17 @@ fn duplicates(offers: &[Offer<'_>]) -> Vec<Finding> {
     findings
 }
 
-fn checks(view: &View, tenant: Tenant, rights: &Authorizer, now: Timestamp) -> Held<Vec<Finding>> {
+fn checks(
+    view: &View,
+    tenant: Tenant,
+    permissions: &Authorizer,
+    now: Timestamp,
+) -> Held<Vec<Finding>> {
     let mut findings = Vec::new();
     let all = view.checks(tenant)?.value.into_iter();
     let readable = all.filter(|check| {
-        rights.node_read(check.node.as_str())
-            && (check.instance.is_empty() || rights.service_read(check.service.as_str()))
+        permissions.node_read(check.node.as_str())
+            && (check.instance.is_empty() || permissions.service_read(check.service.as_str()))
     });
     // The history is read once, and only if an expired check needs it.
     let mut never_reported = None;

@@ -1,7 +1,7 @@
 //! Finds the commands that bring the catalog to the state that an owner wants.
 //!
 //! All reconcilers use this: the anti-entropy of agents, and every source. It reads all rows of the
-//! owner, on any node, and those with the wanted keys. It never removes rows of other owners.
+//! owner, on any node, and those with the desired keys. It never removes rows of other owners.
 //!
 //! `guard` holds instances that a source suddenly no longer lists, and `doctor` finds rows that are wrong.
 
@@ -35,13 +35,13 @@ pub struct DesiredNode {
     /// The address with which a source creates the node if it does not exist. A node that an agent
     /// or a client registered keeps its own address.
     pub address: Text,
-    /// The wanted instances.
+    /// The desired instances.
     pub instances: Vec<Instance>,
-    /// The wanted checks.
+    /// The desired checks.
     pub checks: Vec<Check>,
 }
 
-/// The commands that bring the catalog to the wanted state, and the conflicts.
+/// The commands that bring the catalog to the desired state, and the conflicts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Difference {
     /// The commands that write rows: each node, then its instances, then its checks. Each can be
@@ -50,11 +50,11 @@ pub struct Difference {
     /// The commands that remove rows, to be proposed after the writes. The checks of a removed
     /// instance are removed with it and not listed. A node comes after its instances and checks.
     pub removals: Vec<Command>,
-    /// The wanted rows that cannot be written.
+    /// The desired rows that cannot be written.
     pub conflicts: Vec<Conflict>,
 }
 
-/// A wanted row that belongs to another reconciler. Neither it nor the wanted checks of it are written.
+/// A desired row that belongs to another reconciler. Neither it nor the desired checks of it are written.
 ///
 /// If `owner` is the reconciler itself, it wants two rows with the same key; the first one is written.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,21 +83,31 @@ impl fmt::Display for Contested {
     }
 }
 
-/// Compares all rows of an owner in the catalog with the wanted ones.
+/// Compares all rows of an owner in the catalog with the desired ones.
 ///
 /// If the view does not hold the rows, the error names what to fetch first.
-pub fn reconcile(view: &View, tenant: Tenant, owner: &Owner, wanted: &Desired) -> Held<Difference> {
+pub fn reconcile(
+    view: &View,
+    tenant: Tenant,
+    owner: &Owner,
+    desired: &Desired,
+) -> Held<Difference> {
     let mut comparison = Comparison::new(view, tenant, owner, Lookups::Nodes);
-    comparison.add(wanted)?;
+    comparison.add(desired)?;
     comparison.remove()?;
     Ok(comparison.difference)
 }
 
-/// Like [`reconcile`], but without removals. It only reads the wanted rows, so it can be called with a
+/// Like [`reconcile`], but without removals. It only reads the desired rows, so it can be called with a
 /// part of them at a cost proportional to that part.
-pub fn additions(view: &View, tenant: Tenant, owner: &Owner, wanted: &Desired) -> Held<Difference> {
+pub fn additions(
+    view: &View,
+    tenant: Tenant,
+    owner: &Owner,
+    desired: &Desired,
+) -> Held<Difference> {
     let mut comparison = Comparison::new(view, tenant, owner, Lookups::Rows);
-    comparison.add(wanted)?;
+    comparison.add(desired)?;
     Ok(comparison.difference)
 }
 
@@ -106,7 +116,7 @@ pub fn additions(view: &View, tenant: Tenant, owner: &Owner, wanted: &Desired) -
 enum Lookups {
     /// Each by itself.
     Rows,
-    /// All rows of each wanted node at once: for many rows, this takes a fraction of the time.
+    /// All rows of each desired node at once: for many rows, this takes a fraction of the time.
     Nodes,
 }
 
@@ -115,15 +125,15 @@ struct Comparison<'v, 'w> {
     tenant: Tenant,
     owner: &'w Owner,
     lookups: Lookups,
-    /// The wanted rows, by the folded name of their node.
-    wanted: BTreeMap<Folded, OnNode<'v, 'w>>,
+    /// The desired rows, by the folded name of their node.
+    desired: BTreeMap<Folded, OnNode<'v, 'w>>,
     difference: Difference,
 }
 
 /// The rows on a node.
 #[derive(Default)]
 struct OnNode<'v, 'w> {
-    /// The wanted ones are marked with the instance, or with `None` if it belongs to another reconciler.
+    /// The desired ones are marked with the instance, or with `None` if it belongs to another reconciler.
     instances: Marked<'v, Instance, Option<&'w Instance>>,
     checks: Marked<'v, Check, ()>,
 }
@@ -131,17 +141,17 @@ struct OnNode<'v, 'w> {
 impl<'v, 'w> Comparison<'v, 'w> {
     fn new(view: &'v View, tenant: Tenant, owner: &'w Owner, lookups: Lookups) -> Self {
         let difference = Difference::default();
-        Comparison { view, tenant, owner, lookups, wanted: BTreeMap::new(), difference }
+        Comparison { view, tenant, owner, lookups, desired: BTreeMap::new(), difference }
     }
 
-    fn add(&mut self, wanted: &'w Desired) -> Held<()> {
-        for node in &wanted.nodes {
+    fn add(&mut self, desired: &'w Desired) -> Held<()> {
+        for node in &desired.nodes {
             // A node is only created for its instances and checks.
             if node.instances.is_empty() && node.checks.is_empty() {
                 continue;
             }
             let key = NodeKey::new(self.tenant, &node.name);
-            let mut here = match self.wanted.remove(&key.node) {
+            let mut here = match self.desired.remove(&key.node) {
                 Some(known) => known,
                 None => {
                     self.add_node(&key, node)?;
@@ -154,7 +164,7 @@ impl<'v, 'w> Comparison<'v, 'w> {
             for check in &node.checks {
                 self.add_check(&key, &mut here, check)?;
             }
-            self.wanted.insert(key.node, here);
+            self.desired.insert(key.node, here);
         }
         Ok(())
     }
@@ -169,21 +179,21 @@ impl<'v, 'w> Comparison<'v, 'w> {
 
     /// A source creates its nodes with an address and owns them. An agent only makes sure that its
     /// node exists; the address is registered elsewhere.
-    fn add_node(&mut self, key: &NodeKey, wanted: &DesiredNode) -> Held<()> {
+    fn add_node(&mut self, key: &NodeKey, desired: &DesiredNode) -> Held<()> {
         let existing = self.view.node(key)?.value;
         if !self.owner.is_source() {
             if existing.is_none() {
-                self.difference.writes.push(Command::EnsureNode(wanted.name.clone()));
+                self.difference.writes.push(Command::EnsureNode(desired.name.clone()));
             }
             return Ok(());
         }
         let is_up_to_date = |row: &Row<Node>| {
             let is_writable = row.owner == *self.owner || row.owner == Owner::nobody();
-            !is_writable || (row.owner == *self.owner && row.address == wanted.address)
+            !is_writable || (row.owner == *self.owner && row.address == desired.address)
         };
         if !existing.is_some_and(|row| is_up_to_date(row)) {
-            let name = wanted.name.clone();
-            let address = wanted.address.clone();
+            let name = desired.name.clone();
+            let address = desired.address.clone();
             self.difference.writes.push(Command::PutNode(Node {
                 name,
                 address,
@@ -197,29 +207,29 @@ impl<'v, 'w> Comparison<'v, 'w> {
         &mut self,
         node: &NodeKey,
         here: &mut OnNode<'v, 'w>,
-        wanted: &'w Instance,
+        desired: &'w Instance,
     ) -> Held<()> {
-        let place = here.instances.place(wanted.id.as_str());
+        let place = here.instances.place(desired.id.as_str());
         if here.instances.mark(&place).is_some() {
-            return self.conflict(Contested::Instance(node.instance(&wanted.id)), self.owner);
+            return self.conflict(Contested::Instance(node.instance(&desired.id)), self.owner);
         }
         let existing = match self.lookups {
-            Lookups::Rows => self.view.instance(&node.instance(&wanted.id))?,
+            Lookups::Rows => self.view.instance(&node.instance(&desired.id))?,
             Lookups::Nodes => here.instances.row(&place),
         };
         if let Some(row) = existing.filter(|row| self.is_of_other_reconciler(&row.owner)) {
             here.instances.set_mark(place, None);
-            return self.conflict(Contested::Instance(node.instance(&wanted.id)), &row.owner);
+            return self.conflict(Contested::Instance(node.instance(&desired.id)), &row.owner);
         }
         let is_up_to_date =
-            existing.is_some_and(|row| row.is_registered_as(wanted) && row.owner == *self.owner);
+            existing.is_some_and(|row| row.is_registered_as(desired) && row.owner == *self.owner);
         // Writing a held instance again ends the hold.
         let holds = self.view.state().holds();
-        let is_held = !holds.is_empty() && holds.contains_key(&node.instance(&wanted.id));
+        let is_held = !holds.is_empty() && holds.contains_key(&node.instance(&desired.id));
         if !is_up_to_date || is_held {
-            self.difference.writes.push(Command::PutInstance(Box::new(wanted.clone())));
+            self.difference.writes.push(Command::PutInstance(Box::new(desired.clone())));
         }
-        here.instances.set_mark(place, Some(wanted));
+        here.instances.set_mark(place, Some(desired));
         Ok(())
     }
 
@@ -227,61 +237,61 @@ impl<'v, 'w> Comparison<'v, 'w> {
         &mut self,
         node: &NodeKey,
         here: &mut OnNode<'v, 'w>,
-        wanted: &'w Check,
+        desired: &'w Check,
     ) -> Held<()> {
-        let watched = here.instances.place(wanted.instance.as_str());
+        let watched = here.instances.place(desired.instance.as_str());
         let watched = match (here.instances.mark(&watched), self.lookups) {
             (Some(None), _) => return Ok(()),
             (Some(Some(instance)), _) => Some(instance),
             (None, Lookups::Nodes) => here.instances.row(&watched).map(|row| &row.claim),
             (None, Lookups::Rows) => {
-                self.view.instance(&node.instance(&wanted.instance))?.map(|row| &row.claim)
+                self.view.instance(&node.instance(&desired.instance))?.map(|row| &row.claim)
             }
         };
-        let place = here.checks.place(wanted.id.as_str());
+        let place = here.checks.place(desired.id.as_str());
         let is_repeated = here.checks.mark(&place).is_some();
         let existing = match self.lookups {
-            Lookups::Rows => self.view.check(&node.check(&wanted.id))?,
+            Lookups::Rows => self.view.check(&node.check(&desired.id))?,
             Lookups::Nodes => here.checks.row(&place),
         };
         here.checks.set_mark(place, ());
         if is_repeated {
-            return self.conflict(Contested::Check(node.check(&wanted.id)), self.owner);
+            return self.conflict(Contested::Check(node.check(&desired.id)), self.owner);
         }
         if let Some(row) = existing.filter(|row| self.is_of_other_reconciler(&row.owner)) {
-            return self.conflict(Contested::Check(node.check(&wanted.id)), &row.owner);
+            return self.conflict(Contested::Check(node.check(&desired.id)), &row.owner);
         }
         let is_up_to_date = existing
-            .is_some_and(|row| same_check(row, wanted, watched) && row.owner == *self.owner);
+            .is_some_and(|row| same_check(row, desired, watched) && row.owner == *self.owner);
         if !is_up_to_date {
-            self.difference.writes.push(Command::PutCheck(Box::new(wanted.clone())));
+            self.difference.writes.push(Command::PutCheck(Box::new(desired.clone())));
         }
         Ok(())
     }
 
-    /// Adds the commands that remove the owner's rows that are not wanted.
+    /// Adds the commands that remove the owner's rows that are not desired.
     fn remove(&mut self) -> Held<()> {
         let rows = self.view.rows_of(self.tenant, self.owner)?;
         let removals = &mut self.difference.removals;
         let mut gone = BTreeSet::new();
-        let mut on = OnLastNode::new(&self.wanted);
+        let mut on = OnLastNode::new(&self.desired);
         for row in rows.instances {
-            let is_wanted =
+            let is_desired =
                 on.get(&row.node).is_some_and(|here| here.instances.has(row.id.as_str()));
-            if !is_wanted {
+            if !is_desired {
                 removals.push(Command::RemoveInstance(row.node.clone(), row.id.clone()));
                 gone.insert((row.node.fold(), row.id.fold()));
             }
         }
         for row in rows.checks {
-            let is_wanted = on.get(&row.node).is_some_and(|here| here.checks.has(row.id.as_str()));
-            if !is_wanted && !gone.contains(&(row.node.fold(), row.instance.fold())) {
+            let is_desired = on.get(&row.node).is_some_and(|here| here.checks.has(row.id.as_str()));
+            if !is_desired && !gone.contains(&(row.node.fold(), row.instance.fold())) {
                 removals.push(Command::RemoveCheck(row.node.clone(), row.id.clone()));
             }
         }
         if self.owner.is_source() {
             let empty =
-                rows.nodes.into_iter().filter(|row| !self.wanted.contains_key(&row.name.fold()));
+                rows.nodes.into_iter().filter(|row| !self.desired.contains_key(&row.name.fold()));
             removals.extend(empty.map(|row| Command::RemoveNode(row.name.clone())));
         }
         Ok(())
@@ -297,22 +307,22 @@ impl<'v, 'w> Comparison<'v, 'w> {
     }
 }
 
-/// Finds the wanted rows of a node, and remembers the last node: rows are sorted by node.
+/// Finds the desired rows of a node, and remembers the last node: rows are sorted by node.
 struct OnLastNode<'c, 'v, 'w> {
-    wanted: &'c BTreeMap<Folded, OnNode<'v, 'w>>,
+    desired: &'c BTreeMap<Folded, OnNode<'v, 'w>>,
     last: Option<(&'v NodeName, Option<&'c OnNode<'v, 'w>>)>,
 }
 
 impl<'c, 'v, 'w> OnLastNode<'c, 'v, 'w> {
-    fn new(wanted: &'c BTreeMap<Folded, OnNode<'v, 'w>>) -> Self {
-        OnLastNode { wanted, last: None }
+    fn new(desired: &'c BTreeMap<Folded, OnNode<'v, 'w>>) -> Self {
+        OnLastNode { desired, last: None }
     }
 
     fn get(&mut self, node: &'v NodeName) -> Option<&'c OnNode<'v, 'w>> {
         match self.last {
             Some((last, here)) if last == node => here,
             _ => {
-                let here = self.wanted.get(&node.fold());
+                let here = self.desired.get(&node.fold());
                 self.last = Some((node, here));
                 here
             }
@@ -320,10 +330,10 @@ impl<'c, 'v, 'w> OnLastNode<'c, 'v, 'w> {
     }
 }
 
-/// Whether writing the wanted check would leave the existing one as it is. The catalog copies the service
+/// Whether writing the desired check would leave the existing one as it is. The catalog copies the service
 /// and the tags of the instance into the check.
-fn same_check(existing: &Check, wanted: &Check, watched: Option<&Instance>) -> bool {
-    let Check { node, id, name, status, output, instance, definition, details, .. } = wanted;
+fn same_check(existing: &Check, desired: &Check, watched: Option<&Instance>) -> bool {
+    let Check { node, id, name, status, output, instance, definition, details, .. } = desired;
     let has_service = match watched {
         None => existing.service.is_empty() && existing.service_tags.is_empty(),
         Some(of) => existing.service == of.service && existing.service_tags == of.tags,

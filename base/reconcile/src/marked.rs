@@ -1,4 +1,4 @@
-//! The rows of one kind on a node, of which the wanted ones are marked.
+//! The rows of one kind on a node, of which the desired ones are marked.
 
 use model::{Check, Folded, Instance, Row};
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ impl Identified for Check {
     }
 }
 
-/// The rows on a node, with the marks of the wanted ones.
+/// The rows on a node, with the marks of the desired ones.
 ///
 /// The mark of an existing row is beside it, so that comparing unchanged rows builds no map.
 pub(super) struct Marked<'v, T, M> {

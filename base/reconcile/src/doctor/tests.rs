@@ -28,8 +28,8 @@ fn rig(address: &str) -> Rig {
 }
 
 fn found(rig: &Rig) -> Vec<String> {
-    let rights = rig.view.authorizer(&Token::default());
-    let findings = examine(&rig.view, &rights, Timestamp(rig.now)).expect("held");
+    let permissions = rig.view.authorizer(&Token::default());
+    let findings = examine(&rig.view, &permissions, Timestamp(rig.now)).expect("held");
     findings.iter().map(|it| format!("{:?} {}", it.severity, it.kind)).collect()
 }
 

@@ -62,8 +62,8 @@ impl World {
                 checks: vec![],
             }
         };
-        let wanted = Desired { nodes: lines.iter().map(node).collect() };
-        let mut found = reconcile(&self.view, Tenant::DEFAULT, &self.owner, &wanted).expect(HELD);
+        let desired = Desired { nodes: lines.iter().map(node).collect() };
+        let mut found = reconcile(&self.view, Tenant::DEFAULT, &self.owner, &desired).expect(HELD);
         let now = Duration::from_secs(self.seconds);
         let read = Read { number: self.reads, now, is_withdrawal, ended: &self.ended };
         let held = self.guard.filter(&self.view, &mut found, read).expect(HELD);

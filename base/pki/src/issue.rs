@@ -162,7 +162,10 @@ fn signing(error: rcgen::Error) -> Error {
 
 fn ascii(name: &str) -> Result<Ia5String, Error> {
     let is_valid = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
-    name.try_into().ok().filter(|_| is_valid).ok_or_else(|| Error::Name(name.to_owned()))
+    match name.try_into() {
+        Ok(ascii) if is_valid => Ok(ascii),
+        _ => Err(Error::Name(name.to_owned())),
+    }
 }
 
 fn parameters(terms: &Terms, subject: &PublicKey) -> Result<CertificateParams, Error> {
@@ -173,7 +176,8 @@ fn parameters(terms: &Terms, subject: &PublicKey) -> Result<CertificateParams, E
         _ => Err(Error::Time),
     };
     let mut it = CertificateParams::default();
-    (it.not_before, it.not_after) = (time(terms.not_before)?, time(terms.not_after)?);
+    it.not_before = time(terms.not_before)?;
+    it.not_after = time(terms.not_after)?;
     it.serial_number = Some(terms.serial.to_be_bytes().to_vec().into());
     it.distinguished_name = DistinguishedName::new();
     it.distinguished_name.push(DnType::CommonName, &*terms.common_name);

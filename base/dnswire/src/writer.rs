@@ -262,7 +262,7 @@ impl<'b> Writer<'b> {
         let before = self.at;
         self.put(&[0, 0, rtype::OPT as u8, size[0], size[1], code >> 4, 0, 0, 0]);
         let left = self.limit - before - edns.answer_length();
-        let error = error.filter(|_| left >= ExtendedError::FIXED);
+        let error = if left >= ExtendedError::FIXED { error } else { None };
         let text = error
             .as_ref()
             .map_or(&[][..], |error| error.truncated_text(left - ExtendedError::FIXED));

@@ -89,7 +89,8 @@ impl ClientFlags {
     /// The same without a token, whatever the flags and the environment say.
     pub fn client_without_token(&self) -> Result<Client, Failure> {
         let flags = ClientFlags { token: None, token_file: None, ..self.clone() };
-        let env = |name: &str| variable(name).filter(|_| !name.starts_with("CONSUL_HTTP_TOKEN"));
+        let env =
+            |name: &str| if name.starts_with("CONSUL_HTTP_TOKEN") { None } else { variable(name) };
         connect(flags.settings(&env))
     }
 

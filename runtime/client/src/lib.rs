@@ -297,7 +297,7 @@ impl Client {
             }
             None => None,
         };
-        let config = config.filter(|_| to.transport.is_encrypted());
+        let config = if to.transport.is_encrypted() { config } else { None };
         let stream = timeout(DIAL_TIMEOUT, connect::open(&to.transport, config));
         let stream =
             stream.await.map_err(|_| format!("{}: i/o timeout", to.transport.dial_text()))??;
@@ -349,7 +349,9 @@ impl Client {
         let mut request = builder.body(Full::new(body)).map_err(|error| error.to_string())?;
         let headers = request.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
-        if let Some(token) = self.settings.token.as_ref().filter(|_| to.is_trusted) {
+        if to.is_trusted
+            && let Some(token) = &self.settings.token
+        {
             headers.insert("x-consul-token", secret_header(token, "token")?);
             if let Some(other) =
                 self.settings.explain_token.as_ref().filter(|other| *other != token)
@@ -362,7 +364,9 @@ impl Client {
         {
             headers.insert(*name, secret.clone());
         }
-        if let Some((user, password)) = self.settings.auth.as_ref().filter(|_| to.is_trusted) {
+        if to.is_trusted
+            && let Some((user, password)) = &self.settings.auth
+        {
             let basic = format!("Basic {}", STANDARD.encode(format!("{user}:{password}")));
             headers.insert(AUTHORIZATION, secret_header(&basic, "CONSUL_HTTP_AUTH")?);
         }

@@ -10,7 +10,7 @@ use tracing::info;
 use crate::engine::{Host, Running};
 use crate::snapshot::Snapshots;
 use crate::types::{LogId, Snapshot, Vote};
-use crate::wire::{Piece, Request, Response};
+use crate::wire::{Request, Response, SnapshotChunk};
 
 /// Handles a request and returns the encoded response.
 pub(crate) async fn answer<H: Host>(server: &Running<H>, request: &Bytes) -> Bytes {
@@ -32,7 +32,7 @@ async fn handle<H: Host>(
     let raft = &server.raft;
     Ok(match request {
         Request::Append(request) => {
-            heard(server, &request.vote, request.leader_commit);
+            on_leader_message(server, &request.vote, request.leader_commit);
             Response::Append(raft.append_entries(request).await.map_err(text)?)
         }
         Request::Vote(request) | Request::PreVote(request) if is_removed(server, &request.vote) => {
@@ -43,10 +43,10 @@ async fn handle<H: Host>(
         Request::Transfer(request) => {
             Response::Transfer(raft.handle_transfer_leader(request).await.map_err(text)?)
         }
-        Request::Snapshot(piece) => {
-            let vote = piece.vote;
-            let meta = piece.meta.clone();
-            if !receive::<H>(server.snapshots.clone(), piece).await.map_err(text)? {
+        Request::Snapshot(chunk) => {
+            let vote = chunk.vote;
+            let meta = chunk.meta.clone();
+            if !receive::<H>(server.snapshots.clone(), chunk).await.map_err(text)? {
                 return Ok(Response::Snapshot(None));
             }
             info!(index = meta.last_log_id.map(|id| id.index), "received a snapshot");
@@ -57,10 +57,10 @@ async fn handle<H: Host>(
 }
 
 /// Records the contact with the leader, unless a newer one is known.
-fn heard<H: Host>(server: &Running<H>, leader: &Vote, commit: Option<LogId>) {
+fn on_leader_message<H: Host>(server: &Running<H>, leader: &Vote, commit: Option<LogId>) {
     let newest = server.raft.server_metrics().borrow_watched().vote;
     if *leader >= newest {
-        server.contact.heard();
+        server.contact.record();
         server.shared.set_removed(false);
         server.contact.committed(leader, commit);
     }
@@ -73,8 +73,8 @@ fn is_removed<H: Host>(server: &Running<H>, vote: &Vote) -> bool {
     server.leadership.borrow().is_leader && server.members().get_node(&candidate).is_none()
 }
 
-async fn receive<H: Host>(snapshots: Arc<Snapshots>, piece: Piece) -> io::Result<bool> {
-    H::offload(move || snapshots.receive(&piece)).await
+async fn receive<H: Host>(snapshots: Arc<Snapshots>, chunk: SnapshotChunk) -> io::Result<bool> {
+    H::offload(move || snapshots.receive(&chunk)).await
 }
 
 fn text(error: impl ToString) -> String {

@@ -125,14 +125,14 @@ impl Batcher {
             for _ in 0..YIELDS {
                 tokio::task::yield_now().await;
             }
-            match self.take() {
+            match self.take_batch() {
                 Some(batch) if batch.is_empty() => self.wake.notified().await,
                 batch => return batch,
             }
         }
     }
 
-    fn take(&self) -> Option<Vec<Waiting>> {
+    fn take_batch(&self) -> Option<Vec<Waiting>> {
         let mut held = self.lock();
         let queues = held.as_mut()?;
         let mut batch = Vec::new();
@@ -216,15 +216,20 @@ mod tests {
 
     /// Adds proposals of these sizes, and compares the sizes in the resulting batches.
     #[track_caller]
-    fn check(most: (usize, usize), given: &[(Priority, usize)], expected: &[&[usize]]) {
-        let limits = Limits { apply_entries: most.0, apply_bytes: most.1, ..Limits::default() };
+    fn check(
+        apply_entries: usize,
+        apply_bytes: usize,
+        given: &[(Priority, usize)],
+        expected: &[&[usize]],
+    ) {
+        let limits = Limits { apply_entries, apply_bytes, ..Limits::default() };
         let batcher = Batcher::new(&limits);
         let propose = |&(priority, size)| Box::pin(batcher.propose(priority, proposal(size)));
         let mut proposals: Vec<_> = given.iter().map(propose).collect();
         for proposal in &mut proposals {
             assert!(proposal.as_mut().now_or_never().is_none());
         }
-        let batches = std::iter::from_fn(|| batcher.take().filter(|batch| !batch.is_empty()));
+        let batches = std::iter::from_fn(|| batcher.take_batch().filter(|batch| !batch.is_empty()));
         let batches: Vec<Vec<usize>> = batches
             .map(|batch| batch.iter().map(|waiting| waiting.proposal.bytes.len()).collect())
             .collect();
@@ -234,17 +239,17 @@ mod tests {
     #[test]
     fn a_batch_has_all_waiting_proposals_up_to_its_limits() {
         let usual = |sizes: &[usize]| sizes.iter().map(|size| (Usual, *size)).collect::<Vec<_>>();
-        check((10, 100), &[], &[]);
-        check((10, 100), &usual(&[1, 2, 3]), &[&[1, 2, 3]]);
-        check((2, 100), &usual(&[1, 2, 3]), &[&[1, 2], &[3]]);
-        check((10, 10), &usual(&[4, 6, 1, 99, 1]), &[&[4, 6], &[1], &[99], &[1]]);
+        check(10, 100, &[], &[]);
+        check(10, 100, &usual(&[1, 2, 3]), &[&[1, 2, 3]]);
+        check(2, 100, &usual(&[1, 2, 3]), &[&[1, 2], &[3]]);
+        check(10, 10, &usual(&[4, 6, 1, 99, 1]), &[&[4, 6], &[1], &[99], &[1]]);
     }
 
     #[test]
     fn urgent_proposals_are_in_the_next_batch() {
         let given = [(Usual, 1), (Usual, 2), (Usual, 3), (Urgent, 4), (Urgent, 5)];
-        check((2, 100), &given, &[&[4, 5], &[1, 2], &[3]]);
-        check((3, 100), &given, &[&[4, 5, 1], &[2, 3]]);
+        check(2, 100, &given, &[&[4, 5], &[1, 2], &[3]]);
+        check(3, 100, &given, &[&[4, 5, 1], &[2, 3]]);
     }
 
     #[test]
@@ -253,7 +258,7 @@ mod tests {
         let given: Vec<_> = [(Usual, 1), (Usual, 2)].into_iter().chain(urgent).collect();
         let first = [10, 11, 12, 13, 14, 15, 16, 1, 17, 18];
         let second = [19, 20, 21, 22, 23, 24, 25, 2, 26, 27];
-        check((10, 1000), &given, &[&first, &second, &[28, 29]]);
+        check(10, 1000, &given, &[&first, &second, &[28, 29]]);
     }
 
     #[tokio::test]

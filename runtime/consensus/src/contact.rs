@@ -28,7 +28,7 @@ impl<Rt: AsyncRuntime> Contact<Rt> {
     }
 
     /// Called for each message of the current leader, and when this server becomes the leader.
-    pub(crate) fn heard(&self) {
+    pub(crate) fn record(&self) {
         self.heard_us.store(self.started.elapsed().as_micros() as u64, Relaxed);
     }
 

@@ -224,7 +224,9 @@ impl IdentityFile {
     }
 
     fn replace(&self, held: &mut Identity, new: Identity) -> io::Result<()> {
-        if let Some(disk) = self.disk.as_deref().filter(|_| *held != new) {
+        if let Some(disk) = self.disk.as_deref()
+            && *held != new
+        {
             disk::replace(disk, FILE, new.to_text().as_bytes())?;
         }
         *held = new;

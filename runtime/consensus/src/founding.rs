@@ -133,7 +133,7 @@ impl<H: Host> Running<H> {
             members.log_id().is_some()
         };
         if is_member(cluster) {
-            return Ok(guard.filter(|_| !is_fixed));
+            return Ok(if is_fixed { None } else { guard });
         }
         if is_fixed {
             return Err(format!(

@@ -34,6 +34,13 @@ pub(crate) struct Observer<H: Host> {
     pub timing: Timing,
 }
 
+/// Who leads, according to one reading of the engine's metrics.
+struct Observation {
+    leadership: Leadership,
+    /// When to observe again even if the metrics stay the same, because silence does not change them.
+    valid_for: Option<Duration>,
+}
+
 /// Whether a server is the only one with a vote.
 pub(crate) fn is_only_voter(members: &StoredMembership, id: u64) -> bool {
     let voters = members.get_joint_config();
@@ -53,6 +60,7 @@ pub(crate) fn last_contact<H: Host>(raft: &Node<H>, contact: &Contact<H::Runtime
         }
         is_leader
     };
+
     let metrics = raft.data_metrics();
     let acknowledged = metrics.borrow_watched().last_quorum_acked;
     match acknowledged {
@@ -71,6 +79,7 @@ pub(crate) async fn caught_up<H: Host>(
     if planted::is(Bug::EarlyReadiness) {
         return;
     }
+
     let following = async {
         let index = recovery.wait_for(Option::is_some).await.ok().and_then(|index| *index);
         match index {
@@ -78,6 +87,7 @@ pub(crate) async fn caught_up<H: Host>(
             None => pending().await,
         }
     };
+
     let leading = async {
         let leads = |seen: &openraft::RaftMetrics<_>| {
             let applied = seen.last_applied.as_ref().map(term_of);
@@ -88,6 +98,7 @@ pub(crate) async fn caught_up<H: Host>(
             pending::<()>().await;
         }
     };
+
     select(pin!(following), pin!(leading)).await;
 }
 
@@ -103,9 +114,11 @@ impl<H: Host> Observer<H> {
     async fn run(self, sender: watch::Sender<Leadership>) {
         let mut metrics = self.raft.server_metrics();
         let mut own_term = None;
+
         loop {
-            let (now, valid_for) = self.observe(&mut own_term);
-            publish(&sender, now);
+            let Observation { leadership, valid_for } = self.observe(&mut own_term);
+            publish(&sender, leadership);
+
             let check = async {
                 match valid_for {
                     Some(time) => H::Runtime::sleep(time).await,
@@ -121,6 +134,7 @@ impl<H: Host> Observer<H> {
                 break;
             }
         }
+
         sender.send_modify(|held| *held = Leadership { term: held.term, ..Leadership::default() });
         if !self.shared.is_stopping() {
             let state = self.raft.metrics().borrow_watched().running_state.clone();
@@ -130,43 +144,51 @@ impl<H: Host> Observer<H> {
         }
     }
 
-    /// The current leader, and the time after which that must be checked again. `own_term` is the
-    /// latest term in which this server was the leader.
-    fn observe(&self, own_term: &mut Option<u64>) -> (Leadership, Option<Duration>) {
+    /// Determines the current leader. `own_term` is the latest term in which this server was the leader.
+    fn observe(&self, own_term: &mut Option<u64>) -> Observation {
         let (now, is_alone) = {
             let metrics = self.raft.server_metrics();
             let seen = metrics.borrow_watched();
+
             // A follower knows the leader's address when it has received the servers' entry in the log.
             let address = |id| seen.membership_config.get_node(&id).map(|node| node.addr.clone());
             let leader = seen.current_leader.and_then(|id| match id == self.own.id {
                 true => Some(self.own.clone()),
                 false => Some(Server { id, address: address(id)? }),
             });
+
             let is_leader = seen.state == ServerState::Leader;
             let others = seen.membership_config.nodes().filter(|(id, _)| **id != self.own.id);
             let term = seen.vote.leader_id.term;
             (Leadership { leader, is_leader, term }, is_leader && others.count() == 0)
         };
+
         // A leader without other servers has no heartbeats to send and no elections to start, so its
         // timer is stopped, which would otherwise fire fifty times a second. The engine publishes a
         // change of the membership or of its role before it handles the next message, and then the
         // timer is started again.
         self.raft.runtime_config().tick(!is_alone);
         if is_alone || now.leader.is_none() {
-            return (now, None);
+            return Observation { leadership: now, valid_for: None };
         }
-        if now.is_leader && own_term.replace(now.term) != Some(now.term) {
-            self.contact.heard();
+
+        if now.is_leader && *own_term != Some(now.term) {
+            *own_term = Some(now.term);
+            // Winning the election counts as contact with a majority.
+            self.contact.record();
             let _ends_by_itself = H::Runtime::spawn(complete_change::<H>(self.raft.clone()));
         }
+
         let silence = last_contact::<H>(&self.raft, &self.contact);
         let was_heard = now.is_leader || self.contact.silence().is_some();
         let longest = self.timing.silence();
         match longest.checked_sub(silence) {
-            Some(left) if was_heard && !left.is_zero() => (now, Some(left)),
+            Some(left) if was_heard && !left.is_zero() => {
+                Observation { leadership: now, valid_for: Some(left) }
+            }
             _ => {
                 let lost = Leadership { leader: None, is_leader: false, term: now.term };
-                (lost, Some(self.timing.heartbeat))
+                Observation { leadership: lost, valid_for: Some(self.timing.heartbeat) }
             }
         }
     }
@@ -179,6 +201,7 @@ fn publish(sender: &watch::Sender<Leadership>, now: Leadership) {
             let leader = now.leader.as_ref().map(|leader| leader.address.as_str());
             info!(term = now.term, leader, "leadership changed");
         }
+
         *held = now;
         changed
     });

@@ -30,7 +30,7 @@ use crate::options::Timing;
 use crate::shared::Shared;
 use crate::snapshot::Snapshots;
 use crate::types::{Snapshot, Types, Vote};
-use crate::wire::{PIECE_BYTES, Piece, Receiver, Request, Response};
+use crate::wire::{Receiver, Request, Response, SNAPSHOT_CHUNK_BYTES, SnapshotChunk};
 
 /// The time for the response to a small request. It grows for a server that needs more.
 const ANSWER_WAIT: Duration = Duration::from_millis(500);
@@ -122,7 +122,7 @@ impl<H: Host> Peer<H> {
         }
     }
 
-    /// Sends the file of a snapshot in pieces. Returns the receiver's vote once it is installed.
+    /// Sends the file of a snapshot in chunks. Returns the receiver's vote once it is installed.
     async fn send_snapshot(
         &self,
         vote: Vote,
@@ -135,19 +135,19 @@ impl<H: Host> Peer<H> {
         let mut file = H::offload(move || snapshots.open(&of)).await.map_err(unreadable)?;
         let mut offset = 0;
         loop {
-            let (read, piece) = H::offload(move || {
-                let mut piece = Vec::with_capacity(PIECE_BYTES);
-                let read = file.by_ref().take(PIECE_BYTES as u64).read_to_end(&mut piece);
-                (read.map(|_| file), Bytes::from(piece))
+            let (read, chunk) = H::offload(move || {
+                let mut chunk = Vec::with_capacity(SNAPSHOT_CHUNK_BYTES);
+                let read = file.by_ref().take(SNAPSHOT_CHUNK_BYTES as u64).read_to_end(&mut chunk);
+                (read.map(|_| file), Bytes::from(chunk))
             })
             .await;
             file = read.map_err(unreadable)?;
-            let length = piece.len();
-            let is_last = piece.len() < PIECE_BYTES;
-            let piece = Piece { vote, meta: meta.clone(), offset, bytes: piece, is_last };
+            let length = chunk.len();
+            let is_last = chunk.len() < SNAPSHOT_CHUNK_BYTES;
+            let chunk = SnapshotChunk { vote, meta: meta.clone(), offset, bytes: chunk, is_last };
             let to = Receiver { cluster: self.identity.get().cluster, node: self.server.id };
-            let request = Request::<H::Runtime>::Snapshot(piece).encode(to);
-            // After the last piece, the receiver installs the whole snapshot. If the response is lost,
+            let request = Request::<H::Runtime>::Snapshot(chunk).encode(to);
+            // After the last chunk, the receiver installs the whole snapshot. If the response is lost,
             // it is sent again.
             let installed = if is_last { offset as usize } else { 0 };
             let limit = self.wait.max(MAX_ANSWER_WAIT) + transfer_time(request.len() + installed);

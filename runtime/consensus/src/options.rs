@@ -39,7 +39,7 @@ pub struct Options {
     pub transport: Option<Arc<dyn Transport>>,
     /// How soon a failed leader is replaced.
     pub timing: Timing,
-    /// The limits.
+    /// Limits on entries, queues, memory and disk space.
     pub limits: Limits,
 }
 
@@ -55,9 +55,10 @@ pub enum Origin {
 
 /// How soon a failed leader is replaced.
 ///
-/// The other servers elect a new leader when no message of the old one has arrived for
-/// `longest_election` and a random time between both limits. Shorter times make writes possible
-/// again sooner, but a busy machine or network may then cause elections without a failure.
+/// The other servers elect a new leader when they have heard nothing from the old leader for
+/// `longest_election` plus a random time between `shortest_election` and `longest_election`.
+/// Shorter times make writes possible again sooner, but a busy machine or network may then cause
+/// elections without a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
     /// The time between two messages of the leader while there are no writes; default 100 ms.
@@ -84,8 +85,9 @@ impl Timing {
         self.longest_election + self.shortest_election
     }
 
-    /// How long a leader without a majority sends no heartbeats, before it tries them for as long again. The others
-    /// have time for several elections.
+    /// How long a leader that has lost its majority pauses its heartbeats. It then sends them for the same time.
+    ///
+    /// The pause leaves the other servers time for several elections.
     pub(crate) fn pause_without_quorum(&self) -> Duration {
         self.longest_election * 6
     }
@@ -104,7 +106,7 @@ impl Timing {
     }
 }
 
-/// The limits of this crate.
+/// Limits on the entries, queues, memory and disk space of a server.
 #[derive(Debug, Clone)]
 pub struct Limits {
     /// The most bytes of a command; default 4 MiB, at most 16 MiB. Larger ones are rejected with
@@ -114,8 +116,7 @@ pub struct Limits {
     /// The last eighth is reserved for urgent ones.
     pub queue_entries: usize,
     /// The most bytes of all proposals in progress; default 32 MiB, at least `max_entry_bytes`.
-    /// Further ones are rejected with
-    /// `QueueFull`.
+    /// Further ones are rejected with `QueueFull`.
     pub queue_bytes: usize,
     /// How long a proposal or read waits for a leader; default 5 s. Then it fails with `NoLeader`.
     /// With several servers also how long a proposal waits for a majority, and then fails with

@@ -47,6 +47,7 @@ impl<H: Host> Running<H> {
         if self.is_stopped() {
             return false;
         }
+
         let metrics = self.raft.server_metrics();
         let seen = metrics.borrow_watched();
         seen.state == ServerState::Leader
@@ -63,13 +64,18 @@ impl<H: Host> Running<H> {
         if self.is_stopped() {
             return Err(ProposeError::Stopped);
         }
+
         // Another leader's disk may have space.
-        if let Some(space) = self.shared.space.as_ref().filter(|_| self.leader_term().is_some()) {
+        if let Some(space) = self.shared.space.as_ref()
+            && self.leader_term().is_some()
+        {
             space.admit(bytes, priority, self.started.elapsed())?;
         }
+
         self.queue.admit(bytes, priority)
     }
 
+    /// Appends a command and waits until it is applied here. Only the leader accepts proposals.
     pub(crate) async fn propose(
         &self,
         command: Bytes,
@@ -81,7 +87,8 @@ impl<H: Host> Running<H> {
             }
             admitted => admitted?,
         };
-        let mut backoff = Attempts::new(self);
+
+        let mut attempts = Attempts::new(self);
         loop {
             let proposal = Proposal { bytes: command.clone(), ticket: Some(ticket.clone()) };
             match self.batcher.propose(priority, proposal).await {
@@ -94,7 +101,8 @@ impl<H: Host> Running<H> {
                 }
                 Err(Rejected::Unknown) => return Err(ProposeError::Unknown),
             }
-            if !backoff.pause().await {
+
+            if !attempts.pause().await {
                 return Err(ProposeError::NoLeader);
             }
             if self.is_stopped() {
@@ -106,22 +114,30 @@ impl<H: Host> Running<H> {
     /// Makes another server the leader because the disk of this one is nearly full. Returns the error
     /// for the caller: `NoLeader` if the other server may accept the proposal.
     async fn yield_to_another(&self, full: ProposeError) -> ProposeError {
-        let now = self.started.elapsed();
-        let is_due = |last: &mut Option<Duration>| {
-            // All disks may be full; the servers must not pass the role around without a pause.
-            let is_due = last.is_none_or(|last| now.saturating_sub(last) >= YIELD_EVERY);
-            *last = if is_due { Some(now) } else { *last };
-            is_due
-        };
-        let is_due = is_due(&mut self.yielded_at.lock().unwrap_or_else(PoisonError::into_inner));
-        if !is_due || is_only_voter(&self.members(), self.node) {
+        if !self.claim_yield_attempt() || is_only_voter(&self.members(), self.node) {
             return full;
         }
+
         warn!("the disk is nearly full, so another server shall be the leader");
         match self.hand_over(None).await {
             Ok(()) | Err(ChangeError::NoLeader) => ProposeError::NoLeader,
             Err(_) => full,
         }
+    }
+
+    /// Returns whether this server may try to hand over its leadership now, and if so records the attempt.
+    ///
+    /// All disks may be full, and the servers must not pass the role around without a pause.
+    fn claim_yield_attempt(&self) -> bool {
+        let now = self.started.elapsed();
+        let mut yielded_at = self.yielded_at.lock().unwrap_or_else(PoisonError::into_inner);
+
+        let is_due = yielded_at.is_none_or(|last| now.saturating_sub(last) >= YIELD_EVERY);
+        if is_due {
+            *yielded_at = Some(now);
+        }
+
+        is_due
     }
 
     /// Confirms with a majority that this server is still the leader. The leader's lease is not sufficient:
@@ -143,12 +159,14 @@ impl<H: Host> Running<H> {
         }
     }
 
+    /// Returns the read index. Retries for as long as no other server is known to lead.
     async fn confirmed(&self) -> Result<u64, ReadError> {
-        let mut backoff = Attempts::new(self);
+        let mut attempts = Attempts::new(self);
         loop {
             if self.is_stopped() {
                 return Err(ReadError::Stopped);
             }
+
             let term = self.leader_term();
             let by_lease = planted::is(Bug::LeaseReads);
             let policy = if by_lease { ReadPolicy::LeaseRead } else { ReadPolicy::ReadIndex };
@@ -156,7 +174,9 @@ impl<H: Host> Running<H> {
                 Ok(read) => {
                     // Terms only increase: if it is the same before and after, it did not change in
                     // between.
-                    if let Some(term) = term.filter(|_| self.leader_term() == term) {
+                    if let Some(term) = term
+                        && self.leader_term() == Some(term)
+                    {
                         self.confirmed_term.store(term, Release);
                     }
                     return Ok(read.log_id().index);
@@ -164,11 +184,12 @@ impl<H: Host> Running<H> {
                 Err(RaftError::Fatal(_)) => return Err(ReadError::Stopped),
                 Err(error) => error,
             };
+
             let leader = error.forward_to_leader().and_then(|to| to.leader_id);
             if leader.is_some_and(|id| id != self.node) {
                 return Err(ReadError::NoLeader);
             }
-            if !backoff.pause().await {
+            if !attempts.pause().await {
                 return Err(ReadError::NoLeader);
             }
         }
@@ -178,22 +199,25 @@ impl<H: Host> Running<H> {
 /// Growing, randomised delays until the time limit for finding a leader.
 struct Attempts<'a, H: Host> {
     running: &'a Running<H>,
-    until: Duration,
-    pause: Backoff,
+    /// Measured from the start of the server.
+    deadline: Duration,
+    backoff: Backoff,
 }
 
 impl<'a, H: Host> Attempts<'a, H> {
     fn new(running: &'a Running<H>) -> Self {
-        let until = running.started.elapsed() + running.limits.leader_wait;
-        Attempts { running, until, pause: PAUSES }
+        let deadline = running.started.elapsed() + running.limits.leader_wait;
+        Attempts { running, deadline, backoff: PAUSES }
     }
 
     /// Waits; returns false if the time limit is reached.
     async fn pause(&mut self) -> bool {
-        if self.running.started.elapsed() >= self.until {
+        if self.running.started.elapsed() >= self.deadline {
             return false;
         }
-        H::Runtime::sleep(self.pause.seeded_wait(self.running.jitter.fetch_add(1, Relaxed))).await;
+
+        let seed = self.running.jitter.fetch_add(1, Relaxed);
+        H::Runtime::sleep(self.backoff.seeded_wait(seed)).await;
         true
     }
 }

@@ -27,7 +27,7 @@ use crate::sim::{
 };
 use crate::snapshot::Snapshots;
 use crate::types::{SnapshotMeta, StoredMembership, Vote, log_id};
-use crate::wire::{PIECE_BYTES, Piece, Receiver, Request};
+use crate::wire::{Receiver, Request, SNAPSHOT_CHUNK_BYTES, SnapshotChunk};
 
 /// Counts the commands.
 #[derive(Clone, Default)]
@@ -110,10 +110,10 @@ fn servers(fleet: &Fleet<Running>) -> Vec<Consensus> {
     fleet.running.lock().unwrap().iter().flatten().map(|server| server.0.clone()).collect()
 }
 
-fn position(fleet: &Fleet<Running>, wanted: &Consensus) -> usize {
-    let id = wanted.status().node_id;
-    let is_wanted = |server: &Consensus| server.status().node_id == id;
-    servers(fleet).iter().position(is_wanted).expect("it runs")
+fn position(fleet: &Fleet<Running>, target: &Consensus) -> usize {
+    let id = target.status().node_id;
+    let is_target = |server: &Consensus| server.status().node_id == id;
+    servers(fleet).iter().position(is_target).expect("it runs")
 }
 
 fn server(consensus: &Consensus, nth: usize) -> Server {
@@ -173,7 +173,8 @@ fn a_leader_that_stops_hands_over_its_role_at_once() {
             let others = servers(&fleet);
             let stopped = leader.shutdown();
             let (outage, ()) = futures_util::future::join(outage(&others), stopped).await;
-            let (last, _) = (leader.leadership().borrow().clone(), leader);
+            let last = leader.leadership().borrow().clone();
+            drop(leader);
             assert!(!last.is_leader);
             outage
         });
@@ -339,18 +340,19 @@ fn servers_without_a_data_directory_exchange_snapshots() {
     let receiver = store();
     let last_membership = StoredMembership::default();
     let meta = SnapshotMeta { last_log_id: Some(log_id(1, 5)), last_membership };
-    let size = 2 * PIECE_BYTES as u64;
+    let size = 2 * SNAPSHOT_CHUNK_BYTES as u64;
     sender.take(meta.clone(), Box::new(Counter(size)), &|_| Ok(())).unwrap();
     let mut file = Vec::new();
     sender.open(&meta).unwrap().read_to_end(&mut file).unwrap();
     let mut offset = 0;
-    for bytes in file.chunks(PIECE_BYTES) {
+    for bytes in file.chunks(SNAPSHOT_CHUNK_BYTES) {
         let end = offset + bytes.len();
         let is_last = end == file.len();
         let vote = Vote::new_committed(1, 1);
         let bytes = Bytes::copy_from_slice(bytes);
-        let piece = Piece { vote, meta: meta.clone(), offset: offset as u64, bytes, is_last };
-        assert_eq!(receiver.receive(&piece).unwrap(), is_last);
+        let chunk =
+            SnapshotChunk { vote, meta: meta.clone(), offset: offset as u64, bytes, is_last };
+        assert_eq!(receiver.receive(&chunk).unwrap(), is_last);
         offset = end;
     }
     let mut restored = Counter::default();

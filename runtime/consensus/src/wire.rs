@@ -33,7 +33,7 @@ const VERSION: u8 = 1;
 pub const MAX_MESSAGE_BYTES: usize = MAX_ENTRY_BYTES + (2 << 20);
 
 /// The bytes of a snapshot in one message.
-pub(crate) const PIECE_BYTES: usize = 1 << 20;
+pub(crate) const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
 
 const APPEND: u8 = 1;
 const VOTE: u8 = 2;
@@ -56,13 +56,13 @@ pub(crate) enum Request<Rt: AsyncRuntime> {
     Append(AppendEntriesRequest<Types<Rt>>),
     Vote(VoteRequest<Types<Rt>>),
     PreVote(VoteRequest<Types<Rt>>),
-    Snapshot(Piece),
+    Snapshot(SnapshotChunk),
     Transfer(TransferLeaderRequest<Types<Rt>>),
 }
 
 /// A part of a snapshot's file.
 #[derive(Debug, Clone)]
-pub(crate) struct Piece {
+pub(crate) struct SnapshotChunk {
     /// The vote of the leader that sends it.
     pub vote: Vote,
     pub meta: SnapshotMeta,
@@ -76,7 +76,7 @@ pub(crate) struct Piece {
 pub(crate) enum Response<Rt: AsyncRuntime> {
     Append(AppendEntriesResponse<Types<Rt>>),
     Vote(VoteResponse<Types<Rt>>),
-    /// The receiver's vote, once it has installed the last piece; `None` for other pieces.
+    /// The receiver's vote, once it has installed the last chunk; `None` for other chunks.
     Snapshot(Option<Vote>),
     Transfer(TransferLeaderResponse<Types<Rt>>),
     /// The request was not handled.
@@ -162,15 +162,15 @@ impl<Rt: AsyncRuntime> Request<Rt> {
                 put_position(&mut out, request.last_log_id.as_ref());
                 out.push(u8::from(request.leadership_transfer));
             }
-            Request::Snapshot(piece) => {
-                put_vote(&mut out, &piece.vote);
-                put_position(&mut out, piece.meta.last_log_id.as_ref());
-                let members = &piece.meta.last_membership;
+            Request::Snapshot(chunk) => {
+                put_vote(&mut out, &chunk.vote);
+                put_position(&mut out, chunk.meta.last_log_id.as_ref());
+                let members = &chunk.meta.last_membership;
                 put_position(&mut out, members.log_id().as_ref());
                 put_bytes(&mut out, &encode_membership(members.membership()));
-                put_u64(&mut out, piece.offset);
-                out.push(u8::from(piece.is_last));
-                put_bytes(&mut out, &piece.bytes);
+                put_u64(&mut out, chunk.offset);
+                out.push(u8::from(chunk.is_last));
+                put_bytes(&mut out, &chunk.bytes);
             }
             Request::Transfer(transfer) => {
                 put_vote(&mut out, transfer.from_leader());
@@ -211,7 +211,7 @@ impl<Rt: AsyncRuntime> Request<Rt> {
                 let offset = input.u64()?;
                 let is_last = input.u8()? == 1;
                 let bytes = bytes(&mut input, message)?;
-                Request::Snapshot(Piece { vote, meta, offset, bytes, is_last })
+                Request::Snapshot(SnapshotChunk { vote, meta, offset, bytes, is_last })
             }
             TRANSFER => {
                 let from = vote(&mut input)?;
@@ -353,7 +353,7 @@ mod tests {
             }),
             Request::Vote(ballot.clone()),
             Request::PreVote(ballot),
-            Request::Snapshot(Piece {
+            Request::Snapshot(SnapshotChunk {
                 vote,
                 meta: SnapshotMeta { last_log_id: Some(log_id(2, 4)), last_membership },
                 offset: 1 << 40,

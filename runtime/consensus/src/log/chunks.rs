@@ -126,12 +126,14 @@ impl Decode for Content {
         if kind > MEMBERSHIP || length > MAX_ENTRY_BYTES {
             return Err(invalid(format!("an entry of kind {kind} and {length} bytes")));
         }
+
         // The length may be corrupt, so the capacity is limited.
         let mut bytes = Vec::with_capacity(length.min(64 << 10));
         input.take(length as u64).read_to_end(&mut bytes)?;
         if bytes.len() < length {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+
         Ok(Content { kind, bytes: bytes.into() })
     }
 }
@@ -162,7 +164,9 @@ pub(super) fn config(directory: &Path, limits: &Limits) -> Arc<Config> {
 
 /// A log in the files of raft-log.
 pub(crate) struct Chunks {
+    /// `None` after the log was closed.
     log: Option<RaftLog<LogTypes>>,
+    /// Records how far the log is synced.
     mark: Arc<Mark>,
     /// The position after the last record.
     end: u64,
@@ -178,16 +182,23 @@ impl Chunks {
     /// Opens a directory that was checked with [`inspect`](super::inspect()). Truncates a torn
     /// tail.
     pub(crate) fn open(directory: &Path, limits: &Limits, mark: Arc<Mark>) -> io::Result<Chunks> {
-        let log = Some(RaftLog::open(config(directory, limits))?);
-        let directory = directory.to_owned();
-        let chunk_bytes = limits.chunk_bytes as u64;
-        let mut chunks =
-            Chunks { log, mark, end: 0, sent: 0, directory, chunk_bytes, next_chunk: 0 };
+        let mut chunks = Chunks {
+            log: Some(RaftLog::open(config(directory, limits))?),
+            mark,
+            end: 0,
+            sent: 0,
+            directory: directory.to_owned(),
+            chunk_bytes: limits.chunk_bytes as u64,
+            next_chunk: 0,
+        };
+
         chunks.restrict_new_files()?;
         Ok(chunks)
     }
 
-    /// raft-log creates files with the default mode. Until this has run, only that of the directory protects them.
+    /// Restricts the log's files to their owner, if raft-log may have begun a new file.
+    ///
+    /// raft-log creates files with the default mode. Until this has run, only the directory's mode protects them.
     fn restrict_new_files(&mut self) -> io::Result<()> {
         if self.end >= self.next_chunk {
             self.next_chunk = self.log()?.stat().open_chunk.global_start + self.chunk_bytes;
@@ -210,12 +221,14 @@ impl Chunks {
         let end = self.end;
         let mark = self.mark.clone();
         self.sent = end;
+
         let after = AfterSync(Some(Box::new(move |result| {
             if result.is_ok() {
                 mark.advance(end);
             }
             done(result);
         })));
+
         self.log_mut()?.flush(true, Some(after))?;
         self.restrict_new_files()
     }
@@ -229,6 +242,7 @@ impl Wal for Chunks {
     fn state(&self) -> WalState {
         let Some(log) = &self.log else { return WalState::default() };
         let state = log.log_state();
+
         let position = |held: Option<&Position>| held.map(|position| position.to_log_id());
         let vote = state.vote().map(|vote| {
             if vote.committed {
@@ -237,6 +251,7 @@ impl Wal for Chunks {
                 Vote::new(vote.term, vote.node)
             }
         });
+
         WalState {
             vote,
             committed: position(state.committed()),
@@ -250,6 +265,7 @@ impl Wal for Chunks {
             let (kind, bytes) = encode_payload(&entry.payload);
             (Position::from(&entry.log_id), Content { kind, bytes })
         });
+
         self.end = self.log_mut()?.append(records)?.end().0;
         self.flush(done)
     }
@@ -260,6 +276,7 @@ impl Wal for Chunks {
             committed: vote.committed,
             node: vote.leader_id.voted_for,
         };
+
         self.end = self.log_mut()?.save_vote(stored)?.end().0;
         self.flush(done)
     }
@@ -280,19 +297,22 @@ impl Wal for Chunks {
         self.flush(done)
     }
 
-    fn read(&self, range: Range<u64>, most: usize) -> io::Result<Vec<Entry>> {
+    fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<Entry>> {
         let mut found = Vec::new();
         let mut bytes = 0;
+
         for record in self.log()?.read(range.start, range.end) {
             let (position, content) = record?;
             let payload = decode_payload(content.kind, content.bytes)?;
             let entry = Entry { log_id: position.to_log_id(), payload };
+
             bytes += weigh(&entry);
             found.push(entry);
-            if bytes >= most {
+            if bytes >= max_bytes {
                 break;
             }
         }
+
         Ok(found)
     }
 
@@ -306,6 +326,7 @@ impl Wal for Chunks {
         if self.log.is_none() || self.sent == self.end {
             return Ok(());
         }
+
         self.sent = self.end;
         self.log_mut()?.flush(false, None)?;
         self.restrict_new_files()
@@ -315,10 +336,15 @@ impl Wal for Chunks {
         if self.log.is_none() {
             return Ok(());
         }
+
         let flushed = self.flush(Box::new(|_| {}));
         // Dropping the log stops its thread and releases the directory, even if the flush failed.
         let log = self.log.take();
         flushed?;
-        log.map_or(Ok(()), |log| log.wait_worker_idle())
+
+        match log {
+            Some(log) => log.wait_worker_idle(),
+            None => Ok(()),
+        }
     }
 }

@@ -441,7 +441,10 @@ impl<S: Simulated> Fleet<S> {
     pub async fn disturb(&mut self) {
         // Most of what can go wrong needs a change of the leader.
         let any = self.random.below(self.disks.len() as u64) as usize;
-        let nth = self.leading().filter(|_| self.random.one_in(3)).unwrap_or(any);
+        let nth = match self.leading() {
+            Some(leader) if self.random.one_in(3) => leader,
+            _ => any,
+        };
         let fault = self.random.below(15);
         note(|| format!("fault {fault} for server {nth}"));
         match fault {

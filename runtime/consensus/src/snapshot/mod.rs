@@ -66,8 +66,14 @@ impl Snapshots {
     }
 
     fn new(disk: Arc<dyn Disk>, is_durable: bool, identity: Arc<IdentityFile>) -> Snapshots {
-        let (kept, incoming, rendering) = Default::default();
-        Snapshots { disk, is_durable, identity, kept, incoming, rendering }
+        Snapshots {
+            disk,
+            is_durable,
+            identity,
+            kept: Default::default(),
+            incoming: Default::default(),
+            rendering: Default::default(),
+        }
     }
 
     /// Restores the latest valid snapshot.
@@ -110,7 +116,7 @@ impl Snapshots {
             let members = kept.meta.last_membership.membership();
             members.voter_ids().eq([node])
         });
-        if let (Some(reached), last) = (reached, last)
+        if let Some(reached) = reached
             && last.is_none_or(|last| last.index < reached.index)
             && is_alone
         {
@@ -223,7 +229,11 @@ impl Snapshots {
     /// The index up to which the log can be purged: that of the previous snapshot.
     pub(crate) fn purge_upto(&self) -> Option<u64> {
         let list = self.kept();
-        let older = list.front().filter(|_| list.len() == KEPT)?;
+        if list.len() != KEPT {
+            return None;
+        }
+
+        let older = list.front()?;
         older.meta.last_log_id.map(|id| id.index)
     }
 

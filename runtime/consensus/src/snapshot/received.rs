@@ -11,7 +11,7 @@ use crate::disk::DiskFile;
 use crate::error::StartError;
 use crate::fsm::Fsm;
 use crate::types::SnapshotMeta;
-use crate::wire::Piece;
+use crate::wire::SnapshotChunk;
 
 const PARTIAL: &str = "received.tmp";
 
@@ -49,39 +49,39 @@ impl Snapshots {
         self.disk.open(&path)
     }
 
-    /// Writes a piece. Returns whether the snapshot is complete and valid, and can be installed.
+    /// Writes a chunk. Returns whether the snapshot is complete and valid, and can be installed.
     ///
-    /// The pieces must arrive in order, but one may be repeated. A piece from the beginning starts
+    /// The chunks must arrive in order, but one may be repeated. A chunk from the beginning starts
     /// again.
-    pub(crate) fn receive(&self, piece: &Piece) -> io::Result<bool> {
+    pub(crate) fn receive(&self, chunk: &SnapshotChunk) -> io::Result<bool> {
         let disk = self.disk.as_ref();
-        let name = file_name(&piece.meta);
+        let name = file_name(&chunk.meta);
         let mut held = self.incoming.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
-        if piece.offset == 0 {
+        if chunk.offset == 0 {
             let file = disk.create(&path(PARTIAL))?;
             *held = Some(Incoming { name: name.clone(), length: 0, file });
         }
-        let end = piece.offset + piece.bytes.len() as u64;
+        let end = chunk.offset + chunk.bytes.len() as u64;
         let incoming = held.as_mut().filter(|incoming| incoming.name == name);
         let incoming = incoming.ok_or_else(|| invalid("the first pieces are missing"))?;
-        if incoming.length != piece.offset {
-            let is_repeated = incoming.length == end && !piece.is_last;
+        if incoming.length != chunk.offset {
+            let is_repeated = incoming.length == end && !chunk.is_last;
             return if is_repeated { Ok(false) } else { Err(invalid("a piece is missing")) };
         }
-        let written = incoming.file.write_all(&piece.bytes);
+        let written = incoming.file.write_all(&chunk.bytes);
         if written.is_err() {
             *held = None;
             disk.remove(&path(PARTIAL))?;
             return written.map(|()| false);
         }
         incoming.length = end;
-        if !piece.is_last {
+        if !chunk.is_last {
             return Ok(false);
         }
         incoming.file.sync()?;
         *held = None;
         let header = file::read_header(disk, PARTIAL, &self.identity).map_err(unusable)?;
-        if header.meta != piece.meta {
+        if header.meta != chunk.meta {
             return Err(invalid("it is another snapshot than announced"));
         }
         file::verify(disk, PARTIAL)?;

@@ -26,7 +26,7 @@ async fn with_snapshots(directory: &Path) -> (State, Vec<PathBuf>) {
         let now = server.status().last_snapshot_index;
         if now != newest {
             newest = now;
-            taken = taken + 1;
+            taken += 1;
         }
     }
     eventually("the log was purged", || server.status().first_log_index > 0).await;

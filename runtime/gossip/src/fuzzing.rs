@@ -29,7 +29,8 @@ fn node(id: u128, started_ms: u64) -> Protocol {
 /// Two nodes know each other. Then one receives messages: each is its kind (1 byte), its length (2), and its content.
 /// Kinds from 3 let time pass.
 pub fn received(mut bytes: &[u8]) {
-    let (mut node, mut other) = (node(1, 1), node(2, 1));
+    let mut other = node(2, 1);
+    let mut node = node(1, 1);
     let mut now = Duration::ZERO;
     let mut members = Changes::new();
     if let Ok(Answer::Return(response)) = node.answer(now, &other.state(Duration::ZERO), true) {

@@ -94,7 +94,9 @@ impl Meeting<'_> {
         if caller.datacenter != callee.datacenter {
             return Err(Mismatch::Datacenter);
         }
-        let is_admitted = match (expected, ours.cluster.zip(theirs.cluster).filter(|_| !is_wan)) {
+        // The members of the WAN pool are in different clusters by design.
+        let clusters = if is_wan { None } else { ours.cluster.zip(theirs.cluster) };
+        let is_admitted = match (expected, clusters) {
             (Expected::Anyone, _) => true,
             (Expected::Exactly(_), _) if !is_expected => false,
             (_, Some((own, other))) => {

@@ -290,7 +290,7 @@ impl Protocol {
             BODY_MAX.saturating_sub(payload.len() + used)
         };
         records.extend(self.queue.take(room(&records), self.repetitions()));
-        records.extend(self.take_event_news(room(&records)));
+        records.extend(self.take_event_broadcasts(room(&records)));
         if payload.is_empty() && records.len() == 1 {
             return None;
         }

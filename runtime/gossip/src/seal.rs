@@ -58,8 +58,9 @@ impl Ring {
 
     /// Encrypts a message, if there is a key. `context` must be the same to read it; it is not sent.
     pub(crate) fn seal(&self, content: &[u8], context: &[u8]) -> Vec<u8> {
-        let Some(key) = self.keys.first().filter(|_| self.plain != Plain::Sent) else {
-            return [&[PLAIN], content].concat();
+        let key = match self.keys.first() {
+            Some(key) if self.plain != Plain::Sent => key,
+            _ => return [&[PLAIN], content].concat(),
         };
         let mut nonce = [0; NONCE_LEN];
         getrandom::fill(&mut nonce).expect("the system's random generator works since the start");

@@ -114,7 +114,8 @@ fn context(challenge: &Challenge, side: Side, index: u32) -> Vec<u8> {
 pub(crate) async fn write(
     stream: &mut (impl AsyncWrite + Unpin),
     ring: &Ring,
-    (challenge, side): (&Challenge, Side),
+    challenge: &Challenge,
+    side: Side,
     allowance: &Allowance<'_>,
     state: &[u8],
 ) -> io::Result<()> {
@@ -138,7 +139,8 @@ pub(crate) async fn write(
 pub(crate) async fn read(
     stream: &mut (impl AsyncRead + Unpin),
     ring: &Ring,
-    (challenge, side): (&Challenge, Side),
+    challenge: &Challenge,
+    side: Side,
     allowance: &Allowance<'_>,
 ) -> Result<Vec<u8>, ReadError> {
     let mut state = Vec::new();
@@ -175,11 +177,14 @@ mod tests {
     /// Reads a state of this many parts with so many permits, while a part arrives in each `pause`.
     async fn check(parts: usize, permits: usize, pause: Duration) -> Option<usize> {
         let ring = crate::Keys::default().ring();
-        let side = (&Challenge::default(), Side::Initiator);
+        let challenge = Challenge::default();
+        let side = Side::Initiator;
         let permits = Semaphore::new(permits);
         let mut bytes = Vec::new();
         let state = vec![7; parts * PART_MAX];
-        write(&mut bytes, &ring, side, &Allowance::new(&permits), &state).await.unwrap();
+        write(&mut bytes, &ring, &challenge, side, &Allowance::new(&permits), &state)
+            .await
+            .unwrap();
         let (mut near, mut far) = tokio::io::duplex(PART_MAX);
         tokio::spawn(async move {
             for part in bytes.chunks(PART_MAX) {
@@ -188,7 +193,7 @@ mod tests {
             }
         });
         let allowance = Allowance::new(&permits);
-        let read = allowance.limit(read(&mut near, &ring, side, &allowance)).await;
+        let read = allowance.limit(read(&mut near, &ring, &challenge, side, &allowance)).await;
         read.map(|state| state.unwrap().len() / PART_MAX)
     }
 

@@ -103,12 +103,12 @@ impl Protocol {
             || self.living(claim.run.id) == Some(claim.run)
     }
 
-    /// Gives foca a claim about another node. News is repeated to others.
-    pub(super) fn apply(&mut self, claim: Claim, is_news: bool) {
+    /// Gives foca a claim about another node. With `should_broadcast`, it is passed on to other members.
+    pub(super) fn apply(&mut self, claim: Claim, should_broadcast: bool) {
         if !self.admit_claim(claim) {
             return;
         }
-        self.submit(claim, is_news && self.is_repeated(&claim));
+        self.submit(claim, should_broadcast && self.is_repeated(&claim));
         match self.claim(claim.run.id) {
             Some(_) => self.read_back(claim.run.id),
             // foca adds an unknown member as it is. That saves a join the second search.
@@ -134,10 +134,14 @@ impl Protocol {
         self.peers.remove(id);
     }
 
-    fn submit(&mut self, claim: Claim, is_news: bool) {
+    fn submit(&mut self, claim: Claim, should_broadcast: bool) {
         self.searches += 1;
         // Our codec does not fail on a vector, and foca has no other reason here.
-        let _ = self.foca.apply_many(std::iter::once(claim.into()), is_news, &mut self.runtime);
+        let _ = self.foca.apply_many(
+            std::iter::once(claim.into()),
+            should_broadcast,
+            &mut self.runtime,
+        );
     }
 
     fn remove_from_foca(&mut self, run: Identity) {

@@ -115,13 +115,13 @@ impl Protocol {
     }
 
     /// Learns an event of another node. News is repeated to others; what an exchange of the state has is not.
-    pub(super) fn learn_event(&mut self, event: Event, age: Duration, is_news: bool) {
+    pub(super) fn learn_event(&mut self, event: Event, age: Duration, should_broadcast: bool) {
         let events = &mut self.events;
         let now = self.clock.last_real();
         if !events.remember(&event, Age { at: now, was: age }) {
             return;
         }
-        if is_news {
+        if should_broadcast {
             events.unsent.insert(event.clone(), 0);
         }
         if events.joined.is_some_and(|joined| age <= now.saturating_sub(joined)) {
@@ -133,7 +133,7 @@ impl Protocol {
     }
 
     /// Takes the records of the events that fit into `room` bytes, those first that were sent least often.
-    pub(super) fn take_event_news(&mut self, mut room: usize) -> Vec<Vec<u8>> {
+    pub(super) fn take_event_broadcasts(&mut self, mut room: usize) -> Vec<Vec<u8>> {
         let mut order: Vec<_> =
             self.events.unsent.iter().map(|(event, sent)| (*sent, event)).collect();
         order.sort_unstable();

@@ -132,7 +132,9 @@ impl Protocol {
             return Err(Answer::Return(vec![ITSELF]));
         }
         if let Err(Conflict { reason, holder }) = self.admit(offer) {
-            if let Some(holder) = holder.filter(|_| !is_final) {
+            if let Some(holder) = holder
+                && !is_final
+            {
                 return Err(Answer::Unless { holder });
             }
             let response = rejection(&reason);

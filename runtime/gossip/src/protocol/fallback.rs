@@ -80,14 +80,20 @@ impl Protocol {
         if !udp.is_confirming {
             return;
         }
-        let run = living.filter(|_| !self.suspicions.contains_key(&id));
+
         udp.is_confirming = left > 0 && living.is_some();
-        if let Some((run, ping)) = living.zip(udp.unanswered.clone()).filter(|_| left > 0) {
+        let Some(run) = living else { return };
+
+        if left > 0
+            && let Some(ping) = udp.unanswered.clone()
+        {
             self.send(run, &ping, Vec::new());
             self.set(self.timing.probe_period, Timer::Udp(id, left - 1));
-        } else if let Some(run) = run {
+        } else if !self.suspicions.contains_key(&id) {
             let before = std::mem::replace(&mut udp.reported_until, now + REPORTED_TIME);
-            self.outputs.extend(self.report(run, Report::NoUdp).filter(|_| before <= now));
+            if before <= now {
+                self.outputs.extend(self.report(run, Report::NoUdp));
+            }
         }
     }
 

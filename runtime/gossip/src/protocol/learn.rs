@@ -26,12 +26,12 @@ impl Protocol {
         self.peers.get(id)
     }
 
-    /// Learns a record of a datagram or of a state. News is repeated to others.
-    pub(super) fn learn(&mut self, record: Record, sender: Identity, is_news: bool) {
+    /// Learns a record of a datagram or of a state. With `should_broadcast`, it is passed on to other members.
+    pub(super) fn learn(&mut self, record: Record, sender: Identity, should_broadcast: bool) {
         match record {
-            Record::Profile(profile) => self.learn_profile(profile, is_news),
+            Record::Profile(profile) => self.learn_profile(profile, should_broadcast),
             Record::Departure { id, generation, is_pruned } => {
-                self.learn_departure(id, generation, is_pruned, is_news);
+                self.learn_departure(id, generation, is_pruned, should_broadcast);
             }
             Record::Suspicion { id, generation, incarnation, from } if id == self.own.id => {
                 self.learn_own_suspicion(generation, incarnation, from, sender);
@@ -41,7 +41,9 @@ impl Protocol {
                     self.learn_suspicion(run, incarnation, from);
                 }
             }
-            Record::Member { member, down_s } => self.learn_member(member, down_s, sender, is_news),
+            Record::Member { member, down_s } => {
+                self.learn_member(member, down_s, sender, should_broadcast)
+            }
             Record::Contested { generation } => {
                 if generation == self.identity().generation && !self.is_leaving {
                     self.outputs.push(Output::Report(Report::Returned));
@@ -55,7 +57,7 @@ impl Protocol {
                 self.send(sender, &[], vec![Record::Profile(self.own.clone()).encode()]);
             }
             Record::Event { event, age, datacenter } if datacenter == self.datacenter => {
-                self.learn_event(event, age, is_news);
+                self.learn_event(event, age, should_broadcast);
             }
             Record::ProfileQuery
             | Record::Event { .. }
@@ -72,7 +74,7 @@ impl Protocol {
         self.peers.changed.insert(self.own.name.to_lowercase());
     }
 
-    fn learn_profile(&mut self, profile: Profile, is_news: bool) {
+    fn learn_profile(&mut self, profile: Profile, should_broadcast: bool) {
         let id = profile.id;
         let is_large = self.is_large();
         if id == self.own.id {
@@ -87,10 +89,10 @@ impl Protocol {
         if known.is_some_and(|known| known.version >= profile.version) {
             return;
         }
-        let joined = peer.run().filter(|_| peer.is_up() && known.is_none());
+        let joined = if peer.is_up() && known.is_none() { peer.run() } else { None };
         // Each restart makes a new version. Thousands of them would displace other news for minutes.
         let is_repeated = is_large && known.is_some_and(|known| known.has_content_of(&profile));
-        if is_news && !is_repeated {
+        if should_broadcast && !is_repeated {
             self.queue.push(Topic::Profile(id), Record::Profile(profile.clone()).encode());
         }
         self.peers.update(id, |peer| peer.profile = Some(Arc::new(profile)));
@@ -104,7 +106,7 @@ impl Protocol {
         id: u128,
         generation: u64,
         is_pruned: bool,
-        is_news: bool,
+        should_broadcast: bool,
     ) {
         if id == self.own.id {
             if !self.is_leaving && generation >= self.identity().generation {
@@ -125,7 +127,7 @@ impl Protocol {
                 absence.pruned = if is_pruned { Some(generation) } else { known.pruned };
             });
         });
-        if is_news {
+        if should_broadcast {
             let record = Record::Departure { id, generation, is_pruned };
             self.queue.push(Topic::Departure(id), record.encode());
         }
@@ -138,7 +140,13 @@ impl Protocol {
     }
 
     /// The state of a member as another node sees it.
-    fn learn_member(&mut self, member: Claim, down_s: u32, sender: Identity, is_news: bool) {
+    fn learn_member(
+        &mut self,
+        member: Claim,
+        down_s: u32,
+        sender: Identity,
+        should_broadcast: bool,
+    ) {
         let run = member.run;
         if run.id == self.own.id {
             if self.is_leaving {
@@ -151,7 +159,7 @@ impl Protocol {
             return;
         }
         if member.is_up() {
-            return self.apply(Claim::alive(run, member.incarnation), is_news);
+            return self.apply(Claim::alive(run, member.incarnation), should_broadcast);
         }
         let now = self.clock.now();
         let remember = self.timing.remember;
@@ -215,7 +223,9 @@ impl Protocol {
         let Some(known) = self.peers.get(run.id).map(Peer::absence) else { return };
         self.peers.update(run.id, |peer| peer.set_absence(|absence| absence.leaves = None));
         let has_left = known.departed >= Some(run.generation);
-        if let Some(is_pruned) = known.leaves.filter(|_| !has_left) {
+        if let Some(is_pruned) = known.leaves
+            && !has_left
+        {
             return self.learn_departure(run.id, run.generation, is_pruned, true);
         }
         let report = if has_left { Report::Left } else { Report::Failed };
@@ -271,19 +281,26 @@ impl Protocol {
         }
         let known = self.suspicions.get_mut(&about.id);
         let known = known.filter(|old| old.about == about && old.incarnation == incarnation);
-        let is_news = match known {
+        let should_broadcast = match known {
             Some(suspicion) => suspicion.confirm(from),
             None => {
                 let members = self.peers.living() + 1;
                 let timing = &self.timing;
-                let size = (members, timing.suspicion_multiplier, timing.probe_period);
-                let new = Suspicion::new(about, incarnation, from, self.clock.now(), size);
+                let new = Suspicion::new(
+                    about,
+                    incarnation,
+                    from,
+                    self.clock.now(),
+                    members,
+                    timing.suspicion_multiplier,
+                    timing.probe_period,
+                );
                 self.suspicions.insert(about.id, new);
                 self.judge(about, incarnation);
                 true
             }
         };
-        if is_news {
+        if should_broadcast {
             let record = self.suspicion_record(about, incarnation, from);
             self.queue.push(Topic::Suspicion(about.id, from), record.encode());
         }

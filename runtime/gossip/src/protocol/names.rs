@@ -41,8 +41,11 @@ impl Protocol {
     }
 
     fn begin_vote(&mut self, round: u32) {
-        let rival = self.holder(&self.own.name);
-        let Some(rival) = rival.filter(|_| !self.is_leaving) else { return };
+        if self.is_leaving {
+            return;
+        }
+        let Some(rival) = self.holder(&self.own.name) else { return };
+
         let ends = self.clock.now() + VOTE_TIME;
         self.vote =
             Some(Vote { rival, has_rival_responded: false, round, ends, holders: BTreeMap::new() });

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// What a piece of news is about; a newer one replaces the older one.
+/// What a broadcast is about; a newer one replaces the older one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Topic {
     Profile(u128),
@@ -12,23 +12,23 @@ pub(super) enum Topic {
     Suspicion(u128, u128),
 }
 
-/// How many pieces of news wait at most (Serf's `MaxQueueDepth`). Beyond it, the one that was sent most often is dropped;
+/// How many broadcasts wait at most (Serf's `MaxQueueDepth`). Beyond it, the one that was sent most often is dropped;
 /// exchanges of the state make up for it.
 const QUEUED_MAX: usize = 4096;
 
-/// How many pieces of news are considered for a datagram; its format has one byte for the number of records.
+/// How many broadcasts are considered for a datagram; its format has one byte for the number of records.
 const CONSIDERED_MAX: usize = 200;
 
-/// How many pieces that do not fit are passed over in search of a shorter one.
+/// How many broadcasts that do not fit are passed over in search of a shorter one.
 const SKIPPED_MAX: usize = 16;
 
-/// How often a piece was sent, and its number: of those sent least often, the newest is first.
+/// How often a broadcast was sent, and its number: of those sent least often, the newest is first.
 type Rank = (u32, Reverse<u64>);
 
-/// At most one piece of news for each topic.
+/// At most one broadcast for each topic.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    news: BTreeMap<Rank, (Topic, Vec<u8>)>,
+    broadcasts: BTreeMap<Rank, (Topic, Vec<u8>)>,
     ranks: BTreeMap<Topic, Rank>,
     count: u64,
 }
@@ -36,8 +36,8 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn push(&mut self, topic: Topic, bytes: Vec<u8>) {
         self.remove(topic);
-        if self.news.len() == QUEUED_MAX
-            && let Some((_, (last, _))) = self.news.pop_last()
+        if self.broadcasts.len() == QUEUED_MAX
+            && let Some((_, (last, _))) = self.broadcasts.pop_last()
         {
             self.ranks.remove(&last);
         }
@@ -47,20 +47,20 @@ impl Queue {
 
     fn remove(&mut self, topic: Topic) {
         if let Some(rank) = self.ranks.remove(&topic) {
-            self.news.remove(&rank);
+            self.broadcasts.remove(&rank);
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.news.is_empty()
+        self.broadcasts.is_empty()
     }
 
-    /// Takes what fits into `room` bytes, each piece after its length, those first that were sent least often. What
+    /// Takes what fits into `room` bytes, each broadcast after its length, those first that were sent least often. What
     /// was sent `limit` times is removed.
     pub(super) fn take(&mut self, mut room: usize, limit: u32) -> Vec<Vec<u8>> {
         let mut chosen = Vec::new();
         let mut skipped = 0;
-        for (rank, (_, bytes)) in self.news.iter().take(CONSIDERED_MAX) {
+        for (rank, (_, bytes)) in self.broadcasts.iter().take(CONSIDERED_MAX) {
             match room.checked_sub(bytes.len() + 2) {
                 Some(left) => {
                     room = left;
@@ -71,7 +71,7 @@ impl Queue {
             }
         }
         let send = |(sent, number): Rank| {
-            let (topic, bytes) = self.news.remove(&(sent, number))?;
+            let (topic, bytes) = self.broadcasts.remove(&(sent, number))?;
             match sent + 1 < limit {
                 true => self.insert((sent + 1, number), topic, bytes.clone()),
                 false => drop(self.ranks.remove(&topic)),
@@ -83,7 +83,7 @@ impl Queue {
 
     fn insert(&mut self, rank: Rank, topic: Topic, bytes: Vec<u8>) {
         self.ranks.insert(topic, rank);
-        self.news.insert(rank, (topic, bytes));
+        self.broadcasts.insert(rank, (topic, bytes));
     }
 }
 
@@ -109,7 +109,7 @@ mod tests {
         queue.push(Topic::Profile(0), vec![0]);
         assert_eq!(queue.take(3, 9), [[0]]);
         queue.push(Topic::Departure(0), vec![1]);
-        assert_eq!((queue.news.len(), queue.ranks.len()), (QUEUED_MAX, QUEUED_MAX));
-        assert!(queue.news.values().all(|(_, bytes)| *bytes == [1]));
+        assert_eq!((queue.broadcasts.len(), queue.ranks.len()), (QUEUED_MAX, QUEUED_MAX));
+        assert!(queue.broadcasts.values().all(|(_, bytes)| *bytes == [1]));
     }
 }

@@ -31,7 +31,9 @@ impl Suspicion {
         incarnation: u16,
         from: u128,
         now: Time,
-        (members, multiplier, probe_period): (usize, u32, Duration),
+        members: usize,
+        multiplier: u32,
+        probe_period: Duration,
     ) -> Suspicion {
         let needed = usize::try_from(multiplier.saturating_sub(2)).unwrap_or(usize::MAX);
         // With so few members, not enough of them could agree.
@@ -71,7 +73,7 @@ mod tests {
     #[track_caller]
     fn check(members: usize, agreeing: u128, expected_s: f64) {
         let about = Identity { id: 1, generation: 1, address: ([127, 0, 0, 1], 1).into() };
-        let mut suspicion = Suspicion::new(about, 0, 0, Duration::ZERO, (members, 4, SECOND));
+        let mut suspicion = Suspicion::new(about, 0, 0, Duration::ZERO, members, 4, SECOND);
         (1..=agreeing).for_each(|from| {
             suspicion.confirm(from);
         });
@@ -94,7 +96,7 @@ mod tests {
     #[test]
     fn the_same_member_counts_once() {
         let about = Identity { id: 1, generation: 1, address: ([127, 0, 0, 1], 1).into() };
-        let mut suspicion = Suspicion::new(about, 0, 7, Duration::ZERO, (10, 4, SECOND));
+        let mut suspicion = Suspicion::new(about, 0, 7, Duration::ZERO, 10, 4, SECOND);
         assert!(!suspicion.confirm(7));
         assert!(suspicion.confirm(8));
         assert!(!suspicion.confirm(8));

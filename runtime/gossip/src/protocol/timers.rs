@@ -200,8 +200,9 @@ impl Protocol {
     /// Follows foca, and sets the timers that are needed only while there are other nodes, or news for them.
     pub(super) fn settle(&mut self) {
         self.follow_foca();
-        let has_news = !self.queue.is_empty() || self.events.unsent() > 0 || self.has_claims();
-        if has_news && self.peers.living() > 0 && !self.timers.is_gossiping {
+        let has_broadcasts =
+            !self.queue.is_empty() || self.events.unsent() > 0 || self.has_claims();
+        if has_broadcasts && self.peers.living() > 0 && !self.timers.is_gossiping {
             self.timers.is_gossiping = true;
             self.set(self.timing.gossip_period, Timer::Gossip);
         }
@@ -289,7 +290,9 @@ impl Protocol {
         for run in chosen.into_iter().filter_map(Peer::run).collect::<Vec<_>>() {
             self.send(run, &[], vec![Record::ProfileQuery.encode()]);
         }
-        if let Some(member) = overdue.filter(|_| self.timers.repaired <= now) {
+        if let Some(member) = overdue
+            && self.timers.repaired <= now
+        {
             self.timers.repaired = now + pause.mul_f64(self.rng.random_range(0.5..1.0));
             self.exchange_with(member);
         }

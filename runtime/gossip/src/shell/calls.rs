@@ -51,19 +51,21 @@ impl Shell {
     /// Sends a short request.
     pub(super) async fn call(
         self: &Arc<Self>,
-        to: (SocketAddr, &Expected),
+        to: SocketAddr,
+        expected: &Expected,
         ring: &Ring,
         request: impl FnOnce() -> Vec<u8>,
     ) -> Result<Response, CallError> {
-        self.call_within(&Allowance::new(&self.large_initiated), to, ring, async { request() })
-            .await
+        let allowance = Allowance::new(&self.large_initiated);
+        self.call_within(&allowance, to, expected, ring, async { request() }).await
     }
 
     /// Sends a request, which is made when the connection is established.
     pub(super) async fn call_within(
         self: &Arc<Self>,
         allowance: &Allowance<'_>,
-        (to, expected): (SocketAddr, &Expected),
+        to: SocketAddr,
+        expected: &Expected,
         ring: &Ring,
         request: impl Future<Output = Vec<u8>>,
     ) -> Result<Response, CallError> {
@@ -77,9 +79,9 @@ impl Shell {
                 request.await
             }
         };
-        write(&mut stream, ring, (&challenge, Side::Initiator), allowance, &request).await?;
+        write(&mut stream, ring, &challenge, Side::Initiator, allowance, &request).await?;
         drop(request);
-        let mut response = read(&mut stream, ring, (&challenge, Side::Acceptor), allowance).await?;
+        let mut response = read(&mut stream, ring, &challenge, Side::Acceptor, allowance).await?;
         let (head, rest) = ResponseHead::split(&response).map_err(io::Error::other)?;
         response.drain(..response.len() - rest.len());
         if let Some(head) = &head {
@@ -88,7 +90,9 @@ impl Shell {
             let ended =
                 absent.and_then(|id| self.lock().living(id)).filter(|run| run.address == to);
             // Behind a translation of addresses, another node may respond although the member lives.
-            if let Some(run) = ended.filter(|_| head.callee.address == to) {
+            if let Some(run) = ended
+                && head.callee.address == to
+            {
                 self.with(|protocol, now| protocol.has_ended(now, run));
             }
             let meeting = self.meeting(&sent, head);
@@ -142,7 +146,7 @@ impl Shell {
 
     pub(crate) async fn cluster_at(self: &Arc<Self>, address: SocketAddr) -> Option<u128> {
         let ring = self.keys.ring();
-        let response = self.call((address, &Expected::Anyone), &ring, || encode_probe(&[])).await;
+        let response = self.call(address, &Expected::Anyone, &ring, || encode_probe(&[])).await;
         response.ok()?.0?.callee.affiliation.cluster
     }
 
@@ -164,8 +168,8 @@ impl Shell {
         member: Identity,
         datagram: &[u8],
     ) -> Result<Response, CallError> {
-        let to = (member.address, &Expected::Exactly(member.id));
-        self.call(to, &self.keys.ring(), || encode_probe(datagram)).await
+        let expected = Expected::Exactly(member.id);
+        self.call(member.address, &expected, &self.keys.ring(), || encode_probe(datagram)).await
     }
 }
 

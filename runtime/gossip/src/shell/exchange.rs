@@ -78,11 +78,11 @@ impl Shell {
     ) -> Result<(), JoinError> {
         let allowance = Allowance::new(&self.large_initiated);
         let attempts = async {
-            match self.initiate((with, expected), extent, &allowance).await {
+            match self.initiate(with, expected, extent, &allowance).await {
                 // One of both may have missed a change of the keys.
                 Err(JoinError::Refused(why)) if why.starts_with(KEYS_DIFFER) => {
                     match self.compare_keys(with, expected).await {
-                        true => self.initiate((with, expected), extent, &allowance).await,
+                        true => self.initiate(with, expected, extent, &allowance).await,
                         false => Err(JoinError::Refused(why)),
                     }
                 }
@@ -100,7 +100,8 @@ impl Shell {
 
     async fn initiate(
         self: &Arc<Self>,
-        (with, expected): (SocketAddr, &Expected),
+        with: SocketAddr,
+        expected: &Expected,
         extent: Extent,
         allowance: &Allowance<'_>,
     ) -> Result<(), JoinError> {
@@ -115,7 +116,7 @@ impl Shell {
             });
             self.complete(draft).await
         };
-        let response = self.call_within(allowance, (with, expected), &ring, state).await;
+        let response = self.call_within(allowance, with, expected, &ring, state).await;
         let (head, response) = response.map_err(|error| match error {
             CallError::Read(ReadError::Io(error)) => self.of_connection(with, error),
             CallError::Read(ReadError::Unreadable(reason)) => {
@@ -213,7 +214,7 @@ impl Shell {
     ) -> Result<(), ReadError> {
         let (mut stream, challenge, refusal) = self.accept(stream, from).await?;
         let stream = &mut stream;
-        let state = read(stream, &self.keys.ring(), (&challenge, Side::Initiator), allowance).await;
+        let state = read(stream, &self.keys.ring(), &challenge, Side::Initiator, allowance).await;
         // A result does not matter: it is checked below.
         let _ = timeout(OPENING_TIME, self.is_open.subscribe().wait_for(|is_open| *is_open)).await;
         let mut ring = self.keys.ring();
@@ -234,7 +235,7 @@ impl Shell {
             Err(ReadError::Unreadable(_)) => rejection(""),
             Err(_) => return state.map(drop),
         };
-        write(stream, &ring, (&challenge, Side::Acceptor), allowance, &response).await?;
+        write(stream, &ring, &challenge, Side::Acceptor, allowance, &response).await?;
         stream.shutdown().await?;
         // With unread bytes, the system would discard the response.
         let _closed = tokio::io::copy(&mut stream.take(STATE_MAX), &mut tokio::io::sink()).await;

@@ -58,15 +58,19 @@ impl Shell {
         for (_, answered) in &mut members {
             match answered.as_ref().map(|keyring| keyring.after(&change)) {
                 Ok(Ok(_)) => {}
-                Ok(Err(why)) => (*answered, is_refused) = (Err(why), true),
+                Ok(Err(why)) => {
+                    *answered = Err(why);
+                    is_refused = true;
+                }
                 // A key that only some members have does no harm.
                 Err(_) => is_refused |= !matches!(change, KeyChange::Install(_)),
             }
         }
         let versions = members.iter().filter_map(|(_, answered)| answered.as_ref().ok());
         let version = versions.map(|keyring| keyring.version.saturating_add(1)).max();
-        let Some(version) = version.filter(|_| !is_refused) else {
-            return KeyReport { members, is_sent: false };
+        let version = match version {
+            Some(version) if !is_refused => version,
+            _ => return KeyReport { members, is_sent: false },
         };
         let (listed, silent): (Vec<_>, _) = members.into_iter().partition(|one| one.1.is_ok());
         let listed = listed.into_iter().map(|(member, _)| member).collect();
@@ -86,8 +90,7 @@ impl Shell {
                 match member.id == node.options.id {
                     true => node.execute(operation).await,
                     false => {
-                        node.request((member.address, &Expected::Exactly(member.id)), operation)
-                            .await
+                        node.request(member.address, &Expected::Exactly(member.id), operation).await
                     }
                 }
             }
@@ -129,12 +132,13 @@ impl Shell {
     /// Sends a request with one key after the other, until the node can read it.
     async fn request(
         self: &Arc<Self>,
-        to: (SocketAddr, &Expected),
+        to: SocketAddr,
+        expected: &Expected,
         operation: KeyOperation,
     ) -> Answered {
         let attempts = async {
             for key in self.keys.keyring().keys {
-                match self.request_with(key, to, operation.clone()).await {
+                match self.request_with(key, to, expected, operation.clone()).await {
                     Ok(Some(answered)) => return answered,
                     Ok(None) | Err(CallError::Read(ReadError::Unreadable(_))) => {}
                     Err(CallError::Read(ReadError::Io(error)))
@@ -144,7 +148,7 @@ impl Shell {
                             "It closed the connection; if its version is older, upgrade it".into(),
                         );
                     }
-                    Err(error) => return Err(format!("No response from {}: {error}", to.0)),
+                    Err(error) => return Err(format!("No response from {to}: {error}")),
                 }
             }
             Err("It has none of the keys of this node".to_owned())
@@ -156,7 +160,8 @@ impl Shell {
     async fn request_with(
         self: &Arc<Self>,
         key: Key,
-        to: (SocketAddr, &Expected),
+        to: SocketAddr,
+        expected: &Expected,
         operation: KeyOperation,
     ) -> Result<Option<Answered>, CallError> {
         let mut nonce = Nonce::default();
@@ -164,7 +169,7 @@ impl Shell {
         let ring = Ring::new(std::slice::from_ref(&key));
         let request =
             KeyRequest { nonce, datacenter: self.options.datacenter.clone(), key, operation };
-        let (_, response) = self.call(to, &ring, || request.encode()).await?;
+        let (_, response) = self.call(to, expected, &ring, || request.encode()).await?;
         Ok(decode_keys(&nonce, &response).ok())
     }
 
@@ -204,13 +209,11 @@ impl Shell {
         if self.keys.is_empty() || self.options.is_wan {
             return false;
         }
-        let compared = match self
-            .request((with, expected), KeyOperation::Compare(self.keys.keyring()))
-            .await
-        {
-            Ok(theirs) => self.execute(KeyOperation::Compare(theirs)).await,
-            Err(why) => Err(why),
-        };
+        let compared =
+            match self.request(with, expected, KeyOperation::Compare(self.keys.keyring())).await {
+                Ok(theirs) => self.execute(KeyOperation::Compare(theirs)).await,
+                Err(why) => Err(why),
+            };
         compared
             .inspect_err(|why| tracing::debug!(address = %with, why, "keys not compared"))
             .is_ok()

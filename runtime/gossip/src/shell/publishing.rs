@@ -34,7 +34,9 @@ impl Shell {
             std::thread::yield_now();
         }
         for (name, listed) in &mut changes {
-            if let Some(listed) = listed.as_mut().filter(|_| self.admit(name).is_err()) {
+            if let Some(listed) = listed.as_mut()
+                && self.admit(name).is_err()
+            {
                 listed.status = Status::Left;
             }
         }

@@ -67,8 +67,9 @@ impl Shell {
         let mut nonce = Nonce::default();
         getrandom::fill(&mut nonce).map_err(io::Error::other)?;
         let request = UserRequest { nonce, datacenter: self.options.datacenter.clone(), body };
-        let to = (to.address, &Expected::Exactly(to.id));
-        let (_, response) = self.call(to, &self.keys.ring(), || request.encode()).await?;
+        let expected = Expected::Exactly(to.id);
+        let (_, response) =
+            self.call(to.address, &expected, &self.keys.ring(), || request.encode()).await?;
         Ok(decode_answer(&nonce, &response)
             .unwrap_or_else(|_| Err("it does not accept this node".to_owned())))
     }

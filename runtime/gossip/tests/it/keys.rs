@@ -84,7 +84,8 @@ async fn a_node_that_missed_changes_catches_up_while_a_key_is_shared() {
         missed.into_iter().flat_map(|it| [(it, true), (it, false)])
     {
         let nodes = [Node::start("current", current, 3), Node::start("stale", stale, 1)];
-        let (from, to) = (usize::from(stale_joins), usize::from(!stale_joins));
+        let from = usize::from(stale_joins);
+        let to = usize::from(!stale_joins);
         nodes[from].gossip.join(nodes[to].address).await.unwrap();
         assert_eq!(nodes.each_ref().map(Node::keys), [current; 2], "{stale:?} {stale_joins}");
     }

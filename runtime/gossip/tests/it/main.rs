@@ -75,8 +75,9 @@ async fn the_same_with_ipv6() {
 }
 
 async fn leave_and_fail(ip: &str) {
-    let ((a, at), (b, _), (c, _)) =
-        (start_with("a", ip, |_| ()), start_with("b", ip, |_| ()), start_with("c", ip, |_| ()));
+    let (a, at) = start_with("a", ip, |_| ());
+    let (b, _) = start_with("b", ip, |_| ());
+    let (c, _) = start_with("c", ip, |_| ());
     b.join(at).await.unwrap();
     c.join(at).await.unwrap();
     for node in [&a, &b, &c] {

@@ -131,7 +131,7 @@ impl World {
         self.schedule(self.now + TICK, Event::Tick(index));
         let own = self.stand_in(index);
         own.ticks += 1;
-        let has_news = !own.claims.is_empty() || !own.suspicions.is_empty();
+        let has_broadcasts = !own.claims.is_empty() || !own.suspicions.is_empty();
         let mut messages = Vec::new();
         match (own.ticks % PROBE_TICKS, own.probed) {
             (0, _) => self.stand_in_probes(index),
@@ -140,7 +140,7 @@ impl World {
             }
             _ => {}
         }
-        if has_news {
+        if has_broadcasts {
             messages.extend(vec![Message::Gossip; Timing::default().gossip_members]);
         }
         for message in messages {

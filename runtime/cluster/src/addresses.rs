@@ -15,19 +15,34 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-/// The published addresses by ID in the log, and whether the member there is alive.
+/// The addresses that the servers publish, by their ID in the log.
 #[derive(Debug, Default)]
-pub(crate) struct Addresses(ArcSwap<BTreeMap<u64, (String, bool)>>);
+pub(crate) struct Addresses(ArcSwap<BTreeMap<u64, PublishedAddress>>);
+
+#[derive(Debug, PartialEq, Eq)]
+struct PublishedAddress {
+    address: String,
+    is_alive: bool,
+}
 
 impl Addresses {
-    /// Takes over the addresses of the members. Of two with one ID, the living one counts, and then the one that did so far.
+    /// Replaces the addresses with those of these members.
+    ///
+    /// If two members have the same ID, a living member is preferred, and then the address that is in use already.
     pub fn update(&self, members: &[Member]) {
         let old = self.0.load();
-        let mut all: Vec<_> = servers(members)
-            .map(|(it, tags)| (tags.log, (server_address(it, &tags), it.status == Status::Alive)))
-            .collect();
-        all.sort_by_key(|(id, entry)| (entry.1, old.get(id) == Some(entry)));
+
+        let mut all = Vec::new();
+        for (member, tags) in servers(members) {
+            let address = server_address(member, &tags);
+            let is_alive = member.status == Status::Alive;
+            all.push((tags.log, PublishedAddress { address, is_alive }));
+        }
+
+        // The map keeps the last entry for each ID, so the preferred entries are sorted to the end.
+        all.sort_by_key(|(id, entry)| (entry.is_alive, old.get(id) == Some(entry)));
         let new = BTreeMap::from_iter(all);
+
         if **old != new {
             self.0.store(Arc::new(new));
         }
@@ -35,7 +50,7 @@ impl Addresses {
 
     /// The address of a server that is alive.
     pub fn living(&self, id: u64) -> Option<String> {
-        self.0.load().get(&id).filter(|entry| entry.1).map(|entry| entry.0.clone())
+        self.0.load().get(&id).filter(|entry| entry.is_alive).map(|entry| entry.address.clone())
     }
 }
 
@@ -53,8 +68,8 @@ impl Messenger for Located {
         kind: Kind,
         request: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
-        if let Some((address, _)) = self.addresses.0.load().get(&to.id) {
-            to.address.clone_from(address);
+        if let Some(published) = self.addresses.0.load().get(&to.id) {
+            to.address.clone_from(&published.address);
         }
         self.inner.call(to, kind, request)
     }

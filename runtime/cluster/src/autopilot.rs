@@ -19,28 +19,38 @@ pub(crate) struct Settings {
     stability: Mutex<Stability>,
 }
 
-/// The servers that are healthy, each with the time since which it has been in this leader's term.
+/// Since when each healthy server has been healthy, within this leader's term.
 #[derive(Debug, Default)]
-pub(crate) struct Stability(BTreeMap<u64, (Instant, SystemTime)>);
+pub(crate) struct Stability(BTreeMap<u64, HealthySince>);
+
+#[derive(Debug)]
+struct HealthySince {
+    /// Decides when the server is stable.
+    monotonic: Instant,
+    /// Shown to operators.
+    wall: SystemTime,
+}
 
 impl Stability {
     /// Records which servers are healthy now. The time of all others begins again.
     pub fn observe(&mut self, healthy: &BTreeSet<u64>, now: Instant) {
         self.0.retain(|id, _| healthy.contains(id));
         for id in healthy {
-            self.0.entry(*id).or_insert_with(|| (now, SystemTime::now()));
+            self.0
+                .entry(*id)
+                .or_insert_with(|| HealthySince { monotonic: now, wall: SystemTime::now() });
         }
     }
 
     /// The servers that have been healthy for this time.
     pub fn stable_for(&self, time: Duration, now: Instant) -> BTreeSet<u64> {
-        let stable = self.0.iter().filter(|(_, (since, _))| now.duration_since(*since) >= time);
+        let stable = self.0.iter().filter(|(_, since)| now.duration_since(since.monotonic) >= time);
         stable.map(|(id, _)| *id).collect()
     }
 
-    /// The healthy servers with the wall clock's time.
+    /// Since when each server has been healthy, by the wall clock.
     pub fn since(&self) -> BTreeMap<u64, SystemTime> {
-        self.0.iter().map(|(id, (_, since))| (*id, *since)).collect()
+        self.0.iter().map(|(id, since)| (*id, since.wall)).collect()
     }
 }
 
@@ -60,14 +70,17 @@ impl Settings {
             let confirmed = self.reader.current(Consistency::Default).await;
             confirmed.map_err(|_| MembershipError::NoLeader)?;
         }
+
         Ok(self.now())
     }
 
-    /// The same as this server knows it.
+    /// The configuration and the index of its last change, from this server's newest view.
     pub fn now(&self) -> (Autopilot, Index) {
         let view = self.reader.view();
-        let stored = view.autopilot().map(|row| (row.claim.clone(), row.modified));
-        stored.unwrap_or_else(|| (self.configured.clone(), AUTOPILOT_CREATED))
+        match view.autopilot() {
+            Some(row) => (row.claim.clone(), row.modified),
+            None => (self.configured.clone(), AUTOPILOT_CREATED),
+        }
     }
 }
 
@@ -77,16 +90,17 @@ pub(crate) fn has_majority_without(
     id: u64,
     alive: &BTreeSet<u64>,
 ) -> bool {
-    let count = |voters: &mut dyn Iterator<Item = &consensus::Server>| {
-        let mut all = 0;
-        let mut responding = 0;
-        for voter in voters {
-            all += 1;
-            responding += usize::from(alive.contains(&voter.id));
-        }
-        responding > all / 2
-    };
-    count(&mut voters.iter()) && count(&mut voters.iter().filter(|voter| voter.id != id))
+    let remaining = voters.iter().filter(|voter| voter.id != id);
+
+    is_majority_alive(voters.iter(), alive) && is_majority_alive(remaining, alive)
+}
+
+fn is_majority_alive<'s>(
+    voters: impl Iterator<Item = &'s consensus::Server> + Clone,
+    alive: &BTreeSet<u64>,
+) -> bool {
+    let responding = voters.clone().filter(|voter| alive.contains(&voter.id)).count();
+    responding > voters.count() / 2
 }
 
 #[cfg(test)]

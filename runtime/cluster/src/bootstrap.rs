@@ -44,21 +44,25 @@ pub(crate) enum Step {
     Found(Vec<Candidate>),
 }
 
-/// Decides for the server with this ID in the log, which is in no cluster. `servers` has it, too.
+/// Decides what the server `own`, which is in no cluster, does next. `servers` includes that server.
 pub(crate) fn next_step(own: u64, servers: &[Candidate]) -> Step {
     let of_cluster = servers.iter().find(|server| server.tags.cluster.is_some());
     if let Some(server) = of_cluster.or_else(|| servers.iter().find(|one| one.tags.bootstrap)) {
         return Step::Join(server.name.clone());
     }
+
     let found = u32::try_from(servers.len()).unwrap_or(u32::MAX);
     let own_tags = servers.iter().find(|server| server.tags.log == own).map(|server| &server.tags);
     let expecting = || servers.iter().filter_map(|server| Some((server, server.tags.expect?)));
+    let founder = expecting().map(|(server, _)| server).min_by_key(|server| server.tags.log);
+
     let Some(expected) = own_tags.and_then(|tags| tags.expect) else {
-        return match expecting().min_by_key(|(server, _)| server.tags.log) {
-            Some((founder, _)) => Step::Join(founder.name.clone()),
+        return match founder {
+            Some(founder) => Step::Join(founder.name.clone()),
             None => Step::Wait { expected: 0, found },
         };
     };
+
     if let Some((other, theirs)) = expecting().find(|(_, theirs)| *theirs != expected) {
         let name = &other.name;
         return Step::Blocked(format!(
@@ -69,8 +73,9 @@ pub(crate) fn next_step(own: u64, servers: &[Candidate]) -> Step {
     if found < expected {
         return Step::Wait { expected, found };
     }
-    match expecting().min_by_key(|(server, _)| server.tags.log) {
-        Some((founder, _)) if founder.tags.log != own => Step::Join(founder.name.clone()),
+
+    match founder {
+        Some(founder) if founder.tags.log != own => Step::Join(founder.name.clone()),
         _ => Step::Found(servers.to_vec()),
     }
 }

@@ -74,18 +74,17 @@ impl Clock {
         Clock::reading(Arc::new(Machine { started: Instant::now() }))
     }
 
-    /// The same with these clocks of the machine.
+    /// A clock that reads the machine's time from this source.
     pub fn reading(machine: Arc<dyn Time>) -> Clock {
         let reading =
             Reading { time: machine.wall(), read_at: machine.monotonic(), catalog: Duration::ZERO };
-        let earliest = Offset::MIN.into();
-        let latest = Offset::MAX.into();
+
         Clock {
             machine,
             is_wrong: watch::Sender::new(false),
             reading: reading.into(),
-            earliest,
-            latest,
+            earliest: Offset::MIN.into(),
+            latest: Offset::MAX.into(),
             trust: watch::Sender::new(Trust::Settled),
         }
     }
@@ -115,7 +114,7 @@ impl Clock {
         *self.trust.borrow() != Trust::Unknown
     }
 
-    /// Waits until it does.
+    /// Waits until the time of day rests on enough clocks.
     pub async fn known(&self) {
         // The sender is part of `self`.
         let _ = self.trust.subscribe().wait_for(|trust| *trust != Trust::Unknown).await;
@@ -125,7 +124,10 @@ impl Clock {
     pub fn follow(&self, catalog: Timestamp) {
         let mut reading = self.advanced();
         let time = Duration::from_millis(catalog.0);
-        if time < std::mem::replace(&mut reading.catalog, time) {
+        let previous = std::mem::replace(&mut reading.catalog, time);
+
+        if time < previous {
+            // The catalog's time has been set back, so the time of the log must go back too.
             drop(reading);
             self.begin_again(catalog);
         } else if !planted::is(Bug::SlowClock) {
@@ -137,6 +139,7 @@ impl Clock {
     pub fn begin_again(&self, catalog: Timestamp) {
         let mut reading = self.advanced();
         reading.catalog = Duration::from_millis(catalog.0);
+
         let day = self.is_known().then(|| self.corrected(reading.read_at));
         reading.time = reading.catalog.max(day.unwrap_or_default());
     }
@@ -157,17 +160,19 @@ impl Clock {
         self.is_wrong.subscribe()
     }
 
-    /// Does not rely on the wall clock until it was compared with those of the other servers.
+    /// Stops relying on the wall clock until it has been compared with the other servers' clocks.
     fn doubt(&self) {
         self.trust.send_replace(Trust::Unknown);
+
         let mut reading = self.advanced();
         reading.time = reading.catalog;
     }
 
-    /// Applies the result of such a comparison.
+    /// Applies the result of a comparison with the other servers' clocks.
     fn agree(&self, Agreement { earliest, latest, is_certain }: Agreement) {
         self.earliest.store(earliest, Relaxed);
         self.latest.store(latest, Relaxed);
+
         if !self.is_settled() {
             let mut reading = self.advanced();
             reading.time = reading.time.max(self.corrected(reading.read_at));
@@ -189,20 +194,25 @@ impl Clock {
         let base = milliseconds(monotonic);
         let own = milliseconds(wall) - base;
         let allowed = own.max(self.earliest.load(Relaxed)).min(self.latest.load(Relaxed));
-        match allowed.abs_diff(own) < TOLERANCE_MS {
-            true => wall,
-            false => Duration::from_millis(allowed.saturating_add(base).try_into().unwrap_or(0)),
+
+        if allowed.abs_diff(own) < TOLERANCE_MS {
+            wall
+        } else {
+            Duration::from_millis(allowed.saturating_add(base).try_into().unwrap_or(0))
         }
     }
 
+    /// Advances the time of the log to the present, slewing it towards the time of day. Returns it locked.
     fn advanced(&self) -> MutexGuard<'_, Reading> {
         let mut reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
         let now = self.machine.monotonic();
+
         let elapsed = now.saturating_sub(reading.read_at);
         let steady = reading.time + elapsed;
         let slew = elapsed / SLEW;
         // A wall clock that nobody has confirmed must not pull it ahead.
         let fastest = if self.is_known() { steady + slew } else { steady };
+
         reading.time = self.corrected(now).clamp(steady - slew, fastest);
         reading.read_at = now;
         reading

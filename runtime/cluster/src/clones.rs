@@ -3,7 +3,7 @@
 //! Both would cast the same vote, and both could lead. So a server sends its claim to each address at which its identity
 //! may live too, the other responds with its own, and both apply the same order:
 //!
-//! | the one goes on that | because |
+//! | in this order, the copy keeps running that | because |
 //! |---|---|
 //! | has a leader together with other servers | the cluster works with it |
 //! | has run clearly longer | it may have acknowledged writes since the copy was made |
@@ -47,11 +47,13 @@ const CLEARLY_LONGER_MS: u64 = 10_000;
 const REPORTED_TIME: Duration = Duration::from_secs(60);
 
 impl Claim {
+    /// Whether this server must stop in favour of the other, by the table at the top of this file.
     fn yields_to(&self, other: &Claim) -> bool {
         let rank = |one: &Claim, other: &Claim| {
             let is_older = one.uptime_ms.saturating_sub(other.uptime_ms) > CLEARLY_LONGER_MS;
             (!one.has_yielded, one.works_with_others, is_older, !one.has_moved, one.run)
         };
+
         rank(self, other) < rank(other, self)
     }
 }
@@ -67,8 +69,15 @@ pub(crate) struct Clones {
     started: Duration,
     /// The server to which this one has yielded.
     winner: watch::Sender<Option<Claim>>,
-    /// The last one that has yielded to this one, and when.
-    loser: watch::Sender<Option<(Claim, Duration)>>,
+    /// The last clone that has yielded to this server.
+    loser: watch::Sender<Option<StoppedClone>>,
+}
+
+#[derive(Clone)]
+struct StoppedClone {
+    claim: Claim,
+    /// This server's uptime when the clone yielded.
+    at: Duration,
 }
 
 impl Clones {
@@ -79,34 +88,45 @@ impl Clones {
         clock: Arc<Clock>,
     ) -> Arc<Clones> {
         let started = clock.monotonic();
-        let (winner, loser) = Default::default();
-        Arc::new(Clones { own, consensus, messenger, clock, started, winner, loser })
+
+        Arc::new(Clones {
+            own,
+            consensus,
+            messenger,
+            clock,
+            started,
+            winner: watch::Sender::default(),
+            loser: watch::Sender::default(),
+        })
     }
 
-    /// Looks at the addresses that the log has or had for this server. Returns the server that goes on in its place.
-    pub async fn look(&self) -> Option<String> {
+    /// Challenges the other address that the log has or had for this server. If this server has yielded, returns the
+    /// name and address of the server that keeps running.
+    pub async fn find_winner(&self) -> Option<String> {
         let status = self.consensus.status();
         let recorded = crate::log::all(&status).find(|it| it.id == status.node_id);
         let recorded = recorded.map(|it| it.address.clone()).filter(|it| *it != self.own.address);
-        let former = status.former_address.filter(|_| self.uptime() < FORMER_ADDRESS_TIME);
+        let former = if self.uptime() < FORMER_ADDRESS_TIME { status.former_address } else { None };
+
         if let Some(address) = recorded.or(former) {
             self.challenge(address).await;
         }
+
         self.winner.borrow().as_ref().map(|it| format!("{} at {}", it.name, it.address))
     }
 
-    /// Does so until this server has yielded, here or to a request.
+    /// Repeats [`Clones::find_winner`] until this server has yielded, after its own challenge or another server's.
     pub async fn until_yielded(&self) -> String {
         let mut changes = self.winner.subscribe();
         loop {
-            if let Some(winner) = self.look().await {
+            if let Some(winner) = self.find_winner().await {
                 return winner;
             }
             select(Box::pin(changes.changed()), self.consensus.sleep(INTERVAL)).await;
         }
     }
 
-    /// For ever: challenges the nodes that have this one's node ID, and the members that have its ID in the log.
+    /// Challenges the nodes that share this server's node ID or its ID in the log, for as long as gossip runs.
     pub async fn follow_gossip(self: Arc<Self>, gossip: Gossip) {
         let mut duplicate = gossip.duplicate();
         let mut members = gossip.members();
@@ -114,20 +134,27 @@ impl Clones {
         let mut attempts = MAX_ATTEMPTS;
         let advertised = self.own.address.parse::<std::net::SocketAddr>();
         let is_advertised_elsewhere = advertised.is_ok_and(|it| !net::host::is_own(it.ip()));
+
         loop {
             let now = Arc::clone(&members.borrow_and_update());
             let same =
                 servers(&now).filter(|(it, tags)| tags.log == own && it.status == Status::Alive);
             let mut suspects: Vec<_> = same.map(|(it, tags)| server_address(it, &tags)).collect();
-            suspects.extend((attempts > 0).then(|| duplicate.borrow().clone()));
+            if attempts > 0 {
+                attempts -= 1;
+                suspects.push(duplicate.borrow().clone());
+            }
             suspects.retain(|address| !address.is_empty() && *address != self.own.address);
+
             // The configuration of a copy may still advertise the address of the original.
-            let is_suspect = is_advertised_elsewhere && self.uptime() < FORMER_ADDRESS_TIME;
-            suspects.extend(is_suspect.then(|| self.own.address.clone()));
-            attempts = attempts.saturating_sub(1);
+            if is_advertised_elsewhere && self.uptime() < FORMER_ADDRESS_TIME {
+                suspects.push(self.own.address.clone());
+            }
+
             for address in &suspects {
                 self.challenge(address.clone()).await;
             }
+
             tokio::select! {
                 Ok(()) = duplicate.changed() => attempts = MAX_ATTEMPTS,
                 Ok(()) = members.changed() => {}
@@ -139,14 +166,17 @@ impl Clones {
 
     /// A clone that was stopped recently.
     pub fn condition(&self) -> Option<Condition> {
-        let (Claim { name, address, .. }, at) = self.loser.borrow().clone()?;
+        let StoppedClone { claim: Claim { name, address, .. }, at } =
+            self.loser.borrow().clone()?;
         let text = format!(
             "{name} at {address} is a clone of the server {}, and has stopped",
             self.own.name
         );
+
         (self.uptime() < at + REPORTED_TIME).then(|| ConditionKind::Clone.about(&name, text))
     }
 
+    /// Exchanges claims with the process at this address, if one responds there.
     async fn challenge(&self, address: String) {
         let mut own = self.claim();
         // If another process responds at this server's own address, this one is not there.
@@ -154,6 +184,7 @@ impl Clones {
         if own.has_yielded || planted::is(Bug::UnnoticedClone) {
             return;
         }
+
         let to = Server { id: self.consensus.status().node_id, address };
         let call = self.messenger.call(to, Kind::Claim, own.encode_to_vec().into());
         if let Either::Left((Ok(response), _)) = select(call, self.consensus.sleep(TIMEOUT)).await {
@@ -161,9 +192,11 @@ impl Clones {
         }
     }
 
+    /// Records which of the two servers yields. `other` is the other server's encoded claim.
     fn decide(&self, own: &Claim, other: Bytes) {
         // The address may be a second one of this process.
         let Some(other) = Claim::decode(other).ok().filter(|it| it.run != own.run) else { return };
+
         if own.yields_to(&other) {
             self.winner.send_replace(Some(other));
         } else {
@@ -172,13 +205,14 @@ impl Clones {
                 address = other.address,
                 "a clone of this server was found, and stops"
             );
-            self.loser.send_replace(Some((other, self.uptime())));
+            self.loser.send_replace(Some(StoppedClone { claim: other, at: self.uptime() }));
         }
     }
 
     fn claim(&self) -> Claim {
         let status = self.consensus.status();
         let has_leader = self.consensus.leadership().borrow().leader.is_some();
+
         Claim {
             has_yielded: self.winner.borrow().is_some(),
             works_with_others: has_leader && status.voters.len() > 1,

@@ -17,20 +17,23 @@ use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// The time for a round trip, and for the findings of another server.
+/// The timeout of a round trip to another server.
 const LINK_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// The timeout of a request for another server's findings.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How many round trips in a row must be slow. The first may have to connect, and the machine may be busy.
 const SLOW_ROUND_TRIPS: usize = 3;
 
-/// What this server sees, and then what those see that it reaches.
+/// The findings of this server, followed by those of the other servers that respond.
 pub(crate) async fn of_all(members: &Members) -> Vec<Condition> {
     let status = members.consensus.status();
     let others = all(&status).filter(|server| server.id != status.node_id).map(async |server| {
         let call = members.messenger.as_ref()?.call(server.clone(), Kind::Conditions, Bytes::new());
         Some(decode(timeout(REPORT_TIMEOUT, call).await.ok()?.ok()?))
     });
+
     let (own, others) = tokio::join!(of_this(members), join_all(others));
     own.into_iter().chain(others.into_iter().flatten().flatten()).collect()
 }
@@ -39,34 +42,39 @@ pub(crate) async fn of_all(members: &Members) -> Vec<Condition> {
 pub(crate) async fn of_this(members: &Members) -> Vec<Condition> {
     let status = members.consensus.status();
     let own = members.own.name.as_str();
+
     let mut links = Vec::new();
     for (server, shown) in all(&status).zip(members.list(&status)) {
-        let messenger = members.messenger.as_deref().filter(|_| server.id != status.node_id);
-        let name = shown.name.unwrap_or(shown.address);
-        links.extend(messenger.map(|it| of_link(members, it, server, name)));
+        if server.id != status.node_id
+            && let Some(messenger) = members.messenger.as_deref()
+        {
+            let name = shown.name.unwrap_or(shown.address);
+            links.push(of_link(members, messenger, server, name));
+        }
     }
 
     let (of_links, of_root) = tokio::join!(join_all(links), members.signer.condition());
     let mut conditions: Vec<_> = of_links.into_iter().flatten().chain(of_root).collect();
     conditions.extend(members.clock.conditions(own, status.is_leader));
+
     let listed = members.watch().borrow().clone();
     conditions.extend(members.agents.conditions(&listed, status.cluster_id));
     conditions.extend(members.agents.of_own_tokens(own));
     conditions.extend(silence::conditions(members));
     conditions.extend(of_disks(&listed));
     conditions.extend(of_agent_clocks(&listed));
+
     conditions.extend(of_tls(members));
     conditions.extend(members.clones.as_ref().and_then(|clones| clones.condition()));
     conditions.extend(members.gossip.iter().chain(&members.wan).flat_map(|it| of_gossip(it, own)));
-    conditions.extend(
-        members
-            .search
-            .condition(own)
-            .filter(|_| members.consensus.leadership().borrow().leader.is_none()),
-    );
+    if members.consensus.leadership().borrow().leader.is_none() {
+        conditions.extend(members.search.condition(own));
+    }
+
     conditions
 }
 
+/// Tests the connection to another server. Returns a finding if it fails, or is too slow for heartbeats.
 async fn of_link(
     members: &Members,
     messenger: &dyn Messenger,
@@ -75,21 +83,27 @@ async fn of_link(
 ) -> Option<Condition> {
     let own = &members.own.name;
     let mut fastest = Duration::MAX;
+
     for _ in 0..SLOW_ROUND_TRIPS {
         let sent = Instant::now();
         let response =
             timeout(LINK_TIMEOUT, messenger.call(to.clone(), Kind::Clock, Bytes::new())).await;
-        let error = response.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())).err();
+        let response = response.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
+
         // An older version does not know the request, which is a response too.
-        if let Some(error) = error.filter(|error| error.kind() != ErrorKind::Unsupported) {
+        if let Err(error) = response
+            && error.kind() != ErrorKind::Unsupported
+        {
             let text = format!("{own} cannot connect to {name}: {error}");
             return Some(kind_of(&error).about(&name, text));
         }
+
         fastest = fastest.min(sent.elapsed());
         if fastest < members.consensus.heartbeat() {
             return None;
         }
     }
+
     let took = fastest.as_millis();
     let allowed = members.consensus.heartbeat().as_millis();
     let text = format!(
@@ -141,14 +155,16 @@ fn of_tls(members: &Members) -> Option<Condition> {
     );
     let condition = ConditionKind::UnverifiedTls.about(own, text);
 
+    let (uses_tls, _) = tls.outgoing();
+    if !uses_tls {
+        return Some(condition);
+    }
+
     // `operator secure` leaves the TLS of configured files alone.
-    Some(match tls.outgoing() {
-        (false, _) => condition,
-        (true, _) => condition.with_remedy(
-            "set verify_incoming and verify_server_hostname in tls.internal_rpc on all servers, and run `rutter reload` \
-             on each",
-        ),
-    })
+    Some(condition.with_remedy(
+        "set verify_incoming and verify_server_hostname in tls.internal_rpc on all servers, and run `rutter reload` \
+         on each",
+    ))
 }
 
 /// The kind of a failed request to a server.
@@ -184,7 +200,9 @@ pub(crate) fn of_gossip(gossip: &Gossip, own: &str) -> Vec<Condition> {
                     .about(if node.is_empty() { own } else { &node }, text);
             }
         };
+
         kind.about(&node, format!("{node} at {address} {what}"))
     };
+
     gossip.notices().into_iter().map(condition).collect()
 }

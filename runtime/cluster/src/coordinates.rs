@@ -56,17 +56,26 @@ struct Publisher {
     access: CatalogAccess,
     node: NodeName,
     members: watch::Receiver<Arc<Vec<Member>>>,
-    /// What was written last, and when the node's row had been created: a coordinate is removed with that row.
-    last: Option<(Coordinate, Index)>,
+    last: Option<Written>,
     writes: u32,
+}
+
+/// A coordinate that this node has written.
+#[derive(Clone, Copy)]
+struct Written {
+    coordinate: Coordinate,
+    /// When the node's row was created. A coordinate is removed with that row, so a new row needs a new write.
+    node_created: Index,
 }
 
 impl Publisher {
     async fn run(mut self, mut measured: watch::Receiver<Option<Coordinate>>) {
         while measured.changed().await.is_ok() {
             sleep(self.period()).await;
+
             let coordinate = *measured.borrow_and_update();
-            if let Some(coordinate) = coordinate.filter(|_| self.all_servers_read_coordinates())
+            if let Some(coordinate) = coordinate
+                && self.all_servers_read_coordinates()
                 && let Err(error) = self.write(coordinate).await
             {
                 debug!(error, "the coordinate of this node was not written");
@@ -74,10 +83,12 @@ impl Publisher {
         }
     }
 
+    /// The time until the next write. It grows with the number of members, and is jittered.
     fn period(&self) -> Duration {
         let members = u32::try_from(self.members.borrow().len()).unwrap_or(u32::MAX);
         let shortest = if self.last.is_some() { PERIOD } else { FIRST_PERIOD };
         let period = shortest.max(Duration::from_secs(1) * members / RATE);
+
         let [random, ..] = *Uuid::new_v4().as_bytes();
         period + period * u32::from(random) / 256
     }
@@ -89,6 +100,7 @@ impl Publisher {
         present.filter_map(ServerTags::of).all(|tags| tags.format >= LOG_FORMAT)
     }
 
+    /// Writes the coordinate, unless the node is not in the catalog or has hardly moved.
     async fn write(&mut self, coordinate: Coordinate) -> Result<(), String> {
         let reader = &*self.access.reader;
         let key = NodeKey::new(Tenant::DEFAULT, &self.node);
@@ -98,15 +110,19 @@ impl Publisher {
         let Some(created) = created.await.map_err(|error| error.to_string())? else {
             return Ok(());
         };
-        let is_current = |(last, of): (Coordinate, Index)| {
-            of == created && last.movement(&coordinate) < MOVEMENT_MIN
+
+        let is_current = |last: Written| {
+            last.node_created == created && last.coordinate.movement(&coordinate) < MOVEMENT_MIN
         };
         if self.writes >= SETTLING_WRITES && self.last.is_some_and(is_current) {
             return Ok(());
         }
+
         let written = self.access.writer.propose(self.proposal(coordinate)).await;
         written.map_err(|error| error.to_string())?;
-        (self.last, self.writes) = (Some((coordinate, created)), self.writes.saturating_add(1));
+
+        self.last = Some(Written { coordinate, node_created: created });
+        self.writes = self.writes.saturating_add(1);
         Ok(())
     }
 
@@ -114,6 +130,7 @@ impl Publisher {
         let node = self.node.clone();
         let owner = Owner::agent(&self.node.fold());
         let row = NodeCoordinate { node, segment: Text::EMPTY, coordinate: convert(coordinate) };
+
         let actor = Text::new(owner.as_str());
         let author = Author { actor, origin: Origin::Agent, ..Author::default() };
         Proposal::reconcile(author, owner, vec![Command::PutCoordinates(vec![row])])

@@ -33,16 +33,22 @@ use tracing::info;
 /// From this difference between the clocks of two datacenters on, it is reported.
 const CLOCKS_APART: Duration = Duration::from_secs(60);
 
-/// A datacenter, and the cluster that is taken for it.
-type Known = (Arc<Followed>, Option<u128>);
+/// Another datacenter that this node follows.
+struct Known {
+    datacenter: Arc<Followed>,
+    /// The cluster whose servers are used. Several clusters may claim the same name.
+    cluster: Option<u128>,
+}
 
 /// The other datacenters of one node.
-pub(crate) struct Sites {
+pub(crate) struct Datacenters {
     options: SiteOptions,
     node: Node,
     way: Way,
     followed: Mutex<BTreeMap<String, Known>>,
+    /// The datacenters as clients see them, the nearest first.
     list: watch::Sender<Arc<Vec<Arc<Site>>>>,
+    /// A message for each name that several clusters share.
     twins: Mutex<Vec<String>>,
 }
 
@@ -50,37 +56,49 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Sites {
-    pub fn new(options: SiteOptions, node: Node, way: Way) -> Sites {
-        let (followed, list, twins) = Default::default();
-        Sites { options, node, way, followed, list, twins }
+impl Datacenters {
+    pub fn new(options: SiteOptions, node: Node, way: Way) -> Datacenters {
+        Datacenters {
+            options,
+            node,
+            way,
+            followed: Mutex::default(),
+            list: watch::Sender::default(),
+            twins: Mutex::default(),
+        }
     }
 
-    /// Applies the members of the pool, and the other datacenters in their order.
+    /// Follows exactly the datacenters in `order`, and gives each its servers from the members of the pool.
     fn update(&self, members: &[Member], order: &[String]) {
         let mut followed = lock(&self.followed);
         followed.retain(|name, _| {
-            order.contains(name) || {
+            let is_listed = order.contains(name);
+            if !is_listed {
                 info!(datacenter = name, "datacenter left");
-                false
             }
+            is_listed
         });
+
         let mut list = Vec::new();
         for name in order {
-            let (site, chosen) = followed.entry(name.clone()).or_insert_with(|| {
+            let known = followed.entry(name.clone()).or_insert_with(|| {
                 info!(datacenter = name, "datacenter joined");
-                (Arc::new(Followed::start(name, &self.node, &self.way, &self.options)), None)
+                let datacenter = Followed::start(name, &self.node, &self.way, &self.options);
+                Known { datacenter: Arc::new(datacenter), cluster: None }
             });
-            let former = *chosen;
-            site.set_servers(order::servers_of(members, name, chosen));
-            if former.is_some() && former != *chosen {
+
+            let former = known.cluster;
+            known.datacenter.set_servers(order::servers_of(members, name, &mut known.cluster));
+            if former.is_some() && former != known.cluster {
                 tracing::warn!(
                     datacenter = name,
                     "the datacenter is another cluster now, which has joined in place of the former one"
                 );
             }
-            list.push(Arc::clone(&site.site));
+
+            list.push(Arc::clone(&known.datacenter.site));
         }
+
         self.list.send_if_modified(|old| {
             let is_new = !old.iter().map(Arc::as_ptr).eq(list.iter().map(Arc::as_ptr));
             if is_new {
@@ -88,6 +106,12 @@ impl Sites {
             }
             is_new
         });
+
+        self.report_twins(members);
+    }
+
+    /// Logs each new conflict between clusters that have the same name.
+    fn report_twins(&self, members: &[Member]) {
         let mut known = lock(&self.twins);
         let twins = order::twins(members);
         for problem in twins.iter().filter(|it| !known.contains(it)) {
@@ -97,7 +121,7 @@ impl Sites {
     }
 
     fn get(&self, name: &str) -> Option<Arc<Followed>> {
-        lock(&self.followed).get(name).map(|(site, _)| Arc::clone(site))
+        lock(&self.followed).get(name).map(|known| Arc::clone(&known.datacenter))
     }
 
     fn sites(&self) -> Arc<Vec<Arc<Site>>> {
@@ -114,17 +138,18 @@ impl Sites {
         let mut problems =
             Vec::from_iter(twins.into_iter().map(|text| problem(text, TWINS_REMEDY)));
 
-        for (name, (site, _)) in lock(&self.followed).iter() {
-            if site.site.access.reader.following() == rutter_core::Following::Lost {
-                let cause = match site.failure() {
-                    none if none.is_empty() => none,
-                    failure => format!(" ({failure})"),
-                };
+        for (name, Known { datacenter, .. }) in lock(&self.followed).iter() {
+            if datacenter.site.access.reader.following() == rutter_core::Following::Lost {
+                let failure = datacenter.failure();
+                let cause =
+                    if failure.is_empty() { String::new() } else { format!(" ({failure})") };
                 let text = format!("no server of the datacenter {name} responds{cause}");
                 problems.push(problem(text, "check the link to its ports 8300 and 8302"));
             }
 
-            if let Some(apart) = site.clocks_apart().filter(|apart| *apart >= CLOCKS_APART) {
+            if let Some(apart) = datacenter.clocks_apart()
+                && apart >= CLOCKS_APART
+            {
                 let text = format!(
                     "the clock of the datacenter {name} differs by {} s, so tokens expire at different times",
                     apart.as_secs()
@@ -141,7 +166,7 @@ impl Sites {
         problems
     }
 
-    /// Ends the following.
+    /// Stops following all datacenters.
     pub fn stop(&self) {
         lock(&self.followed).clear();
     }

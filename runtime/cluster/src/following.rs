@@ -21,10 +21,10 @@ use tracing::{error, info, warn};
 /// same members.
 const SETTLED: Duration = Duration::from_millis(300);
 
-/// How often a server looks whether it was added to a cluster.
+/// How often a waiting server checks whether it was added to a cluster.
 const WAITING_PERIOD: Duration = Duration::from_millis(500);
 
-/// How often it looks for other changes that it is not notified of.
+/// How often a server in a cluster checks for changes of which it is not notified.
 const PERIOD: Duration = Duration::from_secs(10);
 
 /// Follows the members for ever.
@@ -34,6 +34,7 @@ pub(crate) async fn follow(this: Arc<Members>, gossip: Gossip, addresses: Arc<Ad
     let mut last_step = None;
     let mut is_reported = false;
     let mut remembered = Remembered::default();
+
     loop {
         let now = Arc::clone(&members.borrow_and_update());
         if !is_reported && this.port.is_closed() && gossip.counts().dropped_closed > 0 {
@@ -43,6 +44,7 @@ pub(crate) async fn follow(this: Arc<Members>, gossip: Gossip, addresses: Arc<Ad
                  is intended, run `rutter operator allow-join`"
             );
         }
+
         addresses.update(&now);
         this.publish();
         if let Some(others) = remembered.update(&this.own.name, &now) {
@@ -50,6 +52,7 @@ pub(crate) async fn follow(this: Arc<Members>, gossip: Gossip, addresses: Arc<Ad
             // An error means that the process ends.
             let _ = tokio::task::spawn_blocking(move || this.kept.set_members(&others)).await;
         }
+
         let status = this.consensus.status();
         let is_waiting = status.cluster_id.is_none();
         if is_waiting {
@@ -66,20 +69,25 @@ pub(crate) async fn follow(this: Arc<Members>, gossip: Gossip, addresses: Arc<Ad
             }
             last_step = Some(step);
         }
-        // Gossip changes a list in place that nobody holds.
+
+        // Gossip can update the list in place only while nobody holds it.
         drop(now);
+
+        let period = if this.identity.load().cluster.is_none() { WAITING_PERIOD } else { PERIOD };
         tokio::select! {
             changed = members.changed() => if changed.is_err() { return },
             changed = leadership.changed() => {
-                if changed.is_err() { return }
+                if changed.is_err() {
+                    return;
+                }
                 report_leader(&leadership.borrow_and_update(), &members.borrow());
             }
-            () = sleep(if this.identity.load().cluster.is_none() { WAITING_PERIOD } else { PERIOD }) => {}
+            () = sleep(period) => {}
         }
     }
 }
 
-/// For ever: joins the known and the configured nodes while this server has no leader, or no other member.
+/// A background task that joins the known and the configured nodes while this server has no leader, or no other member.
 pub(crate) async fn search(
     this: Arc<Members>,
     gossip: Gossip,
@@ -89,39 +97,47 @@ pub(crate) async fn search(
     let mut leadership = this.consensus.leadership();
     let mut members = gossip.members();
     let has_addresses = !(remembered.is_empty() && configured.is_empty());
-    // At the start, the configured nodes are being joined anyway.
     let mut pause = pauses(&configured);
     let mut is_first = true;
+
     loop {
         let now = Arc::clone(&members.borrow_and_update());
         let has_leader = leadership.borrow_and_update().leader.is_some();
+
         if has_leader && (now.len() > 1 || !has_addresses) {
             this.search.end();
             drop(now);
             if leadership.wait_for(|now| now.leader.is_none()).await.is_err() {
                 return;
             }
-            // Most elections are over by then.
+
             pause = pauses(&configured);
             is_first = false;
+            // Most elections are over after this pause.
             sleep(FIRST_PAUSE).await;
             continue;
         }
+
         let mut attempt = Attempt::default();
-        attempt.add_remembered(
-            remembered.iter().copied().filter(|at| now.iter().all(|it| it.address != *at)),
-        );
-        attempt
-            .add_members(servers(&now).map(|(it, _)| it).filter(|it| it.status == Status::Failed));
+        let is_unknown = |address: &SocketAddr| now.iter().all(|member| member.address != *address);
+        attempt.add_remembered(remembered.iter().copied().filter(is_unknown));
+        let known_servers = servers(&now).map(|(member, _)| member);
+        attempt.add_members(known_servers.filter(|member| member.status == Status::Failed));
         drop(now);
-        if !std::mem::take(&mut is_first) {
+
+        // At the start, the configured nodes are being joined anyway.
+        if !is_first {
             attempt.add_configured(&configured).await;
         }
+        is_first = false;
+
         attempt.keep_one_cluster(&gossip).await;
         attempt.run(&gossip).await;
         this.search.record(&attempt);
+
         let changed = leadership.wait_for(|now| now.leader.is_some() != has_leader);
-        if matches!(timeout(pause.step(), changed).await, Ok(Err(_))) {
+        let has_log_stopped = matches!(timeout(pause.step(), changed).await, Ok(Err(_)));
+        if has_log_stopped {
             return;
         }
     }
@@ -148,12 +164,15 @@ fn candidates(members: &[Member]) -> Vec<Candidate> {
         let address = server_address(member, &tags);
         Some(Candidate { name: member.name.clone(), address, tags })
     };
+
     alive.filter_map(candidate).collect()
 }
 
+/// Creates a cluster of these servers. After a failure it pauses, and the caller tries again.
 async fn found(this: &Members, servers: &[Candidate]) {
     let names: Vec<&str> = servers.iter().map(|server| server.name.as_str()).collect();
     info!(servers = format!("[{}]", names.join(" ")), "cluster founded");
+
     let server =
         |one: &Candidate| consensus::Server { id: one.tags.log, address: one.address.clone() };
     if let Err(error) = this.consensus.found(servers.iter().map(server).collect()).await {
@@ -175,14 +194,23 @@ impl Remembered {
         let servers = others.clone().filter(|one| ServerTags::of(one).is_some());
         let agents = others.filter(|one| ServerTags::of(one).is_none());
         let new: Vec<_> = servers.chain(agents).take(MEMBERS_MAX).map(|it| it.address).collect();
-        let is_new = members.len() > 1 && self.0.as_ref() != Some(&new);
-        is_new.then(|| self.0.insert(new).clone())
+
+        if members.len() <= 1 || self.0.as_ref() == Some(&new) {
+            return None;
+        }
+
+        self.0 = Some(new.clone());
+        Some(new)
     }
 }
 
 /// Logs which other server leads. This one logs its own election when it takes up the duties.
 fn report_leader(now: &consensus::Leadership, members: &[Member]) {
-    let Some(leader) = now.leader.as_ref().filter(|_| !now.is_leader) else { return };
+    if now.is_leader {
+        return;
+    }
+    let Some(leader) = &now.leader else { return };
+
     let is_leader =
         |member: &&Member| ServerTags::of(member).is_some_and(|tags| tags.log == leader.id);
     let node = members.iter().find(is_leader).map_or(&leader.address, |member| &member.name);

@@ -4,7 +4,7 @@
 //! A server that has failed still counts, because it may return with its old version.
 
 use crate::log::all;
-use crate::tags::ServerTags;
+use crate::tags::servers;
 use consensus::{Consensus, Status};
 use gossip::Member;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
@@ -19,14 +19,20 @@ type Members = watch::Receiver<Arc<Vec<Member>>>;
 pub(crate) struct ClusterFormat {
     /// The log has entries of this format already, so nearly all entries need one comparison.
     used: AtomicU32,
-    /// The log, its members, and the newest format that this server reads.
-    cluster: OnceLock<(Consensus, Members, u32)>,
+    cluster: OnceLock<FollowedCluster>,
+}
+
+struct FollowedCluster {
+    log: Consensus,
+    members: Members,
+    /// The newest format that this server reads.
+    own: u32,
 }
 
 impl ClusterFormat {
     /// Follows the servers of this log from now on. This server reads up to the format `own`.
     pub fn follow(&self, log: Consensus, members: Members, own: u32) {
-        self.cluster.get_or_init(|| (log, members, own));
+        self.cluster.get_or_init(|| FollowedCluster { log, members, own });
     }
 
     /// Checks that all servers read an entry of this format. The error says what an operator has to do.
@@ -34,12 +40,16 @@ impl ClusterFormat {
         if format <= self.used.load(Relaxed) {
             return Ok(());
         }
-        let Some((log, members, own)) = self.cluster.get() else { return Ok(()) };
+
+        let Some(FollowedCluster { log, members, own }) = self.cluster.get() else { return Ok(()) };
         let status = log.status();
         let members = Arc::clone(&members.borrow());
-        if format <= self.used.fetch_max(status.format, Relaxed).max(status.format) {
+
+        let used = self.used.fetch_max(status.format, Relaxed).max(status.format);
+        if format <= used {
             return Ok(());
         }
+
         match obstacle(format, *own, &status, &members) {
             Some(why) => Err(format!("it needs format {format}, and {why}; nothing changed")),
             None => Ok(()),
@@ -56,9 +66,10 @@ fn obstacle(format: u32, own: u32, status: &Status, members: &[Member]) -> Optio
             "the leader reads only up to {own}; upgrade it, or remove its max_format"
         ));
     }
+
     let is_other = |id: u64| id != status.node_id && all(status).any(|server| server.id == id);
-    let servers = members.iter().filter_map(|member| Some((member, ServerTags::of(member)?)));
-    let others = servers.filter(|(_, tags)| is_other(tags.log));
+    let others = servers(members).filter(|(_, tags)| is_other(tags.log));
+
     match others.min_by_key(|(_, tags)| tags.format) {
         Some((member, tags)) if tags.format < format => Some(format!(
             "the server {} reads only up to {}; upgrade it, or remove its max_format",

@@ -17,17 +17,23 @@ const LIMIT: Duration = Duration::from_secs(1);
 pub(crate) async fn examine(members: &Members) -> Result<Vec<ServerHealth>, MembershipError> {
     let status = members.consensus.status();
     let has_leader = members.consensus.leadership().borrow().leader.is_some();
-    let Some(cluster) = status.cluster_id.filter(|_| has_leader) else {
-        return Err(MembershipError::NoLeader);
+    let cluster = match status.cluster_id {
+        Some(cluster) if has_leader => cluster,
+        _ => return Err(MembershipError::NoLeader),
     };
-    let request = Bytes::from(format!("{cluster:032x} state"));
+
+    let request = Bytes::from(state_request(cluster));
     let requests = all(&status).map(|server| {
-        let other = members.messenger.as_ref().filter(|_| server.id != status.node_id);
-        let call = other.map(|other| other.call(server.clone(), Kind::Operate, request.clone()));
-        call.map(|call| tokio::spawn(timeout(LIMIT + members.consensus.heartbeat(), call)))
+        if server.id == status.node_id {
+            return None;
+        }
+
+        let call = members.messenger.as_ref()?.call(server.clone(), Kind::Operate, request.clone());
+        Some(tokio::spawn(timeout(LIMIT + members.consensus.heartbeat(), call)))
     });
     // All are sent before the first response is awaited.
     let requests: Vec<_> = requests.collect();
+
     let mut states = Vec::new();
     for request in requests {
         states.push(match request {
@@ -38,6 +44,8 @@ pub(crate) async fn examine(members: &Members) -> Result<Vec<ServerHealth>, Memb
             None => Some(own_state(members)),
         });
     }
+
+    // Only the leader's state says since when the servers have been stable.
     let stable: BTreeMap<_, _> = states.iter().flatten().flat_map(|state| &state.stable).collect();
     let servers = members.list(&status).into_iter().zip(all(&status)).zip(&states);
     let health = servers.map(|((server, in_log), state)| {
@@ -52,20 +60,27 @@ pub(crate) async fn examine(members: &Members) -> Result<Vec<ServerHealth>, Memb
             server,
         }
     });
+
     Ok(health.collect())
 }
 
 /// The response to a request for this server's state; `None` if it is another request.
 pub(crate) fn answer(members: &Members, request: &[u8]) -> Option<Bytes> {
     let cluster = members.consensus.status().cluster_id?;
-    let is_it = request == format!("{cluster:032x} state").as_bytes();
-    is_it.then(|| own_state(members).encode())
+    let is_state_request = request == state_request(cluster).as_bytes();
+
+    is_state_request.then(|| own_state(members).encode())
+}
+
+fn state_request(cluster: u128) -> String {
+    format!("{cluster:032x} state")
 }
 
 fn own_state(members: &Members) -> State {
     let consensus = &members.consensus;
     let status = members.consensus.status();
     let stable = status.is_leader.then(|| members.autopilot.stability().since());
+
     State {
         last_index: status.last_log_index,
         last_term: status.last_log_term,

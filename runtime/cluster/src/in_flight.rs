@@ -12,7 +12,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The entries in flight, by the address and length of their encoded bytes.
 #[derive(Debug, Default)]
-pub(crate) struct InFlight(Mutex<HashMap<(usize, usize), Entry>>);
+pub(crate) struct InFlight(Mutex<HashMap<Location, Entry>>);
+
+/// Where encoded bytes are in memory.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Location {
+    address: usize,
+    length: usize,
+}
 
 /// Keeps an entry in the table, and its bytes allocated, until it is dropped.
 pub(crate) struct InFlightGuard<'f> {
@@ -36,7 +43,7 @@ impl InFlight {
         Some(entry)
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<(usize, usize), Entry>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<Location, Entry>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -48,8 +55,8 @@ impl Drop for InFlightGuard<'_> {
     }
 }
 
-fn location(bytes: &Bytes) -> (usize, usize) {
-    (bytes.as_ptr().addr(), bytes.len())
+fn location(bytes: &Bytes) -> Location {
+    Location { address: bytes.as_ptr().addr(), length: bytes.len() }
 }
 
 #[cfg(test)]

@@ -34,13 +34,15 @@ pub(crate) const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// The longest time between two attempts of a search, unless the configured interval is shorter.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 
-/// How long a node without a cluster waits to learn those of the configured nodes.
+/// How long a node without a cluster waits to learn which clusters the configured nodes are in.
 const CLUSTERS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a cloud or a program may take to list the nodes.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
+
 /// The most nodes of such a list that are joined; one is enough to learn of all.
 const MAX_FOUND: usize = 256;
+
 /// The most addresses whose problem a condition names.
 const MAX_NAMED: usize = 5;
 
@@ -58,11 +60,11 @@ pub(crate) enum Pool {
 /// The addresses of an attempt, and what became of them.
 #[derive(Debug, Default)]
 pub(crate) struct Attempt {
-    /// Whom this node expects at each.
+    /// Which node is expected at each address.
     pub targets: BTreeMap<SocketAddr, Expected>,
     /// The other nodes that were joined.
     pub joined: Vec<SocketAddr>,
-    /// The nodes that were not because they are in this other cluster.
+    /// The nodes that were not joined because they are in another cluster, with that cluster's ID.
     pub foreign: BTreeMap<SocketAddr, u128>,
     /// Why nodes were not joined, by address.
     pub problems: Vec<String>,
@@ -87,33 +89,38 @@ impl Attempt {
     /// Adds all addresses of the configured nodes, and returns them.
     pub async fn add_configured(&mut self, join: &Join) -> Vec<SocketAddr> {
         let mut texts = join.addresses.clone();
-        let mut addresses = Vec::new();
         for found in join_all(join.lookups.iter().map(look_up)).await {
             match found {
                 Ok(found) => texts.extend(found),
                 Err(problem) => self.problems.push(problem),
             }
         }
+
+        let mut addresses = Vec::new();
         for resolved in join_all(texts.iter().map(|text| resolve(text, join.port))).await {
             match resolved {
                 Ok(found) => addresses.extend(found),
                 Err(problem) => self.problems.push(problem),
             }
         }
+
         self.targets.extend(addresses.iter().map(|it| (*it, Expected::Configured)));
         addresses
     }
 
-    /// For a node without a cluster, which any would accept: keeps only the cluster that most of the addresses have.
-    /// Otherwise one outdated address would connect two clusters through this node.
+    /// If this node has no cluster yet, drops the addresses that are in another cluster than the most common one.
+    ///
+    /// Any cluster would accept such a node, so one outdated address could otherwise connect two clusters through it.
     pub async fn keep_one_cluster(&mut self, gossip: &Gossip) {
         if self.targets.len() < 2 || gossip.cluster().is_some() {
             return;
         }
+
         let requests = self.targets.keys().map(async |at| {
             Some((*at, timeout(CLUSTERS_TIMEOUT, gossip.cluster_at(*at)).await.ok()??))
         });
         let found: Vec<_> = join_all(requests).await.into_iter().flatten().collect();
+
         let chosen = most_common(found.iter().map(|(_, id)| *id)).map(|(id, _)| id);
         for (address, _) in found.into_iter().filter(|(_, id)| Some(*id) != chosen) {
             warn!(%address, "not joined: it is in another cluster than the other nodes to join; check -retry-join");
@@ -145,8 +152,13 @@ impl SearchState {
             reason = attempt.problems.join("; "),
             "nodes searched"
         );
-        let problems = attempt.problems.iter().filter(|_| attempt.joined.is_empty());
-        self.0.send_replace(problems.take(MAX_NAMED).cloned().collect());
+
+        let problems = if attempt.joined.is_empty() {
+            attempt.problems.iter().take(MAX_NAMED).cloned().collect()
+        } else {
+            Vec::new()
+        };
+        self.0.send_replace(problems);
     }
 
     /// Records that the goal is reached.
@@ -159,7 +171,7 @@ impl SearchState {
         Some(self.0.borrow().join("; ")).filter(|causes| !causes.is_empty())
     }
 
-    /// The same as a condition of the node `own`.
+    /// The finding that the node `own` can join no other node, with the causes.
     pub fn condition(&self, own: &str) -> Option<Condition> {
         let text = format!("{own} can join no other node: {}", self.causes()?);
         Some(ConditionKind::NotJoined.about(own, text))
@@ -181,8 +193,10 @@ pub(crate) fn most_common(clusters: impl Iterator<Item = u128> + Clone) -> Optio
 /// attempts failed.
 pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(), String> {
     let mut attempts = 0;
+    // Only one failure in each interval is counted and logged: the first from this time on.
     let mut counts_at = Instant::now();
     let mut pause = Backoff::new(FIRST_PAUSE, join.interval);
+
     while !join.is_empty() {
         let mut attempt = Attempt::default();
         attempt.add_configured(join).await;
@@ -192,20 +206,25 @@ pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(),
             Pool::Wan => expect_known(&mut attempt, gossip),
         }
         attempt.run(gossip).await;
+
         if attempt.problems.is_empty() {
             // The other nodes may not be listed yet.
-            attempt
-                .problems
-                .extend(join.lookups.iter().map(|it| format!("{}: found only this node", it.name)));
+            for lookup in &join.lookups {
+                attempt.problems.push(format!("{}: found only this node", lookup.name));
+            }
         }
         if !attempt.joined.is_empty() || attempt.problems.is_empty() {
             info!(nodes = attempt.joined.len(), "joined the configured nodes");
             return Ok(());
         }
+
         if Instant::now() >= counts_at {
-            // A client agent may be about to move to the other cluster.
-            attempts += u32::from(attempt.foreign.is_empty());
+            // Finding another cluster does not count, because a client agent may be about to move to it.
+            if attempt.foreign.is_empty() {
+                attempts += 1;
+            }
             counts_at = Instant::now() + join.interval + Jitter::default().below(join.interval / 8);
+
             let reason = attempt.problems.join("; ");
             if join.max_attempts > 0 && attempts >= join.max_attempts {
                 let wan = if pool == Pool::Wan { "-wan" } else { "" };
@@ -215,12 +234,14 @@ pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(),
             }
             warn!(reason, retry_s = join.interval.as_secs_f64(), "no node could be joined");
         }
+
         sleep_until(counts_at.min(Instant::now() + pause.next_wait())).await;
     }
+
     Ok(())
 }
 
-/// Waits until the configured nodes could not be joined, and returns why; for ever if they were.
+/// Waits for a fatal error on this channel, and returns its message. Never returns if the senders end without one.
 pub(crate) async fn failure_of(mut failure: watch::Receiver<Option<String>>) -> String {
     let failed = failure.wait_for(Option::is_some).await.map(|message| message.clone());
     match failed {
@@ -237,6 +258,7 @@ async fn look_up(lookup: &rutter_core::Lookup) -> Result<Vec<String>, String> {
         Ok(Err(why)) => why,
         Err(_) => format!("no result within {LOOKUP_TIMEOUT:?}"),
     };
+
     Err(format!("{}: {why}", lookup.name))
 }
 
@@ -245,6 +267,7 @@ async fn resolve(text: &str, default_port: u16) -> Result<Vec<SocketAddr>, Strin
     let Some((host, port)) = split(text, default_port) else {
         return Err(format!("{text}: not a host, host:port or [ipv6]:port"));
     };
+
     if let Ok(ip) = host.parse::<IpAddr>() {
         return Ok(vec![SocketAddr::new(ip, port)]);
     }
@@ -256,6 +279,7 @@ pub(crate) fn split(text: &str, default_port: u16) -> Option<(&str, u16)> {
     if text.parse::<IpAddr>().is_ok() {
         return Some((text, default_port));
     }
+
     let (host, port) = match text.strip_prefix('[') {
         Some(rest) => {
             let (host, rest) = rest.split_once(']')?;
@@ -267,8 +291,12 @@ pub(crate) fn split(text: &str, default_port: u16) -> Option<(&str, u16)> {
             None => (text, None),
         },
     };
-    let port =
-        port.map_or(Some(default_port), |port| port.parse().ok().filter(|port| *port > 0))?;
+
+    let port = match port {
+        Some(port) => port.parse().ok().filter(|port| *port > 0)?,
+        None => default_port,
+    };
+
     (!host.is_empty()).then_some((host, port))
 }
 

@@ -22,12 +22,13 @@ pub(crate) mod silence;
 pub(crate) mod tombstones;
 
 use crate::clock::{COMPARISON_WAIT, Clock};
+use crate::joining::failure_of;
 use crate::leases::board::Board;
 use catalog::{Command, Watch};
 use consensus::Leadership;
 use critical::{Critical, Overdue};
 use damping::Damping;
-use member_sync::{MemberSync, Unknown};
+use member_sync::{MemberSync, SyncState};
 use model::{Author, Origin, Owner, Tenant};
 use rutter_core::{CatalogAccess, Consistency, Proposal, Restores, Subscription};
 use servers::LogServers;
@@ -77,28 +78,24 @@ impl Duties {
         let (stop, stopped) = watch::channel(false);
         let (ready_now, ready) = watch::channel(false);
         let (failed, failure) = watch::channel(None);
+
         let runner =
             Runner { access, sessions, board, member_sync, clock, damping, ready: ready_now };
         let work = tokio::spawn(runner.run(leadership, stopped));
+
+        // A second task waits for the first, in order to report its panic.
         let task = tokio::spawn(async move {
             if let Err(error) = work.await {
                 failed.send_replace(Some(format!("the leader's duties ended: {error}")));
             }
         });
+
         Duties { stop, ready, failure, task: tokio::sync::Mutex::new(Some(task)) }
     }
 
     /// Waits until the task panics, and returns the error. Without the task nothing expires any more.
     pub fn failure(&self) -> impl Future<Output = String> + Send + 'static {
-        let mut failure = self.failure.clone();
-        async move {
-            let message = failure.wait_for(Option::is_some).await.map(|message| message.clone());
-            match message {
-                Ok(message) => message.unwrap_or_default(),
-                // The task was stopped and did not fail.
-                Err(_) => std::future::pending().await,
-            }
-        }
+        failure_of(self.failure.clone())
     }
 
     /// Waits until this server's own rows are in the catalog.
@@ -141,13 +138,19 @@ struct Schedule {
 /// The critical checks that the leader has to act on, and the subscription to changes of their nodes.
 struct CriticalDuty {
     checks: Critical,
-    nodes: Option<(BTreeSet<Watch>, Subscription)>,
+    nodes: Option<WatchedNodes>,
     /// When to look for recovered checks, after a change of a node.
     recheck_at: Option<Instant>,
     last_recheck: Instant,
 }
 
+struct WatchedNodes {
+    watches: BTreeSet<Watch>,
+    subscription: Subscription,
+}
+
 impl Runner {
+    /// Switches between leading and following at each change of leadership, until the server stops.
     async fn run(
         self,
         mut leadership: watch::Receiver<Leadership>,
@@ -162,6 +165,7 @@ impl Runner {
                 () = self.follow_reloads(), if leads => {}
                 () = self.follow(), if !leads => {}
             }
+
             if leads {
                 self.sessions.pause();
                 self.board.clear();
@@ -173,20 +177,25 @@ impl Runner {
     /// Runs the duties until the future is dropped, when leadership ends.
     async fn lead(&self) {
         info!(node = %self.member_sync.own.node.name, "leadership taken up");
+
         // A new leader may not have applied all entries of the last one yet.
         while self.access.reader.current(Consistency::Default).await.is_err() {
             tokio::time::sleep(RETRY).await;
         }
-        let _else_from_the_catalog =
-            tokio::time::timeout(COMPARISON_WAIT, self.clock.known()).await;
+
+        // If the clocks are not compared in time, the time of the log goes on from the catalog's time.
+        let _ = tokio::time::timeout(COMPARISON_WAIT, self.clock.known()).await;
+
         // Before this server is ready, so that its first clients find the initial token.
         let has_acl = self.correct_acl(true).await;
+
         let servers = async {
             match LogServers::new(&self.member_sync) {
                 Some(servers) => servers.follow().await,
                 None => std::future::pending().await,
             }
         };
+
         // After a restore, all duties begin again as on a new leader: sessions get their full time.
         let schedule = async {
             let mut restores = Restores::of(&self.access.reader);
@@ -200,6 +209,7 @@ impl Runner {
                 }
             }
         };
+
         tokio::select! {
             () = schedule => {}
             () = servers => {}
@@ -208,13 +218,16 @@ impl Runner {
         }
     }
 
+    /// Sleeps until a session expires, a duty is due or the members change, and does what is due. Never returns.
     async fn run_schedule(&self) {
         // A renewal between two terms may have started a timer.
         self.sessions.pause();
+
         let subscription = self.access.reader.subscribe(&[Watch::Sessions(Tenant::DEFAULT)]);
         let mut members = self.member_sync.members.clone();
         let mut silent = self.member_sync.silent.clone();
-        let mut unknown = Unknown::default();
+        let mut state = SyncState::default();
+
         let now = Instant::now();
         let mut schedule = Schedule {
             members: now,
@@ -223,12 +236,14 @@ impl Runner {
             critical: now,
         };
         let mut critical_duty = CriticalDuty::new(now);
+
         loop {
             let expiry = self.sessions.update(&self.access.reader.view(), Instant::now());
             let next = [expiry, critical_duty.recheck_at]
                 .into_iter()
                 .flatten()
                 .fold(schedule.next(), Instant::min);
+
             let sleep_start = Instant::now();
             let sessions_changed = async {
                 subscription.changed().await;
@@ -238,7 +253,7 @@ impl Runner {
                 () = sessions_changed => continue,
                 () = next_change(&mut members) => schedule.members = Instant::now(),
                 () = next_change(&mut silent) => {
-                    unknown.invalidate();
+                    state.invalidate();
                     schedule.members = Instant::now();
                 }
                 () = critical_duty.nodes_changed() => {
@@ -247,37 +262,51 @@ impl Runner {
                 }
                 () = sleep_until(next) => {}
             }
-            let now = Instant::now();
-            // Time that an earlier duty took does not count: renewals were handled meanwhile.
-            let due = expiry.map(|due| due.max(sleep_start));
-            let late = due.map_or(Duration::ZERO, |due| now.saturating_duration_since(due));
-            if late >= STARVED {
-                warn!(elapsed_s = late.as_secs_f64(), "leader was starved, sessions extended");
-                self.sessions.extend(late, now);
+
+            if let Some(expiry) = expiry {
+                // Time that an earlier duty took does not count: renewals were handled meanwhile.
+                self.extend_sessions_if_starved(expiry.max(sleep_start));
             }
-            self.run_due(&mut schedule, &mut unknown).await;
+
+            self.run_due(&mut schedule, &mut state).await;
             self.deregister_critical(&mut schedule, &mut critical_duty).await;
         }
     }
 
-    /// Ends expired sessions and runs the duties that are due, except that for critical checks.
-    async fn run_due(&self, schedule: &mut Schedule, unknown: &mut Unknown) {
+    /// Extends the expired sessions if this task has woken long after `due`, because renewals may be waiting too.
+    fn extend_sessions_if_starved(&self, due: Instant) {
         let now = Instant::now();
+        let late = now.saturating_duration_since(due);
+
+        if late >= STARVED {
+            warn!(elapsed_s = late.as_secs_f64(), "leader was starved, sessions extended");
+            self.sessions.extend(late, now);
+        }
+    }
+
+    /// Ends expired sessions and runs the duties that are due, except that for critical checks.
+    async fn run_due(&self, schedule: &mut Schedule, state: &mut SyncState) {
+        let now = Instant::now();
+
         for ended in self.sessions.expired(now).chunks(EXPIRED_AT_ONCE) {
             let commands = ended.iter().copied().map(Command::ExpireSession).collect();
             if self.write(commands).await.is_err() {
-                ended.iter().for_each(|id| self.sessions.retry(*id, now + RETRY));
+                for id in ended {
+                    self.sessions.retry(*id, now + RETRY);
+                }
             }
         }
+
         if schedule.members <= now {
-            let done = self.follow_members(unknown).await.is_ok();
-            schedule.members = if done { unknown.due() } else { now + RETRY };
-            if done {
+            if self.follow_members(state).await.is_ok() {
+                schedule.members = state.due();
                 self.ready.send_replace(true);
             } else {
-                unknown.invalidate();
+                schedule.members = now + RETRY;
+                state.invalidate();
             }
         }
+
         if schedule.tombstones <= now {
             schedule.tombstones = now + tombstones::PERIOD;
             let view = self.access.reader.view();
@@ -286,6 +315,7 @@ impl Runner {
                 let _ = self.write(vec![Command::ReapTombstones(index)]).await;
             }
         }
+
         if schedule.holds <= now {
             schedule.holds = now + holds::PERIOD;
             let view = self.access.reader.view();
@@ -302,11 +332,13 @@ impl Runner {
     async fn deregister_critical(&self, schedule: &mut Schedule, duty: &mut CriticalDuty) {
         let now = Instant::now();
         let view = self.access.reader.view();
+
         if duty.recheck_at.is_some_and(|due| due <= now) {
             duty.recheck_at = None;
             duty.last_recheck = now;
             duty.checks.forget_recovered(&view);
         }
+
         if schedule.critical <= now {
             schedule.critical = now + critical::PERIOD;
             let overdue: Vec<Overdue> = duty.checks.scan(&view, now).into_iter().collect();
@@ -316,6 +348,7 @@ impl Runner {
                 }
             }
         }
+
         duty.subscribe(&self.access);
     }
 
@@ -325,6 +358,7 @@ impl Runner {
         for Overdue { node, instance, .. } in instances {
             info!(%node, %instance, %owner, "instance critical for too long, deregistered");
         }
+
         let remove =
             |row: &Overdue| Command::RemoveInstance(row.node.clone(), row.instance.clone());
         // If this fails, the next scan repeats it.
@@ -335,12 +369,14 @@ impl Runner {
         self.write_as(Owner::leader(), commands).await
     }
 
+    /// Writes commands as this owner. A failure is logged here, so the caller only decides when to try again.
     async fn write_as(&self, owner: Owner, commands: Vec<Command>) -> Result<(), ()> {
         let author = Author { actor: "leader".into(), origin: Origin::Leader, ..Author::default() };
         // The rows of a source can only be written under its lease.
         let view = self.access.reader.view();
         let fence = view.lease(Tenant::DEFAULT, &owner).map(|lease| lease.term);
         let proposal = Proposal { fence, ..Proposal::reconcile(author, owner, commands) };
+
         match self.access.writer.propose(proposal).await {
             Ok(committed) => match committed.outcome {
                 catalog::Outcome::Done(_) => Ok(()),
@@ -381,20 +417,23 @@ impl CriticalDuty {
     async fn nodes_changed(&self) {
         match &self.nodes {
             // While a recheck is scheduled, further changes need no other one.
-            Some((_, subscription)) if self.recheck_at.is_none() => subscription.changed().await,
+            Some(nodes) if self.recheck_at.is_none() => nodes.subscription.changed().await,
             _ => std::future::pending().await,
         }
     }
 
+    /// Subscribes to the nodes that have critical checks now, unless they are the same as before.
     fn subscribe(&mut self, access: &CatalogAccess) {
         let watches = self.checks.watches();
-        if self.nodes.as_ref().is_some_and(|(known, _)| *known == watches) {
+        if self.nodes.as_ref().is_some_and(|nodes| nodes.watches == watches) {
             return;
         }
+
         self.nodes = None;
         if !watches.is_empty() {
             let keys: Vec<Watch> = watches.iter().cloned().collect();
-            self.nodes = Some((watches, access.reader.subscribe(&keys)));
+            self.nodes =
+                Some(WatchedNodes { watches, subscription: access.reader.subscribe(&keys) });
             // Changes before this subscription were not reported.
             self.recheck_at = Some(self.last_recheck + critical::PAUSE);
         }

@@ -43,6 +43,7 @@ impl LocalState {
         let is_new = !exists("identity");
         let is_joinable = exists("joinable") || is_new;
         let is_removed = exists("removed");
+
         let kept = LocalState {
             data,
             is_joinable: false.into(),
@@ -52,23 +53,23 @@ impl LocalState {
         if is_joinable {
             kept.allow_joining()?;
         }
+
         Ok(kept)
     }
 
     /// The secret of a client agent, which is made at its first use.
     pub fn node_secret(&self) -> io::Result<&str> {
-        let stored = || {
-            fs::read_to_string(self.data.as_ref()?.join("node-secret"))
-                .ok()
-                .filter(|it| !it.is_empty())
-        };
-        let secret = self
-            .node_secret
-            .get_or_init(|| stored().unwrap_or_else(|| uuid::Uuid::new_v4().to_string()));
-        self.write("node-secret", secret.as_bytes()).map(|()| secret.as_str())
+        let secret = self.node_secret.get_or_init(|| match self.read("node-secret") {
+            Some(stored) if !stored.is_empty() => stored,
+            _ => uuid::Uuid::new_v4().to_string(),
+        });
+
+        // Written at each call, so that a secret is never used before it is stored.
+        self.write("node-secret", secret.as_bytes())?;
+        Ok(secret)
     }
 
-    /// Whether this process has used that secret.
+    /// Whether this process has used the node's secret.
     pub fn has_node_secret(&self) -> bool {
         self.node_secret.get().is_some()
     }
@@ -92,6 +93,7 @@ impl LocalState {
         if waits && !data.join("identity").exists() {
             self.write("incomplete", b"")?;
         }
+
         Ok(data.join("incomplete").exists())
     }
 
@@ -126,15 +128,12 @@ impl LocalState {
             let (name, id, address, tags) = serde_json::from_str(line).ok()?;
             Some(Member { name, id, address, tags, status: Status::Failed })
         };
-        self.read("wan-members")
-            .unwrap_or_default()
-            .lines()
-            .filter_map(member)
-            .take(MAX_WAN_MEMBERS)
-            .collect()
+
+        let text = self.read("wan-members").unwrap_or_default();
+        text.lines().filter_map(member).take(MAX_WAN_MEMBERS).collect()
     }
 
-    /// Their addresses, which is all that older versions have stored.
+    /// The addresses of the servers of other datacenters, which is all that older versions have stored.
     pub fn wan_addresses(&self) -> Vec<SocketAddr> {
         self.addresses("wan-members")
     }
@@ -144,7 +143,7 @@ impl LocalState {
         u128::from_str_radix(self.read("cluster")?.trim(), 16).ok()
     }
 
-    /// Remembers that cluster.
+    /// Remembers the cluster of a client agent.
     pub fn set_cluster(&self, id: u128) {
         if let Err(error) = self.write("cluster", format!("{id:032x}\n").as_bytes()) {
             warn!(%error, "the cluster of this agent was not remembered");
@@ -156,7 +155,8 @@ impl LocalState {
         self.read("clone").map(|text| text.trim().to_owned())
     }
 
-    /// Remembers that server. Otherwise this one would take over while that one restarts.
+    /// Remembers the server to which this clone has yielded. Otherwise the clone could take over while the original
+    /// restarts.
     pub fn set_original(&self, server: &str) {
         if let Err(error) = self.write("clone", format!("{server}\n").as_bytes()) {
             warn!(%error, "the file `clone` was not written; do not start this server again with its data");
@@ -181,8 +181,9 @@ impl LocalState {
 
     /// The members to join at the start: those of the last run, unless this node left them and does not rejoin.
     pub fn members_to_rejoin(&self, rejoins: bool) -> Vec<SocketAddr> {
-        if let Some(left) =
-            self.data.as_ref().map(|data| data.join("left")).filter(|it| it.exists())
+        let left = self.data.as_ref().map(|data| data.join("left"));
+        if let Some(left) = left
+            && left.exists()
         {
             if !rejoins {
                 self.set_members(&[]);
@@ -191,23 +192,23 @@ impl LocalState {
                 warn!(%error, "the file `left` was not removed");
             }
         }
+
         self.members()
     }
 
     /// Remembers the other members. A failure is only logged: they are found by other ways, too.
     pub fn set_members(&self, members: &[SocketAddr]) {
-        self.set_lines(
-            "members",
-            members.iter().take(MEMBERS_MAX).map(|address| format!("{address}\n")),
-        );
+        let lines = members.iter().take(MEMBERS_MAX).map(|address| format!("{address}\n"));
+        self.set_lines("members", lines);
     }
 
-    /// The same for the servers of other datacenters.
+    /// Remembers the servers of other datacenters. Older versions read only the lines with the addresses.
     pub fn set_wan_members(&self, members: &[Member]) {
         let lines = |Member { name, id, address, tags, .. }: &Member| {
             let described = serde_json::to_string(&(name, id, address, tags)).unwrap_or_default();
             format!("{address}\n{described}\n")
         };
+
         self.set_lines("wan-members", members.iter().take(MAX_WAN_MEMBERS).map(lines));
     }
 
@@ -217,12 +218,13 @@ impl LocalState {
         }
     }
 
-    /// Writes a file completely or not at all.
+    /// Replaces a file atomically, unless it has this content already.
     fn write(&self, name: &str, text: &[u8]) -> io::Result<()> {
         let Some(data) = &self.data else { return Ok(()) };
         if fs::read(data.join(name)).is_ok_and(|old| old == text) {
             return Ok(());
         }
+
         os::files::replace(&data.join(name), text)
     }
 }

@@ -19,7 +19,7 @@ pub(crate) trait Log: Send + Sync {
     /// confirm that.
     fn consistent(&self) -> BoxFuture<'_, Result<u64, ReadError>>;
 
-    /// Whether that is the case without waiting, see [`Consensus::has_lease`].
+    /// Whether reads are consistent without a round trip, see [`Consensus::has_lease`].
     fn has_lease(&self) -> bool;
 
     /// Waits until this index is applied here.
@@ -101,6 +101,11 @@ impl Log for Consensus {
     fn spawn(&self, task: BoxFuture<'static, ()>) {
         Consensus::spawn(self, task);
     }
+}
+
+/// The cluster that this server states to other nodes: none until its log has entries of that cluster.
+pub(crate) fn established_cluster(status: &consensus::Status) -> Option<u128> {
+    if status.last_log_index > 0 { status.cluster_id } else { None }
 }
 
 /// All servers of the log, in the order of `Members::list`.

@@ -10,58 +10,63 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Unit;
 use std::fmt;
 
-/// Encodes all of them.
+/// Encodes the quorum margin, the health of the servers, the disk space and the replication lag.
 pub(crate) fn encode(
     encoder: &mut DescriptorEncoder<'_>,
     members: &Members,
     status: &Status,
 ) -> fmt::Result {
     let progress = members.consensus.progress();
-    let autopilot = members.autopilot.now().0;
-    let of = |id| progress.iter().find(|server| server.id == id);
+    let (autopilot, _) = members.autopilot.now();
+    let progress_of = |id| progress.iter().find(|server| server.id == id);
     // Only the leader knows of a failure before gossip does.
-    let responds = |id| of(id).is_none_or(|server| autopilot.keeps_up(server.last_contact, 0));
+    let responds =
+        |id| progress_of(id).is_none_or(|server| autopilot.keeps_up(server.last_contact, 0));
     let alive = members.alive();
+
     let up = status.voters.iter().filter(|voter| alive.contains(&voter.id) && responds(voter.id));
-    let margin = up.count() as i64 - (status.voters.len() / 2 + 1) as i64;
+    let majority = status.voters.len() / 2 + 1;
+    let margin = up.count() as i64 - majority as i64;
     let help = "Voters that may still fail before the majority is lost; negative if it is";
-    gauge(encoder, ("quorum_margin", help, None), Some(margin))?;
+    gauge(encoder, "quorum_margin", help, None, Some(margin))?;
 
     let is_healthy = members.consensus.leadership().borrow().leader.is_some()
         && all(status).all(|it| alive.contains(&it.id) && responds(it.id));
-    gauge(
-        encoder,
-        ("servers_healthy", "1 while there is a leader and all servers respond", None),
-        Some(i64::from(is_healthy)),
-    )?;
+    let help = "1 while there is a leader and all servers respond";
+    gauge(encoder, "servers_healthy", help, None, Some(i64::from(is_healthy)))?;
+
     let (free, reserve) = members.consensus.disk_space().unzip();
     let bytes = Some(&Unit::Bytes);
     let help = "Free space on the file system of the data directory; absent in memory";
-    gauge(encoder, ("disk_free", help, bytes), free)?;
+    gauge(encoder, "disk_free", help, bytes, free)?;
     let help = "Free space below which the leader rejects writes; absent in memory";
-    gauge(encoder, ("disk_reserve", help, bytes), reserve)?;
+    gauge(encoder, "disk_reserve", help, bytes, reserve)?;
 
-    let servers = members.list(status).into_iter().zip(all(status)).filter(|_| status.is_leader);
-    let servers: Vec<_> = servers
-        .map(|(shown, server)| (shown.name.unwrap_or(shown.address), of(server.id)))
-        .collect();
     let help = "On the leader: entries of its log that each server lacks";
     let mut lag =
         encoder.encode_descriptor("replication_lag_entries", help, None, MetricType::Gauge)?;
-    for (name, progress) in &servers {
-        let behind = progress.map_or(0, |it| status.last_log_index.saturating_sub(it.matched));
-        ConstGauge::new(behind).encode(lag.encode_family(&[("server", label(name))])?)?;
+    if status.is_leader {
+        for (shown, server) in members.list(status).into_iter().zip(all(status)) {
+            let name = shown.name.unwrap_or(shown.address);
+            let behind = progress_of(server.id)
+                .map_or(0, |progress| status.last_log_index.saturating_sub(progress.matched));
+            ConstGauge::new(behind).encode(lag.encode_family(&[("server", label(&name))])?)?;
+        }
     }
+
     Ok(())
 }
 
 /// By how much the responses of the followers are late, which is sampled whenever the metrics are read.
-pub(crate) struct Overdue(consensus::Consensus, Histogram);
+pub(crate) struct Overdue {
+    consensus: consensus::Consensus,
+    seconds: Histogram,
+}
 
 impl Overdue {
     /// For the followers of this server.
     pub fn new(consensus: consensus::Consensus) -> Overdue {
-        Overdue(consensus, Histogram::new(exponential_buckets(0.001, 2.0, 16)))
+        Overdue { consensus, seconds: Histogram::new(exponential_buckets(0.001, 2.0, 16)) }
     }
 }
 
@@ -73,12 +78,13 @@ impl fmt::Debug for Overdue {
 
 impl prometheus_client::collector::Collector for Overdue {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for age in self.0.progress().iter().filter_map(|it| it.last_contact) {
-            self.1.observe(model::Autopilot::overdue(age).as_secs_f64());
+        for age in self.consensus.progress().iter().filter_map(|server| server.last_contact) {
+            self.seconds.observe(model::Autopilot::overdue(age).as_secs_f64());
         }
+
         let help =
             "On the leader: silence of each server beyond the usual pause, sampled at each scrape";
-        self.1.encode(encoder.encode_descriptor(
+        self.seconds.encode(encoder.encode_descriptor(
             "replication_overdue",
             help,
             Some(&Unit::Seconds),
@@ -92,12 +98,17 @@ fn label(name: &str) -> String {
     name.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
-/// Encodes a gauge by its name, help and unit; without a value only these.
+/// Encodes a gauge. Without a value, only its description is written.
 fn gauge(
     encoder: &mut DescriptorEncoder<'_>,
-    (name, help, unit): (&str, &str, Option<&Unit>),
+    name: &str,
+    help: &str,
+    unit: Option<&Unit>,
     value: Option<impl EncodeGaugeValue>,
 ) -> fmt::Result {
     let gauge = encoder.encode_descriptor(name, help, unit, MetricType::Gauge)?;
-    value.map_or(Ok(()), |value| ConstGauge::new(value).encode(gauge))
+    match value {
+        Some(value) => ConstGauge::new(value).encode(gauge),
+        None => Ok(()),
+    }
 }

@@ -24,10 +24,12 @@ impl fmt::Debug for MemberCounts {
 impl Collector for MemberCounts {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         encode_members(&mut encoder, &self.0.now())?;
+
         let log = self.0.consensus.status();
         let by_vote = [("true", log.voters.len() as u64), ("false", log.learners.len() as u64)];
         let help = "Servers of the replicated log by whether they have a vote";
         gauges(&mut encoder, "log_servers", help, "vote", &by_vote)?;
+
         encode_last_contact(&mut encoder, self.0.consensus.last_contact())?;
         crate::margins::encode(&mut encoder, &self.0, &log)?;
         encode_gossip(&mut encoder, self.0.gossip.as_ref().map(Gossip::counts).unwrap_or_default())
@@ -46,6 +48,7 @@ pub(crate) fn encode_members(
         ("left", with(Status::Left)),
         ("failed", with(Status::Failed)),
     ];
+
     let help = "Members of the datacenter by status, as this node knows them";
     gauges(encoder, "members", help, "status", &by_status)
 }
@@ -69,11 +72,14 @@ pub(crate) fn encode_gossip(
     let help = "How slowly this node itself responds to gossip: 0 is best, up to 8";
     let score = encoder.encode_descriptor("gossip_health_score", help, None, MetricType::Gauge)?;
     ConstGauge::new(u64::from(counts.health_score)).encode(score)?;
+
     let datagrams = [("sent", counts.sent), ("received", counts.received)];
     counters(encoder, "gossip_datagrams", "Datagrams of gossip", "direction", &datagrams)?;
+
     let exchanges = [("done", counts.exchanges), ("failed", counts.failed_exchanges)];
     let help = "Exchanges of the full state with other nodes by result";
     counters(encoder, "gossip_exchanges", help, "result", &exchanges)?;
+
     let dropped = [
         ("key", counts.dropped_unreadable),
         ("malformed", counts.dropped_malformed),
@@ -84,6 +90,7 @@ pub(crate) fn encode_gossip(
     counters(encoder, "gossip_dropped", help, "reason", &dropped)
 }
 
+/// Encodes a family of gauges that differ in one label. `values` pairs each value of the label with its number.
 fn gauges(
     encoder: &mut DescriptorEncoder<'_>,
     name: &str,
@@ -98,6 +105,7 @@ fn gauges(
     Ok(())
 }
 
+/// Encodes a family of counters, like [`gauges`].
 fn counters(
     encoder: &mut DescriptorEncoder<'_>,
     name: &str,

@@ -16,7 +16,7 @@ use crate::clock::Clock;
 use crate::clones::Clones;
 use crate::joining::SearchState;
 use crate::local_state::LocalState;
-use crate::log::all;
+use crate::log::{all, established_cluster};
 use crate::network::{Kind, Messenger, OwnIdentity};
 use crate::port::Port;
 use crate::protocol::operator::{Request, decode};
@@ -44,6 +44,14 @@ const NOTICE_LIMIT: Duration = Duration::from_secs(2);
 
 /// The time between two attempts of a change.
 const PAUSE: Duration = Duration::from_millis(100);
+
+/// Who asks for the removal of a server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RemovedBy {
+    Operator,
+    /// The server is leaving.
+    Itself,
+}
 
 /// The members as this server knows them.
 pub(crate) struct Members {
@@ -85,10 +93,11 @@ impl Members {
         let status = self.consensus.status();
         let mut published = self.published.lock().unwrap_or_else(PoisonError::into_inner);
         let new = ServerTags {
-            cluster: status.cluster_id.filter(|_| status.last_log_index > 0),
+            cluster: established_cluster(&status),
             is_removed: self.kept.is_removed(),
             ..published.clone()
         };
+
         let identity = Identity { cluster: new.cluster, ..Identity::clone(&self.identity.load()) };
         for gossip in self.gossip.iter().chain(&self.wan) {
             let former = status.former_cluster;
@@ -96,7 +105,12 @@ impl Members {
             gossip.set_affiliation(Affiliation { cluster: new.cluster, former, server_address });
         }
         self.identity.store(Arc::new(identity));
-        let Some(gossip) = self.gossip.as_ref().filter(|_| *published != new) else { return };
+
+        let Some(gossip) = &self.gossip else { return };
+        if *published == new {
+            return;
+        }
+
         let mut tags = self.own.tags.clone();
         new.add_to(&mut tags);
         match gossip.set_tags(tags) {
@@ -136,6 +150,7 @@ impl Members {
                 }
             }
         };
+
         timeout(CHANGE_LIMIT, attempts).await.unwrap_or(Err(MembershipError::NoLeader))
     }
 
@@ -144,6 +159,7 @@ impl Members {
         if now.is_leader {
             return self.execute(request).await;
         }
+
         let (Some(leader), Some(messenger)) = (now.leader, &self.messenger) else {
             return Err(MembershipError::NoLeader);
         };
@@ -159,8 +175,10 @@ impl Members {
         let Some(cluster) = self.consensus.status().cluster_id else {
             return Err(MembershipError::NoLeader);
         };
+
         match messenger.call(to, Kind::Operate, request.encode(cluster)).await {
             Ok(response) => decode(&response),
+            // The request was not sent, so it can be repeated.
             Err(error) if error.kind() == std::io::ErrorKind::NotConnected => {
                 Err(MembershipError::NoLeader)
             }
@@ -168,10 +186,11 @@ impl Members {
         }
     }
 
+    /// Executes a request on this server, without forwarding it to the leader.
     pub async fn execute(&self, request: &Request) -> Result<(), MembershipError> {
         match request {
-            Request::Remove(id) => self.remove(*id, false).await,
-            Request::Leave(id) => self.remove(*id, true).await,
+            Request::Remove(id) => self.remove(*id, RemovedBy::Operator).await,
+            Request::Leave(id) => self.remove(*id, RemovedBy::Itself).await,
             Request::Transfer(to) => self.transfer(*to).await,
             Request::Removed => {
                 let kept = self.kept.set_removed();
@@ -182,16 +201,19 @@ impl Members {
         }
     }
 
-    async fn remove(&self, id: u64, is_leaving: bool) -> Result<(), MembershipError> {
+    /// Removes a server from the log, unless the cluster would lose its majority.
+    async fn remove(&self, id: u64, by: RemovedBy) -> Result<(), MembershipError> {
         let _changing = self.changing.lock().await;
         let status = self.consensus.status();
         let Some(server) = all(&status).find(|server| server.id == id).cloned() else {
             // The leader's duty may have removed it already.
             return Ok(());
         };
+
         let mut alive = self.alive();
-        alive.extend([status.node_id]);
-        if is_leaving {
+        alive.insert(status.node_id);
+        if by == RemovedBy::Itself {
+            // The server has left gossip already, but it still votes.
             alive.insert(id);
         }
         if !has_majority_without(&status.voters, id, &alive) {
@@ -200,18 +222,18 @@ impl Members {
                 server.address
             )));
         }
+
         if id == status.node_id {
-            // The new leader does it.
+            // `NoLeader` makes the caller repeat the request at the new leader.
             self.transfer(None).await?;
             return Err(MembershipError::NoLeader);
         }
-        if !is_leaving && alive.contains(&id) {
+
+        if by == RemovedBy::Operator && alive.contains(&id) {
             self.notify_removed(server.clone()).await;
         }
-        info!(
-            address = all(&status).find(|server| server.id == id).map(|one| one.address.as_str()),
-            "server removed"
-        );
+
+        info!(address = server.address, "server removed");
         self.consensus.remove_server(id).await.map_err(change_error)
     }
 
@@ -219,6 +241,7 @@ impl Members {
     async fn notify_removed(&self, server: Server) {
         let (Some(gossip), Some(messenger)) = (&self.gossip, &self.messenger) else { return };
         let id = server.id;
+
         let noticed = async {
             let sent = self.send(&**messenger, server, &Request::Removed).await;
             let is_removed = |member: &gossip::Member| {
@@ -229,6 +252,7 @@ impl Members {
             let _ = members.wait_for(|members| members.iter().any(is_removed)).await;
             sent
         };
+
         if !matches!(timeout(NOTICE_LIMIT, noticed).await, Ok(Ok(()))) {
             warn!("the removed server was not notified; it joins again when it is reachable");
         }
@@ -250,20 +274,21 @@ impl Members {
         alive.filter_map(|member| Some(ServerTags::of(member)?.log)).collect()
     }
 
-    pub fn find(&self, server: &ServerRef) -> Result<u64, MembershipError> {
-        let (wanted, is_id) = match server {
-            ServerRef::Id(id) => (id, true),
-            ServerRef::Address(address) => (address, false),
-        };
+    /// The ID in the log of a server that an operator has named by its node ID, its ID in the log, or its address.
+    pub fn find(&self, named: &ServerRef) -> Result<u64, MembershipError> {
         let status = self.consensus.status();
-        let found = all(&status).find(|server| {
-            let shown = self.shown(server, None, false);
-            (if is_id { &shown.id } else { &shown.address }) == wanted
-                || is_id && *wanted == format!("{:016x}", server.id)
+        let found = all(&status).find(|server| match named {
+            ServerRef::Id(id) => {
+                *id == self.shown(server, None, false).id || *id == format!("{:016x}", server.id)
+            }
+            ServerRef::Address(address) => *address == server.address,
         });
+
         found.map(|server| server.id).ok_or_else(|| {
-            let what = if is_id { "ID" } else { "address" };
-            MembershipError::NotFound(format!("a server with the {what} {wanted:?}"))
+            MembershipError::NotFound(match named {
+                ServerRef::Id(id) => format!("a server with the ID {id:?}"),
+                ServerRef::Address(address) => format!("a server with the address {address:?}"),
+            })
         })
     }
 
@@ -282,10 +307,12 @@ impl Members {
             let tags = ServerTags::of(member)?;
             (tags.log == server.id).then_some((member, tags))
         });
+
         LogServer {
-            id: member
-                .as_ref()
-                .map_or(format!("{:016x}", server.id), |(_, tags)| tags.node_id.clone()),
+            id: match &member {
+                Some((_, tags)) => tags.node_id.clone(),
+                None => format!("{:016x}", server.id),
+            },
             name: member.map(|(member, _)| member.name.clone()),
             address: server.address.clone(),
             is_leader: leader == Some(server.id),
@@ -294,6 +321,7 @@ impl Members {
     }
 }
 
+/// The error for a request that needs gossip on a server without it.
 pub(crate) fn alone() -> MembershipError {
     MembershipError::Refused("this server runs without gossip, and so without others".to_owned())
 }

@@ -39,6 +39,7 @@ impl Membership for Members {
                         .to_owned(),
                 ));
             }
+
             match gossip.join(address).await {
                 Ok(()) | Err(gossip::JoinError::Itself) => Ok(()),
                 Err(error) => Err(MembershipError::Refused(error.to_string())),
@@ -51,6 +52,7 @@ impl Membership for Members {
             Some(gossip) => gossip.force_leave(&name, prune),
             None => self.own.name == name,
         };
+
         let done = if is_known { Ok(()) } else { Err(MembershipError::NotFound(name)) };
         Box::pin(std::future::ready(done))
     }
@@ -59,14 +61,17 @@ impl Membership for Members {
         Box::pin(async move {
             let Some(gossip) = &self.gossip else { return };
             let status = self.consensus.status();
+
             tokio::join!(
                 gossip.leave(),
                 futures_util::future::OptionFuture::from(self.wan.as_ref().map(Gossip::leave))
             );
+
             let is_alone = status.voters.iter().all(|voter| voter.id == status.node_id);
             if is_alone || status.cluster_id.is_none() {
                 return;
             }
+
             let removed =
                 timeout(LEAVE_LIMIT, self.at_leader(&Request::Leave(status.node_id))).await;
             match removed {
@@ -126,10 +131,12 @@ impl Membership for Members {
         Box::pin(async move {
             let Some(gossip) = &self.gossip else { return Err(alone()) };
             let refused = |error: std::io::Error| MembershipError::Refused(error.to_string());
+
             self.kept.allow_joining().map_err(refused)?;
             gossip.open();
             self.wan.iter().for_each(Gossip::open);
             self.port.open().map_err(refused)?;
+
             info!("other servers may join this one");
             Ok(())
         })
@@ -152,20 +159,27 @@ impl Handler for Operator {
             if let Some(state) = health::answer(&members, &request) {
                 return state;
             }
-            let cluster = members.consensus.status().cluster_id;
-            encode(match Request::decode(&request) {
-                Some((of, request)) if Some(of) == cluster => match request {
-                    Request::Removed => members.execute(&request).await,
-                    _ if members.consensus.leadership().borrow().is_leader => {
-                        members.execute(&request).await
-                    }
-                    _ => Err(MembershipError::NoLeader),
-                },
-                Some(_) => Err(MembershipError::Refused("the server is in another cluster".into())),
-                None => {
-                    Err(MembershipError::Refused("the server does not know this request".into()))
-                }
-            })
+
+            encode(execute_change(&members, &request).await)
         })
     }
+}
+
+/// Executes another server's request to change the servers of the log.
+async fn execute_change(members: &Members, request: &Bytes) -> Result<(), MembershipError> {
+    let own_cluster = members.consensus.status().cluster_id;
+    let Some((cluster, request)) = Request::decode(request) else {
+        return Err(MembershipError::Refused("the server does not know this request".into()));
+    };
+    if Some(cluster) != own_cluster {
+        return Err(MembershipError::Refused("the server is in another cluster".into()));
+    }
+
+    // `Removed` is the leader's notice to a follower. All other requests are for the leader.
+    let needs_leader = !matches!(request, Request::Removed);
+    if needs_leader && !members.consensus.leadership().borrow().is_leader {
+        return Err(MembershipError::NoLeader);
+    }
+
+    members.execute(&request).await
 }

@@ -31,7 +31,7 @@ pub struct Metrics {
     leader_changes: Counter,
     /// Terms that this server has seen begin.
     elections: Counter,
-    /// Those in which it became the leader.
+    /// Terms in which this server became the leader.
     elections_won: Counter,
 }
 
@@ -54,17 +54,32 @@ impl Default for Metrics {
 impl Metrics {
     /// Counts the changes of the leader, until the log ends.
     pub(crate) async fn count_leaders(self, mut leadership: watch::Receiver<Leadership>) {
-        let mut last = None;
+        let mut last_elected = None;
         let mut term = leadership.borrow().term;
-        let mut won = None;
+        let mut last_won_term = None;
+
         loop {
             let now = leadership.borrow_and_update().clone();
-            self.elections.inc_by((std::mem::replace(&mut term, now.term) < now.term).into());
-            self.elections_won.inc_by((now.is_leader && won.replace(term) != Some(term)).into());
-            let elected = now.leader.map(|leader| (now.term, leader.id));
-            if elected.is_some_and(|new| last.replace(new).is_some_and(|old| old != new)) {
-                self.leader_changes.inc();
+
+            if now.term > term {
+                self.elections.inc();
             }
+            term = now.term;
+
+            if now.is_leader && last_won_term != Some(term) {
+                self.elections_won.inc();
+                last_won_term = Some(term);
+            }
+
+            if let Some(leader) = now.leader {
+                // The same server counts again if it is elected for another term.
+                let elected = (term, leader.id);
+                if last_elected.is_some_and(|last| last != elected) {
+                    self.leader_changes.inc();
+                }
+                last_elected = Some(elected);
+            }
+
             if leadership.changed().await.is_err() {
                 return;
             }
@@ -93,6 +108,7 @@ impl Metrics {
             Unit::Seconds,
             self.publish.clone(),
         );
+
         registry.register(
             "proposals_failed",
             "Proposals that were not written to the log, or whose outcome is unknown",
@@ -103,6 +119,7 @@ impl Metrics {
             "Proposals sent to another server because it leads, with repetitions",
             self.forwarded.clone(),
         );
+
         registry.register(
             "leader_changes",
             "Leaders elected after the first one that this server knew",
@@ -118,6 +135,7 @@ impl Metrics {
             "Times that this server became the leader",
             self.elections_won.clone(),
         );
+
         registry.register_collector(Box::new(sizes));
     }
 }

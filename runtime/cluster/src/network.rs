@@ -31,7 +31,10 @@ pub(crate) type OwnIdentity = Arc<ArcSwap<Identity>>;
 
 /// Sends requests to a server at the given address, if it has the given ID and is in no other cluster.
 #[derive(Debug)]
-pub(crate) struct Direct(pub Peers, pub OwnIdentity);
+pub(crate) struct Direct {
+    pub peers: Peers,
+    pub identity: OwnIdentity,
+}
 
 impl Messenger for Direct {
     fn call(
@@ -40,9 +43,10 @@ impl Messenger for Direct {
         kind: Kind,
         request: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
-        let cluster = self.1.load().cluster;
-        let log = Some(to.id);
-        self.0.call(Target { address: to.address, cluster, node: None, log }, kind as u8, request)
+        let cluster = self.identity.load().cluster;
+        let target = Target { address: to.address, cluster, node: None, log: Some(to.id) };
+
+        self.peers.call(target, kind as u8, request)
     }
 }
 
@@ -68,12 +72,14 @@ pub(crate) trait AgentHandler: Send + Sync {
     fn answer(self: Arc<Self>, peer: Arc<Peer>, request: Bytes) -> BoxFuture<'static, Bytes>;
 }
 
-/// The keys that both ends of a connection between servers must know: those of gossip. With them, what this end states.
+/// The secrets of connections between servers: the current keys of gossip, the TLS settings, and this node's identity.
 pub(crate) fn secrets(keys: &gossip::Keys, tls: &net::tls::Tls, identity: &OwnIdentity) -> Secrets {
     let keys = keys.clone();
     let identity = Arc::clone(identity);
+
     let now = move || {
         let mut all = crate::pool::bytes(keys.keyring());
+        // An empty key stands for no encryption, and the first key is the primary one.
         match keys.plain() {
             gossip::Plain::Sent => all.insert(0, Vec::new()),
             gossip::Plain::Accepted => all.push(Vec::new()),
@@ -81,6 +87,7 @@ pub(crate) fn secrets(keys: &gossip::Keys, tls: &net::tls::Tls, identity: &OwnId
         }
         all
     };
+
     Secrets::changing(now)
         .with_tls(tls.clone())
         .with_identity(move || Identity::clone(&identity.load()))

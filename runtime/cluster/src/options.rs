@@ -20,7 +20,7 @@ pub struct Options {
     pub server: ServerRow,
     /// The access control.
     pub acl: Acl,
-    /// What it needs to set that up as the leader.
+    /// What this server needs to set up access control as the leader.
     pub acl_setup: crate::AclSetup,
     /// Which flapping instances it withholds as the leader.
     pub damping: catalog::damping::Settings,
@@ -70,13 +70,13 @@ pub struct ClientOptions {
 pub struct WanOptions {
     /// The port for their gossip.
     pub sockets: gossip::Sockets,
-    /// The address of that port that they use.
+    /// The address that the other datacenters use to reach this port.
     pub address: SocketAddr,
     /// Periods and time limits of that gossip.
     pub timing: gossip::Timing,
     /// The servers to join.
     pub join: Join,
-    /// How it follows them.
+    /// How this server follows the other datacenters.
     pub sites: SiteOptions,
 }
 
@@ -94,7 +94,7 @@ pub struct Network {
     pub datacenter: String,
     /// The keys for gossip and for the connections between servers; without any, both are open.
     pub keys: gossip::Keys,
-    /// The TLS of both.
+    /// The TLS of gossip and of the connections between servers.
     pub tls: net::tls::Tls,
     /// What this node publishes about itself, with the names and values of Consul.
     pub tags: gossip::Tags,
@@ -121,7 +121,7 @@ pub struct SiteOptions {
     pub domain: String,
     /// Rows are released when nobody has requested them for this time, or for up to twice as long.
     pub idle_time: Duration,
-    /// The most bytes of the rows of each.
+    /// The most bytes of rows that are held for each datacenter.
     pub max_bytes: u64,
     /// What is derived from their rows.
     pub projection: Option<SiteProjection>,

@@ -36,13 +36,15 @@ pub(crate) fn recover(
 ) -> Result<(), PeersFileError> {
     let file = data.join(FILE);
     let fail = |why: String| PeersFileError { file: file.clone(), why };
+
     let text = match fs::read(&file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         read => read.map_err(|error| fail(error.to_string()))?,
     };
+
     let id = id.map(|id| id.to_string()).unwrap_or_default();
     if is_first(&text, &id, address).map_err(fail)? {
-        if !data.join("identity").exists() || data.join("incomplete").exists() {
+        if lacks_catalog(data) {
             return Err(fail("this server has no data; list one with data first".to_owned()));
         }
         consensus::recover(data, format).map_err(|error| fail(error.to_string()))?;
@@ -52,21 +54,28 @@ pub(crate) fn recover(
         let directory = set_aside(data).map_err(|error| fail(error.to_string()))?;
         warn!(directory = %directory.display(), "recovered by peers.json: the data is set aside, and comes from the first server");
     }
+
     let removed = fs::remove_file(&file).and_then(|()| File::open(data.join("raft"))?.sync_all());
     removed.map_err(|error| fail(error.to_string()))
 }
 
 /// Whether this server has set its data aside and has not received the catalog since. It must not create a cluster.
 pub(crate) fn is_rejoining(data: &Path) -> bool {
-    data.join(format!("{SET_ASIDE}-1")).exists()
-        && (!data.join("identity").exists() || data.join("incomplete").exists())
+    data.join(format!("{SET_ASIDE}-1")).exists() && lacks_catalog(data)
+}
+
+/// Whether a data directory has no log, or only a part of the catalog.
+fn lacks_catalog(data: &Path) -> bool {
+    !data.join("identity").exists() || data.join("incomplete").exists()
 }
 
 /// Whether this server is the first voter of the list. An error if it is not listed.
 fn is_first(text: &[u8], id: &str, address: &str) -> Result<bool, String> {
     const SHAPE: &str = r#"it must be a list like [{"id": "NODE-ID", "address": "IP:8300"}]"#;
+
     let list: Vec<Value> =
         serde_json::from_slice(text).map_err(|error| format!("{error}; {SHAPE}"))?;
+
     let field = |server: &Value, name| server[name].as_str().map(str::to_ascii_lowercase);
     // Before version 3 of its protocol, Consul listed only addresses.
     let address_of =
@@ -74,6 +83,7 @@ fn is_first(text: &[u8], id: &str, address: &str) -> Result<bool, String> {
     if list.iter().any(|server| address_of(server).is_none()) {
         return Err(SHAPE.to_owned());
     }
+
     let is_own = |server: &Value| match field(server, "id") {
         Some(listed) => listed == id,
         None => address_of(server).as_deref() == Some(address),
@@ -81,6 +91,7 @@ fn is_first(text: &[u8], id: &str, address: &str) -> Result<bool, String> {
     let own = list.iter().position(is_own).ok_or_else(|| {
         format!("it does not list this server, whose id is {id} and whose address is {address}")
     })?;
+
     let first = list.iter().position(|server| server["non_voter"] != true);
     Ok(own == first.ok_or("it lists no server with a vote")?)
 }
@@ -92,10 +103,13 @@ fn set_aside(data: &Path) -> io::Result<PathBuf> {
     for name in OF_THE_LOG.into_iter().filter(|name| data.join(name).exists()) {
         fs::rename(data.join(name), partial.join(name))?;
     }
+
     let mut numbered = (1..=u32::MAX).map(|number| data.join(format!("{SET_ASIDE}-{number}")));
     let free = numbered.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
     fs::rename(&partial, &free)?;
-    [&free, data].into_iter().try_for_each(|path| File::open(path)?.sync_all())?;
+
+    File::open(&free)?.sync_all()?;
+    File::open(data)?.sync_all()?;
     Ok(free)
 }
 

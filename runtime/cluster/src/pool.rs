@@ -34,6 +34,7 @@ impl GossipPool for Pool {
             Some((KeyAction::Use, key)) => Some(KeyChange::Use(Key::new(key)?)),
             Some((KeyAction::Remove, key)) => Some(KeyChange::Remove(Key::new(key)?)),
         };
+
         Some(Box::pin(async move {
             let gossip::KeyReport { members, is_sent } = self.0.manage_keys(change).await;
             let members =
@@ -55,6 +56,7 @@ impl GossipPool for Pool {
     fn stats(&self) -> PoolStats {
         let gossip::Counts { event_time, unsent_events, health_score, coordinate_resets, .. } =
             self.0.counts();
+
         PoolStats {
             event_time,
             unsent_events,
@@ -70,7 +72,7 @@ pub(crate) fn bytes(keyring: Keyring) -> Vec<Vec<u8>> {
     keyring.keys.iter().map(|key| key.bytes().to_vec()).collect()
 }
 
-/// For ever: gives gossip the names of the nodes that are shut out.
+/// A background task that gives gossip the names of the nodes that are shut out.
 pub(crate) async fn follow_exclusions(reader: Arc<dyn Reader>, gossip: Gossip) {
     let changes = reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
     loop {

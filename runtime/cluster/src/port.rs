@@ -59,12 +59,8 @@ impl Port {
         match std::mem::take(&mut *state) {
             State::Closed { listener, secrets, connections, answers, refusing } => {
                 refusing.abort();
-                *state = State::Open(net::peers::serve(
-                    listener,
-                    secrets,
-                    connections,
-                    Arc::new(answers),
-                )?);
+                let server = net::peers::serve(listener, secrets, connections, Arc::new(answers))?;
+                *state = State::Open(server);
             }
             other => *state = other,
         }
@@ -91,11 +87,13 @@ impl Port {
     }
 }
 
+/// Accepts connections and closes them at once.
 async fn refuse(listener: TcpListener) {
     let listener = match tokio::net::TcpListener::from_std(listener) {
         Ok(listener) => listener,
         Err(error) => return warn!(%error, "server port"),
     };
+
     loop {
         if listener.accept().await.is_err() {
             tokio::time::sleep(PAUSE).await;
@@ -131,9 +129,12 @@ impl Answer for Answers {
         kind: u8,
         request: Bytes,
     ) -> BoxFuture<'static, Option<Bytes>> {
-        let kind = Kind::from_number(kind)
-            .filter(|kind| *kind == Kind::Agent || peer.role == Role::Server);
-        let Some(kind) = kind else { return Box::pin(async { None }) };
+        let kind = match Kind::from_number(kind) {
+            // All other kinds are reserved for servers.
+            Some(kind) if kind == Kind::Agent || peer.role == Role::Server => kind,
+            _ => return Box::pin(async { None }),
+        };
+
         let response = match kind {
             Kind::Log => {
                 let consensus = self.consensus.clone();
@@ -150,6 +151,7 @@ impl Answer for Answers {
             Kind::RootKey => self.root_keys.answer(kind, request),
             Kind::Agent => Arc::clone(&self.agents).answer(peer, request),
         };
+
         Box::pin(async move { Some(response.await) })
     }
 

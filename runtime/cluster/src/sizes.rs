@@ -28,6 +28,7 @@ impl Collector for Sizes {
         let view = self.published.view.load();
         let status = self.consensus.status();
         encode_rows(&mut encoder, &view)?;
+
         let waiters = &self.published.waiters;
         let gauges = [
             ("log_index", "The index of the newest entry applied", view.index().0),
@@ -48,22 +49,28 @@ impl Collector for Sizes {
             ("agents", "Client agents that follow this server", self.feeds.agents() as u64),
         ];
         encode_gauges(&mut encoder, &gauges)?;
+
         let bytes = Some(&Unit::Bytes);
         gauge(&mut encoder, "log_size", "Size of the log on disk", bytes, status.log_bytes)?;
         let queued = status.queued_bytes as u64;
         gauge(&mut encoder, "proposals_queued_size", "Size of proposals in flight", bytes, queued)?;
+
         let signals = "Wake-ups of waiters because a subscribed key was touched";
         counter(&mut encoder, "waiters_signalled", signals, None, waiters.woken())?;
+
         encode_log(&mut encoder, &status)
     }
 }
 
 /// The counters of the log since the start.
 fn encode_log(encoder: &mut DescriptorEncoder<'_>, status: &Status) -> Result<(), fmt::Error> {
+    let (appends, append_time) = status.appends;
+    let (snapshots, snapshot_time) = status.snapshots;
+
     let counts = [
-        ("log_appends", "Synced appends of entries to the log", status.appends.0),
+        ("log_appends", "Synced appends of entries to the log", appends),
         ("log_syncs", "Syncs of the log; one covers many appends", status.log_syncs),
-        ("snapshots", "Snapshots taken", status.snapshots.0),
+        ("snapshots", "Snapshots taken", snapshots),
         (
             "proposals_refused",
             "Proposals rejected because too many were in flight",
@@ -73,9 +80,11 @@ fn encode_log(encoder: &mut DescriptorEncoder<'_>, status: &Status) -> Result<()
     for (name, help, value) in counts {
         counter(encoder, name, help, None, value)?;
     }
+
     let seconds = Some(&Unit::Seconds);
     let help = "Total time from each append until it is synced";
-    counter(encoder, "log_append", help, seconds, status.appends.1.as_secs_f64())?;
+    counter(encoder, "log_append", help, seconds, append_time.as_secs_f64())?;
+
     let help = "Total time spent on taking snapshots";
-    counter(encoder, "snapshot", help, seconds, status.snapshots.1.as_secs_f64())
+    counter(encoder, "snapshot", help, seconds, snapshot_time.as_secs_f64())
 }

@@ -19,17 +19,17 @@ use crate::leader::damping::Damping;
 use crate::leader::member_sync::MemberSync;
 use crate::leader::{Duties, own_node, room, silence};
 use crate::local_state::LocalState;
+use crate::log::established_cluster;
 use crate::machine::{Machine, Published};
 use crate::member_counts::MemberCounts;
 use crate::members::Members;
 use crate::metrics::Metrics;
-use crate::network::secrets;
-use crate::network::{Direct, LogTransport, Messenger, OwnIdentity};
+use crate::network::{Direct, LogTransport, Messenger, OwnIdentity, secrets};
 use crate::options::{Expect, Network, Options};
-use crate::peers_file::{self};
+use crate::peers_file;
 use crate::protocol::servers::Claim;
 use crate::sizes::Sizes;
-use crate::transport::Transport;
+use crate::transport::{Started, Transport};
 use catalog::{Acl, format};
 use consensus::{Consensus, Limits, Origin, Timing};
 use model::NodeName;
@@ -40,7 +40,6 @@ use rutter_core::{
 };
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Release;
-use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use uuid::Uuid;
@@ -81,19 +80,26 @@ struct Opened {
     identity: OwnIdentity,
 }
 
+/// Carries out a pending recovery, then opens the log and replays it into the catalog.
 async fn open_log(options: &mut Options) -> Result<Opened, StartError> {
     let Options { data, server, acl, format, limits, projections, network, .. } = options;
+
     if let Some(data) = data {
         peers_file::recover(data, server.node.id, &server.address(), *format)?;
-        if let Some(network) = network.as_mut().filter(|_| peers_file::is_rejoining(data)) {
+        if let Some(network) = network
+            && peers_file::is_rejoining(data)
+        {
+            // This server must wait for the recovered cluster, instead of founding another.
             network.expect = Expect::Unknown;
             network.tags.retain(|name, _| name != "expect" && name != "bootstrap");
         }
     }
+
     let kept = LocalState::open(data.clone())?;
     if let Some(original) = kept.original() {
         return Err(StartError::Clone(original));
     }
+
     let addresses = Arc::<Addresses>::default();
     let identity = OwnIdentity::default();
     let stated = Identity {
@@ -103,15 +109,19 @@ async fn open_log(options: &mut Options) -> Result<Opened, StartError> {
         ..Identity::default()
     };
     identity.store(Arc::new(stated.clone()));
+
     let messenger = network.as_ref().map(|network| {
         let peers = Peers::new(secrets(&network.keys, &network.tls, &identity));
-        let inner = Arc::new(Direct(peers, Arc::clone(&identity)));
+        let inner = Arc::new(Direct { peers, identity: Arc::clone(&identity) });
         Arc::new(Located { inner, addresses: Arc::clone(&addresses) }) as Arc<dyn Messenger>
     });
+
     let core = Core::new(*acl, std::mem::take(projections), Clock::new());
     let expect = network.as_ref().map_or(Expect::Alone, |network| network.expect);
-    core.published.is_incomplete.store(kept.begin_incomplete(expect != Expect::Alone)?, Release);
+    let is_incomplete = kept.begin_incomplete(expect != Expect::Alone)?;
+    core.published.is_incomplete.store(is_incomplete, Release);
     core.published.is_recovering.store(true, Release);
+
     let multiplier = network.as_ref().and_then(|network| network.multiplier);
     let settings = consensus::Options {
         data: data.clone(),
@@ -126,26 +136,33 @@ async fn open_log(options: &mut Options) -> Result<Opened, StartError> {
     };
     let consensus = consensus::start(settings, Box::new(core.machine())).await?;
     core.published.end_replay();
+
+    // Only the log knows the rest of this server's identity.
     let status = consensus.status();
-    let cluster = status.cluster_id.filter(|_| status.last_log_index > 0);
+    let cluster = established_cluster(&status);
     identity.store(Arc::new(Identity { cluster, log: Some(status.node_id), ..stated }));
+
     Ok(Opened { consensus, core, kept, addresses, messenger, identity })
 }
 
 impl Opened {
-    /// Makes sure that the original of a server at a new address does not run, before any client is served.
+    /// Fails if this server is a copy of another server that still runs. Must be called before any client is served.
     async fn look_for_original(
         &self,
         options: &Options,
     ) -> Result<Option<Arc<Clones>>, StartError> {
         let Some(network) = &options.network else { return Ok(None) };
+
         let peers = Peers::quiet(secrets(&network.keys, &network.tls, &self.identity));
-        let messenger = Arc::new(Direct(peers, Arc::clone(&self.identity)));
+        let messenger = Arc::new(Direct { peers, identity: Arc::clone(&self.identity) });
+
         let name = options.server.node.name.to_string();
         let address = options.server.address();
         let own = Claim { run: Uuid::new_v4().as_u64_pair().1, name, address, ..Claim::default() };
         let clones = Clones::new(own, self.consensus.clone(), messenger, self.core.clock());
-        let Some(original) = clones.look().await else { return Ok(Some(clones)) };
+
+        let Some(original) = clones.find_winner().await else { return Ok(Some(clones)) };
+
         self.kept.set_original(&original);
         self.consensus.shutdown().await;
         Err(StartError::Clone(original))
@@ -157,18 +174,29 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let clones = opened.look_for_original(&options).await?;
     let Opened { consensus, core, kept, addresses, messenger, identity } = opened;
     let Options { authority, data, server, acl_setup, format, limits, network, .. } = options;
+
+    // The comparison must exist before anything can append an entry.
     let comparison =
         messenger.clone().map(|it| Comparison::new(core.clock(), consensus.clone(), it));
     let node = server.node.name.clone();
-    let largest = limits.max_entry_bytes;
-    let connected = core.connect(consensus.clone(), messenger.clone(), largest, node);
-    let (autopilot, forgotten_after) = managing(network.as_ref(), &connected.access);
-    let catalog = (connected.access.clone(), core.clock());
-    let signer = Signer::new(authority, data, catalog, consensus.clone(), messenger.clone());
-    let backups =
-        Arc::new(ServerBackups::new(&connected.access, consensus.clone(), Arc::clone(&signer)));
+    let connected =
+        core.connect(consensus.clone(), messenger.clone(), limits.max_entry_bytes, node);
+    let access = connected.access.clone();
+    let autopilot = autopilot_settings(network.as_ref(), &access);
+    let gossip_timing = network.as_ref().map(|network| network.timing.clone()).unwrap_or_default();
+
+    let signer = Signer::new(
+        authority,
+        data,
+        access.clone(),
+        core.clock(),
+        consensus.clone(),
+        messenger.clone(),
+    );
+    let backups = Arc::new(ServerBackups::new(&access, consensus.clone(), Arc::clone(&signer)));
     let certificates = signer.local(server.node.name.to_string());
-    let feeds = Arc::new(Feeds::new(Arc::clone(&connected.access.reader), consensus.clone()));
+    let feeds = Arc::new(Feeds::new(Arc::clone(&access.reader), consensus.clone()));
+
     let transport = Transport {
         agents: Findings::new(Arc::clone(&core.published), Arc::clone(&feeds)),
         signer: Arc::clone(&signer),
@@ -185,30 +213,18 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         backups: Arc::clone(&backups),
     };
 
-    let (wan, mut tasks, failure) = transport.start(network, &connected, &feeds)?;
+    let Started { wan, mut tasks, failure } = transport.start(network, &connected, &feeds)?;
     let members = Arc::clone(&wan.members);
     connected.leading.format.follow(consensus.clone(), members.watch(), format);
     tasks.extend(comparison.map(|it| tokio::spawn(it.run())));
     tasks.extend(start_upkeep(&core, &members, &feeds));
-    let surroundings = follow_nodes(&members, &connected.access, &server.node, &mut tasks);
+    let surroundings = follow_nodes(&members, &access, &server.node, &mut tasks);
 
-    let member_sync = MemberSync::new(server, acl_setup, &members, forgotten_after);
-    let access = connected.access;
-    let leadership = consensus.leadership();
+    let member_sync = MemberSync::new(server, acl_setup, &members, gossip_timing.remember);
     let own_node = member_sync.own_node.clone();
-    let timers = connected.timers;
     let damping = Damping::new(options.damping);
-    let duties = Duties::start(
-        access.clone(),
-        leadership,
-        timers,
-        Arc::clone(&connected.leading.board),
-        member_sync,
-        core.clock(),
-        damping.clone(),
-    );
-    let duties = Arc::new(duties);
-    let tasks = Arc::new(tasks);
+    let duties = start_duties(&connected, &members, member_sync, damping.clone());
+
     Ok(Cluster {
         own_node,
         surroundings,
@@ -217,15 +233,32 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         signer,
         consensus,
         access,
-        duties,
+        duties: Arc::new(duties),
         damping,
         core,
         members,
         feeds,
         backups,
         failure,
-        tasks,
+        tasks: Arc::new(tasks),
     })
+}
+
+fn start_duties(
+    connected: &Connected,
+    members: &Members,
+    member_sync: MemberSync,
+    damping: Damping,
+) -> Duties {
+    Duties::start(
+        connected.access.clone(),
+        members.consensus.leadership(),
+        Arc::clone(&connected.timers),
+        Arc::clone(&connected.leading.board),
+        member_sync,
+        Arc::clone(&members.clock),
+        damping,
+    )
 }
 
 /// Starts the tasks that serve client agents, keep the authority, end a recovery and count leaders.
@@ -256,16 +289,16 @@ fn follow_nodes(
     surroundings
 }
 
-/// How this server manages the others as their leader, and for how long it keeps the rows of one that is missing.
-fn managing(network: Option<&Network>, access: &CatalogAccess) -> (Arc<Settings>, Duration) {
+/// How this server manages the other servers while it leads.
+fn autopilot_settings(network: Option<&Network>, access: &CatalogAccess) -> Arc<Settings> {
     let configured = network.map(|network| network.autopilot.clone()).unwrap_or_default();
-    let timing = network.map(|network| network.timing.clone()).unwrap_or_default();
-    (Arc::new(Settings::new(Arc::clone(&access.reader), configured)), timing.remember)
+    Arc::new(Settings::new(Arc::clone(&access.reader), configured))
 }
 
 /// Records when this server has caught up with a leader.
 async fn end_recovery(members: Arc<Members>, published: Arc<Published>) {
     members.consensus.caught_up().await;
+
     published.is_recovering.store(false, Release);
     if published.is_incomplete.swap(false, Release) {
         // An error means that the process ends.
@@ -403,6 +436,7 @@ impl Cluster {
         let feeds = Arc::clone(&self.feeds);
         let sizes = Sizes { published, consensus, feeds };
         self.core.metrics.register(registry, sizes);
+
         self.damping.register(registry);
         registry.register_collector(Box::new(crate::margins::Overdue::new(self.consensus.clone())));
         self.certificates.register(registry, Some(Arc::clone(&self.signer)));
@@ -420,6 +454,7 @@ impl Cluster {
         let engine = self.consensus.fatal();
         let duties = self.duties.failure();
         let joining = failure_of(self.failure.clone());
+
         Box::pin(async move {
             tokio::select! {
                 message = engine => message,
@@ -435,6 +470,7 @@ impl Cluster {
             self.duties.stop().await;
             self.tasks.iter().for_each(JoinHandle::abort);
             self.wan.sites.stop();
+
             self.consensus.shutdown().await;
             self.members.shutdown().await;
             if let Some(wan) = &self.members.wan {

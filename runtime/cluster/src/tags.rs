@@ -59,12 +59,15 @@ impl ServerTags {
         let tags = &member.tags;
         let text = |name: &str| tags.get(name).cloned().unwrap_or_default();
         let hexadecimal = |name: &str| u128::from_str_radix(tags.get(name)?, 16).ok();
+
         if tags.get("role").is_none_or(|role| role != SERVER) {
             return None;
         }
+
         // The tag is `VERSION:REVISION`.
         let build = text("build");
         let version = build.split_once(':').map_or(build.as_str(), |(version, _)| version);
+
         Some(ServerTags {
             node_id: text("id"),
             port: number(tags, "port")?,
@@ -82,9 +85,11 @@ impl ServerTags {
     /// Replaces our own tags among those of a node.
     pub fn add_to(&self, tags: &mut Tags) {
         tags.retain(|name, _| !name.starts_with(PRIVATE));
+
         let mut put = |name: &str, value: String| drop(tags.insert(name.to_owned(), value));
         put("rutter_log", format!("{:016x}", self.log));
         put("rutter_format", self.format.to_string());
+
         if let Some(id) = self.cluster {
             put("rutter_cluster", format!("{id:032x}"));
         }
@@ -117,7 +122,7 @@ pub(crate) fn add_wrong_clock(tags: &mut Tags) {
     tags.insert("rutter_clock".to_owned(), "wrong".to_owned());
 }
 
-/// Whether a client agent has published that.
+/// Whether a client agent has published that its wall clock is wrong.
 pub(crate) fn has_wrong_clock(member: &Member) -> bool {
     member.tags.contains_key("rutter_clock")
 }

@@ -18,7 +18,7 @@ const LONGEST_NOTICE: Duration = Duration::from_secs(7 * 24 * 3600);
 pub(crate) struct TokensInUse(BTreeMap<String, Vec<TokenInUse>>);
 
 impl TokensInUse {
-    /// Replaces the tokens of a part. Returns whether they are other ones.
+    /// Replaces the tokens of a part. Returns whether they have changed.
     pub fn set(&mut self, part: &str, mut tokens: Vec<TokenInUse>) -> bool {
         tokens.retain(|it| !it.token.is_anonymous());
 
@@ -44,6 +44,7 @@ pub(crate) fn condition(
     used: &TokenInUse,
     now: Timestamp,
 ) -> Option<Condition> {
+    // Without ACLs, no token is needed.
     view.acl_settings()?;
 
     let purpose = &used.purpose;

@@ -8,7 +8,7 @@ use crate::client::site::Way;
 use crate::clock::Clock;
 use crate::clones::Clones;
 use crate::error::StartError;
-use crate::federation::Sites;
+use crate::federation::Datacenters;
 use crate::federation::pool::{self, ServerWan};
 use crate::following::{follow, search};
 use crate::forward::Connected;
@@ -16,10 +16,10 @@ use crate::forward::leading::Answering;
 use crate::joining::{Pool, join};
 use crate::leader::members::ServerRow;
 use crate::local_state::LocalState;
+use crate::log::established_cluster;
 use crate::members::{Members, REMOVED};
 use crate::membership::Operator;
-use crate::network::secrets;
-use crate::network::{Messenger, OwnIdentity};
+use crate::network::{Messenger, OwnIdentity, secrets};
 use crate::options::{Expect, Join, Network, SiteOptions};
 use crate::pool::follow_exclusions;
 use crate::port::{Answers, Port};
@@ -51,17 +51,30 @@ pub(crate) struct Transport<'s> {
     pub agents: Findings,
 }
 
-/// The members with the other datacenters, the tasks to abort at the end, and why this server must end.
-type Started = (Arc<ServerWan>, Vec<JoinHandle<()>>, watch::Receiver<Option<String>>);
+/// The running connections of a server.
+pub(crate) struct Started {
+    /// The other datacenters, and through it the members of this one.
+    pub wan: Arc<ServerWan>,
+    /// The tasks to abort at shutdown.
+    pub tasks: Vec<JoinHandle<()>>,
+    /// Receives the reason if this server must stop.
+    pub failure: watch::Receiver<Option<String>>,
+}
+
+/// A server's gossip within its datacenter, and between datacenters.
+#[derive(Default)]
+struct Pools {
+    lan: Option<Gossip>,
+    wan: Option<Gossip>,
+}
 
 const CLOSED: &str = "no node is joined before `rutter operator allow-join`, because the data is from an older version";
 
 /// Starts gossip in the datacenter and between datacenters, as far as there are ports for them. Both are closed, because
 /// other servers connect as soon as they know this one.
-fn start_gossip(
-    own: &Member,
-    network: &mut Network,
-) -> Result<(Option<Gossip>, Option<Gossip>), StartError> {
+fn start_gossip(own: &Member, network: &mut Network) -> Result<Pools, StartError> {
+    let Some(sockets) = network.gossip.take() else { return Ok(Pools::default()) };
+
     let options = gossip::Options {
         name: own.name.clone(),
         id: own.id,
@@ -74,27 +87,64 @@ fn start_gossip(
         is_wan: false,
         timing: network.timing.clone(),
     };
-    let Some(sockets) = network.gossip.take() else { return Ok((None, None)) };
+
+    // A server whose name is too long with this suffix stays out of the WAN pool.
     let name = format!("{}.{}", own.name, network.datacenter);
-    let wan = network.wan.take().filter(|_| name.len() <= gossip::NAME_MAX).map(|wan| {
-        let datacenter = pool::NAME.to_owned();
-        let tags = pool::in_wan(&own.tags);
-        let of_wan = gossip::Options {
-            name,
-            datacenter,
-            advertise: wan.address,
-            tags,
-            is_wan: true,
-            timing: wan.timing,
-            ..options.clone()
-        };
-        gossip::start(of_wan, wan.sockets)
-    });
-    Ok((Some(gossip::start(options, sockets)?), wan.transpose()?))
+    let wan = match network.wan.take() {
+        Some(wan) if name.len() <= gossip::NAME_MAX => {
+            let wan_options = gossip::Options {
+                name,
+                datacenter: pool::NAME.to_owned(),
+                advertise: wan.address,
+                tags: pool::in_wan(&own.tags),
+                is_wan: true,
+                timing: wan.timing,
+                ..options.clone()
+            };
+            Some(gossip::start(wan_options, wan.sockets))
+        }
+        _ => None,
+    };
+    let lan = gossip::start(options, sockets)?;
+
+    Ok(Pools { lan: Some(lan), wan: wan.transpose()? })
+}
+
+/// Connects each kind of request on the server port with the part that handles it.
+fn answers(
+    wan: &Arc<ServerWan>,
+    connected: &Connected,
+    feeds: &Arc<Feeds>,
+    clones: &Arc<Clones>,
+    addresses: &Arc<Addresses>,
+    backups: Arc<ServerBackups>,
+) -> Answers {
+    let members = &wan.members;
+    let agents = Agents {
+        signer: Arc::clone(&members.signer),
+        access: connected.access.clone(),
+        writer: Arc::clone(&connected.writer),
+        board: Arc::clone(&connected.board),
+        members: Arc::clone(members),
+        feeds: Arc::clone(feeds),
+        backups,
+        wan: Arc::clone(wan),
+    };
+
+    Answers {
+        consensus: members.consensus.clone(),
+        forward: Arc::new(Answering(Arc::clone(&connected.leading))),
+        clock: Arc::<Clock>::clone(&members.clock),
+        clones: Arc::<Clones>::clone(clones),
+        addresses: Arc::clone(addresses),
+        root_keys: members.signer.key_handler(),
+        agents: Arc::new(agents),
+        servers: Arc::new(Operator(Arc::clone(members))),
+    }
 }
 
 impl Transport<'_> {
-    /// Starts all of them; without a network, there is only this node.
+    /// Starts gossip, the server port and their tasks. Without a network, this node is the only member.
     pub fn start(
         self,
         network: Option<Network>,
@@ -105,51 +155,39 @@ impl Transport<'_> {
         let own = self.own_member(network.as_ref());
         let node = self.server.node.clone();
         let access = &connected.access;
+
         let Some((mut network, clones)) = network.zip(self.clones.clone()) else {
-            let members = Arc::new(self.members(own, None, None, None));
-            let sites = Sites::new(SiteOptions::default(), node, Way::Direct(Default::default()));
-            return Ok((ServerWan::new(sites, members, access), Vec::new(), failure));
+            let members = Arc::new(self.members(own, Pools::default(), None));
+            let datacenters =
+                Datacenters::new(SiteOptions::default(), node, Way::Direct(Default::default()));
+            let wan = ServerWan::new(datacenters, members, access);
+            return Ok(Started { wan, tasks: Vec::new(), failure });
         };
+
         let is_open = may_join(&self.kept, &network)?;
         if self.kept.is_removed() {
             error!("{REMOVED}");
         }
+
         let secrets = secrets(&network.keys, &network.tls, &self.identity);
         let addresses = Arc::clone(&self.addresses);
         let backups = Arc::clone(&self.backups);
-        let of_wan = network.wan.as_ref().map(|wan| (wan.sites.clone(), wan.join.clone()));
-        let (of_sites, wan_join) = of_wan.unzip();
-        let (gossip, wan) = start_gossip(&own, &mut network)?;
+        let wan_options = network.wan.as_ref().map(|wan| wan.sites.clone()).unwrap_or_default();
+        let wan_join = network.wan.as_ref().map(|wan| wan.join.clone());
+
+        let pools = start_gossip(&own, &mut network)?;
+        let gossip = pools.lan.clone();
         info!(node = own.name, address = %own.address, "member joined");
-        let signer = Arc::clone(&self.signer);
-        let members = Arc::new(self.members(own, gossip.clone(), wan, Some(network.tls.clone())));
-        let sites = Sites::new(of_sites.unwrap_or_default(), node, Way::Direct(secrets.clone()));
-        let wan = ServerWan::new(sites, Arc::clone(&members), access);
-        let answers = Answers {
-            consensus: members.consensus.clone(),
-            forward: Arc::new(Answering(Arc::clone(&connected.leading))),
-            clock: Arc::<Clock>::clone(&members.clock),
-            clones: Arc::<Clones>::clone(&clones),
-            addresses: Arc::clone(&addresses),
-            root_keys: signer.key_handler(),
-            agents: Arc::new(Agents {
-                signer,
-                access: connected.access.clone(),
-                writer: Arc::clone(&connected.writer),
-                board: Arc::clone(&connected.board),
-                members: Arc::clone(&members),
-                feeds: Arc::clone(feeds),
-                backups,
-                wan: Arc::clone(&wan),
-            }),
-            servers: Arc::new(Operator(Arc::clone(&members))),
-        };
+
+        let members = Arc::new(self.members(own, pools, Some(network.tls.clone())));
+        let datacenters = Datacenters::new(wan_options, node, Way::Direct(secrets.clone()));
+        let wan = ServerWan::new(datacenters, Arc::clone(&members), access);
+        let answers = answers(&wan, connected, feeds, &clones, &addresses, backups);
         members.publish();
-        let mut tasks = vec![tokio::spawn(stop_as_clone(
-            Arc::clone(&members),
-            Arc::clone(&clones),
-            failed.clone(),
-        ))];
+
+        let stopping = stop_as_clone(Arc::clone(&members), Arc::clone(&clones), failed.clone());
+        let mut tasks = vec![tokio::spawn(stopping)];
+
         members.port.set(network.listener, secrets, network.connections, answers)?;
         if is_open {
             members.port.open()?;
@@ -157,7 +195,10 @@ impl Transport<'_> {
         } else if !network.join.is_empty() {
             warn!("{CLOSED}");
         }
-        tasks.extend(wan_join.map(|join| wan.start(join, failed.clone())).unwrap_or_default());
+
+        if let Some(join) = wan_join {
+            tasks.extend(wan.start(join, failed.clone()));
+        }
         if let Some(gossip) = gossip {
             if is_open {
                 tasks.extend(start_joining(&members, gossip.clone(), network.join, failed));
@@ -166,20 +207,15 @@ impl Transport<'_> {
             tasks.push(tokio::spawn(follow_exclusions(Arc::clone(&access.reader), gossip.clone())));
             tasks.push(tokio::spawn(follow(members, gossip, addresses)));
         }
-        Ok((wan, tasks, failure))
+
+        Ok(Started { wan, tasks, failure })
     }
 
-    fn members(
-        self,
-        own: Member,
-        gossip: Option<Gossip>,
-        wan: Option<Gossip>,
-        tls: Option<net::tls::Tls>,
-    ) -> Members {
+    fn members(self, own: Member, pools: Pools, tls: Option<net::tls::Tls>) -> Members {
         Members {
             consensus: self.consensus.clone(),
-            gossip,
-            wan,
+            gossip: pools.lan,
+            wan: pools.wan,
             messenger: self.messenger,
             published: Mutex::new(ServerTags::of(&own).unwrap_or_default()),
             own,
@@ -203,9 +239,10 @@ impl Transport<'_> {
     fn own_member(&self, network: Option<&Network>) -> Member {
         let node = &self.server.node;
         let status = self.consensus.status();
+
         let tags = ServerTags {
             log: status.node_id,
-            cluster: status.cluster_id.filter(|_| status.last_log_index > 0),
+            cluster: established_cluster(&status),
             former: status.former_cluster,
             format: self.format,
             is_removed: self.kept.is_removed(),
@@ -213,6 +250,7 @@ impl Transport<'_> {
         };
         let mut shown = network.map_or_else(Tags::new, |network| network.tags.clone());
         tags.add_to(&mut shown);
+
         let ip = node.address.parse().unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
         Member {
             name: node.name.as_str().to_owned(),
@@ -234,12 +272,14 @@ fn start_joining(
     let remembered = members.kept.members();
     let is_solitary = remembered.is_empty() && members.consensus.status().voters.len() == 1;
     let pool = if is_solitary { Pool::AnyCluster } else { Pool::OwnCluster };
+
     let searching = search(Arc::clone(members), gossip.clone(), configured.clone(), remembered);
     let joining = async move {
         if let Err(reason) = join(&gossip, &configured, pool).await {
             failed.send_replace(Some(reason));
         }
     };
+
     [tokio::spawn(searching), tokio::spawn(joining)]
 }
 
@@ -250,6 +290,7 @@ async fn stop_as_clone(
     failed: watch::Sender<Option<String>>,
 ) {
     let original = clones.until_yielded().await;
+
     members.kept.set_original(&original);
     members.consensus.shutdown().await;
     failed.send_replace(Some(StartError::Clone(original).to_string()));

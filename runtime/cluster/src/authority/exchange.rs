@@ -38,9 +38,11 @@ pub(crate) struct Exchange {
 }
 
 impl Exchange {
+    /// Sends a request, and returns the response's status: [`DONE`], [`MISSING`] or [`FAILED`].
     fn call(&self, to: &Server, request: &RootKey) -> impl Future<Output = u8> + use<> {
         let request = Bytes::from(request.encode_to_vec());
         let call = self.messenger.as_ref().map(|it| it.call(to.clone(), Kind::RootKey, request));
+
         async move {
             let Some(call) = call else { return FAILED };
             let response = tokio::time::timeout(CALL_LIMIT, call).await.ok().and_then(Result::ok);
@@ -61,11 +63,14 @@ impl Exchange {
     pub(super) async fn spread(&self, key: Key) -> Result<(), String> {
         let request = RootKey { key: key.pem(), ..RootKey::default() };
         self.store(key).await?;
+
         let status = self.consensus.status();
         let others = status.voters.iter().filter(|server| server.id != status.node_id);
         let mut calls: FuturesUnordered<_> = others.map(|to| self.call(to, &request)).collect();
+
         let voters = status.voters.len();
-        let mut holders = status.voters.len() - calls.len();
+        // This server counts only if it is a voter.
+        let mut holders = voters - calls.len();
         while holders <= voters / 2 {
             let Some(response) = calls.next().await else {
                 return Err(format!(
@@ -73,39 +78,54 @@ impl Exchange {
                      start or upgrade the others"
                 ));
             };
-            holders += usize::from(response == DONE);
+            if response == DONE {
+                holders += 1;
+            }
         }
+
         Ok(())
     }
 
-    /// A key as PEM: from this server's own, or from another server.
+    /// Returns a key as PEM. If this server lacks the key, it asks the other servers for it.
     pub(super) async fn fetch(&self, name: &str) -> Result<String, NotFetched> {
         if let Some(key) = self.keys.get(name) {
             return Ok(key);
         }
+
         let status = self.consensus.status();
         let request =
             &RootKey { wanted: name.to_owned(), by: status.node_id, ..RootKey::default() };
         let others = all(&status).filter(|server| server.id != status.node_id).cloned();
         let call = |to: Server| async move { (self.call(&to, request).await, to.address) };
         let mut calls: FuturesUnordered<_> = others.map(call).collect();
+
         let mut unreached = Vec::new();
         while let Some((response, address)) = calls.next().await {
+            // A holder delivers the key in a request of its own, before it responds.
             if let Some(key) = self.keys.get(name) {
                 return Ok(key);
             }
-            unreached.extend((response != MISSING).then_some(address));
+            if response != MISSING {
+                unreached.push(address);
+            }
         }
+
         Err(if unreached.is_empty() { NotFetched::Lost } else { NotFetched::Unreached(unreached) })
     }
 
+    /// Stores the key that a request carries, or sends the key that it names to the requesting server.
     async fn execute(&self, request: RootKey) -> u8 {
         if request.wanted.is_empty() {
             let Ok(key) = Key::from_pem(request.key.as_bytes()) else { return FAILED };
-            let stored =
-                self.store(key).await.inspect_err(|error| warn!(error, "key of a root not stored"));
-            return if stored.is_ok() { DONE } else { FAILED };
+            return match self.store(key).await {
+                Ok(()) => DONE,
+                Err(error) => {
+                    warn!(error, "key of a root not stored");
+                    FAILED
+                }
+            };
         }
+
         let Some(key) = self.keys.get(&request.wanted) else { return MISSING };
         let to = all(&self.consensus.status()).find(|server| server.id == request.by).cloned();
         match to {
@@ -119,7 +139,9 @@ impl Handler for Exchange {
     fn answer(&self, _: Kind, request: Bytes) -> BoxFuture<'static, Bytes> {
         let this = self.clone();
         Box::pin(async move {
-            vec![this.execute(RootKey::decode(request).unwrap_or_default()).await].into()
+            let request = RootKey::decode(request).unwrap_or_default();
+            let status = this.execute(request).await;
+            vec![status].into()
         })
     }
 }

@@ -21,43 +21,52 @@ const MAX_UNUSED: usize = 32;
 /// The most keys at any time, also between two removals. Further ones are refused.
 const MAX_KEYS: usize = 128;
 
-/// The name of a key.
+/// The name under which a key is stored: the SHA-256 of its public half, in hexadecimal digits.
 pub(super) fn name_of(key: &Key) -> String {
     pki::colon_hex(&key.public().id()).replace(':', "")
 }
 
-/// The keys. The methods block while they use the disk.
+/// The root keys that this server holds. The methods block while they use the disk.
 pub(super) struct Keys {
     /// `None` keeps them in memory.
     directory: Option<PathBuf>,
-    /// Each as PEM, with the time when it was last needed.
-    known: Mutex<BTreeMap<String, (String, Instant)>>,
+    known: Mutex<BTreeMap<String, StoredKey>>,
+}
+
+struct StoredKey {
+    pem: String,
+    last_needed: Instant,
 }
 
 impl Keys {
     /// Reads the keys of a data directory.
     pub fn open(data: Option<PathBuf>) -> Keys {
         let keys = Keys { directory: data.map(|data| data.join("ca")), known: Mutex::default() };
+
         let files = keys.directory.iter().flat_map(fs::read_dir).flatten().flatten();
-        for path in
-            files.map(|file| file.path()).filter(|it| it.extension() == Some("pem".as_ref()))
-        {
+        let paths = files.map(|file| file.path());
+        for path in paths.filter(|path| path.extension() == Some("pem".as_ref())) {
             let text = fs::read(&path).map_err(|error| error.to_string());
             match text.and_then(|text| Key::from_pem(&text).map_err(|error| error.to_string())) {
-                Ok(key) => _ = keys.known().insert(name_of(&key), (key.pem(), Instant::now())),
+                Ok(key) => keys.remember(name_of(&key), key.pem()),
                 Err(error) => warn!(file = %path.display(), error, "key of a root not read"),
             }
         }
+
         keys
     }
 
-    fn known(&self) -> MutexGuard<'_, BTreeMap<String, (String, Instant)>> {
+    fn remember(&self, name: String, pem: String) {
+        self.known().insert(name, StoredKey { pem, last_needed: Instant::now() });
+    }
+
+    fn known(&self) -> MutexGuard<'_, BTreeMap<String, StoredKey>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A key as PEM.
     pub fn get(&self, name: &str) -> Option<String> {
-        self.known().get(name).map(|(pem, _)| pem.clone())
+        self.known().get(name).map(|key| key.pem.clone())
     }
 
     /// Adds a key; it is synced when this returns.
@@ -67,31 +76,38 @@ impl Keys {
         if self.known().len() >= MAX_KEYS {
             return Err(io::Error::other(format!("this server has {MAX_KEYS} keys already")));
         }
+
         if let Some(directory) = &self.directory {
             os::files::create_directory(directory)?;
             os::files::replace(&directory.join(format!("{name}.pem")), &pem)?;
         }
-        self.known().insert(name, (pem, Instant::now()));
+
+        self.remember(name, pem);
         Ok(())
     }
 
     /// Removes the keys that have not been needed for long, and those beyond the limit.
     pub fn prune(&self, needed: &[&str]) {
         let mut unused = Vec::new();
-        for (name, (_, needed_at)) in self.known().iter_mut() {
-            match needed.contains(&name.as_str()) {
-                true => *needed_at = Instant::now(),
-                false => unused.push((needed_at.elapsed(), name.clone())),
+        for (name, key) in self.known().iter_mut() {
+            if needed.contains(&name.as_str()) {
+                key.last_needed = Instant::now();
+            } else {
+                unused.push((key.last_needed.elapsed(), name.clone()));
             }
         }
+
+        // The most recently needed keys come first, and are kept.
         unused.sort();
         for (nth, (age, name)) in unused.into_iter().enumerate() {
             if nth < MAX_UNUSED && age < KEPT_UNUSED {
                 continue;
             }
+
             self.known().remove(&name);
-            let file = self.directory.as_ref().map(|it| it.join(format!("{name}.pem")));
-            if let Some(Err(error)) = file.map(fs::remove_file) {
+            if let Some(directory) = &self.directory
+                && let Err(error) = fs::remove_file(directory.join(format!("{name}.pem")))
+            {
                 warn!(name, %error, "key of a former root not removed");
             }
         }

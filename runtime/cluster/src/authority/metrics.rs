@@ -13,32 +13,40 @@ impl Local {
     pub fn register(self: &Arc<Self>, registry: &mut Registry, signer: Option<Arc<Signer>>) {
         let help = "Certificates that this node has received from the authority";
         registry.register("ca_certificates_issued", help, self.issued.clone());
+
         let help = "Certificates that the authority could not sign for this node";
         registry.register("ca_certificates_failed", help, self.failed.clone());
-        registry.register_collector(Box::new(Ends(Arc::clone(self), signer)));
+
+        registry.register_collector(Box::new(Expiries { local: Arc::clone(self), signer }));
     }
 }
 
 /// The metrics that are read when they are scraped.
-struct Ends(Arc<Local>, Option<Arc<Signer>>);
+struct Expiries {
+    local: Arc<Local>,
+    signer: Option<Arc<Signer>>,
+}
 
-impl fmt::Debug for Ends {
+impl fmt::Debug for Expiries {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("Ends")
+        out.write_str("Expiries")
     }
 }
 
-impl Collector for Ends {
+impl Collector for Expiries {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let view = self.0.reader.view();
-        let now = self.0.now();
+        let view = self.local.reader.view();
+        let now = self.local.now();
         let root = view.authority().ok().flatten().and_then(|row| row.active());
-        let leaves = self.0.leaves();
+
+        let leaves = self.local.leaves();
         let ends = leaves.values().filter_map(|it| it.issued.as_ref()).map(|it| it.not_after);
         let leaf = ends.filter(|end| *end > now).min().map_or(0, seconds);
         drop(leaves);
-        let is_missing = self.1.as_ref().is_some_and(|signer| signer.lacks_key());
-        for (name, help, value) in [
+
+        let is_missing = self.signer.as_ref().is_some_and(|signer| signer.lacks_key());
+
+        let gauges = [
             (
                 "ca_root_expiry_timestamp_seconds",
                 "When the active root ends; 0 without one",
@@ -54,10 +62,12 @@ impl Collector for Ends {
                 "1 while this server lacks the key of the active root",
                 is_missing.into(),
             ),
-        ] {
+        ];
+        for (name, help, value) in gauges {
             let gauge = ConstGauge::new(value);
             gauge.encode(encoder.encode_descriptor(name, help, None, gauge.metric_type())?)?;
         }
+
         Ok(())
     }
 }

@@ -39,7 +39,7 @@ use tracing::warn;
 pub(crate) use rotation::BACKDATED_SECONDS;
 pub(crate) use signer::Signer;
 
-/// The most services whose certificates a node caches. The one that was not requested for longest is dropped.
+/// The most services whose certificates a node caches. Beyond it, the least recently requested is dropped.
 const MAX_LEAVES: usize = 4096;
 
 /// The longest wait before the wall clock is read again; it may have jumped.
@@ -88,12 +88,14 @@ pub(crate) struct Local {
 
 /// The certificate of a service.
 struct Cached {
-    /// Held during a renewal, so that concurrent requests get the same certificate. It has the time of the last failure.
+    /// Held during a renewal, so that concurrent requests get the same certificate. It guards the time of the last
+    /// failed renewal.
     renewing: Arc<tokio::sync::Mutex<Option<Instant>>>,
     issued: Option<Arc<Issued>>,
     used: Instant,
 }
 
+/// Seconds since 1970.
 fn seconds(time: SystemTime) -> i64 {
     time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs().cast_signed())
 }
@@ -108,8 +110,14 @@ fn refused(error: impl ToString) -> CertificateError {
 
 impl Local {
     pub fn new(reader: Arc<dyn Reader>, server: Arc<dyn Server>, node: String) -> Arc<Local> {
-        let (leaves, issued, failed) = Default::default();
-        Arc::new(Local { reader, server, node, leaves, issued, failed })
+        Arc::new(Local {
+            reader,
+            server,
+            node,
+            leaves: Mutex::default(),
+            issued: Counter::default(),
+            failed: Counter::default(),
+        })
     }
 
     fn now(&self) -> SystemTime {
@@ -120,58 +128,76 @@ impl Local {
         self.leaves.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes a key, and has a server sign it. A node gets the roots with it, since without a certificate it may not be
-    /// allowed to read them.
+    /// Requests a certificate, and counts the result in the metrics.
     async fn issue(
         &self,
         credential: Credential,
         signing: Signing,
     ) -> Result<(Issued, String), CertificateError> {
-        let issued = async {
-            if !signing.service.is_empty() {
-                self.server.authority().await?;
-            }
-            let key = Key::generate(Algorithm::P256).map_err(unavailable)?;
-            let signing = Signing { public_key: key.public().der(), ..signing };
-            let Signed { chain, uri, root, index, roots } =
-                self.server.execute(credential, Operation::Sign(signing)).await?;
-            let certificate = Certificate::from_pem(chain.as_bytes()).map_err(unavailable)?;
-            let time = |second: i64| UNIX_EPOCH + Duration::from_secs(second.unsigned_abs());
-            let begin = self.now();
-            let not_after = time(certificate.not_after);
-            // The serial number is random, so the nodes of a cluster renew at different times.
-            let share =
-                0.6 + 0.3 * f64::from(certificate.serial.last().copied().unwrap_or(0)) / 255.0;
-            let kept = not_after.duration_since(begin).unwrap_or_default().mul_f64(share);
-            let issued = Issued {
-                chain,
-                key: Secret(key.pem().into()),
-                serial: pki::colon_hex(&certificate.serial),
-                uri,
-                not_before: time(certificate.not_before),
-                not_after,
-                renew_at: begin + kept.max(Duration::from_secs(1)),
-                root,
-                authority_index: Index(index),
-                index: self.reader.view().index(),
-            };
-            Ok((issued, roots))
-        };
-        let issued = issued.await;
+        let issued = self.request_certificate(credential, signing).await;
+
         match &issued {
             Ok(_) => _ = self.issued.inc(),
             Err(CertificateError::Unavailable(_)) => _ = self.failed.inc(),
             Err(_) => {}
         }
+
         issued
     }
 
+    /// Generates a key, and has a server sign it.
+    ///
+    /// For a node's certificate, also returns the roots as PEM: without a certificate, the node may not be allowed to
+    /// read them.
+    async fn request_certificate(
+        &self,
+        credential: Credential,
+        signing: Signing,
+    ) -> Result<(Issued, String), CertificateError> {
+        if !signing.service.is_empty() {
+            self.server.authority().await?;
+        }
+
+        let key = Key::generate(Algorithm::P256).map_err(unavailable)?;
+        let signing = Signing { public_key: key.public().der(), ..signing };
+        let Signed { chain, uri, root, index, roots } =
+            self.server.execute(credential, Operation::Sign(signing)).await?;
+        let certificate = Certificate::from_pem(chain.as_bytes()).map_err(unavailable)?;
+
+        let time = |second: i64| UNIX_EPOCH + Duration::from_secs(second.unsigned_abs());
+        let begin = self.now();
+        let not_after = time(certificate.not_after);
+
+        // Renew after 60 to 90 % of the lifetime. The serial number is random, so the nodes of a cluster renew at
+        // different times.
+        let share = 0.6 + 0.3 * f64::from(certificate.serial.last().copied().unwrap_or(0)) / 255.0;
+        let kept = not_after.duration_since(begin).unwrap_or_default().mul_f64(share);
+
+        let issued = Issued {
+            chain,
+            key: Secret(key.pem().into()),
+            serial: pki::colon_hex(&certificate.serial),
+            uri,
+            not_before: time(certificate.not_before),
+            not_after,
+            renew_at: begin + kept.max(Duration::from_secs(1)),
+            root,
+            authority_index: Index(index),
+            index: self.reader.view().index(),
+        };
+        Ok((issued, roots))
+    }
+
+    /// Whether a certificate is to be renewed, because of its age or because another root is active.
     fn is_due(&self, issued: &Issued) -> bool {
         let view = self.reader.view();
         let is_replaced = view.authority().is_ok_and(|row| {
             row.and_then(|row| row.active()).is_none_or(|root| root.id.as_str() != issued.root)
         });
-        self.now() >= issued.renew_at || is_replaced && view.index() >= issued.authority_index
+        // A view that is older than the certificate may not have its root yet.
+        let is_view_current = view.index() >= issued.authority_index;
+
+        self.now() >= issued.renew_at || (is_replaced && is_view_current)
     }
 
     /// The lock of a service's entry, which is added if necessary.
@@ -181,42 +207,51 @@ impl Local {
             let oldest = leaves.iter().min_by_key(|(_, it)| it.used).map(|(name, _)| name.clone());
             leaves.remove(&oldest.unwrap_or_default());
         }
+
         let new = || Cached { renewing: Arc::default(), issued: None, used: Instant::now() };
         let cached = leaves.entry(service.to_owned()).or_insert_with(new);
         cached.used = Instant::now();
         Arc::clone(&cached.renewing)
     }
 
+    /// Returns the certificate of a service, and whether it came from the cache. Renews it if that is due.
     async fn cached_leaf(
         &self,
         credential: Credential,
         service: &str,
     ) -> Result<(Arc<Issued>, bool), CertificateError> {
         terms::check_name("service", service)?;
+
         let renewing = self.entry(service);
         let mut failed_at = renewing.lock().await;
+
         let old = self.leaves().get(service).and_then(|cached| cached.issued.clone());
         let valid = old.clone().filter(|old| self.now() < old.not_after);
         let has_just_failed = failed_at.is_some_and(|at| at.elapsed() < RETRY);
-        if let Some(valid) = valid.clone().filter(|it| has_just_failed || !self.is_due(it)) {
-            return Ok((valid, true));
-        }
-        match self
-            .issue(credential, Signing { service: service.to_owned(), ..Signing::default() })
-            .await
+        if let Some(valid) = &valid
+            && (has_just_failed || !self.is_due(valid))
         {
+            return Ok((Arc::clone(valid), true));
+        }
+
+        let signing = Signing { service: service.to_owned(), ..Signing::default() };
+        match self.issue(credential, signing).await {
             Ok((mut new, _)) => {
+                // Blocking queries need a higher index, even if the catalog has not changed.
                 new.index = new.index.max(Index(old.map_or(0, |old| old.index.0) + 1));
                 let new = Arc::new(new);
                 if let Some(cached) = self.leaves().get_mut(service) {
                     cached.issued = Some(Arc::clone(&new));
                 }
+
                 *failed_at = None;
                 Ok((new, false))
             }
             Err(error) => {
-                let valid = valid.ok_or_else(|| error.clone())?;
-                if failed_at.replace(Instant::now()).is_none() {
+                let Some(valid) = valid else { return Err(error) };
+
+                let is_first_failure = failed_at.replace(Instant::now()).is_none();
+                if is_first_failure {
                     warn!(service, %error, "certificate not renewed; the old one is still valid");
                 }
                 Ok((valid, true))
@@ -234,6 +269,7 @@ impl Certificates for Local {
         Box::pin(async move {
             let changes = self.reader.subscribe(&[Watch::Authority]);
             let modified = || self.reader.view().authority().map(|row| row.map(|row| row.modified));
+
             // A client agent that does not hold the authority knows of no change.
             while modified().ok().is_none_or(|index| index == Some(since)) {
                 changes.changed().await;
@@ -279,6 +315,7 @@ impl Certificates for Local {
             let addresses = addresses.iter().map(ToString::to_string).collect();
             let signing =
                 Signing { node: self.node.clone(), dns_names, addresses, ..Signing::default() };
+
             let (issued, roots) = self.issue(Credential::OWN, signing).await?;
             Ok(NodeCertificate { roots_index: issued.authority_index, issued, roots })
         })

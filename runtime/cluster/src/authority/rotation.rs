@@ -30,24 +30,29 @@ pub(super) fn next(
     let key = key.transpose().map_err(invalid("PrivateKey"))?;
     let given = change.root.as_ref().map(|root| Certificate::from_pem(root.as_bytes()));
     let given = given.transpose().map_err(invalid("RootCert"))?;
+
     let settings = &change.settings;
     let keeps_root = authority.active().is_some_and(|root| {
-        let is_same = match &key {
+        let is_same_key = match &key {
             Some(key) => name_of(key) == root.key.as_str(),
+            // A forced change also replaces a root whose key is missing.
             None => {
                 settings.key_kind == authority.settings.key_kind
                     && (active.is_ok() || !settings.is_forced)
             }
         };
-        is_same
-            && !change.rotates
-            && given.as_ref().is_none_or(|it| it.fingerprint() == root.id.as_str())
+        let is_same_certificate =
+            given.as_ref().is_none_or(|given| given.fingerprint() == root.id.as_str());
+
+        is_same_key && is_same_certificate && !change.rotates
     });
+
     authority.settings = settings.clone();
-    if let Some(root) = authority.roots.last_mut().filter(|_| keeps_root) {
+    if keeps_root && let Some(root) = authority.roots.last_mut() {
         root.longest_leaf = root.longest_leaf.max(settings.leaf_lifetime);
         return Ok((authority, key));
     }
+
     let new = match (given, key) {
         (Some(_), None) => return Err(refused("RootCert needs its PrivateKey")),
         (Some(root), Some(_)) if !(root.not_before..root.not_after).contains(&now) => {
@@ -55,22 +60,27 @@ pub(super) fn next(
         }
         (Some(root), Some(key)) => Issuer::new(root, key).map_err(invalid("RootCert"))?,
         (None, key) => {
-            let key = key.map_or_else(|| Key::generate(algorithm(settings.key_kind)), Ok);
+            let key = match key {
+                Some(key) => Ok(key),
+                None => Key::generate(algorithm(settings.key_kind)),
+            };
             let terms = terms(&authority, now, now.saturating_add(settings.root_lifetime))?;
             Issuer::root(&terms, key.map_err(unavailable)?).map_err(invalid("RootCertTTL"))?
         }
     };
     let mut root = describe(&new, settings.leaf_lifetime);
+
     if let Some(old) = authority.roots.last_mut() {
         let until = now + 2 * old.longest_leaf;
         old.listed_until = Some(until);
         if !settings.is_forced {
-            // Certificates that are signed until then contain it.
+            // Certificates that are signed while the old root is listed carry this link, so it must outlive them.
             let terms = terms(&authority, now, until + settings.leaf_lifetime)?;
             root.cross_signed =
                 active?.cross_sign(&terms, new.certificate()).map_err(unavailable)?.pem().into();
         }
     }
+
     authority.roots.retain(|old| old.id != root.id);
     if authority.roots.len() >= MAX_ROOTS {
         if !settings.is_forced {
@@ -80,6 +90,7 @@ pub(super) fn next(
         }
         authority.roots.remove(0);
     }
+
     authority.roots.push(root);
     Ok((authority, Some(new.into_key())))
 }
@@ -88,24 +99,28 @@ pub(super) fn next(
 /// before two thirds of its lifetime. Servers warn from 30 days before its end on.
 pub(super) fn due_at(root: &Root) -> i64 {
     const MARGIN: i64 = 15 * 24 * 3600;
-    root.not_after
-        - MARGIN
-            .max(2 * root.longest_leaf)
-            .min((root.not_after - root.not_before - BACKDATED_SECONDS) / 3)
+
+    let lifetime = root.not_after - root.not_before - BACKDATED_SECONDS;
+    let lead_time = MARGIN.max(2 * root.longest_leaf).min(lifetime / 3);
+
+    root.not_after - lead_time
 }
 
 /// The authority without the roots whose time is over; `None` if there are none.
 pub(super) fn pruned(authority: &Authority, now: i64) -> Option<Authority> {
     let mut next = Authority { roots: Vec::new(), ..authority.clone() };
     let mut follows_removed = false;
+
     for root in &authority.roots {
         let is_over = root.listed_until.is_some_and(|until| until <= now);
         if !is_over {
+            // The link to a removed root leads nowhere.
             let cross_signed = if follows_removed { "".into() } else { root.cross_signed.clone() };
             next.roots.push(Root { cross_signed, ..root.clone() });
         }
         follows_removed = is_over;
     }
+
     (next.roots.len() < authority.roots.len()).then_some(next)
 }
 
@@ -127,6 +142,7 @@ pub(super) fn terms(
 ) -> Result<Terms, CertificateError> {
     // 53 bits, because clients read `SerialNumber` as a number of JSON.
     let serial = (pki::random_serial().map_err(unavailable)? >> 75).max(1);
+
     Ok(Terms {
         common_name: format!("Consul CA {serial}"),
         serial,
@@ -138,9 +154,11 @@ pub(super) fn terms(
     })
 }
 
+/// The catalog's row for a new root.
 fn describe(issuer: &Issuer, longest_leaf: i64) -> Root {
     let certificate = issuer.certificate();
     let (is_rsa, bits) = issuer.key().public().size();
+
     Root {
         id: certificate.fingerprint().into(),
         certificate: certificate.pem().into(),

@@ -26,7 +26,7 @@ use tracing::{error, info, warn};
 /// The time between two attempts to get a missing key, or to remove a root.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// From this many seconds before the end of the root, it is logged.
+/// A warning is logged when the active root ends in fewer than this many seconds.
 const WARNING_SECONDS: i64 = 30 * 24 * 3600;
 
 /// A problem that lasts is logged this often.
@@ -52,7 +52,8 @@ impl Signer {
     pub fn new(
         setup: AuthoritySetup,
         data: Option<PathBuf>,
-        (access, clock): (CatalogAccess, Arc<Clock>),
+        access: CatalogAccess,
+        clock: Arc<Clock>,
         consensus: Consensus,
         messenger: Option<Arc<dyn Messenger>>,
     ) -> Arc<Signer> {
@@ -110,7 +111,8 @@ impl Signer {
 
     /// The time of day in seconds since 1970.
     async fn now(&self) -> i64 {
-        let _else_by_this_clock = tokio::time::timeout(COMPARISON_WAIT, self.clock.known()).await;
+        // If the comparison with the other servers takes too long, this server's own clock is used.
+        let _ = tokio::time::timeout(COMPARISON_WAIT, self.clock.known()).await;
         (self.clock.time_of_day().0 / 1000).cast_signed()
     }
 
@@ -152,15 +154,19 @@ impl Signer {
         Ok(Signed { index: authority.modified.0, ..Signed::default() })
     }
 
+    /// Returns the authority, and creates it at its first use.
     async fn created(&self) -> Result<Arc<Row<Authority>>, CertificateError> {
+        if !self.is_enabled() {
+            return Err(CertificateError::Disabled);
+        }
+
         match self.stored() {
-            _ if !self.is_enabled() => Err(CertificateError::Disabled),
             Some(row) => Ok(row),
             None => self.change(None).await,
         }
     }
 
-    /// Makes a change; without one, only creates the authority.
+    /// Applies a change by compare-and-set. With `None`, only creates the authority if it does not exist yet.
     async fn change(
         &self,
         change: Option<AuthorityChange>,
@@ -168,29 +174,37 @@ impl Signer {
         // Outside of the lock, so that requests without a leader fail together.
         self.access.reader.current(Consistency::Default).await.map_err(unavailable)?;
         let _changing = self.changing.lock().await;
+
         for _ in 0..MAX_ATTEMPTS {
             let old = self.stored();
-            let wanted = match (&old, &change) {
+            let desired = match (&old, &change) {
                 (Some(row), None) => return Ok(Arc::clone(row)),
-                (_, change) => change.as_ref().unwrap_or(&self.setup.first).clone(),
+                (None, None) => self.setup.first.clone(),
+                (_, Some(change)) => change.clone(),
             };
+
             let unchanged = old.as_ref().map_or(Index(0), |row| row.modified);
-            if wanted.unchanged.is_some_and(|index| index != unchanged) {
+            if desired.unchanged.is_some_and(|index| index != unchanged) {
                 return Err(refused(format!(
                     "the configuration was modified at index {unchanged}; nothing was changed"
                 )));
             }
-            let cluster_id =
-                self.setup.cluster_id.clone().unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
-            let empty = || Authority { cluster_id: cluster_id.into(), ..Authority::default() };
-            let before = old.map_or_else(empty, |row| row.claim.clone());
+
+            let before = match old {
+                Some(row) => row.claim.clone(),
+                None => self.empty_authority(),
+            };
             let active = self.issuer(&before).await;
             let old_root = before.active().map(|it| it.id.clone());
             let now = self.now().await;
-            // An RSA key takes seconds.
-            let compute =
-                move || rotation::next(before, &wanted, active.as_ref().map_err(Clone::clone), now);
+
+            // Generating an RSA key takes seconds.
+            let compute = move || {
+                rotation::next(before, &desired, active.as_ref().map_err(Clone::clone), now)
+            };
             let (next, key) = tokio::task::spawn_blocking(compute).await.map_err(unavailable)??;
+
+            // The key is stored first, so that no root is committed without it.
             if let Some(key) = key {
                 if old_root.is_none() {
                     // Each failed attempt has left a key, and `maintain` waits for the first root.
@@ -199,19 +213,32 @@ impl Signer {
                 }
                 self.exchange.spread(key).await.map_err(unavailable)?;
             }
-            let new_root =
-                next.active().map(|it| it.id.clone()).filter(|id| Some(id) != old_root.as_ref());
-            if let (true, Some(row)) = (self.write(next, unchanged).await?, self.stored()) {
-                new_root.inspect(|root| info!(%root, "the certificate authority has a new root"));
+
+            let new_root = next.active().map(|root| root.id.clone());
+            let is_written = self.write(next, unchanged).await?;
+            if is_written && let Some(row) = self.stored() {
+                if new_root != old_root
+                    && let Some(root) = new_root
+                {
+                    info!(%root, "the certificate authority has a new root");
+                }
                 return Ok(row);
             }
         }
+
         Err(unavailable(
             "other changes of the authority were faster; nothing was changed, try again",
         ))
     }
 
-    /// Returns whether the authority was unchanged.
+    fn empty_authority(&self) -> Authority {
+        let cluster_id =
+            self.setup.cluster_id.clone().unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
+
+        Authority { cluster_id: cluster_id.into(), ..Authority::default() }
+    }
+
+    /// Writes the authority if it was last modified at the index `unchanged`. Returns whether it was written.
     async fn write(
         &self,
         authority: Authority,
@@ -222,8 +249,10 @@ impl Signer {
             Author { actor: "authority".into(), origin: Origin::Http, ..Author::default() };
         let commands = vec![Command::PutAuthority(Box::new(authority), unchanged)];
         let proposal = Proposal::reconcile(author, Owner::leader(), commands);
+
         let committed = self.access.writer.propose(proposal).await.map_err(unavailable)?;
         self.access.reader.reached(committed.index).await;
+
         match committed.outcome {
             Outcome::Done(replies) => Ok(!replies.contains(&Reply::ConditionFailed)),
             Outcome::Refused(refusal) => Err(unavailable(refusal)),
@@ -320,39 +349,27 @@ impl Signer {
         })
     }
 
-    /// For ever: gets the key of the active root, warns of its end, and as the leader replaces it and removes former ones.
+    /// Fetches the key of the active root and warns before that root expires. On the leader, also replaces the root in
+    /// time and removes former roots. Never returns.
     pub async fn maintain(self: Arc<Self>) {
         let changes = self.access.reader.subscribe(&[Watch::Authority]);
-        let mut reported: Option<(Instant, String)> = None;
+        let mut problems = ProblemLog::default();
+
         // Until then, the catalog may name a root that was replaced long ago.
         self.exchange.consensus.caught_up().await;
+
         loop {
             let Some(authority) = self.stored() else {
                 changes.changed().await;
                 continue;
             };
+
             let missing = self.issuer(&authority).await.err().map(|error| error.to_string());
             let now = self.now().await;
-            let left = authority.active().map_or(0, |root| root.not_after - now);
-            let ending = (left < WARNING_SECONDS).then(|| {
-                format!(
-                    "the active root ends in {} days; the leader replaces it in time, or {ROTATE}",
-                    left.max(0) / 86_400
-                )
-            });
             let pause = if missing.is_some() { RETRY } else { CLOCK_PERIOD };
-            let is_new = |text: &String| {
-                reported
-                    .as_ref()
-                    .is_none_or(|(at, last)| last != text || at.elapsed() > REPORT_PERIOD)
-            };
-            if let Some(error) = missing.clone().or(ending).filter(is_new) {
-                match missing {
-                    Some(_) => error!(error, "this server cannot sign certificates"),
-                    None => warn!(error, "the certificate authority needs a new root"),
-                }
-                reported = Some((Instant::now(), error));
-            }
+            let seconds_left = authority.active().map_or(0, |root| root.not_after - now);
+            problems.report(missing, seconds_left);
+
             let pause = pause.min(self.rotate_if_due(&authority, now).await);
             let next_removal = self.prune(authority, now).await;
             _ = tokio::time::timeout(next_removal.min(pause), changes.changed()).await;
@@ -362,9 +379,11 @@ impl Signer {
     /// Replaces a root that ends soon. Returns the time until that is to be tried.
     async fn rotate_if_due(&self, authority: &Row<Authority>, now: i64) -> Duration {
         let Some(root) = authority.active() else { return Duration::MAX };
-        if let left @ 1.. = rotation::due_at(root) - now {
-            return Duration::from_secs(left.unsigned_abs());
+        let seconds_left = rotation::due_at(root) - now;
+        if seconds_left > 0 {
+            return Duration::from_secs(seconds_left.unsigned_abs());
         }
+
         // A root that has ended cannot sign the next.
         let settings = Settings { is_forced: root.not_after <= now, ..authority.settings.clone() };
         let change = AuthorityChange {
@@ -373,12 +392,14 @@ impl Signer {
             unchanged: Some(authority.modified),
             ..AuthorityChange::default()
         };
+
         if self.access.reader.leadership().is_leader
             && let Err(error) = self.change(Some(change)).await
         {
             error!(%error, "the root ends soon, and was not replaced");
             return CLOCK_PERIOD;
         }
+
         RETRY
     }
 
@@ -392,16 +413,56 @@ impl Signer {
         {
             warn!(%error, "former roots not removed");
         }
-        let first = authority.roots.iter().filter_map(|root| root.listed_until).min();
+
+        let next_removal = authority.roots.iter().filter_map(|root| root.listed_until).min();
+
         let keys = Arc::clone(&self.exchange.keys);
         let prune = move || {
             keys.prune(&authority.roots.iter().map(|it| it.key.as_str()).collect::<Vec<_>>())
         };
         _ = tokio::task::spawn_blocking(prune).await;
-        first.map_or(Duration::MAX, |until| match until - now {
-            ..=0 => RETRY,
-            left => Duration::from_secs(left.unsigned_abs()),
-        })
+
+        match next_removal {
+            None => Duration::MAX,
+            Some(until) if until <= now => RETRY,
+            Some(until) => Duration::from_secs(until.abs_diff(now)),
+        }
+    }
+}
+
+/// Logs the problems of the active root, and repeats a lasting problem only once in [`REPORT_PERIOD`].
+#[derive(Default)]
+struct ProblemLog {
+    last_error: String,
+    last_logged: Option<Instant>,
+}
+
+impl ProblemLog {
+    /// `missing` says why the key of the root is not here, and `seconds_left` is the time until the root expires.
+    fn report(&mut self, missing: Option<String>, seconds_left: i64) {
+        let is_missing = missing.is_some();
+        let error = match missing {
+            Some(error) => error,
+            None if seconds_left < WARNING_SECONDS => format!(
+                "the active root ends in {} days; the leader replaces it in time, or {ROTATE}",
+                seconds_left.max(0) / 86_400
+            ),
+            None => return,
+        };
+
+        let is_recent = self.last_logged.is_some_and(|at| at.elapsed() <= REPORT_PERIOD);
+        if is_recent && error == self.last_error {
+            return;
+        }
+
+        if is_missing {
+            error!(error, "this server cannot sign certificates");
+        } else {
+            warn!(error, "the certificate authority needs a new root");
+        }
+
+        self.last_error = error;
+        self.last_logged = Some(Instant::now());
     }
 }
 

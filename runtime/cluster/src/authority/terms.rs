@@ -53,20 +53,23 @@ pub(super) fn names(
     let datacenter = &setup.datacenter;
     let domain = setup.domain.trim_matches('.');
     let uri = |path: String| Some(format!("spiffe://{trust_domain}/{path}"));
+
     if !signing.service.is_empty() {
         check_name("service", &signing.service)?;
         let service = segment(&signing.service);
-        // OpenSSL takes the common name for a host's if there is no DNS name. With a space it matches none.
+        // Without a DNS name, OpenSSL treats the common name as a host name. With a space in it, it matches no host.
         let common_name = format!("Service {service}").chars().take(MAX_COMMON_NAME).collect();
         let uri = uri(format!("ns/default/dc/{datacenter}/svc/{service}"));
         return Ok(Terms { common_name, uri, ..Terms::default() });
     }
+
     check_name("node", &signing.node)?;
     if signing.dns_names.len() + signing.addresses.len() > MAX_NAMES {
         return Err(refused(format!(
             "a certificate has at most {MAX_NAMES} additional names and addresses"
         )));
     }
+
     let (role, path) = match requester {
         Requester::Server => ("server", format!("agent/server/dc/{datacenter}")),
         Requester::Agent => {
@@ -74,6 +77,7 @@ pub(super) fn names(
         }
     };
     let common_name = format!("{role}.{datacenter}.{domain}");
+
     let mut dns_names = vec![common_name.clone(), "localhost".to_owned()];
     for name in &signing.dns_names {
         check_name("host", name)?;
@@ -82,14 +86,20 @@ pub(super) fn names(
                 "a client agent cannot have the name {name:?}, which could be that of a server"
             )));
         }
-        dns_names.extend((!dns_names.contains(name)).then(|| name.clone()));
+        if !dns_names.contains(name) {
+            dns_names.push(name.clone());
+        }
     }
+
     let mut addresses = vec![IpAddr::from(Ipv4Addr::LOCALHOST)];
     for text in &signing.addresses {
         let address =
             text.parse().map_err(|_| refused(format!("{text:?} is not an IP address")))?;
-        addresses.extend((!addresses.contains(&address)).then_some(address));
+        if !addresses.contains(&address) {
+            addresses.push(address);
+        }
     }
+
     Ok(Terms { common_name, dns_names, addresses, uri: uri(path), ..Terms::default() })
 }
 
@@ -97,18 +107,18 @@ pub(super) fn names(
 fn passes_for_server(name: &str, domain: &str) -> bool {
     let name = name.trim_matches('.').to_ascii_lowercase();
     let inside = name.strip_suffix(&format!(".{}", domain.to_ascii_lowercase()));
+
     name.starts_with("server.")
         || inside.is_some_and(|it| it.contains('*') || it.split('.').rev().nth(1) == Some("server"))
 }
 
 /// A name as one segment of a URI's path.
 fn segment(name: &str) -> String {
-    let escaped = |byte: u8| match byte {
-        _ if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) => {
-            char::from(byte).to_string()
-        }
-        _ => format!("%{byte:02X}"),
+    let escaped = |byte: u8| {
+        let is_unreserved = byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
+        if is_unreserved { char::from(byte).to_string() } else { format!("%{byte:02X}") }
     };
+
     name.bytes().map(escaped).collect()
 }
 

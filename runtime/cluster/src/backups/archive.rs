@@ -63,6 +63,13 @@ struct Meta {
     sealed_key: Option<String>,
 }
 
+/// What reading `state.bin` has found.
+struct State {
+    contents: Contents,
+    sum: Sha256,
+    size: u64,
+}
+
 /// Why an archive cannot be used. The texts begin like Consul's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ArchiveError {
@@ -104,14 +111,16 @@ pub(super) fn write(
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let Provenance { cluster, term, time_ms } = provenance;
+
     let mut counted = Counted(0);
     format::write_snapshot(view, &mut counted)?;
     let Counted(size) = counted;
-    let index = view.index().0;
-    let seconds = time_ms / 1000;
     if size > tar::MAX_FILE_BYTES {
         return Err(io::Error::other("the catalog is larger than the 8 GiB of an archive"));
     }
+
+    let index = view.index().0;
+    let seconds = time_ms / 1000;
     let mut meta = json!({
         "Version": 1, "ID": format!("{term}-{index}-{time_ms}"), "Index": index, "Term": term,
         "Peers": null, "Configuration": { "Servers": [] }, "ConfigurationIndex": 0, "Size": size,
@@ -125,21 +134,25 @@ pub(super) fn write(
 
     let meta = format!("{meta}\n");
     let mut out = GzEncoder::new(out, Compression::fast());
-    let small = |out: &mut GzEncoder<_>, name, text: &str| {
-        tar::write_file(out, (name, text.len() as u64, seconds), |out| {
-            out.write_all(text.as_bytes())
-        })
+    let write_text = |out: &mut GzEncoder<_>, name, text: &str| {
+        tar::write_file(out, name, text.len() as u64, seconds, |out| out.write_all(text.as_bytes()))
     };
-    small(&mut out, META, &meta)?;
+
+    write_text(&mut out, META, &meta)?;
+
     let mut sum = Sha256::new();
-    tar::write_file(&mut out, (STATE, size, seconds), |out| {
+    tar::write_file(&mut out, STATE, size, seconds, |out| {
         format::write_snapshot(view, &mut Summed { sum: &mut sum, out })
     })?;
-    small(&mut out, SUMS, &sum_lines(meta.as_bytes(), sum).map(|line| line + "\n").concat())?;
+
+    let sums = sum_lines(meta.as_bytes(), sum).map(|line| line + "\n").concat();
+    write_text(&mut out, SUMS, &sums)?;
+
     tar::write_end(&mut out)?;
     out.finish()?.flush()
 }
 
+/// The lines of `SHA256SUMS`: first for `meta.json`, then for `state.bin`.
 fn sum_lines(meta: &[u8], state: Sha256) -> [String; 2] {
     let sums = [(Sha256::digest(meta), META), (state.finalize(), STATE)];
     sums.map(|(sum, file)| format!("{}  {file}", hex::encode(sum)))
@@ -150,52 +163,60 @@ pub fn inspect_archive(source: &mut dyn Read) -> Result<Archive, ArchiveError> {
     read(source, &mut io::sink())
 }
 
-/// The same, and copies the state.
+/// Verifies an archive like [`inspect_archive`], and writes its uncompressed state to `copy`.
 pub(super) fn read(source: &mut dyn Read, copy: &mut dyn Write) -> Result<Archive, ArchiveError> {
     let mut source = decompress(source)?;
+
     let mut meta = None;
     let mut sums = None;
     let mut state = None;
     for _ in 0..MAX_ENTRIES {
         let Some(header) = tar::read_header(&mut source)? else { break };
-        match (header.is_file, header.name.as_str()) {
-            (true, STATE) if state.is_none() => {
-                state = Some((read_state(&mut source, header.size, copy)?, header.size));
-            }
-            (true, META) => {
+
+        match header.name.as_str() {
+            // An archive that was packed again by hand may contain directories and attributes.
+            _ if !header.is_file => drop(read_small(&mut source, header.size)?),
+            STATE if state.is_none() => state = Some(read_state(&mut source, header.size, copy)?),
+            META => {
                 let text = read_small(&mut source, header.size)?;
                 meta = Some((parse_meta(&text)?, text));
             }
-            (true, SUMS) => sums = Some(read_small(&mut source, header.size)?),
-            (true, name) => return Err(ArchiveError::Damaged(format!("unexpected file {name:?}"))),
-            (false, _) => drop(read_small(&mut source, header.size)?),
+            SUMS => sums = Some(read_small(&mut source, header.size)?),
+            name => return Err(ArchiveError::Damaged(format!("unexpected file {name:?}"))),
         }
         read_small(&mut source, tar::padding(header.size))?;
     }
+
     // The checksum of gzip is at the very end.
     io::copy(&mut source.take(MAX_SMALL_FILE), &mut io::sink())?;
+
     let missing = |name| ArchiveError::Damaged(format!("it has no file {name}"));
     let (Meta { provenance, id, sealed_key }, meta) = meta.ok_or_else(|| missing(META))?;
-    let ((contents, sum), size) = state.ok_or_else(|| missing(STATE))?;
+    let State { contents, sum, size } = state.ok_or_else(|| missing(STATE))?;
     let sums = sums.ok_or_else(|| missing(SUMS))?;
     let sums = String::from_utf8_lossy(&sums);
+
     for (name, line) in [META, STATE].into_iter().zip(sum_lines(&meta, sum)) {
         if !sums.lines().any(|listed| listed == line) {
             return Err(ArchiveError::Damaged(format!("hash check failed for {name:?}")));
         }
     }
+
     Ok(Archive { provenance, id, size, contents, sealed_key })
 }
 
 /// Checks the header of gzip, with the errors of Go's library.
 fn decompress(source: &mut dyn Read) -> Result<impl Read, ArchiveError> {
     const HEADER: usize = 10;
+    const MAGIC: [u8; 2] = [0x1f, 0x8b];
+
     let mut header = Vec::new();
     source.take(HEADER as u64).read_to_end(&mut header)?;
+
     match header.len() {
         0 => Err(ArchiveError::NotCompressed("EOF")),
         1..HEADER => Err(ArchiveError::NotCompressed("unexpected EOF")),
-        _ if header.starts_with(&[0x1f, 0x8b]) => {
+        _ if header.starts_with(&MAGIC) => {
             Ok(MultiGzDecoder::new(io::Cursor::new(header).chain(source)))
         }
         _ => Err(ArchiveError::NotCompressed("gzip: invalid header")),
@@ -206,6 +227,7 @@ fn read_small(source: &mut dyn Read, size: u64) -> Result<Vec<u8>, ArchiveError>
     if size > MAX_SMALL_FILE {
         return Err(ArchiveError::Damaged(format!("it has an unexpected file of {size} bytes")));
     }
+
     let mut bytes = vec![0; size as usize];
     source.read_exact(&mut bytes)?;
     Ok(bytes)
@@ -214,10 +236,13 @@ fn read_small(source: &mut dyn Read, size: u64) -> Result<Vec<u8>, ArchiveError>
 fn parse_meta(text: &[u8]) -> Result<Meta, ArchiveError> {
     let damaged = || ArchiveError::Damaged(format!("its {META} is invalid"));
     let meta: Value = serde_json::from_slice(text).map_err(|_| damaged())?;
-    let (id, term) = meta["ID"].as_str().zip(meta["Term"].as_u64()).ok_or_else(damaged)?;
+    let id = meta["ID"].as_str().ok_or_else(damaged)?;
+    let term = meta["Term"].as_u64().ok_or_else(damaged)?;
+
     let own = meta.get("Rutter").ok_or(ArchiveError::OfConsul)?;
     let cluster = own["Cluster"].as_str().and_then(|text| text.parse().ok());
-    let (cluster, time_ms) = cluster.zip(own["UnixMilliseconds"].as_u64()).ok_or_else(damaged)?;
+    let cluster = cluster.ok_or_else(damaged)?;
+    let time_ms = own["UnixMilliseconds"].as_u64().ok_or_else(damaged)?;
     let sealed_key = own["SealedKey"].as_str().map(str::to_owned);
 
     Ok(Meta { provenance: Provenance { cluster, term, time_ms }, id: id.to_owned(), sealed_key })
@@ -227,16 +252,18 @@ fn read_state(
     source: &mut dyn Read,
     size: u64,
     copy: &mut dyn Write,
-) -> Result<(Contents, Sha256), ArchiveError> {
+) -> Result<State, ArchiveError> {
     let mut sum = Sha256::new();
     let copy = Summed { sum: &mut sum, out: copy };
     let mut state = BufReader::new(Copying { source, left: size, copy, failure: None });
+
     let contents = format::inspect_snapshot(&mut state);
     if let Some(failure) = state.into_inner().failure {
         return Err(failure.into());
     }
+
     match contents {
-        Ok(contents) => Ok((contents, sum)),
+        Ok(contents) => Ok(State { contents, sum, size }),
         Err(SnapshotError::Read(error)) => Err(error.into()),
         Err(SnapshotError::Format(FormatError::Damaged { why, .. })) => {
             Err(ArchiveError::Damaged(format!("its {STATE} is damaged: {why}")))
@@ -289,10 +316,15 @@ impl Read for Copying<'_> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         let length = usize::try_from(self.left).unwrap_or(usize::MAX).min(bytes.len());
         let bytes = &mut bytes[..length];
-        match self.source.read_exact(bytes).and_then(|()| self.copy.write_all(bytes)) {
-            Ok(()) => self.left -= length as u64,
-            Err(error) => return Err(self.failure.insert(error).kind().into()),
+
+        let copied = self.source.read_exact(bytes).and_then(|()| self.copy.write_all(bytes));
+        if let Err(error) = copied {
+            let kind = error.kind();
+            self.failure = Some(error);
+            return Err(kind.into());
         }
+
+        self.left -= length as u64;
         Ok(length)
     }
 }

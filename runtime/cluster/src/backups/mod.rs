@@ -40,8 +40,8 @@ pub use archive::{Archive, ArchiveError, Provenance, inspect_archive};
 /// The most archives that a server writes at a time. Each has a thread, and keeps its view in memory.
 const MAX_SAVES: usize = 4;
 
-/// The size of the pieces in which an archive is sent.
-const PIECE_BYTES: usize = 256 << 10;
+/// The size of the chunks in which an archive is sent.
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// The backups of a server.
 pub(crate) struct ServerBackups {
@@ -98,14 +98,17 @@ impl ServerBackups {
         self.consensus.status().cluster_id.map(Uuid::from_u128).ok_or(ReadError::NoLeader)
     }
 
+    /// Starts a thread that writes an archive, and returns the receiver of its chunks.
     async fn begin(
         &self,
         SaveRequest { is_stale, secret, .. }: SaveRequest,
     ) -> Result<Backup, BackupError> {
         let permit = Arc::clone(&self.saves).try_acquire_owned().map_err(|_| BackupError::Busy)?;
-        let view = match is_stale && self.reader.is_complete() {
-            true => self.reader.view(),
-            false => self.reader.current(Consistency::Consistent).await?,
+
+        let view = if is_stale && self.reader.is_complete() {
+            self.reader.view()
+        } else {
+            self.reader.current(Consistency::Consistent).await?
         };
         let sealed_key = match secret {
             Some(secret) => self.sealed_key(&view, secret).await?,
@@ -115,18 +118,20 @@ impl ServerBackups {
         let time_ms = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
         let term = self.consensus.status().term;
         let provenance = Provenance { cluster: self.cluster()?, term, time_ms };
-        let (sender, pieces) = mpsc::channel(2);
+
+        let (sender, chunks) = mpsc::channel(2);
         let index = view.index();
         let view = view.for_backup();
         tokio::task::spawn_blocking(move || {
-            let mut out = BufWriter::with_capacity(PIECE_BYTES, Sending(&sender));
+            let mut out = BufWriter::with_capacity(CHUNK_BYTES, Sending(&sender));
             if let Err(error) = archive::write(&view, provenance, sealed_key, &mut out) {
                 // Usually the error is that the receiver has gone.
                 let _ = sender.blocking_send(Err(refused(error)));
             }
             drop(permit);
         });
-        Ok(Backup { index, pieces })
+
+        Ok(Backup { index, pieces: chunks })
     }
 
     /// The value of [`Archive::sealed_key`]. If the key is lost, the catalog is saved without it.
@@ -170,7 +175,7 @@ fn refused(error: impl ToString) -> BackupError {
     BackupError::Refused(error.to_string())
 }
 
-/// Sends what is written as pieces, and blocks while the receiver is behind.
+/// Sends what is written as chunks, and blocks while the receiver is behind.
 struct Sending<'s>(&'s mpsc::Sender<Result<Bytes, BackupError>>);
 
 impl Write for Sending<'_> {

@@ -1,4 +1,4 @@
-//! The archives that client agents fetch from this server, a piece with each request.
+//! The archives that client agents fetch from this server, a chunk with each request.
 
 use super::refused;
 use bytes::Bytes;
@@ -8,37 +8,46 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// An archive is cancelled if its agent requests no piece for this long.
+/// An archive is cancelled if its agent requests no chunk for this long.
 const IDLE_LIMIT: Duration = Duration::from_secs(60);
 
-/// The archives by the random numbers that their agents chose, each with the time of its last request.
+/// The archives that are being fetched, by the random IDs that their agents chose.
 #[derive(Clone, Default)]
-pub(crate) struct Pages(Arc<Mutex<HashMap<u64, (Backup, Instant)>>>);
+pub(crate) struct Pages(Arc<Mutex<HashMap<u64, Download>>>);
+
+struct Download {
+    backup: Backup,
+    last_request: Instant,
+}
 
 impl Pages {
-    /// Keeps an archive until its next piece is requested.
+    /// Keeps an archive until its next chunk is requested.
     pub fn keep(&self, id: u64, backup: Backup) {
-        self.lock().insert(id, (backup, Instant::now()));
+        self.lock().insert(id, Download { backup, last_request: Instant::now() });
+
         let this = self.clone();
         tokio::spawn(async move {
             sleep(IDLE_LIMIT).await;
-            this.lock().retain(|_, (_, requested)| requested.elapsed() < IDLE_LIMIT);
+            this.lock().retain(|_, download| download.last_request.elapsed() < IDLE_LIMIT);
         });
     }
 
-    /// The next piece of an archive; `None` at its end.
+    /// The next chunk of an archive; `None` at its end.
     pub async fn next(&self, id: u64) -> Result<Option<Bytes>, BackupError> {
-        let kept = self.lock().remove(&id);
-        let (mut backup, _) =
-            kept.ok_or_else(|| refused("the server has cancelled the snapshot"))?;
-        let piece = backup.pieces.recv().await.transpose()?;
-        if piece.is_some() {
+        // The archive is taken out, so that the lock is not held while the chunk is awaited.
+        let Some(Download { mut backup, .. }) = self.lock().remove(&id) else {
+            return Err(refused("the server has cancelled the snapshot"));
+        };
+
+        let chunk = backup.pieces.recv().await.transpose()?;
+        if chunk.is_some() {
             self.keep(id, backup);
         }
-        Ok(piece)
+
+        Ok(chunk)
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<u64, (Backup, Instant)>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<u64, Download>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

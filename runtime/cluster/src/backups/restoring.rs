@@ -1,7 +1,7 @@
 //! Turns an archive into entries of the log.
 //!
 //! The whole archive is verified before the first entry, so a bad one leaves no trace. Meanwhile its state is kept in
-//! memory, compressed and in the pieces that become the entries.
+//! memory, compressed and in the chunks that become the entries.
 
 use super::archive::{self, Archive, ArchiveError};
 use super::refused;
@@ -23,12 +23,14 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 use uuid::Uuid;
 
-/// The size of a piece. Other writes wait for at most one.
-const PIECE_BYTES: usize = 512 << 10;
+/// The size of a chunk. Other writes wait for at most one.
+const CHUNK_BYTES: usize = 512 << 10;
 
 /// How long a step is repeated while there is no leader or its outcome is unknown. The catalog remembers outcomes for
 /// longer.
 const TIMEOUT: Duration = Duration::from_millis(catalog::REQUEST_WINDOW * 3 / 4);
+
+/// The time between two attempts of a step.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// What a restore needs from a server besides writes.
@@ -62,12 +64,13 @@ impl Restorer {
     /// Restores an archive if the destination accepts the cluster that has written it.
     pub async fn restore(
         &self,
-        RestoreRequest { pieces, author, credential, force, secret, check }: RestoreRequest,
+        RestoreRequest { pieces: chunks, author, credential, force, secret, check }: RestoreRequest,
         destination: &impl Destination,
     ) -> Result<Index, BackupError> {
         let _running = self.running.try_acquire().map_err(|_| BackupError::Busy)?;
-        let received = tokio::task::spawn_blocking(move || receive(pieces)).await;
-        let (archive, protection, pieces) = received.map_err(refused)?.map_err(refused)?;
+        let received = tokio::task::spawn_blocking(move || receive(chunks)).await;
+        let Received { archive, protection, chunks } =
+            received.map_err(refused)?.map_err(refused)?;
 
         let origin = archive.provenance.cluster;
         let keeps_settings = check(protection)?;
@@ -85,8 +88,9 @@ impl Restorer {
         let stored = archive.contents.format;
         let with_settings =
             if keeps_settings { stored.max(Restore::KEEPS_SETTINGS) } else { stored };
+
         let mut steps =
-            pieces.into_iter().map(RestoreStep::Piece).chain([RestoreStep::Finish(origin)]);
+            chunks.into_iter().map(RestoreStep::Piece).chain([RestoreStep::Finish(origin)]);
         let step = steps.next().expect("the last step exists");
         let best =
             Restore { id: Uuid::new_v4(), format: with_settings, number: 0, step, authority };
@@ -102,7 +106,7 @@ impl Restorer {
         Ok(index)
     }
 
-    /// Writes the first piece, and returns it as it was accepted.
+    /// Writes the first chunk, and returns it as it was accepted.
     ///
     /// During an upgrade, older servers cannot keep the authority, or even the settings of ACLs. The restore is then
     /// done as their version does it, in at least the `stored` format of the backup.
@@ -134,6 +138,7 @@ impl Restorer {
         }
     }
 
+    /// Writes one step, and retries it for up to [`TIMEOUT`]. The request key keeps it from being applied twice.
     async fn write(
         &self,
         restore: Restore,
@@ -152,6 +157,7 @@ impl Restorer {
             fence: None,
             commands: vec![Command::Restore(Box::new(restore))],
         };
+
         let deadline = Instant::now() + TIMEOUT;
         let mut unknown = None;
         loop {
@@ -162,17 +168,23 @@ impl Restorer {
                 },
                 Err(error) => error,
             };
+
             let may_repeat = match error {
                 WriteError::Unknown(_) | WriteError::Busy => true,
                 WriteError::NoLeader => !is_first,
                 _ => false,
             };
+
             // Whatever became of an earlier step, the catalog is unchanged without the last one.
             let error = match error {
-                WriteError::Unknown(_) if is_last => unknown.insert(error).clone(),
+                WriteError::Unknown(_) if is_last => {
+                    unknown = Some(error.clone());
+                    error
+                }
                 WriteError::Unknown(_) => WriteError::NoLeader,
                 error => error,
             };
+
             if !may_repeat || Instant::now() >= deadline {
                 return Err(unknown.unwrap_or(error).into());
             }
@@ -194,55 +206,65 @@ async fn unseal(archive: &Archive, secret: Option<Secret>) -> Result<Option<Key>
     key.map_err(refused)?.map(Some).map_err(unopened)
 }
 
-/// Verifies an archive, and returns its state in compressed pieces. Blocks.
-fn receive(
-    pieces: mpsc::Receiver<Bytes>,
-) -> Result<(Archive, Protection, Vec<Bytes>), ArchiveError> {
-    let mut state = DeflateEncoder::new(Cutting::default(), Compression::fast());
-    let archive = archive::read(&mut Receiving { pieces, current: Bytes::new() }, &mut state)?;
-    let Cutting { mut pieces, last } = state.finish()?;
-    pieces.push(last.into());
-    let protection = Protection::of_backup(&archive.contents, &pieces).map_err(io::Error::other)?;
-    Ok((archive, protection, pieces))
+/// A verified archive.
+struct Received {
+    archive: Archive,
+    protection: Protection,
+    /// The compressed state, cut into the contents of the log entries.
+    chunks: Vec<Bytes>,
 }
 
-/// Reads the pieces of a channel as one stream.
+/// Verifies an archive, and returns its state in compressed chunks. Blocks.
+fn receive(chunks: mpsc::Receiver<Bytes>) -> Result<Received, ArchiveError> {
+    let mut state = DeflateEncoder::new(Cutting::default(), Compression::fast());
+    let archive = archive::read(&mut Receiving { chunks, current: Bytes::new() }, &mut state)?;
+
+    let Cutting { mut chunks, last } = state.finish()?;
+    chunks.push(last.into());
+
+    let protection = Protection::of_backup(&archive.contents, &chunks).map_err(io::Error::other)?;
+    Ok(Received { archive, protection, chunks })
+}
+
+/// Reads the chunks of a channel as one stream.
 struct Receiving {
-    pieces: mpsc::Receiver<Bytes>,
+    chunks: mpsc::Receiver<Bytes>,
     current: Bytes,
 }
 
 impl Read for Receiving {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while self.current.is_empty()
-            && let Some(next) = self.pieces.blocking_recv()
+            && let Some(next) = self.chunks.blocking_recv()
         {
             self.current = next;
         }
+
         let read = (&self.current[..]).read(out)?;
         self.current.advance(read);
         Ok(read)
     }
 }
 
-/// Cuts what is written into pieces.
+/// Cuts what is written into chunks.
 #[derive(Default)]
 struct Cutting {
-    pieces: Vec<Bytes>,
+    chunks: Vec<Bytes>,
     last: Vec<u8>,
 }
 
 impl Write for Cutting {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.last.len() == PIECE_BYTES {
-            self.pieces
-                .push(std::mem::replace(&mut self.last, Vec::with_capacity(PIECE_BYTES)).into());
+        if self.last.len() == CHUNK_BYTES {
+            let full = std::mem::replace(&mut self.last, Vec::with_capacity(CHUNK_BYTES));
+            self.chunks.push(full.into());
         }
-        if self.pieces.len() * PIECE_BYTES >= MAX_RESTORE_BYTES {
+        if self.chunks.len() * CHUNK_BYTES >= MAX_RESTORE_BYTES {
             let limit = MAX_RESTORE_BYTES >> 20;
             return Err(io::Error::other(format!("it is larger than the limit of {limit} MiB")));
         }
-        let taken = bytes.len().min(PIECE_BYTES - self.last.len());
+
+        let taken = bytes.len().min(CHUNK_BYTES - self.last.len());
         self.last.extend_from_slice(&bytes[..taken]);
         Ok(taken)
     }

@@ -8,7 +8,8 @@
 //! | another one has | that server's time of day |
 //! | none has | the earlier one, unless the log has passed it: a late time can still be put forward |
 
-/// A time as the milliseconds by which it is ahead of this machine's monotonic clock. So it stays valid.
+/// A time, as the milliseconds by which it is ahead of this machine's monotonic clock. In this form, a sample stays
+/// valid while time passes.
 pub(super) type Offset = i64;
 
 /// Clocks that differ by less agree.
@@ -33,7 +34,8 @@ pub(super) struct Own {
     pub is_settled: bool,
 }
 
-/// The median is this server's wall clock within these limits, whatever that shows later.
+/// The limits within which the other clocks hold the median. Clamping this server's wall clock to them gives the
+/// median, even if that clock jumps later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Agreement {
     pub earliest: Offset,
@@ -46,13 +48,21 @@ pub(super) struct Agreement {
 pub(super) fn agree(own: Own, others: &[Sample]) -> Agreement {
     let mut times: Vec<Offset> = others.iter().map(|other| other.wall).collect();
     let mut is_certain = true;
+
+    // With this server's clock the number is even, so one more time must break the tie.
     if times.len() % 2 == 1 {
         let (early, late) = middle(times.iter().copied().chain([own.wall]).collect());
-        let known = own.is_settled.then_some(own.log).or(others.iter().find_map(|it| it.settled));
+        let known = if own.is_settled {
+            Some(own.log)
+        } else {
+            others.iter().find_map(|other| other.settled)
+        };
         is_certain = known.is_some() || early.abs_diff(late) < TOLERANCE_MS;
+
         let is_passed = early < own.log.saturating_sub(CLEARLY_BEHIND_MS);
         times.push(known.unwrap_or(if is_passed { late } else { early }));
     }
+
     let (earliest, latest) = middle(times);
     Agreement { earliest, latest, is_certain }
 }

@@ -19,8 +19,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tracing::{info, warn};
 
-/// The time between two comparisons, and the same until the first has succeeded.
+/// The time between two comparisons.
 const INTERVAL: Duration = Duration::from_secs(5);
+
+/// The time between two comparisons until the first has succeeded.
 const FIRST_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The time for a response.
@@ -34,8 +36,16 @@ pub(crate) struct Comparison {
     clock: Arc<Clock>,
     consensus: Consensus,
     messenger: Arc<dyn Messenger>,
-    /// The last response of each server; `None` if its version is older, so that its clock counts as this one.
+    /// The last sample of each server. `None` for a server that is too old to report its clock, which is then assumed
+    /// to agree with this server's clock.
     samples: BTreeMap<u64, Option<Sample>>,
+}
+
+/// Whether more responses may arrive in a round of requests.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Round {
+    InProgress,
+    Complete,
 }
 
 impl Comparison {
@@ -48,8 +58,9 @@ impl Comparison {
         let comparison = Comparison { clock, consensus, messenger, samples: BTreeMap::new() };
         if !planted::is(Bug::TrustedClock) {
             comparison.clock.doubt();
-            comparison.conclude(true);
+            comparison.conclude(Round::Complete);
         }
+
         comparison
     }
 
@@ -57,21 +68,28 @@ impl Comparison {
     pub async fn run(mut self) {
         let mut leadership = self.consensus.leadership();
         let mut was_wrong = false;
+
         while !planted::is(Bug::TrustedClock) {
             self.compare().await;
+
             let error = describe(self.clock.wall(), self.clock.time_of_day(), super::TOLERANCE_MS);
-            match (std::mem::replace(&mut was_wrong, error.is_some()), error) {
-                (false, Some(error)) => warn!(
+            match &error {
+                Some(error) if !was_wrong => warn!(
                     error,
                     "this clock differs from those of the other servers; theirs are used"
                 ),
-                (true, None) => info!("this clock agrees with those of the other servers again"),
+                None if was_wrong => {
+                    info!("this clock agrees with those of the other servers again")
+                }
                 _ => {}
             }
+            was_wrong = error.is_some();
+
+            let interval = if self.clock.is_known() { INTERVAL } else { FIRST_INTERVAL };
             tokio::select! {
                 biased;
                 changed = leadership.changed() => if changed.is_err() { return },
-                () = self.consensus.sleep(if self.clock.is_known() { INTERVAL } else { FIRST_INTERVAL }) => {}
+                () = self.consensus.sleep(interval) => {}
             }
         }
     }
@@ -79,21 +97,25 @@ impl Comparison {
     async fn compare(&mut self) {
         let status = self.consensus.status();
         self.samples.retain(|id, _| status.voters.iter().any(|voter| voter.id == *id));
+
         let others = status.voters.into_iter().filter(|voter| voter.id != status.node_id);
         let mut requests: FuturesUnordered<_> = others.map(|server| self.read(server)).collect();
         while let Some(response) = requests.next().await {
             self.samples.extend(response);
-            self.conclude(false);
+            self.conclude(Round::InProgress);
         }
-        self.conclude(true);
+
+        self.conclude(Round::Complete);
     }
 
+    /// Requests the clock of a server. Returns its entry for `samples`, or `None` without a valid response in time.
     fn read(&self, server: Server) -> BoxFuture<'static, Option<(u64, Option<Sample>)>> {
         let id = server.id;
         let clock = Arc::clone(&self.clock);
         let sent = self.clock.monotonic();
         let call = self.messenger.call(server, Kind::Clock, Bytes::new());
         let end = self.consensus.sleep(TIMEOUT);
+
         Box::pin(async move {
             // After a stall, both are ready, and the response is old.
             let mut response = tokio::select! {
@@ -104,34 +126,35 @@ impl Comparison {
                     response => response.ok()?,
                 },
             };
+
+            // The server has read its clock about half a round trip ago.
             let age = super::milliseconds(clock.monotonic().saturating_sub(sent) / 2);
             let offset = |time| clock.offset(Timestamp(time)).saturating_add(age);
             let wall = response.try_get_u64().ok()?;
             let settled = response.try_get_u64().ok()?;
-            Some((
-                id,
-                Some(Sample {
-                    wall: offset(wall),
-                    settled: (settled > 0).then(|| offset(settled)),
-                }),
-            ))
+
+            let sample =
+                Sample { wall: offset(wall), settled: (settled > 0).then(|| offset(settled)) };
+            Some((id, Some(sample)))
         })
     }
 
-    /// Applies the samples if they are of a majority; a result that is not certain only if no more are coming.
-    fn conclude(&self, is_complete: bool) {
+    /// Applies the samples if they cover a majority of the voters. An uncertain result waits for the end of the round.
+    fn conclude(&self, round: Round) {
         let clock = &self.clock;
         let status = self.consensus.status();
         let is_read = |it: &&Server| it.id == status.node_id || self.samples.contains_key(&it.id);
         if status.voters.iter().filter(is_read).count() <= status.voters.len() / 2 {
             return;
         }
+
         let wall = clock.offset(clock.wall());
         let log = clock.offset(clock.now());
         let samples = self.samples.values().map(|it| it.unwrap_or(Sample { wall, settled: None }));
         let agreement =
             agree(Own { wall, log, is_settled: clock.is_settled() }, &samples.collect::<Vec<_>>());
-        if is_complete || agreement.is_certain {
+
+        if round == Round::Complete || agreement.is_certain {
             clock.agree(agreement);
         }
     }
@@ -140,7 +163,9 @@ impl Comparison {
 impl Handler for Clock {
     fn answer(&self, _: Kind, _: Bytes) -> BoxFuture<'static, Bytes> {
         let settled = if self.is_settled() { self.time_of_day().0 } else { 0 };
-        Box::pin(std::future::ready([self.wall().0, settled].map(u64::to_be_bytes).concat().into()))
+        let response = [self.wall().0, settled].map(u64::to_be_bytes).concat();
+
+        Box::pin(std::future::ready(response.into()))
     }
 }
 
@@ -148,20 +173,23 @@ impl Clock {
     /// What is wrong with the times of this node.
     pub fn conditions(&self, node: &str, is_leader: bool) -> impl Iterator<Item = Condition> {
         let day = self.time_of_day();
+
         let of_wall = describe(self.wall(), day, super::TOLERANCE_MS).map(|error| {
-            ConditionKind::Clock.about(
-                node,
-                format!("the clock of {node} is {error}; it uses the time of the servers instead"),
-            )
+            let text =
+                format!("the clock of {node} is {error}; it uses the time of the servers instead");
+            ConditionKind::Clock.about(node, text)
         });
-        let of_log =
-            describe(self.now(), day, LOG_TOLERANCE_MS).filter(|_| is_leader && self.is_known());
-        of_wall.into_iter().chain(of_log.map(|error| {
-            ConditionKind::LogTime.about(
-                node,
-                format!("the cluster's time is {error}, compared with the servers' clocks"),
-            )
-        }))
+
+        let of_log = match describe(self.now(), day, LOG_TOLERANCE_MS) {
+            Some(error) if is_leader && self.is_known() => {
+                let text =
+                    format!("the cluster's time is {error}, compared with the servers' clocks");
+                Some(ConditionKind::LogTime.about(node, text))
+            }
+            _ => None,
+        };
+
+        of_wall.into_iter().chain(of_log)
     }
 }
 

@@ -1,7 +1,7 @@
-//! The other datacenters on a client agent, which is not in their pool. Each response of its server says which version of
-//! the pool that has, and the agent requests the members when it changes.
+//! The other datacenters on a client agent, which is not in the WAN pool. Each response of the agent's server carries the
+//! version of the pool, and the agent requests the members when that version changes.
 
-use super::{Sites, order};
+use super::{Datacenters, order};
 use crate::client::site::{Home, Way};
 use crate::coordinates::convert;
 use crate::local_state::LocalState;
@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// The other datacenters of a client agent.
 pub(crate) struct Learning {
-    pub sites: Sites,
+    pub sites: Datacenters,
     pub home: Home,
     kept: Arc<LocalState>,
 }
@@ -31,33 +31,35 @@ impl Learning {
         home: Home,
         kept: Arc<LocalState>,
     ) -> Arc<Learning> {
-        let sites = Sites::new(options, node.clone(), Way::Through(home.clone()));
+        let sites = Datacenters::new(options, node.clone(), Way::Through(home.clone()));
         let members = kept.wan_members();
-        sites.update(&members, &order::by_distance(&members, "", (None, &Default::default())));
+        sites.update(&members, &order::by_distance(&members, "", None, &Default::default()));
+
         Arc::new(Learning { sites, home, kept })
     }
 
     /// Follows the pool for ever.
     pub async fn run(self: Arc<Self>) {
-        // A pool without other datacenters has the version 0, and any other an odd one.
+        // A pool without other datacenters has the version 0, and any other pool an odd version. So 2 matches no
+        // pool, and datacenters that are remembered from the last run are always refreshed.
         let mut known = if self.sites.sites().is_empty() { 0 } else { 2 };
+
         loop {
             let version = self.home.other_version(known).await;
-            match self.home.request::<Pool>(Operation::Members(())).await {
-                Ok(pool) => {
-                    let mut members: Vec<_> =
-                        pool.members.iter().filter_map(|it| it.member()).collect();
-                    self.sites.update(&members, &pool.order);
-                    known = version;
-                    let is_other = |name: &str| pool.order.iter().any(|other| *other == name);
-                    members
-                        .retain(|it| it.status != Status::Left && is_other(order::datacenter(it)));
-                    let kept = Arc::clone(&self.kept);
-                    let _ending =
-                        tokio::task::spawn_blocking(move || kept.set_wan_members(&members)).await;
-                }
-                Err(_) => tokio::time::sleep(PAUSE).await,
-            }
+            let Ok(pool) = self.home.request::<Pool>(Operation::Members(())).await else {
+                tokio::time::sleep(PAUSE).await;
+                continue;
+            };
+
+            let mut members: Vec<_> = pool.members.iter().filter_map(|it| it.member()).collect();
+            self.sites.update(&members, &pool.order);
+            known = version;
+
+            // Remember the servers of the other datacenters for the next start.
+            let is_other = |name: &str| pool.order.iter().any(|other| *other == name);
+            members.retain(|it| it.status != Status::Left && is_other(order::datacenter(it)));
+            let kept = Arc::clone(&self.kept);
+            let _ending = tokio::task::spawn_blocking(move || kept.set_wan_members(&members)).await;
         }
     }
 }

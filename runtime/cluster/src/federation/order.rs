@@ -5,7 +5,7 @@ use gossip::{Coordinate, Member, Status};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most other datacenters; the farthest are left out.
-const MOST: usize = 256;
+const MAX_DATACENTERS: usize = 256;
 
 /// The name of a member's datacenter.
 pub fn datacenter(member: &Member) -> &str {
@@ -17,53 +17,67 @@ pub fn datacenter(member: &Member) -> &str {
 pub(super) fn by_distance(
     members: &[Member],
     own: &str,
-    (here, coordinates): (Option<Coordinate>, &BTreeMap<u128, Coordinate>),
+    here: Option<Coordinate>,
+    coordinates: &BTreeMap<u128, Coordinate>,
 ) -> Vec<String> {
-    let mut all: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
-    for member in
-        members.iter().filter(|it| it.status != Status::Left && ServerTags::of(it).is_some())
-    {
-        let distance =
-            here.zip(coordinates.get(&member.id)).map(|(here, there)| here.distance(there));
-        all.entry(datacenter(member))
-            .or_default()
-            .extend(distance.map(|seconds| (seconds * 1e3) as u64));
+    let mut distances_ms: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+    for member in members {
+        if member.status == Status::Left || ServerTags::of(member).is_none() {
+            continue;
+        }
+
+        let distances = distances_ms.entry(datacenter(member)).or_default();
+        if let Some(here) = here
+            && let Some(there) = coordinates.get(&member.id)
+        {
+            distances.push((here.distance(there) * 1e3) as u64);
+        }
     }
-    // Its name goes into DNS, metrics and messages.
-    let is_name =
-        |name: &str| name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'));
-    let others = all.into_iter().filter(|(name, _)| !["", own].contains(name) && is_name(name));
-    let median = |(name, mut distances): (&str, Vec<u64>)| {
+
+    let mut ranked = BTreeSet::new();
+    for (name, mut distances) in distances_ms {
+        if name == own || !is_valid_name(name) {
+            continue;
+        }
+
+        // A datacenter whose distance is not known yet comes last.
         distances.sort_unstable();
-        (distances.get(distances.len() / 2).copied().unwrap_or(u64::MAX), name.to_owned())
-    };
-    others
-        .map(median)
-        .collect::<BTreeSet<_>>()
-        .into_iter()
-        .take(MOST)
-        .map(|(_, name)| name)
-        .collect()
+        let median = distances.get(distances.len() / 2).copied().unwrap_or(u64::MAX);
+        ranked.insert((median, name));
+    }
+
+    ranked.into_iter().take(MAX_DATACENTERS).map(|(_, name)| name.to_owned()).collect()
+}
+
+/// Whether the name of a datacenter is safe to use in DNS, metrics and messages.
+fn is_valid_name(name: &str) -> bool {
+    !name.is_empty()
+        && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'))
 }
 
 fn cluster(member: &Member) -> Option<u128> {
     ServerTags::of(member)?.cluster
 }
 
-/// The servers of a datacenter under their own names. If two clusters have its name, only those of the one that was
-/// `chosen`, as long as it has a server that is alive.
+/// The servers of a datacenter, without the suffix that their names have in the pool.
+///
+/// If several clusters have this name, only the servers of the `chosen` cluster are returned. The choice changes only
+/// when that cluster has no living server and another has one.
 pub(super) fn servers_of(members: &[Member], name: &str, chosen: &mut Option<u128>) -> Vec<Member> {
     let all = || members.iter().filter(|member| datacenter(member) == name);
+
     let alive: BTreeSet<u128> =
         all().filter(|it| it.status == Status::Alive).filter_map(cluster).collect();
     if chosen.is_none_or(|id| !alive.contains(&id)) {
         *chosen = alive.first().copied().or(*chosen).or_else(|| all().find_map(cluster));
     }
+
     let suffix = format!(".{name}");
     let own_name = |it: &Member| Member {
         name: it.name.strip_suffix(&suffix).unwrap_or(&it.name).to_owned(),
         ..it.clone()
     };
+
     all().filter(|it| cluster(it).is_none() || cluster(it) == *chosen).map(own_name).collect()
 }
 
@@ -71,10 +85,11 @@ pub(super) fn servers_of(members: &[Member], name: &str, chosen: &mut Option<u12
 pub(super) fn twins(members: &[Member]) -> Vec<String> {
     let mut all: BTreeMap<&str, BTreeMap<u128, &str>> = BTreeMap::new();
     for member in members.iter().filter(|it| it.status == Status::Alive) {
-        all.entry(datacenter(member))
-            .or_default()
-            .extend(cluster(member).map(|id| (id, member.name.as_str())));
+        if let Some(id) = cluster(member) {
+            all.entry(datacenter(member)).or_default().insert(id, &member.name);
+        }
     }
+
     let twins = all.into_iter().filter(|(_, clusters)| clusters.len() > 1);
     let sentence = |(name, clusters): (&str, BTreeMap<u128, &str>)| {
         let servers: BTreeSet<&str> = clusters.into_values().collect();
@@ -83,6 +98,7 @@ pub(super) fn twins(members: &[Member]) -> Vec<String> {
             Vec::from_iter(servers).join(" and ")
         )
     };
+
     twins.map(sentence).collect()
 }
 
@@ -129,7 +145,7 @@ mod tests {
             server(8, "unmeasured", 1, Status::Alive),
             server(9, "failed", 1, Status::Failed),
         ]);
-        let order = |here| by_distance(&members, "here", (here, &coordinates));
+        let order = |here| by_distance(&members, "here", here, &coordinates);
         assert_eq!(order(Some(Coordinate::default())), ["near", "far", "failed", "unmeasured"]);
         assert_eq!(order(None), ["failed", "far", "near", "unmeasured"]);
     }

@@ -2,7 +2,7 @@
 //!
 //! It joins the other servers of its own datacenter there by itself, so one `join -wan` connects two datacenters.
 
-use super::{Sites, learning, lock, order, replication, search};
+use super::{Datacenters, learning, lock, order, replication, search};
 use crate::joining::{self, SearchState, join};
 use crate::log::all;
 use crate::members::Members;
@@ -35,14 +35,15 @@ pub(crate) const NAME: &str = "<wan>";
 const ORDER_PERIOD: Duration = Duration::from_secs(5);
 
 /// The first and the longest pause before servers that are not in the pool are tried again.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_secs(60);
 
 /// The time for the leader's response.
 const LEADER_LIMIT: Duration = Duration::from_secs(5);
 
 /// The other datacenters of a server.
 pub(crate) struct ServerWan {
-    pub sites: Sites,
+    pub sites: Datacenters,
     pub members: Arc<Members>,
     pub access: CatalogAccess,
     /// Changes with what agents must know of the pool; 0 while there is no other datacenter.
@@ -52,9 +53,19 @@ pub(crate) struct ServerWan {
 }
 
 impl ServerWan {
-    pub fn new(sites: Sites, members: Arc<Members>, access: &CatalogAccess) -> Arc<ServerWan> {
-        let (version, replication, search) = Default::default();
-        Arc::new(ServerWan { sites, members, access: access.clone(), version, replication, search })
+    pub fn new(
+        sites: Datacenters,
+        members: Arc<Members>,
+        access: &CatalogAccess,
+    ) -> Arc<ServerWan> {
+        Arc::new(ServerWan {
+            sites,
+            members,
+            access: access.clone(),
+            version: AtomicU64::default(),
+            replication: Mutex::default(),
+            search: SearchState::default(),
+        })
     }
 
     /// Starts the tasks. `failed` gets the reason if the configured servers cannot be joined.
@@ -67,33 +78,42 @@ impl ServerWan {
             return Vec::new();
         };
         wan.enable_coordinates();
+
         let kept = &self.members.kept;
-        let this = Arc::clone(self);
         let known = kept.wan_members();
-        let addresses =
-            (configured.clone(), if known.is_empty() { kept.wan_addresses() } else { Vec::new() });
+        let remembered = if known.is_empty() { kept.wan_addresses() } else { Vec::new() };
         wan.recall(known);
-        // Before any client is served: the names of a known datacenter do not cease to exist.
-        self.look(&wan);
-        let of_search = wan.clone();
+        // This must happen before any client is served, so that known datacenters still resolve after a restart.
+        self.refresh(&wan);
+
         let mut tasks = vec![
             tokio::spawn(Arc::clone(self).follow(wan.clone())),
             tokio::spawn(join_own_servers(lan, wan.clone(), self.members.own.id)),
-            tokio::spawn(async move {
-                search::run(&of_search, this.own_name(), addresses, &this.search).await
-            }),
-            tokio::spawn(async move {
-                if let Err(reason) = join(&wan, &configured, joining::Pool::Wan).await {
-                    failed.send_replace(Some(reason));
-                }
-            }),
         ];
-        let primary = self.sites.options.primary.clone();
-        let wan = Arc::clone(self);
-        let run = |primary| async move {
-            replication::run(&wan.access, &wan.sites, &wan.replication, primary).await
+
+        let searching = {
+            let this = Arc::clone(self);
+            let wan = wan.clone();
+            let configured = configured.clone();
+            async move {
+                search::run(&wan, this.own_name(), configured, remembered, &this.search).await;
+            }
         };
-        tasks.extend(primary.map(run).map(tokio::spawn));
+        tasks.push(tokio::spawn(searching));
+
+        tasks.push(tokio::spawn(async move {
+            if let Err(reason) = join(&wan, &configured, joining::Pool::Wan).await {
+                failed.send_replace(Some(reason));
+            }
+        }));
+
+        if let Some(primary) = self.sites.options.primary.clone() {
+            let this = Arc::clone(self);
+            tasks.push(tokio::spawn(async move {
+                replication::run(&this.access, &this.sites, &this.replication, primary).await
+            }));
+        }
+
         tasks
     }
 
@@ -102,28 +122,37 @@ impl ServerWan {
     }
 
     /// Brings the list of datacenters up to date, and returns the members of the others.
-    fn look(&self, wan: &Gossip) -> Vec<Member> {
+    fn refresh(&self, wan: &Gossip) -> Vec<Member> {
         let members = Arc::clone(&wan.members().borrow());
         // Not borrowed any longer than this: gossip replaces it under the lock that `coordinates` takes.
         let here = *wan.coordinate().borrow();
-        let order = order::by_distance(&members, self.own_name(), (here, &wan.coordinates()));
+        let order = order::by_distance(&members, self.own_name(), here, &wan.coordinates());
         self.sites.update(&members, &order);
+
         let mut hasher = DefaultHasher::new();
-        members.iter().for_each(|it| (it.address, &it.tags, it.status as u8).hash(&mut hasher));
+        for member in members.iter() {
+            (member.address, &member.tags, member.status as u8).hash(&mut hasher);
+        }
         order.hash(&mut hasher);
-        self.version.store(if order.is_empty() { 0 } else { hasher.finish() | 1 }, Relaxed);
+        // Agents rely on every version but 0 being odd.
+        let version = if order.is_empty() { 0 } else { hasher.finish() | 1 };
+        self.version.store(version, Relaxed);
+
         let is_other =
             |it: &&Member| it.status != Status::Left && order::datacenter(it) != self.own_name();
         members.iter().filter(is_other).cloned().collect()
     }
 
+    /// Refreshes the datacenters whenever the pool changes, and remembers their servers for the next start.
     async fn follow(self: Arc<Self>, wan: Gossip) {
         let mut changes = wan.members();
         let mut has_joined = false;
+
         loop {
             changes.mark_unchanged();
-            let others = self.look(&wan);
-            // Until then the file has those of the last run.
+            let others = self.refresh(&wan);
+
+            // Until another datacenter has joined, the file keeps the servers of the last run.
             has_joined |= !others.is_empty();
             if has_joined {
                 let members = Arc::clone(&self.members);
@@ -131,6 +160,7 @@ impl ServerWan {
                     tokio::task::spawn_blocking(move || members.kept.set_wan_members(&others))
                         .await;
             }
+
             tokio::select! {
                 changed = changes.changed() => if changed.is_err() { return },
                 () = sleep(ORDER_PERIOD), if self.sites.sites().len() > 1 => {}
@@ -140,8 +170,10 @@ impl ServerWan {
 
     fn pool(&self) -> Pool {
         let Some(wan) = &self.members.wan else { return Pool::default() };
+
         let mut coordinates = wan.coordinates();
         coordinates.insert(self.members.own.id, wan.coordinate().borrow().unwrap_or_default());
+
         let members = wan
             .members()
             .borrow()
@@ -151,22 +183,23 @@ impl ServerWan {
         Pool { members, order: self.sites.sites().iter().map(|site| site.name.clone()).collect() }
     }
 
-    /// Whether a node is a server, of this datacenter or another. Older versions do not state it.
+    /// Whether a peer is a server of any datacenter. `stated` is the peer's own claim, which older versions do not send.
     pub fn is_server(&self, peer: &Peer, stated: Option<bool>) -> bool {
         if stated == Some(false) {
             return false;
         }
-        let pool = self
-            .members
-            .wan
-            .as_ref()
-            .map(|wan| Arc::clone(&wan.members().borrow()))
-            .unwrap_or_default();
+
+        let pool = match &self.members.wan {
+            Some(wan) => Arc::clone(&wan.members().borrow()),
+            None => Arc::default(),
+        };
         let mut distant = pool.iter().filter(|it| order::datacenter(it) != self.own_name());
+
         match (peer.role, &peer.certificate) {
             (Role::Server, _) => {
                 stated.unwrap_or_else(|| distant.any(|it| it.address.ip() == peer.address))
             }
+            // A server of another datacenter is recognised by the name in its certificate.
             (Role::Agent, Some(certificate)) if certificate.agent.is_none() => {
                 let own = peer.identity.iter().map(|it| it.datacenter.as_str());
                 let domain = self.sites.options.domain.trim_matches('.');
@@ -185,16 +218,13 @@ impl ServerWan {
                 .as_ref()
                 .ok_or_else(|| Failure::new(Cause::Refused, "the server has no gossip"))
         };
+
         let bytes = match operation {
             Operation::Members(()) => self.pool().encode_to_vec(),
             Operation::Relay(relay) => {
                 let unknown = || Failure::new(Cause::Unavailable, "No path to datacenter");
-                return self
-                    .sites
-                    .get(&relay.datacenter)
-                    .ok_or_else(unknown)?
-                    .relay(&relay.server, relay.request)
-                    .await;
+                let datacenter = self.sites.get(&relay.datacenter).ok_or_else(unknown)?;
+                return datacenter.relay(&relay.server, relay.request).await;
             }
             Operation::Fire(content) => {
                 lan()?
@@ -202,70 +232,81 @@ impl ServerWan {
                     .map_err(|error| Failure::new(Cause::Refused, error.to_string()))?;
                 Vec::new()
             }
-            Operation::Keys(KeyChange { action, key }) => {
-                let key = || Key::new(&key).ok_or_else(Failure::too_new);
-                let change = match action {
-                    0 => None,
-                    1 => Some(gossip::KeyChange::Install(key()?)),
-                    2 => Some(gossip::KeyChange::Use(key()?)),
-                    3 => Some(gossip::KeyChange::Remove(key()?)),
-                    _ => return Err(Failure::too_new()),
-                };
+            Operation::Keys(request) => {
+                let change = decode_key_change(&request)?;
                 Keyrings::from(lan()?.manage_keys(change).await).encode_to_vec()
             }
-            Operation::Replication(false) if !self.access.reader.leadership().is_leader => {
+            // Only the leader replicates. A request is forwarded at most once, so that it cannot go round in circles.
+            Operation::Replication(is_forwarded)
+                if !is_forwarded && !self.access.reader.leadership().is_leader =>
+            {
                 return self.replication_at_leader().await;
             }
             Operation::Replication(_) => {
                 Replicated::from(lock(&self.replication).clone()).encode_to_vec()
             }
         };
+
         Ok(Response { bytes: bytes.into(), ..Response::default() })
     }
 
+    /// Asks the leader for the state of ACL replication.
     async fn replication_at_leader(&self) -> Result<Response, Failure> {
         let address = self.access.reader.leadership().leader;
         let leader = all(&self.members.consensus.status())
             .find(|it| Some(&it.address) == address.as_ref())
             .cloned();
+
         let operation =
             agents::Operation::Sites(Request { operation: Some(Operation::Replication(true)) });
         let call = async {
-            let call = self.members.messenger.as_ref()?.call(
-                leader?,
-                Kind::Agent,
-                agents::encode(
-                    operation,
-                    agents::Statement { is_server: true, ..Default::default() },
-                ),
-            );
+            let messenger = self.members.messenger.as_ref()?;
+            let statement = agents::Statement { is_server: true, ..Default::default() };
+            let call = messenger.call(leader?, Kind::Agent, agents::encode(operation, statement));
             Response::decode(timeout(LEADER_LIMIT, call).await.ok()?.ok()?).ok()
         };
+
         let mut response = call.await.ok_or_else(|| Failure::new(Cause::NoLeader, ""))?;
-        response.failure.take().map_or(Ok(response), Err)
+        match response.failure.take() {
+            Some(failure) => Err(failure),
+            None => Ok(response),
+        }
     }
 }
 
-/// For ever: gives this server the same tags in the pool as in its datacenter, and joins that datacenter's other servers.
+/// The change of the keyring that a request asks for; `None` if it only lists the keys.
+fn decode_key_change(request: &KeyChange) -> Result<Option<gossip::KeyChange>, Failure> {
+    const LIST: u32 = 0;
+    const INSTALL: u32 = 1;
+    const USE: u32 = 2;
+    const REMOVE: u32 = 3;
+
+    let key = || Key::new(&request.key).ok_or_else(Failure::too_new);
+    match request.action {
+        LIST => Ok(None),
+        INSTALL => Ok(Some(gossip::KeyChange::Install(key()?))),
+        USE => Ok(Some(gossip::KeyChange::Use(key()?))),
+        REMOVE => Ok(Some(gossip::KeyChange::Remove(key()?))),
+        _ => Err(Failure::too_new()),
+    }
+}
+
+/// Joins the other servers of this datacenter in the WAN pool, and copies this server's tags there. Ends with gossip.
 async fn join_own_servers(lan: Gossip, wan: Gossip, own: u128) {
     let mut changes = lan.members();
-    let mut pauses = Backoff::new(PAUSES.0, PAUSES.1);
+    let mut pauses = Backoff::new(FIRST_PAUSE, MAX_PAUSE);
+
     loop {
         let local = Arc::clone(&changes.borrow_and_update());
         let pool = Arc::clone(&wan.members().borrow());
         let in_pool = |member: &Member| {
             pool.iter().find(|it| it.id == member.id && it.status == Status::Alive)
         };
+
         let mut is_missing = false;
         for member in local.iter().filter(|it| it.status == Status::Alive) {
-            let Some(port) = member
-                .tags
-                .get("wan_join_port")
-                .and_then(|it| it.parse().ok())
-                .filter(|port| *port != 0)
-            else {
-                continue;
-            };
+            let Some(port) = wan_port(member) else { continue };
+
             let joined = match in_pool(member) {
                 Some(there) if member.id == own && there.tags != in_wan(&member.tags) => {
                     wan.set_tags(in_wan(&member.tags)).map_err(|it| it.to_string())
@@ -278,23 +319,36 @@ async fn join_own_servers(lan: Gossip, wan: Gossip, own: u128) {
                 }
                 _ => Ok(()),
             };
-            is_missing |= joined
-                .inspect_err(|error| {
-                    debug!(node = member.name, error, "server not joined in the WAN pool")
-                })
-                .is_err();
+            if let Err(error) = joined {
+                debug!(node = member.name, error, "server not joined in the WAN pool");
+                is_missing = true;
+            }
         }
-        drop((local, pool));
+
+        // Gossip can update a list in place only while nobody holds it.
+        drop(local);
+        drop(pool);
+
         if !is_missing {
             pauses.reset();
         }
         let pause = pauses.step();
-        tokio::select! {
+        let next_change = async {
             // With thousands of agents the members change all the time.
-            changed = async { sleep(PAUSES.0 / 4).await; changes.changed().await } => if changed.is_err() { return },
+            sleep(FIRST_PAUSE / 4).await;
+            changes.changed().await
+        };
+        tokio::select! {
+            changed = next_change => if changed.is_err() { return },
             () = sleep(pause), if is_missing => {}
         }
     }
+}
+
+/// The port on which a member gossips with other datacenters, if it does.
+fn wan_port(member: &Member) -> Option<u16> {
+    let port = member.tags.get("wan_join_port")?.parse().ok()?;
+    (port != 0).then_some(port)
 }
 
 /// The tags of a server in the pool.
@@ -326,11 +380,14 @@ impl Wan for ServerWan {
                 )
             };
             let wan = self.members.wan.as_ref().ok_or_else(closed)?;
+
             match wan.join(address).await {
-                Ok(()) | Err(JoinError::Itself) => drop(self.look(wan)),
-                Err(error) => return Err(MembershipError::Refused(error.to_string())),
+                Ok(()) | Err(JoinError::Itself) => {
+                    self.refresh(wan);
+                    Ok(())
+                }
+                Err(error) => Err(MembershipError::Refused(error.to_string())),
             }
-            Ok(())
         })
     }
 
@@ -343,12 +400,18 @@ impl Wan for ServerWan {
             let text = format!("another datacenter cannot be joined ({causes})");
             super::problem(text, "check its servers, and -retry-join-wan")
         });
+
         // An outdated address matters only while a datacenter is missing.
         let sites = self.sites.sites();
         let is_lost =
             |site: &Arc<Site>| site.access.reader.following() == rutter_core::Following::Lost;
-        let unjoined = unjoined.filter(|_| sites.is_empty() || sites.iter().any(is_lost));
-        self.sites.problems().into_iter().chain(unjoined).collect()
+        let is_any_missing = sites.is_empty() || sites.iter().any(is_lost);
+
+        let mut problems = self.sites.problems();
+        if is_any_missing {
+            problems.extend(unjoined);
+        }
+        problems
     }
 
     fn replication(&self) -> BoxFuture<'_, Result<Replication, MembershipError>> {

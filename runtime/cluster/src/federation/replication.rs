@@ -3,7 +3,7 @@
 //! Local tokens, auth methods and the tokens of their logins belong to each datacenter. While the primary is away, the
 //! copies stay as they are.
 
-use super::Sites;
+use super::Datacenters;
 use super::lock;
 use catalog::acl::Change;
 use catalog::{Command, Held, Outcome, Reply, View, Watch};
@@ -22,7 +22,7 @@ const TENANT: Tenant = Tenant::DEFAULT;
 const AT_ONCE: usize = 256;
 const AT_ONCE_BYTES: usize = 128 << 10;
 
-/// The pause after a failure, and between two looks whether this server leads.
+/// The pause after a failure, and between two checks whether this server leads.
 const RETRY: Duration = Duration::from_millis(500);
 
 /// The pause after a round, in which further changes gather.
@@ -37,43 +37,55 @@ const FETCH_LIMIT: Duration = Duration::from_secs(30);
 /// Replicates for ever.
 pub(super) async fn run(
     access: &CatalogAccess,
-    sites: &Sites,
+    datacenters: &Datacenters,
     state: &std::sync::Mutex<Replication>,
     primary: String,
 ) {
     let here = &access.reader;
     let mut failure = None;
     let own_changes = here.subscribe(&[Watch::Acl(TENANT)]);
+
     loop {
         if !here.leadership().is_leader || here.view().acl_settings().is_none() {
             sleep(RETRY).await;
             continue;
         }
-        let site = sites.get(&primary).map(|it| Arc::clone(&it.site));
-        let changes = site.as_ref().map(|site| site.access.reader.subscribe(&[Watch::Acl(TENANT)]));
-        let result = match &site {
-            Some(site) => round(access, site).await,
+
+        let datacenter = datacenters.get(&primary).map(|followed| Arc::clone(&followed.site));
+        // Subscribing before the round ensures that no change during the round is missed.
+        let changes = datacenter
+            .as_ref()
+            .map(|datacenter| datacenter.access.reader.subscribe(&[Watch::Acl(TENANT)]));
+        let result = match datacenter.as_ref().zip(changes.as_ref()) {
+            Some((datacenter, changes)) => {
+                round(access, datacenter).await.map(|index| (index, changes))
+            }
             None => Err("no server of it is known; run `rutter join -wan`".to_owned()),
         };
-        match (result, changes) {
-            (Ok(index), Some(changes)) => {
+
+        match result {
+            Ok((index, changes)) => {
                 lock(state).success = Some((index, SystemTime::now()));
-                failure.take().inspect(|_| info!(primary, "ACLs are replicated again"));
+                if failure.take().is_some() {
+                    info!(primary, "ACLs are replicated again");
+                }
+
                 sleep(GATHERING).await;
                 let either = async {
                     tokio::select! { () = changes.changed() => {}, () = own_changes.changed() => {} }
                 };
                 let _either = timeout(PERIOD, either).await;
             }
-            (result, _) => {
-                let error = result.err().unwrap_or_default();
-                if failure.replace(error.clone()).as_ref() != Some(&error) {
+            Err(error) => {
+                if failure.as_ref() != Some(&error) {
+                    failure = Some(error.clone());
                     warn!(
                         primary,
                         error,
                         "ACLs are not replicated from the primary datacenter; the last copy applies"
                     );
                 }
+
                 lock(state).error = Some((error, SystemTime::now()));
                 sleep(RETRY).await;
             }
@@ -81,7 +93,7 @@ pub(super) async fn run(
     }
 }
 
-/// Makes the copies equal. Returns the primary's index.
+/// Brings this datacenter's copies into line with the primary. Returns the index of the primary's ACLs.
 async fn round(access: &CatalogAccess, primary: &Site) -> Result<Index, String> {
     let there = &*primary.access.reader;
     let view = there
@@ -90,35 +102,27 @@ async fn round(access: &CatalogAccess, primary: &Site) -> Result<Index, String> 
         .map_err(|_| "it does not respond, or has no leader")?;
     let own =
         access.reader.current(Consistency::Default).await.map_err(|error| error.to_string())?;
+
     // Without this, a primary that is being set up would take all tokens away.
     if view.acl(TENANT).bootstrapped() == Index(0) {
         return Err(
             "it has no ACLs yet; enable them there, and run `rutter acl bootstrap`".to_owned()
         );
     }
+
     let now = own.time().max(access.reader.now());
     let compare = |view: &View| Ok((differences(view, &own, now)?, view.acl(TENANT).index()));
     let (changes, index) = rutter_core::evaluate(there, view, FETCH_LIMIT, compare)
         .await
         .map_err(|error| error.to_string())?;
     drop(own);
+
     let mut changes = changes.into_iter().peekable();
     let mut is_whole = true;
     while changes.peek().is_some() {
-        let mut commands = Vec::new();
-        let mut bytes = 0;
-        while let Some(change) =
-            changes.next_if(|_| commands.len() < AT_ONCE && bytes < AT_ONCE_BYTES)
-        {
-            if let Change::Create(Object::Policy(it), _) | Change::Update(Object::Policy(it)) =
-                &change
-            {
-                bytes += it.rules.len();
-            }
-            commands.push(Command::Acl(Box::new(change)));
-        }
-        is_whole &= write(access, commands).await?;
+        is_whole &= write(access, next_batch(&mut changes)).await?;
     }
+
     if is_whole {
         Ok(index)
     } else {
@@ -126,25 +130,46 @@ async fn round(access: &CatalogAccess, primary: &Site) -> Result<Index, String> 
     }
 }
 
+/// Takes as many changes as fit into one entry of the log.
+fn next_batch(changes: &mut impl Iterator<Item = Change>) -> Vec<Command> {
+    let mut commands = Vec::new();
+    let mut bytes = 0;
+
+    while commands.len() < AT_ONCE
+        && bytes < AT_ONCE_BYTES
+        && let Some(change) = changes.next()
+    {
+        if let Change::Create(Object::Policy(policy), _) | Change::Update(Object::Policy(policy)) =
+            &change
+        {
+            bytes += policy.rules.len();
+        }
+        commands.push(Command::Acl(Box::new(change)));
+    }
+
+    commands
+}
+
 /// Returns whether all changes were made.
 async fn write(access: &CatalogAccess, commands: Vec<Command>) -> Result<bool, String> {
     let author =
         Author { actor: "replication".into(), origin: Origin::Leader, ..Author::default() };
     let proposal = Proposal::reconcile(author, Owner::leader(), commands);
+
     match access.writer.propose(proposal).await.map_err(|error| error.to_string())?.outcome {
         Outcome::Done(replies) => Ok(!replies.contains(&Reply::ConditionFailed)),
         Outcome::Refused(refusal) => Err(refusal.to_string()),
     }
 }
 
-/// The copy of an object of the primary; `None` if it gets none.
+/// This datacenter's copy of an object of the primary; `None` if the object is not replicated.
 fn copy(object: &Object, now: Timestamp) -> Option<Object> {
     match object {
-        // By this datacenter's clock; otherwise it would be created and removed in turns.
+        // Expiry is judged by this datacenter's clock. Otherwise a token would be created and removed in turns.
         Object::Token(token) if token.is_local || token.expires.is_some_and(|end| end <= now) => {
             None
         }
-        // The auth method is not here.
+        // Auth methods are not replicated, so the copy must not refer to one.
         Object::Token(token) => {
             Some(Object::Token(Token { auth_method: Text::EMPTY, ..token.clone() }))
         }
@@ -166,10 +191,12 @@ fn differences(primary: &View, own: &View, now: Timestamp) -> Held<Vec<Change>> 
     let here = own.acl(TENANT);
     let mut removals = Vec::new();
     let mut others = Vec::new();
+
     let is_own = |object: &Object| {
         object.token().is_some_and(|it| it.is_local || !it.auth_method.is_empty())
     };
     let digest = |object: &Object| object.token().map(|token| token.digest);
+
     for kind in [Kind::Policy, Kind::Role, Kind::Token, Kind::Bootstrapped] {
         let is_gone = |row: &Object| there.get(row.key()).and_then(|it| copy(it, now)).is_none();
         removals.extend(
@@ -177,29 +204,36 @@ fn differences(primary: &View, own: &View, now: Timestamp) -> Held<Vec<Change>> 
                 .filter(|row| !is_own(row) && is_gone(row))
                 .map(|row| Change::Remove(row.key())),
         );
-        for wanted in there.all(kind).filter_map(|row| copy(row, now)) {
-            let secret = || {
-                Ok(match wanted.token() {
-                    Some(token) => primary.secret_of(TENANT, token.accessor)?.cloned(),
-                    None => None,
-                })
-            };
+
+        for desired in there.all(kind).filter_map(|row| copy(row, now)) {
             let is_name_taken =
-                || here.named(kind, name(&wanted)).is_some_and(|it| it.key() != wanted.key());
-            others.push(match here.get(wanted.key()) {
-                Some(old) if old.claim == wanted => continue,
-                Some(old) if !is_own(old) && digest(old) == digest(&wanted) && !is_name_taken() => {
-                    Change::Update(wanted)
+                || here.named(kind, name(&desired)).is_some_and(|it| it.key() != desired.key());
+
+            match here.get(desired.key()) {
+                Some(old) if old.claim == desired => {}
+                Some(old)
+                    if !is_own(old) && digest(old) == digest(&desired) && !is_name_taken() =>
+                {
+                    others.push(Change::Update(desired));
                 }
+                // The object is new, or cannot be updated in place.
                 old => {
-                    removals.extend(
-                        old.filter(|old| !is_own(old)).map(|old| Change::Remove(old.key())),
-                    );
-                    Change::Create(wanted.clone(), secret()?)
+                    if let Some(old) = old
+                        && !is_own(old)
+                    {
+                        removals.push(Change::Remove(old.key()));
+                    }
+
+                    let secret = match desired.token() {
+                        Some(token) => primary.secret_of(TENANT, token.accessor)?.cloned(),
+                        None => None,
+                    };
+                    others.push(Change::Create(desired, secret));
                 }
-            });
+            }
         }
     }
+
     // An update may free the name that a new object has.
     others.sort_by_key(|change| matches!(change, Change::Create(..)));
     removals.append(&mut others);

@@ -17,44 +17,64 @@ const MAX_REACHED: usize = 4096;
 pub(super) async fn run(
     wan: &Gossip,
     own: &str,
-    (configured, remembered): (Join, Vec<SocketAddr>),
+    configured: Join,
+    remembered: Vec<SocketAddr>,
     state: &SearchState,
 ) {
     let mut changes = wan.members();
     let mut reached = BTreeSet::new();
     let mut pause = pauses(&configured);
-    // At the start, the configured servers are being joined anyway.
-    let mut given = None;
+    let mut is_first = true;
+
     loop {
         let members = changes.borrow_and_update().clone();
         let lost = of_lost_datacenters(&members);
         let is_alone = members.iter().all(|it| datacenter(it) == own);
+
         let mut attempt = Attempt::default();
-        attempt.add_configured(given.replace(&configured).unwrap_or(&Join::default())).await;
+        // At the start, the configured servers are being joined anyway.
+        if !is_first {
+            attempt.add_configured(&configured).await;
+        }
+        is_first = false;
         expect_known(&mut attempt, wan);
+
+        // While no datacenter is lost, only the addresses that were never reached are worth trying.
         let is_alive = |at: &SocketAddr| {
             members.iter().any(|it| it.address == *at && it.status == Status::Alive)
         };
         let is_new =
             |at: &SocketAddr| !reached.contains(at) && members.iter().all(|it| it.address != *at);
         attempt.targets.retain(|at, _| !is_alive(at) && (!lost.is_empty() || is_new(at)));
+
         let further: Vec<_> =
             lost.iter().filter(|it| !attempt.targets.contains_key(&it.address)).collect();
         attempt.add_members(further);
-        attempt.add_remembered(remembered.iter().copied().filter(|_| is_alone));
+        if is_alone {
+            attempt.add_remembered(remembered.iter().copied());
+        }
+
         attempt.run(wan).await;
         state.record(&attempt);
         if reached.len() < MAX_REACHED {
-            reached
-                .extend(attempt.joined.iter().copied().chain(members.iter().map(|it| it.address)));
+            reached.extend(attempt.joined.iter().copied());
+            reached.extend(members.iter().map(|member| member.address));
         }
+
         let has_work = !(attempt.targets.is_empty() && configured.is_empty());
         let loses_more = async {
             changes.wait_for(|now| of_lost_datacenters(now).len() > lost.len()).await.is_ok()
         };
         tokio::select! {
-            () = sleep(pause.peek(0)), if has_work => { pause.step(); }
-            is_running = loses_more => if is_running { pause.reset() } else { return },
+            () = sleep(pause.peek(0)), if has_work => {
+                pause.step();
+            }
+            is_running = loses_more => {
+                if !is_running {
+                    return;
+                }
+                pause.reset();
+            }
         }
     }
 }

@@ -34,20 +34,23 @@ impl Runner {
         let view = self.access.reader.view();
         let changes = due(&view, &self.member_sync.acl, self.clock.now(), is_new_leader);
         drop(view);
+
         let commands: Vec<_> = changes.into_iter().map(|one| Command::Acl(Box::new(one))).collect();
         commands.is_empty() || self.write(commands).await.is_ok()
     }
 
-    /// Repeats that after each change and at each expiry, for ever.
+    /// Corrects the ACLs after each change and whenever a token expires. Never returns.
     pub(super) async fn follow_acl(&self, mut is_new_leader: bool) {
         let changes = self.access.reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
         let mut later = self.member_sync.acl.later.subscribe();
+
         loop {
             if !self.correct_acl(is_new_leader).await {
                 tokio::time::sleep(RETRY).await;
                 continue;
             }
             is_new_leader = false;
+
             let wait = {
                 let view = self.access.reader.view();
                 let next = view.acl(Tenant::DEFAULT).expiries().next();
@@ -69,19 +72,26 @@ fn due(view: &View, setup: &AclSetup, now: Timestamp, is_new_leader: bool) -> Ve
     let expired = known.expiries().take_while(|(end, _)| *end <= now).take(EXPIRED_AT_ONCE);
     let mut changes: Vec<Change> =
         expired.map(|(_, id)| Change::Remove(Kind::Token.key(id))).collect();
-    let Acl::On(settings) = setup.later.borrow().map_or(view.configured_acl(), Acl::On) else {
+
+    let acl = match *setup.later.borrow() {
+        Some(settings) => Acl::On(settings),
+        None => view.configured_acl(),
+    };
+    let Acl::On(settings) = acl else {
         if known.enabled().is_some() {
             info!("the leader has ACLs disabled; they end on all nodes that do not enable them");
             changes.push(Change::Remove(Kind::Enabled.key("")));
         }
         return changes;
     };
+
     let enabled = Enabled { settings, datacenter: setup.datacenter.clone() };
     match known.enabled() {
         Some(same) if *same == enabled => {}
         Some(_) => changes.push(Change::Update(Object::Enabled(enabled))),
         None => changes.push(Change::Create(Object::Enabled(enabled), None)),
     }
+
     let token = |accessor, description: &str| Token {
         accessor,
         description: description.into(),
@@ -94,17 +104,18 @@ fn due(view: &View, setup: &AclSetup, now: Timestamp, is_new_leader: bool) -> Ve
     let missing =
         policies.into_iter().chain([anonymous]).filter(|(it, _)| known.get(it.key()).is_none());
     changes.extend(missing.map(|(object, secret)| Change::Create(object, secret)));
-    // It is also missing after a snapshot from the time before ACLs was restored.
-    let initial = setup
-        .initial_management
-        .clone()
-        .filter(|_| is_new_leader || known.enabled().is_none() || known.bootstrapped().0 == 0);
-    if let Some(secret) =
-        initial.filter(|it| known.presented(&catalog::Token::new(&it.0)).is_none())
+
+    // The initial token is also missing after a snapshot from the time before ACLs was restored.
+    let may_lack_initial =
+        is_new_leader || known.enabled().is_none() || known.bootstrapped().0 == 0;
+    if may_lack_initial
+        && let Some(secret) = setup.initial_management.clone()
+        && known.presented(&catalog::Token::new(&secret.0)).is_none()
     {
         let links = Links { policies: vec![GLOBAL_MANAGEMENT], ..Links::default() };
         let token = Token { links, ..token(Uuid::new_v4(), "Initial Management Token") };
         changes.push(Change::Bootstrap { token, secret, reset: known.bootstrapped() });
     }
+
     changes
 }

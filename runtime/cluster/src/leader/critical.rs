@@ -24,8 +24,10 @@ use tokio::time::Instant;
 
 /// How often the failing checks are scanned.
 pub(crate) const PERIOD: Duration = Duration::from_secs(30);
+
 /// The minimum time between two examinations of the critical checks when their nodes change.
 pub(crate) const PAUSE: Duration = Duration::from_secs(1);
+
 /// The minimum time that an instance may stay critical; lower settings are raised to it.
 const MIN_LIMIT: Duration = Duration::from_secs(60);
 
@@ -50,6 +52,7 @@ impl Critical {
     /// Scans the failing checks and returns the instances to deregister, sorted by owner.
     pub fn scan(&mut self, view: &View, now: Instant) -> BTreeSet<Overdue> {
         let Ok(checks) = candidates(view) else { return BTreeSet::new() };
+
         let mut since = BTreeMap::new();
         let mut overdue = BTreeSet::new();
         for row in checks {
@@ -57,12 +60,15 @@ impl Critical {
             let key = NodeKey::new(Tenant::DEFAULT, &row.node).check(&row.id);
             let from = self.since.get(&key).copied().unwrap_or(now);
             since.insert(key, from);
+
             if now.saturating_duration_since(from) >= limit {
                 let node = row.node.clone();
                 let instance = row.instance.clone();
                 overdue.insert(Overdue { owner, node, instance });
             }
         }
+
+        // Checks that are no longer critical are forgotten.
         self.since = since;
         overdue
     }
@@ -103,14 +109,17 @@ fn limit_of(view: &View, row: &Row<Check>) -> Held<Option<(Duration, Owner)>> {
     let limit =
         definition.and_then(|definition| definition.deregister_critical_service_after.positive());
     let Some(limit) = limit else { return Ok(None) };
+
     let node = NodeKey::new(Tenant::DEFAULT, &row.node);
     let liveness = view.check(&node.check(&CheckId::from(LIVENESS)))?;
     let has_failed = liveness.is_some_and(|check| check.status == Status::Critical);
     let is_gone = |owner: &Owner| has_failed && *owner == Owner::agent(&node.node);
+
     let is_critical = row.status == Status::Critical && !row.owner.reconciles();
     if row.instance.is_empty() || !(is_critical || is_gone(&row.owner)) {
         return Ok(None);
     }
+
     let key: InstanceKey = node.instance(&row.instance);
     let owner = view.instance(&key)?.map(|instance| instance.owner.clone());
     let owner = owner.filter(|owner| !owner.reconciles() || is_gone(owner));

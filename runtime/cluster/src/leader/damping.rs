@@ -22,7 +22,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// subscribes to nothing, so that writes do not even have to notify it.
 const DORMANT_PAUSE: Duration = Duration::from_secs(5);
 
-/// A pause is at least so many times as long as the step before it, which limits the processor time.
+/// A pause is at least this many times as long as the step before it, which limits the CPU time.
 const PAUSE_FACTOR: u32 = 10;
 
 /// The longest wait for the end of a suppression. The leader's clock is slewed, so the time is computed again.
@@ -46,7 +46,7 @@ impl Damping {
         Damping { settings: watch::Sender::new(settings), ..Damping::default() }
     }
 
-    /// Replaces the settings. Only other ones restart the duty.
+    /// Replaces the settings. The duty restarts only if they differ.
     pub fn configure(&self, new: Settings) {
         self.settings.send_if_modified(|settings| std::mem::replace(settings, new) != new);
     }
@@ -55,8 +55,10 @@ impl Damping {
     pub fn register(&self, registry: &mut Registry) {
         let help = "Flapping instances that are served because their service has too few stable ones; on the leader";
         registry.register("flapping_spared", help, self.spared.clone());
+
         let help = "Times that this server as the leader began to withhold a flapping instance";
         registry.register("flapping_suppressions", help, self.suppressions.clone());
+
         let help = "Instances that are withheld because they flap; on the leader";
         registry.register("flapping_withheld", help, self.withheld.clone());
     }
@@ -67,10 +69,12 @@ impl Damping {
         self.spared.set(spared as i64);
     }
 
+    /// Logs and counts a change that was made.
     fn report(&self, Change { instance: row, action, .. }: &Change) {
         let service = &row.service;
         let node = &row.node;
         let instance = &row.id;
+
         match action {
             Action::Withhold(failures) => {
                 self.suppressions.inc();
@@ -107,20 +111,24 @@ impl Runner {
         }
     }
 
+    /// Plans and writes one step after the other, with fixed settings. Never returns.
     async fn damp(&self, settings: Settings) {
         let watches = [Watch::Checks(Tenant::DEFAULT), Watch::Services(Tenant::DEFAULT)];
         let mut changes = None;
         let mut damper = Damper::new(settings, &self.access.reader.view());
         let mut has_failed = false;
+
         loop {
             let began = Instant::now();
             let view = self.access.reader.view();
             let now = self.clock.now();
             let plan = damper.step(&view, now);
             drop(view);
+
             let is_dormant = !settings.is_enabled && plan.next.is_none();
             let least = if is_dormant { DORMANT_PAUSE } else { PAUSE };
             let pause = least.max(began.elapsed() * PAUSE_FACTOR);
+
             if !self.execute(plan.changes).await {
                 // The first refusal is usually a change of the instance in between.
                 sleep(if has_failed { RETRY } else { pause }).await;
@@ -129,14 +137,20 @@ impl Runner {
             }
             has_failed = false;
             self.damping.count(plan.withheld, plan.spared);
+
             if is_dormant {
                 changes = None;
             }
             sleep(pause).await;
+
             let Some(changes) = &changes else {
-                changes = (!is_dormant).then(|| self.access.reader.subscribe(&watches));
+                // Changes before a new subscription are not reported, so another step follows at once.
+                if !is_dormant {
+                    changes = Some(self.access.reader.subscribe(&watches));
+                }
                 continue;
             };
+
             let wait = plan.next.map(|next| Duration::from_millis(next.0.saturating_sub(now.0)));
             let due = began + wait.unwrap_or_default().min(MAX_WAIT);
             tokio::select! {
@@ -151,14 +165,21 @@ impl Runner {
     async fn execute(&self, changes: Vec<Change>) -> bool {
         let (releases, others): (Vec<_>, Vec<_>) =
             changes.into_iter().partition(|change| matches!(change.action, Action::Release(_)));
+
         let mut is_done = true;
-        for some in releases.chunks(CHANGED_AT_ONCE).chain(others.chunks(CHANGED_AT_ONCE)) {
-            let commands: Vec<_> = some.iter().filter_map(|one| one.command.clone()).collect();
+        for batch in releases.chunks(CHANGED_AT_ONCE).chain(others.chunks(CHANGED_AT_ONCE)) {
+            let commands: Vec<_> =
+                batch.iter().filter_map(|change| change.command.clone()).collect();
             let is_written = commands.is_empty() || self.write(commands).await.is_ok();
-            let done = some.iter().filter(|one| is_written || one.command.is_none());
-            done.for_each(|change| self.damping.report(change));
             is_done &= is_written;
+
+            for change in batch {
+                if is_written || change.command.is_none() {
+                    self.damping.report(change);
+                }
+            }
         }
+
         is_done
     }
 }

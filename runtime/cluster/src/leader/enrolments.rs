@@ -16,26 +16,31 @@ const PERIOD: Duration = Duration::from_secs(1800);
 const AT_ONCE: usize = 256;
 
 impl Runner {
-    /// Removes the enrolments of such nodes, for ever.
+    /// Removes the enrolments of nodes that are gone. Never returns.
     pub(super) async fn forget_enrolments(&self) {
         let mut before = BTreeSet::new();
         loop {
             tokio::time::sleep(PERIOD).await;
+
             let now = without_node(&self.access.reader.view());
             let gone = now
                 .intersection(&before)
                 .map(|key| Command::Acl(Change::Remove(key.clone()).into()));
             for commands in gone.collect::<Vec<_>>().chunks(AT_ONCE) {
-                let _else_next_time = self.write(commands.to_vec()).await;
+                // If this fails, the next run repeats it.
+                let _ = self.write(commands.to_vec()).await;
             }
+
             before = now;
         }
     }
 }
 
+/// The keys of the enrolments whose node is not in the catalog.
 fn without_node(view: &View) -> BTreeSet<Key> {
     let is_absent =
         |node: &str| view.node_row(&NodeKey::new(Tenant::DEFAULT, &node.into())) == Ok(None);
+
     let all = view.acl(Tenant::DEFAULT).all(Kind::Enrolment);
     all.filter(|row| matches!(&row.claim, Object::Enrolment(it) if is_absent(&it.node)))
         .map(|row| row.key())

@@ -89,11 +89,11 @@ pub(crate) struct Agent {
     pub liveness: Option<Check>,
 }
 
-/// What a leader remembers of nodes that are no members.
+/// What a leader remembers between two comparisons of the catalog with the members.
 #[derive(Debug, Default)]
-pub(crate) struct Unknown {
+pub(crate) struct SyncState {
     /// Since when nodes of the catalog are missing among the members.
-    since: BTreeMap<Folded, Instant>,
+    missing_since: BTreeMap<Folded, Instant>,
     /// Nodes that were members during this leader's term. Gossip has forgotten those that are missing now.
     seen: BTreeSet<Folded>,
     /// The members for which nothing was left to write, in their order.
@@ -118,7 +118,7 @@ impl Digest {
     }
 }
 
-impl Unknown {
+impl SyncState {
     /// When to compare the catalog with all members again, if nothing changes.
     pub fn due(&self) -> Instant {
         self.valid_until.unwrap_or_else(Instant::now)
@@ -134,15 +134,20 @@ impl Unknown {
         let before =
             std::mem::replace(&mut self.compared, members.iter().map(Digest::of).collect());
         let mut before = before.into_iter().peekable();
+
         let mut changed = Vec::new();
         for (member, digest) in members.iter().zip(&self.compared) {
-            if before.next_if(|it| it.name == digest.name) != Some(*digest) || !is_client(member) {
+            let previous = before.next_if(|previous| previous.name == digest.name);
+            if previous != Some(*digest) || !is_client(member) {
                 changed.push(member);
             }
         }
-        // Otherwise a member is gone.
-        (before.next().is_none() && self.valid_until.is_some_and(|end| now < end))
-            .then_some(changed)
+
+        // Both lists have the same order, so a digest is left over only if a member is gone.
+        let is_member_gone = before.next().is_some();
+        let is_valid = self.valid_until.is_some_and(|end| now < end);
+
+        (is_valid && !is_member_gone).then_some(changed)
     }
 }
 
@@ -196,21 +201,27 @@ impl MemberSync {
     }
 
     /// Compares the catalog with the members.
-    pub fn expected(&self, view: &View, unknown: &mut Unknown, now: Instant) -> Held<Expected> {
+    pub fn expected(&self, view: &View, state: &mut SyncState, now: Instant) -> Held<Expected> {
         let members = self.now();
         let cluster = self.log.as_ref().and_then(|log| log.status().cluster_id);
         let silent = self.silent.borrow().clone();
         let knowledge = Knowledge { members: &members, silent: silent.as_ref() };
-        if let Some(changed) = unknown.changed(&members, now).filter(|_| members.len() > FEW) {
-            unknown.seen.extend(changed.iter().map(|member| Folded::new(&member.name)));
+
+        // `changed` also records the members, so it must be called even while they are few.
+        if let Some(changed) = state.changed(&members, now)
+            && members.len() > FEW
+        {
+            state.seen.extend(changed.iter().map(|member| Folded::new(&member.name)));
             return compare(&self.own_row(), changed, knowledge, cluster, view);
         }
+
         let mut expected = compare(&self.own_row(), members.iter(), knowledge, cluster, view)?;
         let own = self.own.node.name.fold();
         let known = members.iter().map(|member| Folded::new(&member.name)).chain([own]);
-        add_unknown(&mut expected, &known.collect(), view, unknown, (now, self.forgotten_after))?;
-        let period = if unknown.since.is_empty() { PERIOD } else { UNKNOWN_FOR };
-        unknown.valid_until = Some(now + period);
+        add_unknown(&mut expected, &known.collect(), view, state, now, self.forgotten_after)?;
+
+        let period = if state.missing_since.is_empty() { PERIOD } else { UNKNOWN_FOR };
+        state.valid_until = Some(now + period);
         Ok(expected)
     }
 
@@ -220,6 +231,7 @@ impl MemberSync {
         if name == server.node.name.fold() {
             return false;
         }
+
         let members = self.members.borrow();
         let member = || members.iter().find(|member| Folded::new(&member.name) == name);
         match node.id {
@@ -249,12 +261,17 @@ fn compare<'m>(
 ) -> Held<Expected> {
     let mut expected = Expected { alive: vec![own.clone()], ..Expected::default() };
     let own = own.node.name.fold();
+
     for member in chosen.into_iter().filter(|member| Folded::new(&member.name) != own) {
         let tags = ServerTags::of(member);
-        let is_foreign = |tags: &ServerTags| tags.cluster.is_some() && tags.cluster != cluster;
-        if tags.as_ref().map_or(!is_client(member), is_foreign) {
+        let is_foreign = match &tags {
+            Some(tags) => tags.cluster.is_some() && tags.cluster != cluster,
+            None => !is_client(member),
+        };
+        if is_foreign {
             continue;
         }
+
         let name = NodeName::from(member.name.as_str());
         match (member.status, tags) {
             (Status::Alive | Status::Leaving, Some(tags)) => {
@@ -270,6 +287,7 @@ fn compare<'m>(
             _ => {}
         }
     }
+
     Ok(expected)
 }
 
@@ -281,10 +299,12 @@ fn agent(member: &Member, knowledge: Knowledge<'_>, view: &View) -> Held<Option<
         return Ok(None);
     }
 
+    // If the catalog has the agent's ID under another name, the agent was renamed or is a clone.
     let holder = node.id.map(|id| view.node_by_id(Tenant::DEFAULT, id)).transpose()?.flatten();
     let Some(holder) = holder.filter(|key| key.node != node.name.fold()) else {
         return Ok(Some(Agent { node, former: None, liveness }));
     };
+
     let is_holder =
         |one: &Member| one.status == Status::Alive && Folded::new(&one.name) == holder.node;
     if knowledge.members.iter().any(is_holder) {
@@ -292,6 +312,7 @@ fn agent(member: &Member, knowledge: Knowledge<'_>, view: &View) -> Held<Option<
         warn!(node = member.name, other = %holder.node, advice, "member not registered: two have the same ID");
         return Ok(None);
     }
+
     let former = view.node(holder)?.value.map(|row| row.name.clone());
     Ok(Some(Agent { node, former, liveness }))
 }
@@ -327,13 +348,14 @@ fn liveness_of(
     }))
 }
 
-/// Adds the nodes that were registered as members and are none: first as failed, later as gone.
+/// Adds the nodes that are registered as members but that gossip does not know: first as failed, later as gone.
 fn add_unknown(
     expected: &mut Expected,
     known: &BTreeSet<Folded>,
     view: &View,
-    unknown: &mut Unknown,
-    (now, forgotten_after): (Instant, Duration),
+    state: &mut SyncState,
+    now: Instant,
+    forgotten_after: Duration,
 ) -> Held<()> {
     let servers = ServiceKey::new(Tenant::DEFAULT, &ServiceName::from(SERVERS));
     let servers = view.service(&servers)?.into_iter();
@@ -346,18 +368,20 @@ fn add_unknown(
         .map(|row| (row.name.fold(), row.name.clone()))
         .filter(|(name, _)| !known.contains(name))
         .collect();
-    unknown.since.retain(|name, _| registered.contains_key(name));
+
+    state.missing_since.retain(|name, _| registered.contains_key(name));
     for name in registered.into_values() {
-        let since = *unknown.since.entry(name.fold()).or_insert(now);
+        let since = *state.missing_since.entry(name.fold()).or_insert(now);
         let missing = now.saturating_duration_since(since);
-        if missing >= forgotten_after || unknown.seen.contains(&name.fold()) {
+        if missing >= forgotten_after || state.seen.contains(&name.fold()) {
             expected.gone.push(name);
         } else if missing >= UNKNOWN_FOR && is_passing(&name, view)? {
             expected.failed.push(name);
         }
     }
-    unknown.seen.extend(known.iter().cloned());
-    unknown.seen.retain(|name| known.contains(name) || unknown.since.contains_key(name));
+
+    state.seen.extend(known.iter().cloned());
+    state.seen.retain(|name| known.contains(name) || state.missing_since.contains_key(name));
     Ok(())
 }
 
@@ -366,6 +390,7 @@ fn node_of(member: &Member, view: &View) -> Held<Node> {
     let name = NodeName::from(member.name.as_str());
     let id = member.tags.get("id").and_then(|id| id.parse().ok());
     let address = member.address.ip().to_string();
+
     let known = view.node(&NodeKey::new(Tenant::DEFAULT, &name))?.value;
     let is_same = |row: &&Arc<Row<Node>>| row.id == id && row.address == address.as_str();
     Ok(match known.filter(is_same) {
@@ -415,7 +440,7 @@ mod tests {
     fn catalog(names: &[&str]) -> Arc<FakeCatalog> {
         let catalog = FakeCatalog::new(Acl::Off);
         for name in names {
-            let commands = server(name).wanted(&catalog.view());
+            let commands = server(name).registration(&catalog.view());
             catalog.write_as(Owner::leader(), commands);
         }
         catalog
@@ -525,8 +550,7 @@ mod tests {
     #[test]
     fn only_changed_agents_are_compared_until_one_is_gone_or_the_period_ends() {
         let began = Instant::now();
-        let mut unknown = Unknown::default();
-        unknown.valid_until = Some(began + PERIOD);
+        let mut state = SyncState { valid_until: Some(began + PERIOD), ..SyncState::default() };
         let mut changed = |names: &str, after: Duration| {
             // A capital letter is a failed agent, and `s` a server.
             let listed = |name: char| {
@@ -536,7 +560,7 @@ mod tests {
                 member
             };
             let members: Vec<Member> = names.chars().map(listed).collect();
-            let changed = unknown.changed(&members, began + after)?;
+            let changed = state.changed(&members, began + after)?;
             Some(changed.iter().map(|it| it.name.as_str()).collect::<String>())
         };
         let rows =
@@ -567,12 +591,12 @@ mod tests {
     fn nodes_that_gossip_has_forgotten_are_removed_and_unknown_ones_much_later() {
         let catalog = catalog(&["a", "b", "c"]);
         let began = Instant::now();
-        let mut unknown = Unknown::default();
+        let mut state = SyncState::default();
         let mut compare = |known: &[&str], after: Duration| {
             let known = known.iter().map(|name| Folded::new(name)).collect();
             let mut found = Expected::default();
             let now = began + after;
-            add_unknown(&mut found, &known, &catalog.view(), &mut unknown, (now, FORGOTTEN_AFTER))
+            add_unknown(&mut found, &known, &catalog.view(), &mut state, now, FORGOTTEN_AFTER)
                 .expect("held");
             let names = |list: Vec<NodeName>| {
                 list.iter().map(NodeName::to_string).collect::<Vec<_>>().join(" ")

@@ -37,31 +37,35 @@ impl ServerRow {
     }
 
     /// The commands that register the server as alive; none if its rows are up to date.
-    pub(crate) fn wanted(&self, view: &View) -> Vec<Command> {
-        let tenant = Tenant::DEFAULT;
-        let key = NodeKey::new(tenant, &self.node.name);
+    pub(crate) fn registration(&self, view: &View) -> Vec<Command> {
         let service = self.service();
         let check = liveness(&self.node.name, Status::Passing);
-        let is_registered = (|| {
-            let node = view.node(&key)?.value.is_some_and(|row| row.claim == self.node);
-            let instance = view.instance(&key.instance(&service.id))?;
-            let alive = view.check(&key.check(&check.id))?;
-            let rows = instance.is_some_and(|row| row.is_registered_as(&service))
-                && alive.is_some_and(|row| row.claim == check);
-            Ok::<bool, catalog::NotHeld>(node && rows)
-        })();
-        if is_registered == Ok(true) {
+        if self.is_registered(&service, &check, view) == Ok(true) {
             return Vec::new();
         }
+
         let mut commands = Vec::new();
         if self.is_renamed(view) {
             commands.push(Command::RemoveCheck(self.node.name.clone(), check.id.clone()));
         }
         commands.extend(release_name(&self.node, view).ok().flatten());
+
         commands.push(Command::PutNode(self.node.clone()));
         commands.push(Command::PutInstance(Box::new(service)));
         commands.push(Command::PutCheck(Box::new(check)));
         commands
+    }
+
+    /// Whether the catalog has exactly this server's node, with this instance and this check.
+    fn is_registered(&self, service: &Instance, check: &Check, view: &View) -> Held<bool> {
+        let key = NodeKey::new(Tenant::DEFAULT, &self.node.name);
+        let node = view.node(&key)?.value;
+        let instance = view.instance(&key.instance(&service.id))?;
+        let alive = view.check(&key.check(&check.id))?;
+
+        Ok(node.is_some_and(|row| row.claim == self.node)
+            && instance.is_some_and(|row| row.is_registered_as(service))
+            && alive.is_some_and(|row| row.claim == *check))
     }
 
     /// Whether the catalog has its id under another name. If the server has used its present name
@@ -71,6 +75,7 @@ impl ServerRow {
         held.is_some_and(|held| held.node != self.node.name.fold())
     }
 
+    /// The server's instance of the service `consul`, with the metadata that Consul's servers have.
     fn service(&self) -> Instance {
         let meta = [
             ("non_voter", "false"),
@@ -81,6 +86,7 @@ impl ServerRow {
             ("serf_protocol_min", "1"),
             ("version", self.version.as_str()),
         ];
+
         Instance {
             node: self.node.name.clone(),
             id: InstanceId::from(SERVERS),
@@ -96,10 +102,12 @@ impl ServerRow {
 pub(super) fn agent_rows(node: &Node, liveness: Option<&Check>, view: &View) -> Held<Vec<Command>> {
     let key = NodeKey::new(Tenant::DEFAULT, &node.name);
     let mut commands = Vec::new();
+
     if view.node(&key)?.value.is_none_or(|row| row.claim != *node) {
         commands.extend(release_name(node, view)?);
         commands.push(Command::PutNode(node.clone()));
     }
+
     // A server had this name before.
     let server = view.instance(&key.instance(&InstanceId::from(SERVERS)))?;
     if server.is_some_and(|row| row.owner == Owner::leader()) {
@@ -133,6 +141,7 @@ fn release_name(node: &Node, view: &View) -> Held<Option<Command>> {
         view.node_row(&key)?.is_some_and(|row| row.id.is_some() && row.id != node.id);
     let alive = view.check(&key.check(&CheckId::from(LIVENESS)))?;
     let is_reserved = has_other_id && alive.is_some_and(|row| !row.owner.reconciles());
+
     Ok(is_reserved.then(|| Command::PutCheck(Box::new(liveness(&node.name, Status::Critical)))))
 }
 
@@ -148,6 +157,7 @@ pub(super) fn liveness(node: &NodeName, status: Status) -> Check {
         Status::Critical => "Agent not live or unreachable",
         _ => "Agent alive and reachable",
     };
+
     Check {
         node: node.clone(),
         id: CheckId::from(LIVENESS),

@@ -16,7 +16,7 @@ use tracing::warn;
 pub(crate) struct OwnNode {
     /// The index at which the leader registered it; `None` unless it is registered with its whole row.
     pub registered: Option<Index>,
-    /// Whether the leader takes it for alive.
+    /// Whether the leader considers it alive.
     pub is_alive: bool,
     /// The index at which the leader recorded its failure, while that lasts.
     pub failed_at: Option<Index>,
@@ -25,46 +25,58 @@ pub(crate) struct OwnNode {
 /// Keeps the row complete and publishes its state, for ever.
 pub(crate) async fn follow(
     access: &CatalogAccess,
-    mut wanted: watch::Receiver<Node>,
+    mut desired: watch::Receiver<Node>,
     state: &watch::Sender<OwnNode>,
 ) {
-    let key = NodeKey::new(Tenant::DEFAULT, &wanted.borrow().name);
+    let key = NodeKey::new(Tenant::DEFAULT, &desired.borrow().name);
     let subscription = access.reader.subscribe(&[Watch::Node(key.clone())]);
     // Without the permission, the row stays as the leader has written it, and services are registered on that.
     let mut is_denied = false;
+
     loop {
-        let own = &wanted.borrow_and_update().clone();
+        let own = &desired.borrow_and_update().clone();
+
         let view = access.reader.view();
         let liveness = view.check(&key.check(&CheckId::from(LIVENESS))).ok().flatten();
-        let failed_at =
-            liveness.filter(|row| row.status == Status::Critical).map(|row| row.modified);
-        let liveness = liveness.map(|row| (row.created, row.status == Status::Passing));
         let row = view.node(&key).ok().and_then(|row| row.value);
         let is_complete = row.is_some_and(|row| row.claim == *own);
         // The leader decides which of two machines has a name.
         let is_of_other = row.is_some_and(|row| row.id.is_some() && row.id != own.id);
-        drop(view);
+        let needs_write = liveness.is_some() && !is_complete && !is_of_other;
+
         let now = OwnNode {
-            registered: liveness.filter(|_| is_complete || is_denied).map(|(created, _)| created),
-            is_alive: liveness.is_some_and(|(_, is_passing)| is_passing),
-            failed_at,
+            registered: if is_complete || is_denied {
+                liveness.map(|row| row.created)
+            } else {
+                None
+            },
+            is_alive: liveness.is_some_and(|row| row.status == Status::Passing),
+            failed_at: liveness
+                .filter(|row| row.status == Status::Critical)
+                .map(|row| row.modified),
         };
+        drop(view);
         state.send_if_modified(|before| std::mem::replace(before, now) != now);
-        let is_done = is_complete
-            || is_of_other
-            || liveness.is_none()
-            || match write(access, own).await {
-                Err(error @ WriteError::Denied(_)) if !is_denied => {
+
+        let mut is_done = true;
+        if needs_write {
+            match write(access, own).await {
+                Ok(is_written) => is_done = is_written,
+                // After a denial, a quick retry is unlikely to help.
+                Err(_) if is_denied => {}
+                Err(error @ WriteError::Denied(_)) => {
                     warn!(%error, hint = "set acl.tokens.agent", "this node's row was not written");
                     is_denied = true;
                     continue;
                 }
                 // Without a leader, it is written later.
-                written => written.unwrap_or(is_denied),
-            };
+                Err(_) => is_done = false,
+            }
+        }
+
         tokio::select! {
             _ = timeout(if is_done { PERIOD } else { RETRY }, subscription.changed()) => {}
-            Ok(()) = wanted.changed() => {}
+            Ok(()) = desired.changed() => {}
         }
     }
 }
@@ -93,9 +105,9 @@ pub(crate) async fn follow_registration(
     }
 }
 
-/// Changes the metadata of the wanted row.
-pub(crate) fn set_meta(wanted: &watch::Sender<Node>, meta: Option<model::TextMap>) {
-    wanted.send_if_modified(|node| std::mem::replace(&mut node.meta, meta) != node.meta);
+/// Changes the metadata of the desired row.
+pub(crate) fn set_meta(desired: &watch::Sender<Node>, meta: Option<model::TextMap>) {
+    desired.send_if_modified(|node| std::mem::replace(&mut node.meta, meta) != node.meta);
 }
 
 /// Writes the node through the leader; returns whether that succeeded.
@@ -104,9 +116,12 @@ async fn write(access: &CatalogAccess, node: &Node) -> Result<bool, WriteError> 
     let author = Author { actor, origin: Origin::Agent, ..Author::default() };
     let commands = vec![Command::PutNode(node.clone())];
     let proposal = Proposal::reconcile(author, Owner::leader(), commands);
-    let Outcome::Refused(refusal) = access.writer.propose(proposal).await?.outcome else {
-        return Ok(true);
-    };
-    warn!(%refusal, "this node's row was not written");
-    Ok(false)
+
+    match access.writer.propose(proposal).await?.outcome {
+        Outcome::Done(_) => Ok(true),
+        Outcome::Refused(refusal) => {
+            warn!(%refusal, "this node's row was not written");
+            Ok(false)
+        }
+    }
 }

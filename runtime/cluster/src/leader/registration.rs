@@ -3,7 +3,7 @@
 //! The leader writes the rows of all members. The others publish only a part of their node's row by gossip, and
 //! correct the rest themselves.
 
-use super::member_sync::{Agent, Unknown, fail};
+use super::member_sync::{Agent, SyncState, fail};
 use super::members::{ServerRow, agent_rows, has_predecessor};
 use super::own_node::{self, OwnNode};
 use super::renamed::FormerName;
@@ -22,29 +22,33 @@ const AGENTS_AT_ONCE: usize = 64;
 
 impl Runner {
     /// Makes the catalog match the members. First what is urgent: services on failed nodes become critical.
-    pub(super) async fn follow_members(&self, unknown: &mut Unknown) -> Result<(), ()> {
+    pub(super) async fn follow_members(&self, state: &mut SyncState) -> Result<(), ()> {
         let view = self.access.reader.view();
         // The view of a server is complete, so these lookups cannot fail.
-        let expected =
-            self.member_sync.expected(&view, unknown, Instant::now()).unwrap_or_default();
+        let expected = self.member_sync.expected(&view, state, Instant::now()).unwrap_or_default();
+
         for names in expected.failed.chunks(RENAMED_AT_ONCE) {
             self.write(names.iter().map(fail).collect()).await?;
             for node in names {
                 info!(%node, "member unreachable, its services are critical");
             }
         }
+
         for server in &expected.alive {
             self.register(server).await?;
         }
+
         for name in expected.gone {
             self.remove(name).await?;
         }
-        // One whose rows are refused must not keep the others out.
+
+        // An agent whose rows are refused must not keep the others out.
         let mut done = Ok(());
         for agents in expected.agents.chunks(AGENTS_AT_ONCE) {
             let registered = join_all(agents.iter().map(|agent| self.register_agent(agent))).await;
             done = registered.into_iter().fold(done, Result::and);
         }
+
         done
     }
 
@@ -107,12 +111,14 @@ impl Runner {
             commands.extend(name.own_rows());
             commands.extend(name.node(Some(server), &view).unwrap_or_default());
         }
-        let wanted = server.wanted(&view);
-        let is_new = !wanted.is_empty();
-        commands.extend(wanted);
+
+        let registration = server.registration(&view);
+        let is_new = !registration.is_empty();
+        commands.extend(registration);
         if !commands.is_empty() {
             self.write(commands).await?;
         }
+
         for name in &former {
             info!(node = %server.node.name, former = %name.as_name(), "node renamed");
         }
@@ -130,13 +136,16 @@ impl Runner {
         let name = FormerName(node);
         let view = self.access.reader.view();
         self.remove_registrations(&name, &view).await?;
+
         let mut commands = Vec::from(name.own_rows());
         commands.extend(name.node(None, &view).unwrap_or_default());
         self.write(commands).await?;
+
         info!(node = %name.as_name(), "member gone, its rows are removed");
         Ok(())
     }
 
+    /// Ends the sessions of a name, and then removes its instances.
     async fn remove_registrations(&self, name: &FormerName, view: &View) -> Result<(), ()> {
         for commands in name.sessions(view).unwrap_or_default().chunks(RENAMED_AT_ONCE) {
             self.write(commands.to_vec()).await?;
@@ -145,6 +154,7 @@ impl Runner {
         self.remove_instances(name, view).await
     }
 
+    /// Removes the rows of a name's agent and of its own sources, each as the owner of the rows.
     async fn remove_instances(&self, name: &FormerName, view: &View) -> Result<(), ()> {
         for (owner, commands) in name.registrations(view).unwrap_or_default() {
             for commands in commands.chunks(RENAMED_AT_ONCE) {
@@ -159,12 +169,14 @@ impl Runner {
         if let Some(log) = &self.member_sync.log {
             log.caught_up().await;
         }
+
         let (state, mut own) = watch::channel(OwnNode::default());
         let ready = async {
             // The sender lives as long as this future.
             let _ = own.wait_for(|own| own.registered.is_some()).await;
             self.ready.send_replace(true);
         };
+
         tokio::join!(
             own_node::follow(&self.access, self.member_sync.own_node.subscribe(), &state),
             ready

@@ -39,12 +39,11 @@ impl FormerName {
         Ok(former.map(|offer| FormerName(offer.node.name.clone())).collect())
     }
 
-    /// The name.
     pub fn as_name(&self) -> &NodeName {
         &self.0
     }
 
-    /// The agent of this name: the owner as which removals of its rows must be written.
+    /// The owner of the rows that this name's agent has registered. Their removal must be written as this owner.
     pub fn agent(&self) -> Owner {
         Owner::agent(&self.0.fold())
     }
@@ -58,6 +57,7 @@ impl FormerName {
             let found = reconcile(view, Tenant::DEFAULT, &owner, &Desired::default())?;
             Ok((owner, found.removals))
         };
+
         [self.agent()].into_iter().chain(sources).map(removed).collect()
     }
 
@@ -89,6 +89,7 @@ impl FormerName {
     pub fn node(&self, renamed: Option<&ServerRow>, view: &View) -> Held<Vec<Command>> {
         let key = NodeKey::new(Tenant::DEFAULT, &self.0);
         let Some(row) = view.node(&key)?.value else { return Ok(Vec::new()) };
+
         let is_removed = |owner: &Owner| {
             [Owner::leader(), self.agent()].contains(owner) || self.is_reader(owner)
         };
@@ -99,6 +100,7 @@ impl FormerName {
         if is_renamed || !is_empty || !is_ours {
             return Ok(Vec::new());
         }
+
         // Writing it unchanged makes the leader its owner, which may then remove it.
         Ok(vec![Command::PutNode(row.claim.clone()), Command::RemoveNode(self.0.clone())])
     }

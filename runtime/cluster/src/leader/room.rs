@@ -14,11 +14,11 @@ use tracing::warn;
 /// How often the leader measures its disk.
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// A successor needs one of this many parts of its reserve in addition, so that two nearly full servers do not pass
+/// A successor needs its reserve plus the reserve divided by this, so that two nearly full servers do not pass
 /// leadership back and forth.
 const MARGIN_SHARE: u64 = 4;
 
-/// For ever: while this server leads and has other voters, watches its disk.
+/// A background task. While this server leads and has other voters, watches its disk.
 pub(crate) async fn follow(members: Arc<Members>) {
     let mut leadership = members.consensus.leadership();
 

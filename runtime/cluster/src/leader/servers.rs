@@ -39,10 +39,13 @@ const RETRY: Duration = Duration::from_secs(1);
 /// No failed voter is removed if fewer would remain: two tolerate no more than three of which one has failed.
 const FEWEST_VOTERS: u64 = 3;
 
-/// How often the servers are compared without a change of the members: by a leader that is alone, by one with other
-/// servers, and while one waits for its vote.
+/// How often a leader that is alone compares the servers, if no member changes.
 const ALONE_PERIOD: Duration = Duration::from_secs(10);
+
+/// How often a leader with other servers compares them.
 const PERIOD: Duration = Duration::from_secs(1);
+
+/// How often the servers are compared while one waits for its vote.
 const WAITING_PERIOD: Duration = Duration::from_millis(250);
 
 /// The duty, which runs as long as this server leads.
@@ -50,8 +53,11 @@ pub(crate) struct LogServers {
     log: Consensus,
     members: watch::Receiver<Arc<Vec<Member>>>,
     changing: Arc<Mutex<()>>,
+    /// The name under which each server of the log was last seen.
     names: BTreeMap<u64, String>,
+    /// Since when each failed server has been failed.
     failed: BTreeMap<u64, Instant>,
+    /// The rejections that were logged already.
     refused: BTreeSet<Rejection>,
     autopilot: Arc<Settings>,
     /// The last index of the log at the last comparison.
@@ -131,11 +137,20 @@ impl LogServers {
     pub fn new(member_sync: &MemberSync) -> Option<LogServers> {
         let log = member_sync.log.clone()?;
         let autopilot = member_sync.autopilot.clone()?;
+
+        // What this server has observed in an earlier term is outdated.
         *autopilot.stability() = Stability::default();
-        let members = member_sync.members.clone();
-        let changing = Arc::clone(&member_sync.changing);
-        let (names, failed, refused, compared) = Default::default();
-        Some(LogServers { log, members, changing, names, failed, refused, autopilot, compared })
+
+        Some(LogServers {
+            log,
+            members: member_sync.members.clone(),
+            changing: Arc::clone(&member_sync.changing),
+            names: BTreeMap::new(),
+            failed: BTreeMap::new(),
+            refused: BTreeSet::new(),
+            autopilot,
+            compared: 0,
+        })
     }
 
     /// Adds and removes servers as long as the future is polled.
@@ -145,11 +160,13 @@ impl LogServers {
             let changing = Arc::clone(&self.changing).lock_owned().await;
             let members = Arc::clone(&self.members.borrow_and_update());
             let Some(situation) = self.situation(&members) else { return pending().await };
+
             let (change, refusals) = situation.compare(&members);
             for refusal in refusals.difference(&self.refused) {
                 error!("{refusal}");
             }
             self.refused = refusals;
+
             let Some(change) = change else {
                 drop(changing);
                 last = None;
@@ -157,8 +174,11 @@ impl LogServers {
                 let _ = timeout(situation.period(), self.members.changed()).await;
                 continue;
             };
+
             let done = self.execute(&change).await;
             drop(changing);
+
+            // A change that comes up twice in a row has had no effect yet.
             if done.is_err() || last.as_ref() == Some(&change) {
                 sleep(RETRY).await;
             }
@@ -170,6 +190,7 @@ impl LogServers {
     fn situation(&mut self, members: &[Member]) -> Option<Situation> {
         let status = self.log.status();
         let now = Instant::now();
+
         let mut failed = BTreeMap::new();
         for member in members {
             let Some(tags) = ServerTags::of(member) else { continue };
@@ -180,13 +201,17 @@ impl LogServers {
             }
         }
         self.failed = failed;
+
         let servers = || status.voters.iter().chain(&status.learners);
         self.names.retain(|id, _| servers().any(|server| server.id == *id));
+
         let is_old = |since: &Instant| now.saturating_duration_since(*since) >= FAILED_FOR;
         let failed = self.failed.iter().filter(|(_, since)| is_old(since)).map(|(id, _)| *id);
         let failed = failed.collect();
-        let autopilot = self.autopilot.now().0;
+
+        let (autopilot, _) = self.autopilot.now();
         let stable = self.stable(members, &status, &autopilot);
+
         Some(Situation {
             stable,
             autopilot,
@@ -214,11 +239,13 @@ impl LogServers {
                 && may_catch_up(members, server.id, status.cluster_id)
         });
         let healthy = others.map(|server| server.id).chain([status.node_id]).collect();
+
         let mut stability = self.autopilot.stability();
         let now = Instant::now();
         stability.observe(&healthy, now);
-        stability
-            .stable_for(autopilot.server_stabilization_time.positive().unwrap_or_default(), now)
+
+        let stable_time = autopilot.server_stabilization_time.positive().unwrap_or_default();
+        stability.stable_for(stable_time, now)
     }
 
     /// Changes the log's servers. A server that fails while it catches up is not waited for.
@@ -238,11 +265,13 @@ impl LogServers {
                     info!(node = name, address = server.address, "server has another address");
                     return self.finish(self.log.add_server(server.clone()).await);
                 }
+
                 info!(node = name, address = server.address, "server joins the log");
                 let adding = match replaced {
                     Some(old) => self.log.replace_server(*old, server.clone()),
                     None => self.log.add_server(server.clone()),
                 };
+
                 let cluster = self.log.status().cluster_id;
                 let is_gone = |members: &Arc<Vec<Member>>| !may_catch_up(members, id, cluster);
                 tokio::select! {
@@ -258,15 +287,17 @@ impl LogServers {
                 self.log.remove_server(*id).await
             }
         };
+
         if let (Ok(()), Change::Add { name, .. }) = (&done, change) {
             info!(node = name, "server has a vote");
         }
         self.finish(done)
     }
 
+    /// Logs a change that has failed.
     fn finish(&self, done: Result<(), ChangeError>) -> Result<(), ()> {
         match done {
-            // The next call goes on.
+            // A server that is still catching up is taken up again by the next comparison.
             Ok(()) | Err(ChangeError::CatchingUp) => Ok(()),
             Err(error) => {
                 warn!(%error, "the log's servers were not changed, trying again");
@@ -278,10 +309,10 @@ impl LogServers {
 
 /// Whether a member with this ID in the log is alive and in no other cluster.
 fn may_catch_up(members: &[Member], id: u64, cluster: Option<u128>) -> bool {
-    let may =
+    let is_eligible =
         |tags: ServerTags| tags.log == id && (tags.cluster.is_none() || tags.cluster == cluster);
     let mut alive = members.iter().filter(|member| member.status == Status::Alive);
-    alive.any(|member| ServerTags::of(member).is_some_and(may))
+    alive.any(|member| ServerTags::of(member).is_some_and(is_eligible))
 }
 
 /// A member that is a server.
@@ -297,30 +328,37 @@ impl Situation {
             .iter()
             .filter_map(|member| Some(Seen { member, tags: ServerTags::of(member)? }))
             .collect();
+
         let mut refusals = BTreeSet::new();
         let mut joining = Vec::new();
         for server in servers.iter().filter(|server| server.member.status == Status::Alive) {
             match self.refusal(server) {
-                Some(refusal) => drop(refusals.insert(refusal)),
+                Some(refusal) => {
+                    refusals.insert(refusal);
+                }
                 None => joining.push(server),
             }
         }
+
         let change = self.removal(&servers, &joining).or_else(|| self.addition(&joining));
         (change, refusals)
     }
 
     /// When to compare again if no member changes.
     fn period(&self) -> Duration {
-        match (self.voters.len(), self.learners.len()) {
-            (1, 0) => ALONE_PERIOD,
-            (_, 0) => PERIOD,
-            _ => WAITING_PERIOD,
+        if !self.learners.is_empty() {
+            WAITING_PERIOD
+        } else if self.voters.len() == 1 {
+            ALONE_PERIOD
+        } else {
+            PERIOD
         }
     }
 
     fn refusal(&self, server: &Seen<'_>) -> Option<Rejection> {
         let name = server.member.name.clone();
         let tags = &server.tags;
+
         if tags.cluster.is_some_and(|cluster| cluster != self.cluster) {
             return Some(Rejection::OtherCluster(name));
         }
@@ -341,16 +379,21 @@ impl Situation {
         self.voters.iter().chain(&self.learners)
     }
 
+    /// The first server that is to be removed and that the majority can do without.
+    ///
+    /// `servers` are all members that are servers, and `joining` are the living ones that are not rejected.
     fn removal(&self, servers: &[Seen<'_>], joining: &[&Seen<'_>]) -> Option<Change> {
         let alive: BTreeSet<u64> =
             joining.iter().map(|server| server.tags.log).chain([self.own]).collect();
         let gone = self.all().filter(|server| !alive.contains(&server.id));
+
         for server in gone {
             let Some((name, reason)) = self.why_removed(server, servers, joining) else { continue };
             if has_majority_without(&self.voters, server.id, &alive) {
                 return Some(Change::Remove { name, id: server.id, reason });
             }
         }
+
         None
     }
 
@@ -365,21 +408,26 @@ impl Situation {
         let seen = servers.iter().find(|seen| seen.tags.log == id);
         let name = seen.map(|seen| &seen.member.name).or_else(|| self.names.get(&id));
         let shown = || name.cloned().unwrap_or_else(|| server.address.clone());
+
         if seen.is_some_and(|seen| seen.member.status == Status::Left) {
             return Some((shown(), "it has left"));
         }
+
         let is_forgotten = seen.is_none() && name.is_some();
         if is_forgotten && !servers.iter().any(|new| self.replaces(new, server)) {
             return Some((shown(), "it is no member any more"));
         }
+
         let other = |seen: &Seen<'_>| seen.tags.cluster.is_some_and(|id| id != self.cluster);
         if seen.is_some_and(other) {
             return Some((shown(), "it has joined another cluster"));
         }
+
         let has_vote = |id: u64| self.voters.iter().any(|voter| voter.id == id);
         if joining.iter().any(|new| has_vote(new.tags.log) && self.replaces(new, server)) {
             return Some((shown(), "it has returned without its data"));
         }
+
         let is_spare = self.voters.len() as u64 > self.autopilot.min_quorum.max(FEWEST_VOTERS);
         let may_go = self.autopilot.cleanup_dead_servers && (is_spare || !has_vote(id));
         (may_go && self.failed.contains(&id)).then(|| (shown(), "it has failed"))
@@ -392,11 +440,13 @@ impl Situation {
         new.tags.log != old.id && (has_name || has_address)
     }
 
+    /// The first change that adds a living server, gives it its vote or corrects its address.
     fn addition(&self, joining: &[&Seen<'_>]) -> Option<Change> {
         let is_alive = |server: &Server| joining.iter().any(|seen| seen.tags.log == server.id);
         let expected = joining.iter().filter_map(|seen| seen.tags.expect).max().unwrap_or(0);
         let is_founding = self.voters.len() < expected as usize;
         let waits = !is_founding && self.autopilot.server_stabilization_time.positive().is_some();
+
         joining.iter().find_map(|new| {
             let address = server_address(new.member, &new.tags);
             let server = Server { id: new.tags.log, address };
@@ -404,6 +454,7 @@ impl Situation {
             if is_cloned || self.voters.contains(&server) {
                 return None;
             }
+
             let former = self.voters.iter().find(|old| !is_alive(old) && self.replaces(new, old));
             let name = new.member.name.clone();
             let replaced = former.map(|old| old.id);
@@ -411,6 +462,7 @@ impl Situation {
             if !waits || has_vote || replaced.is_some() || self.stable.contains(&server.id) {
                 return Some(Change::Add { name, server, replaced });
             }
+
             (!self.learners.contains(&server)).then_some(Change::Learn { name, server })
         })
     }

@@ -31,6 +31,7 @@ pub(crate) struct SessionTimers(Mutex<Timers>);
 #[derive(Debug, Default)]
 struct Timers {
     deadlines: BTreeMap<SessionId, Instant>,
+    /// The same deadlines, the earliest first.
     order: BTreeSet<(Instant, SessionId)>,
     /// Expired sessions whose end is being written; they cannot be renewed.
     ending: BTreeSet<SessionId>,
@@ -94,16 +95,19 @@ impl SessionTimers {
 impl Timers {
     fn update(&mut self, sessions: &[&Arc<Row<Session>>], now: Instant) {
         let alive: BTreeSet<SessionId> = sessions.iter().map(|row| row.id).collect();
+
         let gone: Vec<SessionId> =
             self.deadlines.keys().filter(|id| !alive.contains(id)).copied().collect();
         for id in gone {
             self.set(id, None);
         }
+
         self.ending.retain(|id| alive.contains(id));
         self.extended.retain(|id| alive.contains(id));
+
         for row in sessions {
-            let known = self.deadlines.contains_key(&row.id) || self.ending.contains(&row.id);
-            if let (false, Some(timeout)) = (known, timeout(row)) {
+            let is_known = self.deadlines.contains_key(&row.id) || self.ending.contains(&row.id);
+            if !is_known && let Some(timeout) = timeout(row) {
                 self.set(row.id, Some(now + timeout));
             }
         }
@@ -113,6 +117,7 @@ impl Timers {
         if self.ending.contains(&session.id) {
             return false;
         }
+
         if let Some(timeout) = timeout(session) {
             self.set(session.id, Some(now + timeout));
             self.extended.remove(&session.id);
@@ -150,11 +155,13 @@ impl Timers {
         self.order.first().map(|(deadline, _)| *deadline)
     }
 
+    /// Sets or removes a deadline, in both collections.
     fn set(&mut self, id: SessionId, deadline: Option<Instant>) {
         let old = match deadline {
             Some(deadline) => self.deadlines.insert(id, deadline),
             None => self.deadlines.remove(&id),
         };
+
         if let Some(old) = old {
             self.order.remove(&(old, id));
         }

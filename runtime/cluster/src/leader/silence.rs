@@ -27,7 +27,7 @@ const PERIOD: Duration = Duration::from_secs(4);
 /// server causes both, and must not delay a finding by whole periods.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// The time for the list of another server.
+/// The timeout of a request for another server's followers.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// After this many rounds without it, an agent is silent. One that only moves to another server is back sooner.
@@ -78,6 +78,7 @@ impl Missing {
     }
 }
 
+/// Whether a living client agent follows no server, neither under its name nor under its address.
 fn is_missing(member: &Member, followers: &HashSet<u64>) -> bool {
     member.status == Status::Alive
         && is_client(member)
@@ -93,7 +94,7 @@ fn recorded(view: &View, member: &Member) -> Option<Timestamp> {
     catalog::silence::since(liveness)
 }
 
-/// For ever: while this server leads, publishes the silent agents in [`Members::silent`].
+/// A background task. While this server leads, publishes the silent agents in [`Members::silent`].
 pub(crate) async fn follow(members: Arc<Members>, reader: Arc<dyn Reader>) {
     let mut leadership = members.consensus.leadership();
 

@@ -36,7 +36,8 @@ fn recorded(bug: Bug) -> u64 {
 
 /// The violation that the fault causes with this seed, which must pass without it.
 fn violation(bug: Bug, seed: u64) -> Option<String> {
-    run_seed(seed, Some(bug)).err().filter(|_| run_seed(seed, None).is_ok())
+    let violation = run_seed(seed, Some(bug)).err()?;
+    run_seed(seed, None).is_ok().then_some(violation)
 }
 
 #[test]

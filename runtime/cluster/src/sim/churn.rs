@@ -89,8 +89,10 @@ async fn churn(size: Size, mut random: Random, violations: Violations) -> [Peaks
     let mut quarters = [Peaks::default(); 4];
     for minute in 0..size.minutes {
         fleet.heal();
-        let cut = fleet.leading().filter(|_| minute % 30 == 29);
-        cut.inspect(|leader| fleet.cut(*leader, true, true));
+        let cut = if minute % 30 == 29 { fleet.leading() } else { None };
+        if let Some(leader) = cut {
+            fleet.cut(leader, true, true);
+        }
         let reached: Vec<usize> = (0..SERVERS).filter(|nth| Some(*nth) != cut).collect();
         let quarter = &mut quarters[(minute * 4 / size.minutes) as usize];
         for write in 1..=size.writes_a_minute {

@@ -88,7 +88,9 @@ impl Client {
         let invariant = self.invariants.reads_are_current.clone();
         spawn(async move {
             let read = server.access.reader.current(Consistency::Consistent).await;
-            if let Some(view) = read.ok().filter(|_| server.is_on()) {
+            if let Ok(view) = read
+                && server.is_on()
+            {
                 invariant.check(server.nth, &view, written);
             }
         });
@@ -127,7 +129,7 @@ impl Client {
             within(self.timeout.unwrap_or(LIMIT), server.access.reader.current(consistency)).await;
         let Some(view) = self.in_time("a read", server, read) else { return };
         let Ok(view) = view.inspect_err(|error| self.expect_no_leader(error)) else { return };
-        let (value, index) = self.look(server, &view, key);
+        let (value, index) = self.observe(server, &view, key);
         self.invariants.linearizable.end(key, number, Response::Value(value));
         self.seen.insert(key, (value, index));
     }
@@ -140,12 +142,12 @@ impl Client {
     /// Reads a key from the newest view of a server, which may be old.
     fn read_stale(&mut self, server: &Server) {
         let key = self.invariants.linearizable.key();
-        let seen = self.look(server, &server.access.reader.view(), key);
+        let seen = self.observe(server, &server.access.reader.view(), key);
         self.seen.insert(key, seen);
     }
 
     /// The value and index of a common key.
-    fn look(&self, server: &Server, view: &View, key: u64) -> (Option<u64>, u64) {
+    fn observe(&self, server: &Server, view: &View, key: u64) -> (Option<u64>, u64) {
         self.invariants.index_never_falls.check(server.nth, view.index().0);
         let row = view.kv(&KvRowKey::new(Tenant::DEFAULT, name(key).as_bytes()));
         let row = row.ok().and_then(|row| row.value);

@@ -191,7 +191,9 @@ pub(super) async fn start(machine: Machine, setup: Setup) -> Result<Server, Star
     let is_running = Arc::clone(&is_on);
     sim::spawn(async move {
         caught_up.await;
-        if let Some(invariants) = invariants.filter(|_| is_running.load(Relaxed)) {
+        if let Some(invariants) = invariants
+            && is_running.load(Relaxed)
+        {
             invariants.index_never_falls.check(nth, reader.view().index().0);
         }
         ready.store(true, Relaxed);

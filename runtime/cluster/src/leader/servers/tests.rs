@@ -26,7 +26,10 @@ fn member(text: &str) -> Member {
             "removed" => own.is_removed = true,
             "old" => own.format = 1,
             "expects" => {}
-            id => (own.log, own.cluster) = (id.parse().expect("an ID"), None),
+            id => {
+                own.log = id.parse().expect("an ID");
+                own.cluster = None;
+            }
         }
     }
     let mut tags = Tags::from([("role".into(), "consul".into()), ("port".into(), "8300".into())]);
@@ -48,14 +51,15 @@ fn servers(ids: &str) -> Vec<Server> {
 #[track_caller]
 fn check(voters: &str, learners: &str, members: &[&str], expected: &str) {
     let at_once = |it: &mut Situation| it.autopilot.server_stabilization_time = model::Nanos(0);
-    check_with(at_once, (voters, learners), members, expected);
+    check_with(at_once, voters, learners, members, expected);
 }
 
 /// The same with the default configuration of autopilot, and a changed situation.
 #[track_caller]
 fn check_with(
     change: fn(&mut Situation),
-    (voters, learners): (&str, &str),
+    voters: &str,
+    learners: &str,
     members: &[&str],
     expected: &str,
 ) {
@@ -139,33 +143,33 @@ fn a_failed_server_is_removed_only_if_three_remain() {
 #[test]
 fn a_new_server_gets_its_vote_when_it_is_stable() {
     let two = ["a alive", "b alive 2"];
-    check_with(|_| (), ("1", ""), &two, "learn b 2");
-    check_with(|_| (), ("1", "2"), &two, "");
-    check_with(|it| it.stable = [2].into(), ("1", "2"), &two, "add b 2");
-    check_with(|_| (), ("1", "2"), &["a alive", "b alive 2", "c alive 3"], "learn c 3");
+    check_with(|_| (), "1", "", &two, "learn b 2");
+    check_with(|_| (), "1", "2", &two, "");
+    check_with(|it| it.stable = [2].into(), "1", "2", &two, "add b 2");
+    check_with(|_| (), "1", "2", &["a alive", "b alive 2", "c alive 3"], "learn c 3");
 }
 
 #[test]
 fn no_server_waits_that_founds_replaces_or_moves() {
-    check_with(|_| (), ("1 2", ""), &["a alive expects", "b alive", "c alive 3"], "add c 3");
+    check_with(|_| (), "1 2", "", &["a alive expects", "b alive", "c alive 3"], "add c 3");
     let four = ["a alive expects", "b alive", "c alive", "d alive 4"];
-    check_with(|_| (), ("1 2 3", ""), &four, "learn d 4");
-    check_with(|_| (), ("1 2 3", ""), &["a alive", "b alive", "c alive 9"], "add c 9 instead of 3");
-    check_with(|_| (), ("1 12", ""), &["a alive", "c alive 12"], "add c 12");
+    check_with(|_| (), "1 2 3", "", &four, "learn d 4");
+    check_with(|_| (), "1 2 3", "", &["a alive", "b alive", "c alive 9"], "add c 9 instead of 3");
+    check_with(|_| (), "1 12", "", &["a alive", "c alive 12"], "add c 12");
 }
 
 #[test]
 fn the_configuration_limits_the_removal_of_failed_servers() {
-    let five = ("1 2 3 4 5", "");
+    let five = "1 2 3 4 5";
     let removed = "remove d 4: it has failed";
     let members = ["a alive", "b alive", "c alive", "d failed", "e failed"];
-    check_with(|_| (), five, &members, removed);
-    check_with(|it| it.autopilot.min_quorum = 4, five, &members, removed);
-    check_with(|it| it.autopilot.min_quorum = 5, five, &members, "");
-    check_with(|it| it.autopilot.cleanup_dead_servers = false, five, &members, "");
-    check_with(|_| (), five, &["a alive", "b alive", "c failed", "d failed", "e failed"], "");
+    check_with(|_| (), five, "", &members, removed);
+    check_with(|it| it.autopilot.min_quorum = 4, five, "", &members, removed);
+    check_with(|it| it.autopilot.min_quorum = 5, five, "", &members, "");
+    check_with(|it| it.autopilot.cleanup_dead_servers = false, five, "", &members, "");
+    check_with(|_| (), five, "", &["a alive", "b alive", "c failed", "d failed", "e failed"], "");
     let left = ["a alive", "b alive", "c left"];
-    check_with(|it| it.autopilot.min_quorum = 3, ("1 2 3", ""), &left, "remove c 3: it has left");
+    check_with(|it| it.autopilot.min_quorum = 3, "1 2 3", "", &left, "remove c 3: it has left");
 }
 
 #[test]

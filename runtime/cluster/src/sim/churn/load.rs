@@ -48,9 +48,16 @@ impl Load {
     pub fn new(random: Random, nodes: usize) -> Load {
         let settings = Settings { is_enabled: true, ..Settings::OFF };
         let damper = Damper::new(settings, &View::default());
-        let (waiting, counts) = Default::default();
+
         // All names have the same length.
-        Load { random, nodes, serial: 10_000_000, waiting, damper, counts }
+        Load {
+            random,
+            nodes,
+            serial: 10_000_000,
+            waiting: Default::default(),
+            damper,
+            counts: Default::default(),
+        }
     }
 
     /// One read, one write and a new blocking query at a server.
@@ -92,20 +99,15 @@ impl Load {
             .chain(holds::expired_since(&view, view.time()).map(Command::EndHolds))
             .collect();
         if !commands.is_empty() {
-            self.write_as(server, (Owner::leader(), Claim::Reconcile), commands).await;
+            self.write_as(server, Owner::leader(), Claim::Reconcile, commands).await;
         }
     }
 
     pub async fn write(&mut self, server: &Server, commands: Vec<Command>) {
-        self.write_as(server, (Owner::http(), Claim::Explicit), commands).await;
+        self.write_as(server, Owner::http(), Claim::Explicit, commands).await;
     }
 
-    async fn write_as(
-        &mut self,
-        at: &Server,
-        (owner, claim): (Owner, Claim),
-        commands: Vec<Command>,
-    ) {
+    async fn write_as(&mut self, at: &Server, owner: Owner, claim: Claim, commands: Vec<Command>) {
         let author = Author::default();
         let request = None;
         let fence = None;
@@ -129,6 +131,12 @@ impl Load {
         rows.get(self.random.below(rows.len().max(1) as u64) as usize)
     }
 
+    /// A random row to remove, once there are at least `limit` rows.
+    fn surplus<'r, T>(&mut self, rows: &'r [T], limit: usize) -> Option<&'r T> {
+        let row = self.any(rows);
+        if rows.len() >= limit { row } else { None }
+    }
+
     /// The service that is being deployed.
     fn service(&self) -> String {
         format!("service-{}", self.serial / 100)
@@ -143,7 +151,7 @@ impl Load {
     /// Registers an instance with a check, and deregisters another one.
     fn deploy(&mut self, view: &View, node: NodeName) -> Vec<Command> {
         let all = view.services(TENANT).unwrap().value;
-        let old = self.any(&all).filter(|_| all.len() >= self.nodes * ROWS_A_NODE);
+        let old = self.surplus(&all, self.nodes * ROWS_A_NODE);
         let id = format!("task-{}", self.serial);
         let service = self.service();
         let id = id.as_str().into();
@@ -180,7 +188,7 @@ impl Load {
     /// Writes a new key, and deletes another one.
     fn put_key(&mut self, view: &View, condition: KvCondition) -> Vec<Command> {
         let all = view.kv_list(&KvRowKey::new(TENANT, b"")).unwrap().value;
-        let old = self.any(&all).filter(|_| all.len() >= self.nodes * ROWS_A_NODE);
+        let old = self.surplus(&all, self.nodes * ROWS_A_NODE);
         let key = KvKey::new(format!("jobs/{}", self.serial).as_bytes());
         let write = KvWrite { key, value: Arc::from([7; 100]), flags: 0, condition };
         let removal = old.map(|(key, _)| Command::KvDelete((*key).clone(), None));
@@ -190,7 +198,7 @@ impl Load {
     /// Creates a session that locks a new key, and destroys another one.
     fn lock(&mut self, view: &View, node: NodeName) -> Vec<Command> {
         let all = view.sessions(TENANT).unwrap().value;
-        let old = self.any(&all).filter(|_| all.len() >= self.nodes);
+        let old = self.surplus(&all, self.nodes);
         let id = SessionId::from_u128(self.serial.into());
         let session = Session { id, node, lock_delay: Nanos::seconds(15), ..Session::default() };
         let removal = old.map(|old| Command::DestroySession(old.id));

@@ -30,7 +30,7 @@ const CONNECTIONS_PER_CLIENT: Key = Key::whole(
 /// The keys of the block.
 pub const KEYS: &[Key] = &[PORT, LISTENER, TLS, CONNECTIONS_PER_CLIENT];
 
-/// The block.
+/// Declares the block `xds`. Agents that serve it hold the config entries, which have the timeouts and retries.
 pub const BLOCK: Block = Block {
     name: "xds",
     read,
@@ -41,6 +41,7 @@ pub const BLOCK: Block = Block {
 
 #[derive(Clone)]
 struct Config {
+    /// `None` if the port is disabled.
     port: Option<u16>,
     addresses: Option<Vec<IpAddr>>,
     has_tls: bool,
@@ -60,13 +61,15 @@ fn read(tree: Tree, blocks: &mut http::Extensions) -> Result<(), Vec<Diagnostic>
                     .unwrap_or(usize::MAX),
             }
         })?;
+
     blocks.insert(config);
     Ok(())
 }
 
 struct Xds {
     config: Config,
-    at_start: Option<Preference>,
+    initial_preference: Option<Preference>,
+    /// Set when the ports are served.
     hub: OnceLock<Arc<Hub>>,
 }
 
@@ -74,7 +77,7 @@ struct Xds {
 pub fn extension(setup: &Setup) -> Option<Box<dyn Extension>> {
     Some(Box::new(Xds {
         config: setup.blocks.get::<Config>()?.clone(),
-        at_start: Preference::of(&setup.dns),
+        initial_preference: Preference::of(&setup.dns),
         hub: OnceLock::new(),
     }))
 }
@@ -97,9 +100,10 @@ impl Extension for Xds {
     fn serve(&self, own: OwnPorts) -> std::io::Result<Option<Served>> {
         let catalogs =
             Catalogs { datacenters: own.datacenters.clone(), access: own.access.clone() };
-        let topics = Topics::new(catalogs, own.dns, self.at_start.clone());
+        let topics = Topics::new(catalogs, own.dns, self.initial_preference.clone());
         let hub = Arc::clone(self.hub.get_or_init(|| Arc::new(Hub::new(topics))));
         hub.register(own.registry);
+
         let tls = if self.config.has_tls { own.tls.clone() } else { net::tls::Tls::default() };
         let per_client = Connections::new(self.config.connections_per_client, usize::MAX);
         let limits = net::http2::Limits { own: per_client, shared: own.connections };
@@ -107,16 +111,18 @@ impl Extension for Xds {
             socket.set_nonblocking(true)?;
             Ok(net::http2::serve(socket.try_into()?, tls.clone(), limits.clone(), Arc::clone(&hub)))
         };
-        let all = own.sockets.into_iter().map(serve).collect::<std::io::Result<Vec<_>>>()?;
+        let servers = own.sockets.into_iter().map(serve).collect::<std::io::Result<Vec<_>>>()?;
 
         let maintained = Arc::clone(&hub);
         let task = async move {
-            tokio::join!(join_all(all), maintained.maintain());
+            tokio::join!(join_all(servers), maintained.maintain());
         };
         Ok(Some((Box::pin(task), hub)))
     }
 
     fn reconfigure(&self, setup: &Setup) {
-        self.hub.get().inspect(|hub| hub.reconfigure(Preference::of(&setup.dns)));
+        if let Some(hub) = self.hub.get() {
+            hub.reconfigure(Preference::of(&setup.dns));
+        }
     }
 }

@@ -15,11 +15,12 @@ pub struct Catalogs {
     pub access: AccessSettings,
 }
 
-/// Who a stream is.
+/// The properties of a client that decide which resources it gets.
 #[derive(Debug)]
 pub struct Caller {
     /// Without one, it has the agent's default token.
     pub token: Option<Token>,
+    /// Its availability zone, or empty if it states none.
     pub zone: Text,
     /// Decides which private zones it sees.
     pub address: IpAddr,
@@ -28,7 +29,7 @@ pub struct Caller {
 }
 
 /// The newest view of a catalog, as a caller sees it.
-pub struct Seen {
+pub struct CallerView {
     pub reader: Arc<dyn Reader>,
     pub view: Arc<View>,
     pub token: Token,
@@ -39,6 +40,7 @@ pub struct Seen {
 pub enum Lack {
     /// This node has not joined the cluster yet.
     Catalog(Arc<dyn Reader>),
+    /// This agent does not hold these rows yet.
     Rows(Arc<dyn Reader>, Interest),
     /// The token may be newer than the view.
     Token(Arc<dyn Reader>),
@@ -66,7 +68,7 @@ impl Lack {
     }
 }
 
-impl Seen {
+impl CallerView {
     /// What is lacking if the view does not hold some rows.
     pub fn lack(&self, NotHeld(rows): NotHeld) -> Lack {
         Lack::Rows(Arc::clone(&self.reader), rows)
@@ -83,7 +85,7 @@ impl Catalogs {
         let Some(name) = datacenter else { return Ok(Arc::clone(self.own())) };
 
         match self.datacenters.site(name) {
-            Some(site) => Ok(Arc::clone(&site.access.reader)),
+            Some(datacenter) => Ok(Arc::clone(&datacenter.access.reader)),
             None => Err(Lack::Other(format!("there is no path to the datacenter {name}"))),
         }
     }
@@ -94,7 +96,7 @@ impl Catalogs {
     }
 
     /// Reads the catalog of the own datacenter, or of the named one.
-    pub fn see(&self, datacenter: Option<&str>, caller: &Caller) -> Result<Seen, Lack> {
+    pub fn view_for(&self, datacenter: Option<&str>, caller: &Caller) -> Result<CallerView, Lack> {
         let reader = self.reader(datacenter)?;
         let is_complete = reader.is_complete();
         let view = reader.view();
@@ -111,9 +113,10 @@ impl Catalogs {
             return Err(Lack::Token(reader));
         }
 
-        Ok(Seen { reader, view, token, permissions })
+        Ok(CallerView { reader, view, token, permissions })
     }
 
+    /// The caller's token, with the `down_policy` applied if no leader has confirmed it for too long.
     fn presented_token(
         &self,
         reader: &dyn Reader,
@@ -124,7 +127,10 @@ impl Catalogs {
         token.present_at(reader.now());
         reader.present(&token);
 
-        let is_down = || matches!(reader.contact(), (false, age) if age > self.access.token_ttl);
+        let is_down = || {
+            let (has_leader, age) = reader.contact();
+            !has_leader && age > self.access.token_ttl
+        };
         match self.access.down_policy {
             DownPolicy::Deny if is_down() => {
                 return Err(Lack::Other("no leader confirms the token".to_owned()));

@@ -23,6 +23,22 @@ use std::net::SocketAddr;
 const MAX_ENDPOINTS: usize = 20_000;
 const MAX_ZONE: usize = 64;
 
+/// The endpoints with the same key form one locality.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct LocalityKey<'e> {
+    priority: u32,
+    zone: &'e str,
+    /// The weight of each endpoint.
+    weight: u32,
+}
+
+/// The addresses under which one instance is sent.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Sockets {
+    first: SocketAddr,
+    additional: Option<SocketAddr>,
+}
+
 /// Why an instance that DNS serves cannot be sent.
 pub fn refusal(endpoint: &Endpoint) -> Option<&'static str> {
     match endpoint {
@@ -40,48 +56,61 @@ pub fn assignment(
     all: &[Endpoint],
     near: Option<(&str, u32)>,
 ) -> ClusterLoadAssignment {
-    let mut taken = BTreeSet::new();
-    let socket = |it: &Endpoint, nth: usize| {
-        Some(SocketAddr::new(it.addresses.get(nth)?.to_canonical(), it.port.try_into().ok()?))
+    let mut claimed = BTreeSet::new();
+    let mut claim_socket = |endpoint: &Endpoint, position: usize| {
+        let ip = endpoint.addresses.get(position)?.to_canonical();
+        let socket = SocketAddr::new(ip, endpoint.port.try_into().ok()?);
+        claimed.insert(socket).then_some(socket)
     };
-    let mut take = |it: &Endpoint, nth| socket(it, nth).filter(|socket| taken.insert(*socket));
-    // A further address must not take the place of another instance's first one.
+
+    // All first addresses are claimed before any additional one, which could otherwise displace an instance.
     let distinct: Vec<_> =
-        all.iter().filter_map(|it| Some((it, take(it, 0)?))).take(MAX_ENDPOINTS).collect();
-    let is_enough = |(zone, enough): &(&str, u32)| {
-        distinct.iter().filter(|(it, _)| it.zone.as_str() == *zone).count()
-            >= (*enough).max(1) as usize
-    };
-    let near = near.filter(is_enough).map(|(zone, _)| zone);
-    // Each weight is rounded up, for which half of the range is left.
-    let divisor = distinct
-        .iter()
-        .map(|(it, _)| u64::from(it.weight))
-        .sum::<u64>()
-        .div_ceil(u64::from(u32::MAX / 2)) as u32;
+        all.iter().filter_map(|it| Some((it, claim_socket(it, 0)?))).take(MAX_ENDPOINTS).collect();
+
+    let preferred_zone = near.and_then(|(zone, min_instances)| {
+        let in_zone = distinct.iter().filter(|(it, _)| it.zone.as_str() == zone).count();
+        (in_zone >= min_instances.max(1) as usize).then_some(zone)
+    });
+
+    // The sum is scaled to half of the range, which leaves room for rounding each weight up.
+    let total_weight: u64 = distinct.iter().map(|(it, _)| u64::from(it.weight)).sum();
+    let divisor = total_weight.div_ceil(u64::from(u32::MAX / 2)) as u32;
+
     let mut localities = BTreeMap::<_, Vec<_>>::new();
     for (endpoint, first) in distinct {
-        let priority = u32::from(near.is_some_and(|zone| zone != endpoint.zone.as_str()));
-        let weight = u32::from(endpoint.weight).div_ceil(divisor);
-        let zone = &endpoint.zone[..endpoint.zone.floor_char_boundary(MAX_ZONE)];
-        localities.entry((priority, zone, weight)).or_default().push((first, take(endpoint, 1)));
+        let is_far = preferred_zone.is_some_and(|zone| zone != endpoint.zone.as_str());
+        let key = LocalityKey {
+            priority: u32::from(is_far),
+            zone: &endpoint.zone[..endpoint.zone.floor_char_boundary(MAX_ZONE)],
+            weight: u32::from(endpoint.weight).div_ceil(divisor),
+        };
+        let additional = claim_socket(endpoint, 1);
+        localities.entry(key).or_default().push(Sockets { first, additional });
     }
-    let localities = localities.into_iter().map(|((priority, zone, weight), mut sockets)| {
-        sockets.sort();
-        LocalityLbEndpoints {
-            locality: Some(Locality { zone: zone.to_owned(), sub_zone: weight.to_string() }),
-            load_balancing_weight: Some(UInt32Value { value: weight * sockets.len() as u32 }),
-            lb_endpoints: sockets.into_iter().map(|sockets| endpoint(sockets, weight)).collect(),
-            priority,
-        }
-    });
+
+    let localities = localities.into_iter().map(|(key, members)| locality(key, members));
     ClusterLoadAssignment { cluster_name: name.to_owned(), endpoints: localities.collect() }
 }
 
-fn endpoint((first, other): (SocketAddr, Option<SocketAddr>), weight: u32) -> LbEndpoint {
-    let additional = other.map(|socket| AdditionalAddress { address: Some(address(socket)) });
+fn locality(key: LocalityKey<'_>, mut members: Vec<Sockets>) -> LocalityLbEndpoints {
+    let LocalityKey { priority, zone, weight } = key;
+
+    // The same endpoints must give the same bytes, or they would be sent again.
+    members.sort();
+
+    LocalityLbEndpoints {
+        locality: Some(Locality { zone: zone.to_owned(), sub_zone: weight.to_string() }),
+        load_balancing_weight: Some(UInt32Value { value: weight * members.len() as u32 }),
+        lb_endpoints: members.into_iter().map(|sockets| endpoint(sockets, weight)).collect(),
+        priority,
+    }
+}
+
+fn endpoint(sockets: Sockets, weight: u32) -> LbEndpoint {
+    let additional =
+        sockets.additional.map(|socket| AdditionalAddress { address: Some(address(socket)) });
     let endpoint = messages::Endpoint {
-        address: Some(address(first)),
+        address: Some(address(sockets.first)),
         additional_addresses: Vec::from_iter(additional),
     };
 

@@ -21,12 +21,16 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tonic::codec::{BufferSettings, DecodeBuf, Decoder};
 use tonic::{Status, Streaming};
+use tracing::debug;
 
 const METHOD: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
 
 /// The most bytes of a request.
 const MAX_REQUEST: usize = 2 << 20;
+
+/// The first byte of a gRPC message that is not compressed. The length of the message follows.
+const UNCOMPRESSED: u8 = 0;
 
 impl Service for Hub {
     type Body = StreamBody<BoxStream<'static, Result<Frame<Message>, Infallible>>>;
@@ -42,13 +46,15 @@ impl Service for Hub {
                 self,
                 client,
                 token(&head.headers),
-                Streaming::new_request(Requests, body, None, Some(MAX_REQUEST)),
+                Streaming::new_request(RequestDecoder, body, None, Some(MAX_REQUEST)),
             ),
             _ => Err(Status::unimplemented(
                 "rutter serves only StreamAggregatedResources of xDS v3: ADS, state of the world",
             )),
         };
-        let frames = stream::unfold(Some(stream), |stream| async {
+
+        // The body is a data frame for each response, and then trailers with the status. After those, the state is `None`.
+        let frames = stream::unfold(Some(stream), move |stream| async move {
             let status = match stream? {
                 Ok(mut stream) => match stream.next().await {
                     Ok(response) => {
@@ -58,11 +64,14 @@ impl Service for Hub {
                 },
                 Err(status) => status,
             };
+            debug!(%client, code = ?status.code(), cause = status.message(), "xds stream ends");
+
             let mut trailers = HeaderMap::new();
-            // Its text is escaped, so it always fits.
+            // This cannot fail, because tonic escapes the message.
             drop(status.add_header(&mut trailers));
             Some((Ok(Frame::trailers(trailers)), None))
         });
+
         let mut response = http::Response::new(StreamBody::new(frames.boxed()));
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
         response
@@ -88,10 +97,10 @@ fn token(headers: &HeaderMap) -> Option<String> {
     headers.get("x-consul-token").map(text).filter(|it| !it.is_empty()).or_else(bearer)
 }
 
-struct Requests;
+struct RequestDecoder;
 
-impl Decoder for Requests {
-    /// Boxed, because a stream would otherwise always have room for one.
+impl Decoder for RequestDecoder {
+    /// Boxed, so that an idle stream does not reserve the memory for a request.
     type Item = Box<DiscoveryRequest>;
     type Error = Status;
 
@@ -118,13 +127,12 @@ impl Message {
             nonce: nonce.to_string(),
             ..DiscoveryResponse::default()
         };
+
         let length = own.encoded_len() + resources.iter().map(Bytes::len).sum::<usize>();
-        let head = [
-            &[0][..],
-            &u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes(),
-            &own.encode_to_vec(),
-        ]
-        .concat();
+        let length = u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes();
+        let head = [&[UNCOMPRESSED][..], &length, &own.encode_to_vec()].concat();
+
+        // `Buf::chunk` may be empty only at the end, so no part may be empty.
         Message([head.into()].into_iter().chain(resources).filter(|it| !it.is_empty()).collect())
     }
 }
@@ -139,13 +147,18 @@ impl Buf for Message {
     }
 
     fn chunks_vectored<'m>(&'m self, slices: &mut [IoSlice<'m>]) -> usize {
-        slices.iter_mut().zip(&self.0).map(|(slice, part)| *slice = IoSlice::new(part)).count()
+        for (slice, part) in slices.iter_mut().zip(&self.0) {
+            *slice = IoSlice::new(part);
+        }
+        slices.len().min(self.0.len())
     }
 
     fn advance(&mut self, mut count: usize) {
         while let Some(part) = self.0.pop_front_if(|it| it.len() <= count) {
             count -= part.len();
         }
-        self.0.front_mut().into_iter().for_each(|it| it.advance(count));
+        if let Some(part) = self.0.front_mut() {
+            part.advance(count);
+        }
     }
 }

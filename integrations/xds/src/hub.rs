@@ -24,7 +24,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
-use tracing::warn;
+use tracing::{debug, warn};
 
 /// The most streams, and the most names of all of them.
 const MAX_STREAMS: usize = 100_000;
@@ -39,13 +39,13 @@ const MAX_WARNINGS: usize = 5;
 /// Why a client that is not refused gets no endpoints.
 const DENIED: &str = "its token needs service:read and node:read";
 
-/// The server.
+/// The state that all streams share: the encoded resources, the list of clients, and the metrics.
 pub struct Hub {
     pub topics: Topics,
     pub refusals: Refusals,
     /// Lets one stream at a time have a zone of DNS encoded.
     pub encoding: Arc<Semaphore>,
-    /// By the address of each in memory.
+    /// The key is the pointer of the `Arc`, because several streams can share a socket address.
     clients: Mutex<BTreeMap<usize, Arc<Client>>>,
     gate: Mutex<Gate>,
     dismissals: watch::Sender<()>,
@@ -63,7 +63,7 @@ pub struct Client {
     pub address: SocketAddr,
     pub began: Instant,
     pub state: Mutex<ClientState>,
-    /// Makes it look at its resources again.
+    /// Makes the stream look up all its resources again.
     pub wake: Notify,
 }
 
@@ -73,7 +73,7 @@ pub struct ClientState {
     pub session: Session<Arc<Topic>>,
     /// What the stream waits for.
     pub problem: Option<Text>,
-    /// The names that are counted for it.
+    /// This stream's share of the gauge `names`.
     names: i64,
 }
 
@@ -153,7 +153,11 @@ impl Hub {
 
     /// Whether a client may connect now.
     pub fn admits(&self, client: IpAddr) -> bool {
-        lock(&self.gate).admits(client, Instant::now())
+        let is_admitted = lock(&self.gate).admits(client, Instant::now());
+        if !is_admitted {
+            debug!(%client, "xds connection is refused, because this node has no leader");
+        }
+        is_admitted
     }
 
     /// Changes when all connections must be closed.
@@ -197,13 +201,15 @@ impl Hub {
         self.streams.dec();
     }
 
-    /// Counts the names of a stream after a change.
+    /// Updates the count of names after a stream has subscribed. Fails if the stream has added names beyond the limit.
     pub fn count_names(&self, state: &mut ClientState) -> Result<(), Status> {
-        let now = Kind::ALL.iter().map(|kind| state.session.slots(*kind).len() as i64).sum();
-        let more = now - std::mem::replace(&mut state.names, now);
+        let names: i64 = Kind::ALL.iter().map(|kind| state.session.slots(*kind).len() as i64).sum();
+        let added = names - state.names;
+        state.names = names;
 
-        let total = self.names.inc_by(more) + more;
-        if total > MAX_NAMES && more > 0 {
+        // `inc_by` returns the previous value.
+        let total = self.names.inc_by(added) + added;
+        if total > MAX_NAMES && added > 0 {
             return Err(Status::resource_exhausted(format!(
                 "the streams of this agent want {MAX_NAMES} names; use another"
             )));
@@ -224,7 +230,12 @@ impl Hub {
         let is_new = self.refusals.add(client, &state, status.message(), Instant::now());
         if is_new && self.may_warn() {
             let id = state.id.as_str();
-            warn!(client = %client.address, id, cause = status.message(), "xds client is refused, and keeps the endpoints that it has");
+            warn!(
+                client = %client.address,
+                id,
+                cause = status.message(),
+                "xds client is refused, and keeps the endpoints that it has"
+            );
         }
     }
 
@@ -240,6 +251,7 @@ impl Hub {
         self.refused.get_or_create(&[("reason", reason)]).inc_by(streams);
     }
 
+    /// Counts a warning, and returns whether it is within the limit of this period.
     fn may_warn(&self) -> bool {
         let mut warnings = lock(&self.warnings);
         *warnings += 1;

@@ -26,10 +26,10 @@ pub enum Kind {
     Listener,
 }
 
-/// What a name has of one kind, or all clusters.
+/// One encoded listener, cluster or set of endpoints. For the wildcard, it contains all clusters.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Resource {
-    /// As the field `resources` of a response.
+    /// Encoded as the field `resources` of a response, so that a response is built by concatenation.
     pub bytes: Bytes,
     /// Of endpoints: their instances in the own datacenter, sorted.
     pub instances: Box<[InstanceKey]>,
@@ -81,7 +81,7 @@ impl Kind {
         }
     }
 
-    /// Whether a response has all wanted resources, and `*` is a name for all that exist.
+    /// Whether each response must repeat all subscribed resources. Only these kinds have the wildcard `*`.
     pub fn is_whole(self) -> bool {
         self != Kind::Endpoints
     }

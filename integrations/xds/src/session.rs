@@ -38,7 +38,7 @@ pub struct Slot<T> {
     pub name: Text,
     pub topic: T,
     pub sent: Option<Versioned>,
-    /// Whether that is in the unanswered response.
+    /// Whether `sent` is in the response that the client has not answered yet.
     pub is_in_flight: bool,
     pub accepted: Option<Versioned>,
     /// The client's reason, if it has rejected what was sent last.
@@ -47,7 +47,7 @@ pub struct Slot<T> {
     pub may_be_held: bool,
     /// Whether the resource may have changed since it was last looked up.
     is_due: bool,
-    /// Whether it must be sent even if it has not.
+    /// Whether the resource must be sent even if it has not changed.
     is_forced: bool,
 }
 
@@ -66,7 +66,7 @@ pub struct Request<'r> {
     pub has_version: bool,
 }
 
-/// What is sent.
+/// A response that is due, with its encoded resources.
 #[derive(Debug)]
 pub struct Response {
     pub kind: Kind,
@@ -112,7 +112,7 @@ impl<T> Slot<T> {
         self.sent.is_none() && !self.may_be_held && self.name.as_str() != WILDCARD
     }
 
-    /// Takes the present resource. Returns whether it must be sent.
+    /// Stores the current resource. Returns whether it must be sent.
     fn update(&mut self, resource: Arc<Resource>, index: Index) -> bool {
         self.is_due = false;
         let is_forced = std::mem::take(&mut self.is_forced);
@@ -121,7 +121,7 @@ impl<T> Slot<T> {
             && sent.resource.bytes == resource.bytes
             && !is_forced
         {
-            // Other instances may have the same addresses.
+            // The bytes are equal, but other instances may be behind the same addresses now.
             if let (Some(accepted), None) = (&mut self.accepted, &self.rejection) {
                 accepted.resource = Arc::clone(&resource);
             }
@@ -181,7 +181,8 @@ impl<T> Session<T> {
         }
     }
 
-    /// Takes the nonce of a request, and its error. Returns whether it answers the last response.
+    /// Records an acknowledgement, or a rejection if there is an `error`. Returns `false`, and changes nothing, unless `nonce`
+    /// belongs to the unanswered response.
     pub fn answer(&mut self, kind: Kind, nonce: &str, error: Option<&Text>) -> bool {
         let subscribed = &mut self.kinds[kind as usize];
         if subscribed.unanswered.take_if(|sent| nonce.parse() == Ok(*sent)).is_none() {
@@ -198,8 +199,9 @@ impl<T> Session<T> {
         true
     }
 
-    /// Takes the names of a request, also of one with an older nonce: the client has forgotten those that it drops. Returns
-    /// whether they have changed.
+    /// Replaces the subscribed names of a kind, and returns whether they have changed.
+    ///
+    /// Call it even for a request with an outdated nonce, because the client has forgotten the names that it drops.
     pub fn subscribe(&mut self, request: Request<'_>, mut topic: impl FnMut(&str) -> T) -> bool {
         let Request { kind, mut names, has_version } = request;
         let subscribed = &mut self.kinds[kind as usize];
@@ -219,6 +221,7 @@ impl<T> Session<T> {
             return false;
         }
 
+        // Both lists are sorted, so one pass finds the slots that stay.
         let mut old = std::mem::take(&mut subscribed.slots).into_iter().peekable();
         let slot = |name: &str| {
             while old.next_if(|it| it.name.as_str() < name).is_some() {}
@@ -226,6 +229,7 @@ impl<T> Session<T> {
             kept.unwrap_or_else(|| Slot::new(name, topic(name), may_be_held))
         };
         subscribed.slots = names.iter().copied().map(slot).collect();
+
         subscribed.is_due = true;
         self.has_new_sources = true;
         true
@@ -294,6 +298,7 @@ impl<T> Subscribed<T> {
         (!is_blocked).then_some(found)
     }
 
+    /// Makes the next response repeat all resources.
     fn force(&mut self) {
         self.is_due = true;
         for slot in &mut self.slots {
@@ -302,7 +307,7 @@ impl<T> Subscribed<T> {
         }
     }
 
-    /// What a response has. A name is not repeated beside the wildcard.
+    /// The resources for a response. Names that the wildcard covers are not repeated.
     fn encoded(&self, kind: Kind) -> Vec<Bytes> {
         if !kind.is_whole() {
             let changed = self.slots.iter().filter(|slot| slot.is_in_flight);

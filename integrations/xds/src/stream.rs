@@ -33,14 +33,16 @@ const PERIOD: Duration = Duration::from_secs(20);
 /// The same while a prepared query has failed over, which depends on the datacenters that respond.
 const FAILOVER_PERIOD: Duration = Duration::from_secs(2);
 
-/// A stream.
+/// The server's side of one client's stream of requests and responses.
 pub struct Stream {
     hub: Arc<Hub>,
     client: Arc<Client>,
     requests: Streaming<Box<DiscoveryRequest>>,
+    /// Whether the first request has arrived.
     has_begun: bool,
     /// `None` when it must subscribe again.
     watching: Option<Watching>,
+    /// The deadline for the first request, and after that the next periodic look-up.
     timer: Pin<Box<Sleep>>,
     waiting: Option<Box<Waiting>>,
     /// What the client has from earlier streams. It gets nothing older, unless a leader confirms that.
@@ -105,12 +107,17 @@ impl Stream {
                 },
                 () = watching::changed(self.watching.as_ref()) => {
                     let session = &mut lock(&self.client.state).session;
-                    self.watching.iter().for_each(|watching| watching.mark(session));
+                    if let Some(watching) = &self.watching { watching.mark(session); }
                 }
                 () = self.client.wake.notified() => self.watching = None,
                 current = waiting::fetched(self.waiting.as_deref_mut()) => {
                     // The leader has no newer state, so the client's is from before a restore, or from another cluster.
                     for datacenter in current {
+                        debug!(
+                            client = %self.client.address,
+                            ?datacenter,
+                            "xds client's version is ignored, because the catalog is current"
+                        );
                         self.floor.set(datacenter.as_ref(), Index(0));
                     }
                 }
@@ -135,7 +142,16 @@ impl Stream {
         let state = &mut *lock(&self.client.state);
         if !self.has_begun {
             self.has_begun = true;
-            request.node.iter().for_each(|node| introduce(state, node));
+            if let Some(node) = &request.node {
+                introduce(state, node);
+            }
+            debug!(
+                client = %self.client.address,
+                id = state.id.as_str(),
+                zone = state.caller.zone.as_str(),
+                has_token = state.caller.token.is_some(),
+                "xds stream begins"
+            );
         }
 
         let names = &request.resource_names;
@@ -147,6 +163,11 @@ impl Stream {
 
         // Nothing that is sent refers to another type.
         let Some(kind) = Kind::ALL.into_iter().find(|it| it.type_url() == request.type_url) else {
+            debug!(
+                client = %self.client.address,
+                type_url = shortened(&request.type_url).as_str(),
+                "xds request for an unsupported type is ignored"
+            );
             return Ok(());
         };
         if !state.session.has_requested(kind) {
@@ -155,12 +176,25 @@ impl Stream {
 
         let error = request.error_detail.as_ref().map(|it| shortened(&it.message));
         if state.session.answer(kind, &request.response_nonce, error.as_ref()) {
+            debug!(
+                client = %self.client.address,
+                ?kind,
+                error = error.as_deref(),
+                "xds client answers a response"
+            );
             match error {
                 None => self.hub.refusals.on_acknowledgement(&self.client, state, kind),
                 Some(error) => {
                     self.hub.rejections.inc();
-                    if !std::mem::replace(&mut self.has_rejected, true) {
-                        warn!(client = %self.client.address, id = state.id.as_str(), ?kind, error = error.as_str(), "xds client has rejected a response");
+                    if !self.has_rejected {
+                        self.has_rejected = true;
+                        warn!(
+                            client = %self.client.address,
+                            id = state.id.as_str(),
+                            ?kind,
+                            error = error.as_str(),
+                            "xds client has rejected a response"
+                        );
                     }
                 }
             }
@@ -199,11 +233,21 @@ impl Stream {
                 continue;
             }
 
-            state.problem = lacks.first().map(|lack| shortened(lack.text()));
-            return waiting::wait_for(&mut self.waiting, lacks, &self.hub).map(|()| None);
+            let problem = lacks.first().map(|lack| shortened(lack.text()));
+            if problem != state.problem {
+                match problem.as_deref() {
+                    Some(cause) => debug!(client = %client.address, cause, "xds stream waits"),
+                    None => debug!(client = %client.address, "xds stream no longer waits"),
+                }
+            }
+            state.problem = problem;
+
+            waiting::wait_for(&mut self.waiting, lacks, &self.hub)?;
+            return Ok(None);
         }
     }
 
+    /// Watches the keys on which the resources depend now. Changes may have been missed, so all resources become due.
     fn subscribe(&mut self, state: &mut ClientState) {
         self.watching = Some(Watching::new(&self.hub.topics.catalogs, state));
         state.session.mark_all();
@@ -213,12 +257,13 @@ impl Stream {
         }
     }
 
+    /// The first response that is due. Adds to `lacks` what keeps resources from being sent.
     fn respond(&mut self, state: &mut ClientState, lacks: &mut Lacks) -> Option<Response> {
         let ClientState { caller, session, .. } = state;
         let index = match self.own_index(caller) {
             Ok(index) => index,
             Err(lack) => {
-                lacks.add(lack, true);
+                lacks.add_fatal(lack);
                 return None;
             }
         };
@@ -228,20 +273,26 @@ impl Stream {
         Kind::ALL.into_iter().find_map(|kind| {
             session.respond(kind, index, |slot| {
                 let is_harmless = has_responded && kind.is_whole() && slot.may_be_omitted();
-                self.resource(kind, slot, caller).map_err(|lack| lacks.add(lack, !is_harmless)).ok()
+                match self.resource(kind, slot, caller) {
+                    Ok(resource) => return Some(resource),
+                    Err(lack) if is_harmless => lacks.add(lack),
+                    Err(lack) => lacks.add_fatal(lack),
+                }
+                None
             })
         })
     }
 
     /// The index of the own catalog, if the client may be served from it.
     fn own_index(&self, caller: &Caller) -> Result<Index, Lack> {
-        let seen = self.hub.topics.catalogs.see(None, caller)?;
+        let seen = self.hub.topics.catalogs.view_for(None, caller)?;
         if seen.view.index() < self.floor.of(None) {
             return Err(Lack::Behind(seen.reader, None));
         }
         Ok(seen.view.index())
     }
 
+    /// The current resource for a slot, unless it is from another datacenter and older than what the client has.
     fn resource(
         &mut self,
         kind: Kind,
@@ -254,10 +305,11 @@ impl Stream {
         if let Some((datacenter, made_at)) = &resource.origin.remote {
             // The resource has not changed since it was made, so the catalog's present index counts for the floor.
             let reader = topics.catalogs.reader(Some(datacenter))?;
-            if reader.view().index() < self.floor.of(Some(datacenter)) {
+            let floor = self.floor.of(Some(datacenter));
+            if reader.view().index() < floor {
                 return Err(Lack::Behind(reader, Some(datacenter.clone())));
             }
-            self.version.raise(Some(datacenter), *made_at.max(&self.floor.of(Some(datacenter))));
+            self.version.raise(Some(datacenter), floor.max(*made_at));
         }
 
         if resource.origin.is_denied && !self.was_denied {
@@ -284,7 +336,7 @@ impl Drop for Stream {
     }
 }
 
-/// Takes what a client says of itself. Its metadata may have a token, so it is never kept or logged.
+/// Records what a client says about itself. Its metadata may have a token, so it is never kept or logged.
 fn introduce(state: &mut ClientState, node: &Node) {
     state.id = shortened(&node.id);
     state.caller.zone = node.locality.as_ref().map(|it| shortened(&it.zone)).unwrap_or_default();

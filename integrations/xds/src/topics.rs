@@ -4,7 +4,7 @@ mod all_clusters;
 mod assignments;
 mod lookup;
 
-use crate::catalogs::{Caller, Catalogs, Lack, Seen};
+use crate::catalogs::{Caller, CallerView, Catalogs, Lack};
 use crate::lock;
 use crate::resources::{
     Kind, Origin, Resource, Source, cluster, listener, listener_without_routes,
@@ -29,7 +29,8 @@ const MAX_VARIANTS: usize = 1024;
 pub struct Preference {
     /// For clients that state none.
     zone: Text,
-    enough: u32,
+    /// How many instances a zone needs to be preferred.
+    min_instances: u32,
 }
 
 /// All names that streams want.
@@ -51,7 +52,7 @@ struct ByName {
     clean_at: usize,
 }
 
-/// A name.
+/// A name that streams subscribe to, with the encoded resources that they share.
 pub struct Topic {
     pub name: Text,
     pub target: Target,
@@ -62,11 +63,11 @@ pub struct Topic {
 }
 
 impl Preference {
-    /// That of DNS.
+    /// xDS follows the preference that is configured for DNS.
     pub fn of(dns: &dns::Config) -> Option<Preference> {
         let zone = dns.availability_zone.clone().unwrap_or_default();
         (dns.prefer == dns::Prefer::AvailabilityZone)
-            .then_some(Preference { zone, enough: dns.prefer_min_instances.get() })
+            .then_some(Preference { zone, min_instances: dns.prefer_min_instances.get() })
     }
 }
 
@@ -95,6 +96,8 @@ impl Topics {
         if let Some(known) = topics.get(name).and_then(Weak::upgrade) {
             return known;
         }
+
+        // The threshold doubles, so the sweeps take constant time for each new topic.
         if topics.len() >= *clean_at {
             topics.retain(|_, it| it.strong_count() > 0);
             *clean_at = 2 * topics.len() + 64;
@@ -168,7 +171,7 @@ impl Topics {
 
     /// The settings for the service of some endpoints.
     fn settings(&self, endpoints: &Origin, caller: &Caller) -> Result<Settings, Lack> {
-        let seen = self.catalogs.see(None, caller)?;
+        let seen = self.catalogs.view_for(None, caller)?;
 
         match &endpoints.service {
             Some(key) if seen.permissions.service_read(key.service.as_str()) => {
@@ -179,7 +182,7 @@ impl Topics {
     }
 }
 
-fn settings_in(seen: &Seen, service: &str) -> Result<Settings, Lack> {
+fn settings_in(seen: &CallerView, service: &str) -> Result<Settings, Lack> {
     match Settings::of(&seen.view, service) {
         Ok(settings) => Ok(settings),
         // An agent that has started during an outage may lack the entries. Calls without a timeout are better than none.
@@ -201,6 +204,7 @@ fn origin_of_settings(endpoints: &Origin) -> Origin {
     }
 }
 
+/// Returns the `last` resource if the new one equals it, so that all streams hold one copy.
 fn shared(last: &Mutex<Arc<Resource>>, resource: Resource) -> Arc<Resource> {
     let mut last = lock(last);
     if **last != resource {

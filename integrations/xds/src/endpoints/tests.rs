@@ -31,8 +31,9 @@ fn sockets(endpoint: &LbEndpoint) -> Vec<SocketAddr> {
 
 #[track_caller]
 fn assert_valid(assignment: &ClusterLoadAssignment) {
-    let (mut seen, mut localities, mut sums) =
-        (BTreeSet::new(), BTreeSet::new(), BTreeMap::<u32, u32>::new());
+    let mut seen = BTreeSet::new();
+    let mut localities = BTreeSet::new();
+    let mut sums = BTreeMap::<u32, u32>::new();
     for group in &assignment.endpoints {
         let locality = group.locality.as_ref().unwrap();
         let weight = group.load_balancing_weight.unwrap().value;

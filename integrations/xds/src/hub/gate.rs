@@ -73,7 +73,9 @@ impl Gate {
                 return false;
             }
             (Freshness::TooStale, _) => {
-                return !matches!(std::mem::replace(self, Gate::Closed), Gate::Closed);
+                let was_closed = matches!(self, Gate::Closed);
+                *self = Gate::Closed;
+                return !was_closed;
             }
             (Freshness::Stale, Gate::Redirecting(it)) if now < it.repeat_at => return false,
             (Freshness::Stale, Gate::Redirecting(it)) => it.pauses,
@@ -86,6 +88,7 @@ impl Gate {
         true
     }
 
+    /// Whether a client may connect. The first attempt of a dismissed client starts its [`REFUSAL_TIME`].
     pub fn admits(&mut self, client: IpAddr, now: Instant) -> bool {
         match self {
             Gate::Open => true,

@@ -33,7 +33,7 @@ pub struct Refusals(Mutex<Remembered>);
 #[derive(Default)]
 struct Remembered {
     clients: HashMap<Identity, Refused>,
-    /// The names of all clients, or more.
+    /// An upper bound of the number of names of all clients. [`Refusals::expire`] makes it exact.
     names: usize,
 }
 
@@ -51,8 +51,8 @@ pub(super) struct Refused {
     pub id: Text,
     pub cause: String,
     pub names: BTreeMap<Text, RefusedName>,
-    first: Instant,
-    last: Instant,
+    first_refusal: Instant,
+    last_refusal: Instant,
 }
 
 /// A name that a refused client has requested.
@@ -109,19 +109,20 @@ impl Refusals {
             id: state.id.clone(),
             cause: String::new(),
             names: BTreeMap::new(),
-            first: now,
-            last: now,
+            first_refusal: now,
+            last_refusal: now,
         });
         cause.clone_into(&mut refused.cause);
-        refused.last = now;
+        refused.last_refusal = now;
 
         // Endpoints come last, because they say best what the client has.
         for kind in [Kind::Listener, Kind::Endpoints] {
             for slot in state.session.slots(kind).iter().filter(|it| it.name.as_str() != WILDCARD) {
                 let is_listed = refused.names.contains_key(&slot.name);
                 let was_served = kind == Kind::Endpoints && slot.sent.is_some();
-                let knows_better = was_served || is_new && slot.may_be_held;
-                if is_listed && !knows_better || !is_listed && *names >= MAX_NAMES {
+                let knows_better = was_served || (is_new && slot.may_be_held);
+                let should_record = if is_listed { knows_better } else { *names < MAX_NAMES };
+                if !should_record {
                     continue;
                 }
 
@@ -130,7 +131,9 @@ impl Refusals {
                     holding: Holding::of(kind, slot),
                 };
                 refused.names.insert(slot.name.clone(), name);
-                *names += usize::from(!is_listed);
+                if !is_listed {
+                    *names += 1;
+                }
             }
         }
         is_new
@@ -145,16 +148,22 @@ impl Refusals {
 
         // A stream that is older than the refusal belongs to another program with the same id.
         let identity = Identity::of(client, state);
-        let Some(refused) = clients.get_mut(&identity).filter(|it| it.first < client.began) else {
+        let Some(refused) = clients.get_mut(&identity).filter(|it| it.first_refusal < client.began)
+        else {
             return;
         };
 
         for slot in state.session.slots(kind) {
-            // Without routes, gRPC for Java requests no endpoints.
-            let is_served = kind == Kind::Endpoints
-                || state.caller.is_java
-                    && slot.resource().is_some_and(|it| !it.origin.has_endpoints);
-            if is_served && kind != Kind::Cluster && slot.accepted.is_some() {
+            let is_served = match kind {
+                Kind::Endpoints => true,
+                // Without routes, gRPC for Java requests no endpoints.
+                Kind::Listener => {
+                    state.caller.is_java
+                        && slot.resource().is_some_and(|it| !it.origin.has_endpoints)
+                }
+                Kind::Cluster => false,
+            };
+            if is_served && slot.accepted.is_some() {
                 refused.names.remove(&slot.name);
             }
         }
@@ -165,7 +174,8 @@ impl Refusals {
         let Remembered { clients, names } = &mut *lock(&self.0);
 
         clients.retain(|_, it| {
-            now < it.last + LONGEST_MEMORY.min(LEAST_MEMORY + (it.last - it.first))
+            let refused_for = it.last_refusal - it.first_refusal;
+            now < it.last_refusal + LONGEST_MEMORY.min(LEAST_MEMORY + refused_for)
         });
         *names = clients.values().map(|it| it.names.len()).sum();
     }

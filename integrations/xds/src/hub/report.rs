@@ -25,6 +25,7 @@ struct Subscription<'s> {
     may_hold_others: bool,
     /// The index up to which it has accepted all changes.
     index: Option<Index>,
+    /// A function, because finding out can mean encoding the resource.
     is_current: &'s dyn Fn() -> bool,
 }
 
@@ -55,44 +56,32 @@ impl Subscription<'_> {
 }
 
 impl Hub {
-    /// The subscriptions for which `is_meant` holds.
-    fn find(&self, is_meant: impl Fn(&Subscription<'_>) -> bool) -> Vec<Subscriber> {
+    /// The subscriptions for which `is_selected` holds.
+    fn find(&self, is_selected: impl Fn(&Subscription<'_>) -> bool) -> Vec<Subscriber> {
         let clients = Vec::from_iter(lock(&self.clients).values().cloned());
 
         let mut found = Vec::new();
         for client in clients {
             let state = lock(&client.state);
+            let subscriber =
+                |kind, slot| self.subscriber(&state, kind, slot, client.address, &is_selected);
+
             for slot in state.session.slots(Kind::Endpoints) {
-                found.extend(self.subscriber(
-                    &state,
-                    Kind::Endpoints,
-                    slot,
-                    client.address,
-                    &is_meant,
-                ));
+                found.extend(subscriber(Kind::Endpoints, slot));
             }
-            for slot in state
-                .session
-                .slots(Kind::Listener)
-                .iter()
-                .filter(|it| self.is_of_interest(&state, it))
-            {
-                found.extend(self.subscriber(
-                    &state,
-                    Kind::Listener,
-                    slot,
-                    client.address,
-                    &is_meant,
-                ));
+            for slot in state.session.slots(Kind::Listener) {
+                if self.is_of_interest(&state, slot) {
+                    found.extend(subscriber(Kind::Listener, slot));
+                }
             }
         }
 
-        found.extend(self.find_refused(is_meant));
+        found.extend(self.find_refused(is_selected));
         found
     }
 
-    /// A listener says something of its own if the client requests no endpoints for it, or must learn from it that there are
-    /// none.
+    /// Whether a listener is reported. Usually the endpoints of the same name say everything, but the client may request
+    /// none, or may have to learn from the listener that there are none.
     fn is_of_interest(&self, state: &ClientState, listener: &Slot<Arc<Topic>>) -> bool {
         let endpoints = state.session.slots(Kind::Endpoints);
         let has_endpoints = endpoints.binary_search_by(|it| it.name.cmp(&listener.name)).is_ok();
@@ -102,6 +91,7 @@ impl Hub {
         listener.name.as_str() != WILDCARD && (!has_endpoints || is_behind())
     }
 
+    /// Whether the client has accepted exactly what it would be sent now.
     fn is_current(&self, state: &ClientState, kind: Kind, slot: &Slot<Arc<Topic>>) -> bool {
         let Some(accepted) = slot.accepted.as_ref() else { return false };
         let now = || self.topics.resource(kind, &slot.topic, &state.caller);
@@ -109,16 +99,17 @@ impl Hub {
         !slot.is_in_flight && now().is_ok_and(|now| now.bytes == accepted.resource.bytes)
     }
 
+    /// Describes one name of a connected client, if `is_selected` holds for it.
     fn subscriber(
         &self,
         state: &ClientState,
         kind: Kind,
         slot: &Slot<Arc<Topic>>,
         address: std::net::SocketAddr,
-        is_meant: impl Fn(&Subscription<'_>) -> bool,
+        is_selected: impl Fn(&Subscription<'_>) -> bool,
     ) -> Option<Subscriber> {
         let is_current = LazyCell::new(|| self.is_current(state, kind, slot));
-        let coming = if slot.is_in_flight { slot.resource() } else { None };
+        let in_flight = if slot.is_in_flight { slot.resource() } else { None };
         let may_hold_others = match &slot.accepted {
             None => slot.may_be_held,
             // gRPC for Java keeps its last instances until it has accepted the listener without routes.
@@ -129,12 +120,12 @@ impl Hub {
 
         let subscription = Subscription {
             topic: &slot.topic,
-            resources: slot.accepted.iter().map(|it| &*it.resource).chain(coming).collect(),
+            resources: slot.accepted.iter().map(|it| &*it.resource).chain(in_flight).collect(),
             may_hold_others,
             index: slot.accepted.as_ref().map(|it| it.index),
             is_current: &|| *is_current,
         };
-        if !is_meant(&subscription) {
+        if !is_selected(&subscription) {
             return None;
         }
 
@@ -155,7 +146,7 @@ impl Hub {
         })
     }
 
-    fn find_refused(&self, is_meant: impl Fn(&Subscription<'_>) -> bool) -> Vec<Subscriber> {
+    fn find_refused(&self, is_selected: impl Fn(&Subscription<'_>) -> bool) -> Vec<Subscriber> {
         let mut found = Vec::new();
 
         self.refusals.for_each(|client, name| {
@@ -173,7 +164,7 @@ impl Hub {
                 index: known.map(|it| it.index),
                 is_current: &|| has_nothing,
             };
-            if is_meant(&subscription) {
+            if is_selected(&subscription) {
                 found.push(Subscriber {
                     is_current: false,
                     id: client.id.to_string(),
@@ -213,17 +204,18 @@ impl Subscribers for Hub {
     }
 
     fn left_out(&self, view: &View, service: &ServiceKey) -> Vec<(InstanceKey, &'static str)> {
-        let all = self.topics.dns.endpoints((view, None), (service, ""), &everything(view));
-        let of_name = unfit_for_cluster(service.service.as_str(), &self.topics.dns);
+        let all = self.topics.dns.endpoints((view, None), (service, ""), &full_permissions(view));
+        let name_problem = unfit_for_cluster(service.service.as_str(), &self.topics.dns);
 
-        let with_cause =
-            |it: dns::Endpoint| endpoints::refusal(&it).or(of_name).map(|why| (it.instance, why));
+        let with_cause = |it: dns::Endpoint| {
+            endpoints::refusal(&it).or(name_problem).map(|why| (it.instance, why))
+        };
         all.unwrap_or_default().into_iter().filter_map(with_cause).collect()
     }
 }
 
 /// The permissions to read all rows of a view.
-fn everything(view: &View) -> Authorizer {
+fn full_permissions(view: &View) -> Authorizer {
     let mut token = Token::default();
     token.leave_unchecked();
     view.authorizer(&token)

@@ -29,14 +29,8 @@ impl Dialogue {
 
     /// Sends a request, and checks the response as `NONCE: RESOURCES`.
     #[track_caller]
-    fn check(
-        &mut self,
-        kind: Kind,
-        (nonce, error): (&str, Option<&str>),
-        names: &str,
-        expected: Option<&str>,
-    ) {
-        self.session.answer(kind, nonce, error.map(Text::new).as_ref());
+    fn check(&mut self, kind: Kind, answer: Answer<'_>, names: &str, expected: Option<&str>) {
+        self.session.answer(kind, answer.nonce, answer.error.map(Text::new).as_ref());
         let names = names.split_whitespace().collect();
         self.session.subscribe(Request { kind, names, has_version: self.has_version }, |_| ());
 
@@ -63,8 +57,14 @@ impl Dialogue {
     }
 }
 
-fn ack(nonce: &str) -> (&str, Option<&str>) {
-    (nonce, None)
+/// What a request says about the last response.
+struct Answer<'a> {
+    nonce: &'a str,
+    error: Option<&'a str>,
+}
+
+fn ack(nonce: &str) -> Answer<'_> {
+    Answer { nonce, error: None }
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn what_was_rejected_is_not_sent_again() {
     it.check(Endpoints, ack(""), "a", Some("1: a0"));
     it.change("a");
     it.check(Endpoints, ack("1"), "a", Some("2: a1"));
-    it.check(Endpoints, ("2", Some("no")), "a", None);
+    it.check(Endpoints, Answer { nonce: "2", error: Some("no") }, "a", None);
     assert_eq!(state(&it), (Some(" a0".into()), true));
     it.change("a");
     it.check(Endpoints, ack("2"), "a", Some("3: a2"));

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Status;
-use tracing::debug;
 
 /// How long a stream waits for its first request, and for what the agent lacks. gRPC gives a resource up after 15 s.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(8);
@@ -47,14 +46,18 @@ enum Fetched {
 }
 
 impl Lacks {
-    pub fn add(&mut self, lack: Lack, is_fatal: bool) {
-        if is_fatal {
-            self.fatal.get_or_insert(self.all.len());
-        }
+    /// Adds something for which the stream can wait indefinitely.
+    pub fn add(&mut self, lack: Lack) {
         self.all.push(lack);
     }
 
-    /// The most important one.
+    /// Adds something that ends the stream if it is still lacking after [`TIMEOUT`].
+    pub fn add_fatal(&mut self, lack: Lack) {
+        self.fatal.get_or_insert(self.all.len());
+        self.all.push(lack);
+    }
+
+    /// The lack to report: the first fatal one, or else the first of all.
     pub fn first(&self) -> Option<&Lack> {
         self.all.get(self.fatal.unwrap_or(0))
     }
@@ -73,7 +76,6 @@ pub(super) fn wait_for(
 
     let now = Instant::now();
     let waiting = waiting.get_or_insert_with(|| {
-        debug!(cause = first.text(), "xds stream waits");
         Box::new(Waiting { since: now, fatal_since: None, fetch: None, has_all_tokens: Vec::new() })
     });
 
@@ -82,7 +84,11 @@ pub(super) fn wait_for(
         return Err(Status::unauthenticated("the token does not exist or has expired"));
     }
 
-    waiting.fatal_since = lacks.fatal.map(|_| waiting.fatal_since.unwrap_or(now));
+    if lacks.fatal.is_some() {
+        waiting.fatal_since.get_or_insert(now);
+    } else {
+        waiting.fatal_since = None;
+    }
     let deadline = waiting.fatal_since.unwrap_or(now) + TIMEOUT;
     if now >= deadline {
         return Err(Status::unavailable(first.text()));
@@ -119,6 +125,7 @@ pub(super) async fn fetched(waiting: Option<&mut Waiting>) -> Vec<Option<Text>> 
     current
 }
 
+/// Makes one attempt to get what is lacking. Sleeps for `pause` after a failure, because the stream retries at once.
 async fn fetch(lack: Lack, hub: Arc<Hub>, pause: Duration) -> Fetched {
     let is_current =
         async |reader: &Arc<dyn Reader>| reader.current(Consistency::Default).await.is_ok();

@@ -1,7 +1,7 @@
 //! The cluster of each service, which Envoy requests. They are encoded again only when a name or a setting changes.
 
 use super::{MAX_VARIANTS, Topics, hash_of, settings_in};
-use crate::catalogs::{Caller, Lack, Seen};
+use crate::catalogs::{Caller, CallerView, Lack};
 use crate::lock;
 use crate::resources::{Origin, Resource, Source, cluster};
 use crate::settings::Settings;
@@ -28,6 +28,7 @@ pub(super) struct AllClusters {
 }
 
 impl AllClusters {
+    /// Whether the encodings are still right for this view and configuration.
     fn holds_for(&self, now: &View, generation: u64) -> bool {
         let Some(then) = &self.view else { return false };
         let has_same_names = std::ptr::eq(now, &**then) || now.has_service_names_of(then);
@@ -44,7 +45,7 @@ impl Topics {
         // Locked first, so that no stream brings an older view than the last one.
         let mut all = lock(&self.all_clusters);
         let generation = self.generation.load(SeqCst);
-        let seen = self.catalogs.see(None, caller)?;
+        let seen = self.catalogs.view_for(None, caller)?;
         seen.view.require(Interest::ServiceNames(Tenant::DEFAULT)).map_err(|it| seen.lack(it))?;
 
         if !all.holds_for(&seen.view, generation) {
@@ -72,7 +73,7 @@ impl Topics {
         }
     }
 
-    fn encode_all_clusters(&self, seen: &Seen) -> Result<Resource, Lack> {
+    fn encode_all_clusters(&self, seen: &CallerView) -> Result<Resource, Lack> {
         let listed = seen.view.service_names(Tenant::DEFAULT).map_err(|it| seen.lack(it))?;
         let mut names = Vec::from_iter(listed.value.into_iter().map(|it| it.name));
         names.retain(|name| !name.is_empty() && seen.permissions.service_read(name));

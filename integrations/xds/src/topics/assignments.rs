@@ -2,7 +2,7 @@
 
 use super::lookup::{Found, Subject};
 use super::{MAX_VARIANTS, Preference, Topic, Topics};
-use crate::catalogs::{Caller, Lack, Seen};
+use crate::catalogs::{Caller, CallerView, Lack};
 use crate::resources::Resource;
 use crate::{endpoints, lock};
 use catalog::acl::{self, Access, Fingerprint};
@@ -63,7 +63,7 @@ impl Topics {
         // Locked first, so that no stream brings an older view than the last one.
         let mut assignments = lock(&topic.assignments);
         let generation = self.generation.load(SeqCst);
-        let seen = self.catalogs.see(topic.target.datacenter.as_deref(), caller)?;
+        let seen = self.catalogs.view_for(topic.target.datacenter.as_deref(), caller)?;
         let subject = self.subject(&topic.target, &seen, caller)?;
 
         let changed = match &subject {
@@ -108,7 +108,7 @@ impl Topics {
     }
 }
 
-fn audience(subject: &Subject<'_>, seen: &Seen, near: Option<&Preference>) -> Audience {
+fn audience(subject: &Subject<'_>, seen: &CallerView, near: Option<&Preference>) -> Audience {
     let permissions = &seen.permissions;
     let shows_all = matches!(subject, Subject::Service { service, .. }
         if permissions.service_read(service.service.as_str())
@@ -134,7 +134,7 @@ fn encode(name: &str, found: Found, near: Option<Preference>) -> Resource {
         return Resource { origin, ..Resource::of([endpoints::assignment(name, &all, None)]) };
     }
 
-    let near = near.as_ref().map(|it| (it.zone.as_str(), it.enough));
+    let near = near.as_ref().map(|it| (it.zone.as_str(), it.min_instances));
     let encoded = Resource::of([endpoints::assignment(name, &all, near)]);
     let mut instances = Vec::from_iter(all.into_iter().map(|it| it.instance));
     instances.sort();

@@ -1,7 +1,7 @@
 //! Finds the endpoints of a target, with the code of DNS, and notes what they depend on.
 
 use super::Topics;
-use crate::catalogs::{Caller, Lack, Seen};
+use crate::catalogs::{Caller, CallerView, Lack};
 use crate::resources::{Origin, Source};
 use crate::target::{Selector, Target};
 use catalog::acl::{Access, Resource};
@@ -45,10 +45,11 @@ impl Found {
 }
 
 impl Topics {
+    /// Decides what a target means. A name with a dot depends on the catalog and on the client's address.
     pub(super) fn subject<'t>(
         &self,
         target: &'t Target,
-        seen: &Seen,
+        seen: &CallerView,
         caller: &Caller,
     ) -> Result<Subject<'t>, Lack> {
         let mark = |service| seen.view.service_mark(service).map_err(|it| seen.lack(it));
@@ -66,10 +67,10 @@ impl Topics {
                     0 => self.zone_name(service.service.as_str(), caller)?,
                     _ => None,
                 };
-                in_zone.map_or(
-                    Subject::Service { service, tag: "", changed: mark.health },
-                    Subject::Zone,
-                )
+                match in_zone {
+                    Some(name) => Subject::Zone(name),
+                    None => Subject::Service { service, tag: "", changed: mark.health },
+                }
             }
         })
     }
@@ -87,11 +88,12 @@ impl Topics {
         }
     }
 
+    /// The endpoints of a subject that the caller may read, with the keys to watch for changes.
     pub(super) fn look_up(
         &self,
         target: &Target,
         subject: &Subject<'_>,
-        seen: &Seen,
+        seen: &CallerView,
         caller: &Caller,
     ) -> Result<Found, Lack> {
         let datacenter = target.datacenter.as_ref();
@@ -112,7 +114,7 @@ impl Topics {
                 found.origin.service = Some((*service).clone());
                 found.origin.is_denied = is_denied(service, &seen.permissions);
             }
-            Subject::Query(name) => self.execute(name, target, seen, caller, &mut found)?,
+            Subject::Query(name) => self.execute_query(name, target, seen, caller, &mut found)?,
             Subject::Node(key) => {
                 let node = seen.view.node(key).map_err(|it| seen.lack(it))?.value;
                 found.watch(datacenter, [Watch::Node((*key).clone())]);
@@ -120,7 +122,8 @@ impl Topics {
                 if let Some(node) = node
                     && !found.origin.is_denied
                 {
-                    found.endpoints.push(self.dns.endpoint_of_node(catalog.1, node, port));
+                    let datacenter = target.datacenter.as_deref();
+                    found.endpoints.push(self.dns.endpoint_of_node(datacenter, node, port));
                 }
             }
             Subject::Address(ip) => found.endpoints.push(Endpoint::plain(vec![*ip], port)),
@@ -132,11 +135,12 @@ impl Topics {
         Ok(found)
     }
 
-    fn execute(
+    /// Adds the result of a prepared query to `found`. A query that cannot be resolved has no endpoints.
+    fn execute_query(
         &self,
         name: &str,
         target: &Target,
-        seen: &Seen,
+        seen: &CallerView,
         caller: &Caller,
         found: &mut Found,
     ) -> Result<(), Lack> {

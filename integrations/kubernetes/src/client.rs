@@ -16,7 +16,8 @@ mod tests;
 
 use crate::connection::Connection;
 use cluster::Cluster;
-pub use failure::Failure;
+pub use failure::ApiError;
+use http::StatusCode;
 use k8s_openapi::api::core::v1::Service;
 use kube::Client;
 use kube::api::{Api, ListParams, ResourceExt};
@@ -31,14 +32,14 @@ const IDENTITY_LIMIT: Duration = Duration::from_secs(10);
 pub async fn within<T>(
     limit: Duration,
     call: impl Future<Output = kube::Result<T>>,
-) -> Result<T, Failure> {
-    Ok(timeout(limit, call).await.map_err(|_| Failure::late(limit))??)
+) -> Result<T, ApiError> {
+    Ok(timeout(limit, call).await.map_err(|_| ApiError::late(limit))??)
 }
 
 impl Connection {
     /// A handle of the cluster's client, which does not repeat calls. After a failure, ask for a new handle: that reads
     /// the files again and leaves connections that may be dead.
-    pub async fn client(&self) -> Result<Client, Failure> {
+    pub async fn client(&self) -> Result<Client, ApiError> {
         Cluster::behind(self).handle().await
     }
 
@@ -57,7 +58,7 @@ impl Connection {
                 Some(uid) => SystemIdentity::Known(algorithms::hash::fnv1(uid.as_bytes())),
                 None => SystemIdentity::Anonymous,
             },
-            Err(Failure { status: Some(403), .. }) => SystemIdentity::Anonymous,
+            Err(failure) if failure.has_status(StatusCode::FORBIDDEN) => SystemIdentity::Anonymous,
             Err(failure) => SystemIdentity::Unreachable(failure.text),
         }
     }

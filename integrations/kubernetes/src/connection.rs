@@ -37,46 +37,55 @@ pub enum Connection {
         url: String,
         ca_file: Option<String>,
         token_file: Option<String>,
-        identity: Option<[String; 2]>,
+        identity: Option<ClientIdentity>,
     },
 }
 
+/// The PEM files with which a client authenticates itself.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClientIdentity {
+    pub cert_file: String,
+    pub key_file: String,
+}
+
 impl Connection {
-    /// Reads the keys, and adds their errors to `wrong`.
-    pub fn read(settings: &Settings, wrong: &mut Vec<String>) -> Connection {
+    /// Reads the keys, and adds their errors to `errors`.
+    pub fn read(settings: &Settings, errors: &mut Vec<String>) -> Connection {
         let get = |key: &Key| Some(settings.text(key).to_owned()).filter(|it| !it.is_empty());
         let path = get(&KUBECONFIG).map(PathBuf::from);
         let context = get(&CONTEXT);
         let has_kubeconfig = path.is_some() || context.is_some();
+
         let Some(url) = get(&URL) else {
-            let files = [CA_FILE, TOKEN_FILE, CERT_FILE, KEY_FILE];
-            wrong.extend(
-                files
-                    .iter()
-                    .filter(|key| get(key).is_some())
-                    .map(|key| format!("{} requires url", key.name)),
-            );
+            for key in [CA_FILE, TOKEN_FILE, CERT_FILE, KEY_FILE] {
+                if get(&key).is_some() {
+                    errors.push(format!("{} requires url", key.name));
+                }
+            }
             return if has_kubeconfig {
                 Connection::Kubeconfig { path, context }
             } else {
                 Connection::Pod
             };
         };
+
         if has_kubeconfig {
-            wrong.push("url cannot be combined with kubeconfig or context".to_owned());
+            errors.push("url cannot be combined with kubeconfig or context".to_owned());
         }
-        if !url
-            .parse::<http::Uri>()
-            .is_ok_and(|it| matches!(it.scheme_str(), Some("http" | "https")))
-        {
-            wrong.push("url must be like https://HOST:PORT".to_owned());
+        let parsed = url.parse::<http::Uri>();
+        if !parsed.is_ok_and(|it| matches!(it.scheme_str(), Some("http" | "https"))) {
+            errors.push("url must be like https://HOST:PORT".to_owned());
         }
-        let certificate = get(&CERT_FILE);
-        let key = get(&KEY_FILE);
-        if certificate.is_some() != key.is_some() {
-            wrong.push("cert_file and key_file require each other".to_owned());
-        }
-        let identity = certificate.zip(key).map(Into::into);
+
+        let identity = match (get(&CERT_FILE), get(&KEY_FILE)) {
+            (Some(cert_file), Some(key_file)) => Some(ClientIdentity { cert_file, key_file }),
+            (None, None) => None,
+            _ => {
+                errors.push("cert_file and key_file require each other".to_owned());
+                None
+            }
+        };
+
         Connection::Direct { url, ca_file: get(&CA_FILE), token_file: get(&TOKEN_FILE), identity }
     }
 }

@@ -4,7 +4,7 @@
 //!
 //! Source: Consul, "Cloud auto-join".
 
-use crate::client::{Failure, within};
+use crate::client::{ApiError, within};
 use crate::connection::Connection;
 use integration::join::{Arguments, Provider};
 use k8s_openapi::api::core::v1::Pod;
@@ -13,7 +13,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The provider.
+/// Declares `provider=k8s`.
 pub const PROVIDER: Provider = Provider {
     name: "k8s",
     check: |arguments| uses_host_network(arguments).map(drop),
@@ -28,11 +28,12 @@ const MAX_PODS: u32 = 500;
 const LIMIT: Duration = Duration::from_secs(20);
 
 fn uses_host_network(arguments: &Arguments) -> Result<bool, String> {
-    let given = arguments.get("host_network").map(|it| gocompat::number::parse_bool(it));
-    given.unwrap_or(Ok(false)).map_err(|_| "host_network must be true or false".to_owned())
+    let Some(text) = arguments.get("host_network") else { return Ok(false) };
+
+    gocompat::number::parse_bool(text).map_err(|_| "host_network must be true or false".to_owned())
 }
 
-async fn find(arguments: Arguments) -> Result<Vec<String>, Failure> {
+async fn find(arguments: Arguments) -> Result<Vec<String>, ApiError> {
     let path = arguments.get("kubeconfig").map(PathBuf::from);
     let has_default = std::env::var_os("KUBECONFIG").is_some()
         || std::env::home_dir().is_some_and(|home| Path::exists(&home.join(".kube/config")));
@@ -40,36 +41,37 @@ async fn find(arguments: Arguments) -> Result<Vec<String>, Failure> {
         true => Connection::Kubeconfig { path, context: None },
         false => Connection::Pod,
     };
+
     let namespace = arguments.get("namespace").map_or("default", String::as_str);
     let pods: Api<Pod> = Api::namespaced(connection.client().await?, namespace);
+
     let fields = arguments.get("field_selector").map_or(String::new(), |it| format!(",{it}"));
     let label_selector = arguments.get("label_selector").cloned();
     let selected = ListParams { label_selector, ..ListParams::default() };
     let selected = selected.fields(&format!("status.phase=Running{fields}")).limit(MAX_PODS);
-    let on_host = uses_host_network(&arguments).map_err(Failure::new)?;
-    Ok(within(LIMIT, pods.list(&selected))
-        .await?
-        .iter()
-        .filter_map(|pod| address(pod, on_host))
-        .collect())
+    let on_host = uses_host_network(&arguments).map_err(ApiError::new)?;
+
+    let running = within(LIMIT, pods.list(&selected)).await?;
+    Ok(running.iter().filter_map(|pod| address(pod, on_host)).collect())
 }
 
 /// `None` if the Pod has no address yet, or not the port that it names.
 fn address(pod: &Pod, on_host: bool) -> Option<String> {
     let status = pod.status.as_ref()?;
-    let ip: IpAddr =
-        if on_host { &status.host_ip } else { &status.pod_ip }.as_ref()?.parse().ok()?;
-    let Some(wanted) = pod.annotations().get(PORT).map(|it| it.trim()).filter(|it| !it.is_empty())
-    else {
+    let ip = if on_host { &status.host_ip } else { &status.pod_ip };
+    let ip: IpAddr = ip.as_ref()?.parse().ok()?;
+
+    let name_or_number = pod.annotations().get(PORT).map_or("", |it| it.trim());
+    if name_or_number.is_empty() {
         return Some(ip.to_string());
-    };
+    }
+
     let mut ports =
         pod.spec.iter().flat_map(|it| &it.containers).flat_map(|it| it.ports.iter().flatten());
-    let port = match ports.find(|port| port.name.as_deref() == Some(wanted)) {
-        Some(port) => {
-            port.host_port.filter(|_| on_host).unwrap_or(port.container_port).try_into().ok()?
-        }
-        None => wanted.parse().ok()?,
+    let port = match ports.find(|port| port.name.as_deref() == Some(name_or_number)) {
+        Some(port) if on_host => port.host_port.unwrap_or(port.container_port).try_into().ok()?,
+        Some(port) => port.container_port.try_into().ok()?,
+        None => name_or_number.parse().ok()?,
     };
     Some(SocketAddr::new(ip, port).to_string())
 }

@@ -49,9 +49,11 @@ const PROVIDER: integration::join::Provider = integration::join::Provider {
 };
 
 /// The errors of a block, with one more if this program cannot run it.
-fn refusals(mut wrong: Vec<String>) -> Vec<String> {
-    wrong.extend(cfg!(not(feature = "kubernetes")).then(|| NOT_BUILT.to_owned()));
-    wrong
+fn refusals(mut errors: Vec<String>) -> Vec<String> {
+    if cfg!(not(feature = "kubernetes")) {
+        errors.push(NOT_BUILT.to_owned());
+    }
+    errors
 }
 
 /// The start of the annotations that consul-k8s reads.
@@ -78,11 +80,11 @@ fn is_label(text: &str) -> bool {
     (1..=63).contains(&text.len()) && text.bytes().all(is_allowed) && text.trim_matches('-') == text
 }
 
-/// Whether an endpoint gets requests.
+/// Whether an endpoint gets requests, ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Readiness {
     Ready,
-    /// It finishes those that it has.
+    /// It finishes its open requests, but gets no new ones.
     Draining,
     NotReady,
 }

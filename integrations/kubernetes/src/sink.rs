@@ -38,7 +38,7 @@ use rutter_core::BoxFuture;
 use sinks::SinkFactory;
 use tokio::sync::watch;
 
-/// The sink.
+/// Declares `sink "kubernetes"`.
 pub const FACTORY: SinkFactory = SinkFactory {
     kind: "kubernetes",
     about: "Services in a namespace of Kubernetes",

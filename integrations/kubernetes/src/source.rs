@@ -20,7 +20,7 @@ mod settings;
 
 use sources::{Scope, SourceFactory};
 
-/// The source.
+/// Declares `source "kubernetes"`.
 pub const FACTORY: SourceFactory = SourceFactory {
     kind: "kubernetes",
     about: "the Services of a Kubernetes cluster",
@@ -31,7 +31,8 @@ pub const FACTORY: SourceFactory = SourceFactory {
     check: |settings| crate::refusals(settings::Config::read("", settings).1),
     #[cfg(feature = "kubernetes")]
     open: |settings, tools| {
-        Box::new(follow::Follower(settings::Config::read(&tools.name, settings).0))
+        let (config, _errors) = settings::Config::read(&tools.name, settings);
+        Box::new(follow::Follower(config))
     },
     #[cfg(not(feature = "kubernetes"))]
     open: |_, _| unreachable!("`check` refuses each block"),

@@ -3,7 +3,7 @@
 //! The library's watcher resumes a watch that has ended. Every other error ends this value, and its owner begins again
 //! with a new client: the watcher would repeat a refused watch for ever, with the same credentials and version.
 
-use crate::client::Failure;
+use crate::client::ApiError;
 use algorithms::Backoff;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
@@ -12,6 +12,7 @@ use kube::{Api, Resource};
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio::time::timeout;
+use tracing::debug;
 
 /// How long a page may take: as long as the API server allows by default.
 const PAGE_LIMIT: Duration = Duration::from_secs(60);
@@ -43,14 +44,15 @@ where
         api: Api<K>,
         labels: Option<&str>,
         mut each: impl FnMut(K),
-    ) -> Result<Watched<K>, Failure> {
+    ) -> Result<Watched<K>, ApiError> {
         let label_selector = labels.map(str::to_owned);
         let config =
             watcher::Config { label_selector, ..watcher::Config::default() }.timeout(WATCH_SECONDS);
         let mut watched = Watched(watcher::watcher(api, config).boxed());
+
         loop {
             let event = timeout(PAGE_LIMIT, watched.event()).await;
-            match event.unwrap_or_else(|_| Err(Self::named(Failure::late(PAGE_LIMIT))))? {
+            match event.unwrap_or_else(|_| Err(Self::named(ApiError::late(PAGE_LIMIT))))? {
                 Event::InitApply(object) => each(object),
                 Event::InitDone => return Ok(watched),
                 _ => {}
@@ -59,33 +61,38 @@ where
     }
 
     /// The next change. None is lost if the future is dropped.
-    pub async fn next(&mut self) -> Result<Change<K>, Failure> {
+    pub async fn next(&mut self) -> Result<Change<K>, ApiError> {
         match self.event().await? {
             Event::Apply(object) => Ok(Change::Put(object)),
             Event::Delete(object) => Ok(Change::Deleted(object)),
-            _ => Err(Self::named(Failure::new("the watch cannot be resumed"))),
+            _ => Err(Self::named(ApiError::new("the watch cannot be resumed"))),
         }
     }
 
-    async fn event(&mut self) -> Result<Event<K>, Failure> {
+    async fn event(&mut self) -> Result<Event<K>, ApiError> {
         loop {
             let failure = match self.0.next().await.expect("a watcher never ends") {
                 Ok(event) => return Ok(event),
-                Err(Error::WatchFailed(kube::Error::ReadEvents(_))) => continue,
+                // The connection has broken. The watcher resumes from the last version, so nothing must be listed again.
+                Err(Error::WatchFailed(kube::Error::ReadEvents(error))) => {
+                    debug!(kind = %K::kind(&()), %error, "Kubernetes watch is resumed");
+                    continue;
+                }
                 Err(
                     Error::InitialListFailed(error)
                     | Error::WatchStartFailed(error)
                     | Error::WatchFailed(error),
                 ) => error.into(),
                 Err(Error::WatchError(status)) => kube::Error::Api(status).into(),
-                Err(error @ Error::NoResourceVersion) => Failure::new(error.to_string()),
+                Err(error @ Error::NoResourceVersion) => ApiError::new(error.to_string()),
             };
             return Err(Self::named(failure));
         }
     }
 
-    fn named(failure: Failure) -> Failure {
-        Failure { text: format!("{}: {}", K::plural(&()), failure.text), ..failure }
+    /// Adds the kind of the objects to a failure.
+    fn named(failure: ApiError) -> ApiError {
+        ApiError { text: format!("{}: {}", K::plural(&()), failure.text), ..failure }
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! They share the connections, the credentials of a plug-in, and the pauses that the API server asks for.
 
-use super::failure::{Failure, MAX_RETRY_AFTER};
+use super::failure::{ApiError, MAX_RETRY_AFTER};
 use super::plugin::{PluginRun, RUN_LIMIT};
 use crate::connection::Connection;
 use http::header::{AUTHORIZATION, RETRY_AFTER};
@@ -27,7 +27,7 @@ const FRESH: Duration = Duration::from_millis(400);
 /// Beyond this number of clusters, those without a handle are forgotten.
 const MAX_REMEMBERED: usize = 256;
 
-/// They outlive their handles, so that neither a retry nor a reload runs a plug-in again.
+/// Clusters outlive their handles, so that neither a retry nor a reload runs a plug-in again.
 static CLUSTERS: std::sync::Mutex<Vec<Arc<Cluster>>> = std::sync::Mutex::new(Vec::new());
 
 /// An API server, with the credentials for it.
@@ -68,13 +68,14 @@ impl Cluster {
     }
 
     /// A client that passes its requests to the shared one. So it goes on working when the credentials are replaced.
-    pub async fn handle(self: Arc<Self>) -> Result<Client, Failure> {
+    pub async fn handle(self: Arc<Self>) -> Result<Client, ApiError> {
         let shared = self.shared_client(FRESH).await?;
         let service = tower::service_fn(move |request| Arc::clone(&self).send(request));
 
         Ok(Client::new(service, shared.default_namespace()))
     }
 
+    /// Sends a request after any pause has ended, and records a new pause or a refusal of the credentials.
     async fn send(self: Arc<Self>, request: Request<Body>) -> Result<Response<Body>, BoxError> {
         let paused_until = self.state.lock().await.paused_until;
         if Instant::now() < paused_until {
@@ -101,7 +102,7 @@ impl Cluster {
     }
 
     /// The shared client. It is replaced first if it is older than `max_age`, or if its credentials have expired.
-    async fn shared_client(&self, max_age: Duration) -> Result<Client, Failure> {
+    async fn shared_client(&self, max_age: Duration) -> Result<Client, ApiError> {
         let mut state = Arc::clone(&self.state).lock_owned().await;
 
         let has_expired = state.plugin.as_ref().is_some_and(PluginRun::has_expired);
@@ -115,12 +116,13 @@ impl Cluster {
         // In a task of its own, a slow plug-in reaches its end even if the request that needed it has timed out.
         let connection = self.connection.clone();
         let connecting = tokio::spawn(async move { state.connect(connection).await });
-        connecting.await.map_err(|error| Failure::of(&error))?
+        connecting.await.map_err(|error| ApiError::of(&error))?
     }
 }
 
 impl State {
-    async fn connect(&mut self, connection: Connection) -> Result<Client, Failure> {
+    /// Reads the configuration again, and replaces the client.
+    async fn connect(&mut self, connection: Connection) -> Result<Client, ApiError> {
         let mut config = blocking(move || connection.config()).await?;
 
         // As in kubectl, credentials in the file come before those of a plug-in.
@@ -148,11 +150,11 @@ impl State {
 
 /// Runs a step that reads files, or runs the command of an `auth-provider`.
 async fn blocking<T: Send + 'static>(
-    step: impl FnOnce() -> Result<T, Failure> + Send + 'static,
-) -> Result<T, Failure> {
+    step: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
+) -> Result<T, ApiError> {
     match timeout(RUN_LIMIT, tokio::task::spawn_blocking(step)).await {
-        Ok(ended) => ended.map_err(|error| Failure::of(&error))?,
-        Err(_) => Err(Failure::new(format!("the credentials were not read within {RUN_LIMIT:?}"))),
+        Ok(ended) => ended.map_err(|error| ApiError::of(&error))?,
+        Err(_) => Err(ApiError::new(format!("the credentials were not read within {RUN_LIMIT:?}"))),
     }
 }
 
@@ -172,7 +174,8 @@ fn requested_pause(response: &Response<Body>) -> Option<Duration> {
     Some(pause.min(MAX_RETRY_AFTER))
 }
 
-fn build(mut config: Config) -> Result<Client, Failure> {
+/// Builds a client that does not retry, and that reads its token file for each request.
+fn build(mut config: Config) -> Result<Client, ApiError> {
     config.connect_timeout = Some(CONNECT_LIMIT);
     config.default_retry = false;
 
@@ -184,7 +187,7 @@ fn build(mut config: Config) -> Result<Client, Failure> {
     let mut header = match (&file, token) {
         (Some(path), _) => bearer_in_file(path)?,
         (None, Some(token)) => {
-            bearer(token).map_err(|why| Failure::new(format!("the token: {why}")))?
+            bearer(token).map_err(|why| ApiError::new(format!("the token: {why}")))?
         }
         (None, None) => return Ok(Client::try_from(config)?),
     };
@@ -203,13 +206,14 @@ fn build(mut config: Config) -> Result<Client, Failure> {
     Ok(ClientBuilder::try_from(config)?.with_layer(&MapRequestLayer::new(authorize)).build())
 }
 
-fn bearer_in_file(path: &str) -> Result<HeaderValue, Failure> {
-    let wrong = |why: &dyn std::fmt::Display| Failure::new(format!("the token in {path}: {why}"));
+fn bearer_in_file(path: &str) -> Result<HeaderValue, ApiError> {
+    let failure =
+        |why: &dyn std::fmt::Display| ApiError::new(format!("the token in {path}: {why}"));
 
-    let bytes = std::fs::read(path).map_err(|error| wrong(&error))?;
-    let text = gocompat::text::decode(bytes).map_err(|error| wrong(&error))?;
+    let bytes = std::fs::read(path).map_err(|error| failure(&error))?;
+    let text = gocompat::text::decode(bytes).map_err(|error| failure(&error))?;
 
-    bearer(&text).map_err(|why| wrong(&why))
+    bearer(&text).map_err(|why| failure(&why))
 }
 
 fn bearer(token: &str) -> Result<HeaderValue, &'static str> {

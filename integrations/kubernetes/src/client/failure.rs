@@ -1,5 +1,6 @@
 //! Turns the errors of a client into text without secrets.
 
+use http::StatusCode;
 use kube::client::RustlsTlsError;
 use std::error::Error;
 use std::time::Duration;
@@ -12,33 +13,38 @@ const MAX_SHOWN: usize = 600;
 
 /// Why a call has failed.
 #[derive(Debug, Clone, Default)]
-pub struct Failure {
+pub struct ApiError {
     pub text: String,
     /// The HTTP status, if the API server has responded.
     pub status: Option<u16>,
-    /// How long it does not want to be called.
+    /// How long the API server has asked us to wait before the next call.
     pub retry_after: Duration,
 }
 
-impl Failure {
+impl ApiError {
     /// A failure without a response.
-    pub fn new(text: impl Into<String>) -> Failure {
-        Failure { text: text.into().chars().take(MAX_SHOWN).collect(), ..Failure::default() }
+    pub fn new(text: impl Into<String>) -> ApiError {
+        ApiError { text: text.into().chars().take(MAX_SHOWN).collect(), ..ApiError::default() }
     }
 
     /// A call that has taken longer than this.
-    pub fn late(limit: Duration) -> Failure {
-        Failure::new(format!("no response within {} s", limit.as_secs()))
+    pub fn late(limit: Duration) -> ApiError {
+        ApiError::new(format!("no response within {} s", limit.as_secs()))
+    }
+
+    /// Whether the API server has responded with this status.
+    pub fn has_status(&self, status: StatusCode) -> bool {
+        self.status == Some(status.as_u16())
     }
 
     /// The first line of an error and of each of its causes. Further lines may quote a file with secrets.
-    pub(super) fn of(error: &(dyn Error + 'static)) -> Failure {
+    pub(super) fn of(error: &(dyn Error + 'static)) -> ApiError {
         let mut text = String::new();
         let mut remedy = None;
 
         for cause in std::iter::successors(Some(error), |error| cause_of(*error)) {
             // The library wraps the errors of our own layer.
-            if let Some(own) = cause.downcast_ref::<Failure>() {
+            if let Some(own) = cause.downcast_ref::<ApiError>() {
                 return own.clone();
             }
 
@@ -50,8 +56,8 @@ impl Failure {
         }
 
         match remedy {
-            Some(remedy) => Failure::new(format!("{remedy} ({text})")),
-            None => Failure::new(text),
+            Some(remedy) => ApiError::new(format!("{remedy} ({text})")),
+            None => ApiError::new(text),
         }
     }
 }
@@ -86,27 +92,29 @@ fn remedy_for_certificate(error: &(dyn Error + 'static)) -> Option<&'static str>
     None
 }
 
-impl std::fmt::Display for Failure {
+impl std::fmt::Display for ApiError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.text)
     }
 }
 
-impl Error for Failure {}
+impl Error for ApiError {}
 
-impl From<kube::Error> for Failure {
-    fn from(error: kube::Error) -> Failure {
-        let kube::Error::Api(status) = error else { return Failure::of(&error) };
-        let advice = match status.code {
-            401 => "; the token or certificate is wrong or has expired",
-            410 => "; all objects are listed again",
+impl From<kube::Error> for ApiError {
+    fn from(error: kube::Error) -> ApiError {
+        let kube::Error::Api(status) = error else { return ApiError::of(&error) };
+
+        let advice = match StatusCode::from_u16(status.code) {
+            Ok(StatusCode::UNAUTHORIZED) => "; the token or certificate is wrong or has expired",
+            Ok(StatusCode::GONE) => "; all objects are listed again",
             _ => "",
         };
         let seconds = status.details.as_ref().map_or(0, |it| it.retry_after_seconds);
-        Failure {
+
+        ApiError {
             status: Some(status.code),
             retry_after: MAX_RETRY_AFTER.min(Duration::from_secs(seconds.into())),
-            ..Failure::new(format!("status {}: {}{advice}", status.code, status.message.trim()))
+            ..ApiError::new(format!("status {}: {}{advice}", status.code, status.message.trim()))
         }
     }
 }

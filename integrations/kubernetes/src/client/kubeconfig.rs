@@ -3,7 +3,7 @@
 //! The library is stricter than kubectl, and panics at some values. So each file is first brought into the form that the
 //! library expects.
 
-use super::Failure;
+use super::ApiError;
 use crate::connection::Connection;
 use futures_util::FutureExt;
 use kube::Config;
@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 
 impl Connection {
     /// Reads the files. It runs no plug-in.
-    pub fn config(&self) -> Result<Config, Failure> {
+    pub fn config(&self) -> Result<Config, ApiError> {
         match self {
             Connection::Pod => Config::incluster().map_err(|error| {
-                Failure::new(format!(
+                ApiError::new(format!(
                     "rutter is not in a Pod with an account; set kubeconfig or url ({error})"
                 ))
             }),
@@ -28,9 +28,9 @@ impl Connection {
             }
             Connection::Direct { url, ca_file, token_file, identity } => {
                 let mut user = json!({ "tokenFile": token_file });
-                if let Some([certificate, key]) = identity {
-                    user["client-certificate"] = json!(certificate);
-                    user["client-key"] = json!(key);
+                if let Some(identity) = identity {
+                    user["client-certificate"] = json!(identity.cert_file);
+                    user["client-key"] = json!(identity.key_file);
                 }
 
                 let file = json!({
@@ -39,23 +39,23 @@ impl Connection {
                     "users": [{ "name": "it", "user": user }],
                     "contexts": [{ "name": "it", "context": { "cluster": "it", "user": "it" } }],
                 });
-                select(serde_json::from_value(file).map_err(|error| Failure::of(&error))?, None)
+                select(serde_json::from_value(file).map_err(|error| ApiError::of(&error))?, None)
             }
         }
     }
 }
 
 /// The configuration of one context, or else of the current one.
-fn select(mut file: Kubeconfig, context: Option<String>) -> Result<Config, Failure> {
+fn select(mut file: Kubeconfig, context: Option<String>) -> Result<Config, ApiError> {
     add_schemes(&mut file);
 
     let options = KubeConfigOptions { context, ..KubeConfigOptions::default() };
     let selected = Config::from_custom_kubeconfig(file, &options).now_or_never();
-    let config = selected.expect("it awaits nothing").map_err(|error| Failure::of(&error))?;
+    let config = selected.expect("it awaits nothing").map_err(|error| ApiError::of(&error))?;
 
     match config.cluster_url.scheme_str() {
         Some("http" | "https") => Ok(config),
-        _ => Err(Failure::new("the server in the kubeconfig must be like https://HOST:PORT")),
+        _ => Err(ApiError::new("the server in the kubeconfig must be like https://HOST:PORT")),
     }
 }
 
@@ -85,35 +85,39 @@ fn add_schemes(file: &mut Kubeconfig) {
 }
 
 /// Merges the files that `KUBECONFIG` lists, of which some may be missing, or else reads `~/.kube/config`.
-fn read_default_files() -> Result<Kubeconfig, Failure> {
+fn read_default_files() -> Result<Kubeconfig, ApiError> {
     let Some(list) = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) else {
         return read(&std::env::home_dir().unwrap_or_default().join(".kube/config"));
     };
 
     let paths: Vec<PathBuf> = std::env::split_paths(&list).filter(|path| path.exists()).collect();
     if paths.is_empty() {
-        return Err(Failure::new(format!("no kubeconfig of KUBECONFIG={} exists", list.display())));
+        return Err(ApiError::new(format!(
+            "no kubeconfig of KUBECONFIG={} exists",
+            list.display()
+        )));
     }
 
     let mut merged = Kubeconfig::default();
     for path in paths {
-        merged = merged.merge(read(&path)?).map_err(|error| Failure::of(&error))?;
+        merged = merged.merge(read(&path)?).map_err(|error| ApiError::of(&error))?;
     }
     Ok(merged)
 }
 
-fn read(path: &Path) -> Result<Kubeconfig, Failure> {
-    let wrong =
-        |why: &dyn std::fmt::Display| Failure::new(format!("kubeconfig {}: {why}", path.display()));
+fn read(path: &Path) -> Result<Kubeconfig, ApiError> {
+    let failure = |why: &dyn std::fmt::Display| {
+        ApiError::new(format!("kubeconfig {}: {why}", path.display()))
+    };
 
-    let bytes = std::fs::read(path).map_err(|error| wrong(&error))?;
-    let text = gocompat::text::decode(bytes).map_err(|error| wrong(&error))?;
+    let bytes = std::fs::read(path).map_err(|error| failure(&error))?;
+    let text = gocompat::text::decode(bytes).map_err(|error| failure(&error))?;
     let directory = path.parent().unwrap_or(Path::new(""));
 
     // The library's parser comes first, because it knows the types and so reads `token: 0123` as a text.
     match Kubeconfig::from_yaml(&text) {
         Ok(file) => {
-            normalise(json!(file), directory).ok_or_else(|| wrong(&"an entry is incomplete"))
+            normalise(json!(file), directory).ok_or_else(|| failure(&"an entry is incomplete"))
         }
         Err(error) => {
             let lenient = serde_saphyr::options! { duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins };
@@ -121,7 +125,7 @@ fn read(path: &Path) -> Result<Kubeconfig, Failure> {
 
             document
                 .and_then(|document| normalise(document, directory))
-                .ok_or_else(|| wrong(&Failure::of(&error)))
+                .ok_or_else(|| failure(&ApiError::of(&error)))
         }
     }
 }
@@ -142,6 +146,7 @@ fn normalise(mut document: Value, directory: &Path) -> Option<Kubeconfig> {
     serde_json::from_value(document).ok()
 }
 
+/// Removes empty fields and normalises texts, at every depth.
 fn normalise_values(value: &mut Value, directory: &Path) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(|item| normalise_values(item, directory)),
@@ -166,6 +171,7 @@ fn normalise_values(value: &mut Value, directory: &Path) {
     }
 }
 
+/// Resolves a relative path against the kubeconfig's `directory`, and removes whitespace that kubectl ignores.
 fn normalise_text(key: &str, text: &mut String, directory: &Path) {
     let beside_the_file = |path: &str| directory.join(path).to_string_lossy().into_owned();
 

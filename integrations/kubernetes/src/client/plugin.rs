@@ -5,7 +5,7 @@
 //!
 //! Source: Kubernetes, "client-go credential plugins".
 
-use super::Failure;
+use super::ApiError;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use kube::config::{AuthInfo, ExecConfig};
 use serde::Deserialize;
@@ -33,7 +33,7 @@ const MAX_OUTPUT: u64 = 1 << 20;
 pub struct PluginRun {
     /// The plug-in's configuration, to notice when the kubeconfig names another one.
     invocation: Value,
-    result: Result<Credential, Failure>,
+    result: Result<Credential, ApiError>,
     ended: Instant,
     /// `None` if the result counts until the API server refuses it.
     expires: Option<Instant>,
@@ -63,13 +63,18 @@ impl PluginRun {
         }
 
         debug!(command = plugin.command, "plug-in for credentials runs");
+        let result = timeout(RUN_LIMIT, run(plugin))
+            .await
+            .unwrap_or_else(|_| Err(ApiError::late(RUN_LIMIT)));
         let result =
-            timeout(RUN_LIMIT, run(plugin)).await.unwrap_or_else(|_| Err(Failure::late(RUN_LIMIT)));
-        let result =
-            result.map_err(|why| Failure::new(format!("the plug-in for credentials: {why}")));
+            result.map_err(|why| ApiError::new(format!("the plug-in for credentials: {why}")));
 
         let ended = Instant::now();
-        let lifetime = result.as_ref().map_or(Some(Duration::ZERO), Credential::lifetime);
+        let lifetime = match &result {
+            Ok(credential) => credential.lifetime(),
+            // A failure is kept only for `MIN_PAUSE`.
+            Err(_) => Some(Duration::ZERO),
+        };
         let expires = lifetime.and_then(|lifetime| ended.checked_add(lifetime));
 
         PluginRun { invocation, result, ended, expires }
@@ -82,13 +87,14 @@ impl PluginRun {
 
     /// Notes that the API server has refused the credentials of a request that was sent at this time.
     pub fn note_refusal(&mut self, sent: Instant) {
+        // A request from before this run had the previous credentials.
         if sent >= self.ended {
             self.expires = Some(sent);
         }
     }
 
     /// Gives a user the credentials, as if the kubeconfig had them.
-    pub fn apply_to(&self, user: &mut AuthInfo) -> Result<(), Failure> {
+    pub fn apply_to(&self, user: &mut AuthInfo) -> Result<(), ApiError> {
         let credential = self.result.clone()?;
         let given = |text: Option<String>| text.filter(|text| !text.is_empty());
 
@@ -111,32 +117,39 @@ impl Credential {
     }
 }
 
-async fn run(plugin: &ExecConfig) -> Result<Credential, Failure> {
-    let program = plugin.command.as_deref().ok_or_else(|| Failure::new("it has no command"))?;
+async fn run(plugin: &ExecConfig) -> Result<Credential, ApiError> {
+    let program = plugin.command.as_deref().ok_or_else(|| ApiError::new("it has no command"))?;
 
     let mut running =
         os::child::Unguarded::start(&mut command(program, plugin)).map_err(|error| {
             let hint = plugin.install_hint.as_deref().unwrap_or("install it where rutter runs");
-            Failure::new(format!("{program} cannot be started: {error}; {hint}"))
+            ApiError::new(format!("{program} cannot be started: {error}; {hint}"))
         })?;
 
     let child = running.child();
     let ended =
         tokio::try_join!(read(child.stdout.take()), read(child.stderr.take()), child.wait());
-    let (output, errors, status) = ended.map_err(|error| Failure::of(&error))?;
+    let (output, errors, status) = ended.map_err(|error| ApiError::of(&error))?;
     if !status.success() {
-        return Err(Failure::new(format!("{status}: {}", String::from_utf8_lossy(&errors).trim())));
+        return Err(ApiError::new(format!(
+            "{status}: {}",
+            String::from_utf8_lossy(&errors).trim()
+        )));
     }
 
     // The parser's error would quote the output, which has the secret.
     match serde_saphyr::from_slice::<Output>(&output) {
         Ok(output) => Ok(output.status),
-        Err(_) => Err(Failure::new("its output is no ExecCredential with a valid status")),
+        Err(_) => Err(ApiError::new("its output is no ExecCredential with a valid status")),
     }
 }
 
 fn command(program: &str, plugin: &ExecConfig) -> Command {
-    let mut request = json!({ "apiVersion": plugin.api_version, "kind": "ExecCredential", "spec": { "interactive": false } });
+    let mut request = json!({
+        "apiVersion": plugin.api_version,
+        "kind": "ExecCredential",
+        "spec": { "interactive": false },
+    });
     if let Some(cluster) = &plugin.cluster {
         request["spec"]["cluster"] = json!(cluster);
     }

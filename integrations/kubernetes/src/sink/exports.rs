@@ -21,8 +21,14 @@ const MAX_PORTS: usize = 100;
 /// All Services by their names.
 pub type Exports = OrdMap<String, Arc<Export>>;
 
-/// A port: its name, which is empty for the default one, its protocol and its number.
-pub type Port = (String, &'static str, u16);
+/// A port of an endpoint.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Port {
+    /// Empty for the default port, which therefore sorts first.
+    pub name: String,
+    pub protocol: &'static str,
+    pub number: u16,
+}
 
 /// What a Service should be.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -57,8 +63,15 @@ pub struct Endpoint {
 #[derive(Default)]
 pub struct Selection {
     pub exports: Exports,
-    /// For each service, the state that it was converted in, and what was left out.
-    converted: BTreeMap<Folded, (ServiceMark, Option<Diagnostic>)>,
+    converted: BTreeMap<Folded, Conversion>,
+}
+
+/// The last conversion of a service.
+struct Conversion {
+    /// The state of the service at that time.
+    mark: ServiceMark,
+    /// What was left out.
+    diagnostic: Option<Diagnostic>,
 }
 
 /// What a selection depends on besides the view.
@@ -67,6 +80,17 @@ pub struct Rules<'r> {
     pub datacenter: &'r str,
     /// The sources that read the sink's own cluster.
     pub skipped: &'r [Owner],
+}
+
+impl Rules<'_> {
+    /// Whether an instance is meant to be exported.
+    fn selects(&self, view: &View, offer: Offer<'_>) -> bool {
+        let filter = self.config.filter.as_ref();
+
+        !self.skipped.contains(&offer.instance.owner)
+            && view.served_instead(Tenant::DEFAULT, offer.instance).is_none()
+            && filter.is_none_or(|filter| filter.matches(view, offer, self.datacenter))
+    }
 }
 
 impl Selection {
@@ -81,42 +105,48 @@ impl Selection {
             Err(_) => return,
         };
         let name = |service: &Folded| format!("{prefix}{service}");
-        for (gone, _) in
-            self.converted.extract_if(.., |service, _| services.binary_search(&service).is_err())
-        {
-            self.exports.remove(&name(&gone));
+
+        let gone =
+            self.converted.extract_if(.., |service, _| services.binary_search(&service).is_err());
+        for (service, _) in gone {
+            self.exports.remove(&name(&service));
         }
+
         for service in services {
             let key = ServiceKey { tenant: Tenant::DEFAULT, service: service.clone() };
             let Ok(mark) = view.service_mark(&key) else { continue };
-            if self.converted.get(service).is_some_and(|(known, _)| *known == mark) {
+            if self.converted.get(service).is_some_and(|last| last.mark == mark) {
                 continue;
             }
+
             let name = name(service);
-            let (mut export, mut complaint) = export(view, &key, rules);
-            if !is_service_name(&name) && export.take().is_some() {
+            let (mut export, mut diagnostic) = export(view, &key, rules);
+            if export.is_some() && !is_service_name(&name) {
+                export = None;
                 let rule = "a Service's name has at most 63 letters, digits and `-`, and begins with a letter";
-                complaint = Some(Diagnostic {
+                diagnostic = Some(Diagnostic {
                     cause: "service is left out",
                     detail: format!("service {service}: {rule}"),
                 });
             }
+
             match export {
+                // The writer is woken unless the map is the very same one, so an equal export must not be inserted.
                 Some(export) if self.exports.get(&name).is_some_and(|it| **it == export) => {}
                 Some(export) => drop(self.exports.insert(name, Arc::new(export))),
                 None => drop(self.exports.remove(&name)),
             }
-            self.converted.insert(service.clone(), (mark, complaint));
+            self.converted.insert(service.clone(), Conversion { mark, diagnostic });
         }
     }
 
     /// What is left out, and why.
-    pub fn complaints(&self) -> impl Iterator<Item = &Diagnostic> {
-        self.converted.values().flat_map(|(_, it)| it)
+    pub fn diagnostics(&self) -> impl Iterator<Item = &Diagnostic> {
+        self.converted.values().flat_map(|it| &it.diagnostic)
     }
 }
 
-/// A service that the block names keeps its Service, and so its cluster IP, while it has no instances.
+/// The export of a service if it needs a Service, and a diagnostic if instances are left out.
 fn export(
     view: &View,
     key: &ServiceKey,
@@ -124,40 +154,42 @@ fn export(
 ) -> (Option<Export>, Option<Diagnostic>) {
     let config = rules.config;
     let mut offers = view.service(key).unwrap_or_default();
-    offers.retain(|it| {
-        !rules.skipped.contains(&it.instance.owner)
-            && view.served_instead(key.tenant, it.instance).is_none()
-            && config
-                .filter
-                .as_ref()
-                .is_none_or(|filter| filter.matches(view, *it, rules.datacenter))
-    });
+    offers.retain(|offer| rules.selects(view, *offer));
+
     let mut export = Export {
         service: key.service.clone(),
         has_instances: !offers.is_empty(),
         ..Export::default()
     };
-    let mut wrong = Vec::new();
-    for offer in offers.iter().filter(|_| config.kind != Type::ExternalName) {
-        wrong.extend(export.add(view, *offer, config.kind).err().map(|why| (offer.instance, why)));
+    let mut left_out = Vec::new();
+    if config.kind != Type::ExternalName {
+        for offer in &offers {
+            if let Err(why) = export.add(view, *offer, config.kind) {
+                left_out.push((offer.instance, why));
+            }
+        }
     }
     export.port = export.port.or(config.port);
-    let complaint = wrong.first().map(|(row, why)| Diagnostic {
+
+    let diagnostic = left_out.first().map(|(row, why)| Diagnostic {
         cause: "instances are left out",
         detail: format!(
             "service {}: {} of {}, such as {} on {}: {why}",
             key.service,
-            wrong.len(),
+            left_out.len(),
             offers.len(),
             row.id,
             row.node
         ),
     });
-    ((!offers.is_empty() || !config.services.is_empty()).then_some(export), complaint)
+
+    // A service that the block names keeps its Service, and so its cluster IP, while it has no instances.
+    let is_needed = export.has_instances || !config.services.is_empty();
+    (is_needed.then_some(export), diagnostic)
 }
 
 impl Export {
-    /// The error says why the instance cannot be an endpoint.
+    /// Adds the endpoints of an instance. The error says why it can have none.
     fn add(
         &mut self,
         view: &View,
@@ -168,6 +200,7 @@ impl Export {
         if ports.is_empty() && kind == Type::ClusterIp {
             return Err("it has no port");
         }
+
         let is_leaving =
             instance.phase == Phase::Killing || view.is_draining(Tenant::DEFAULT, instance);
         let readiness = match (instance.phase, view.health(Tenant::DEFAULT, instance)) {
@@ -176,14 +209,19 @@ impl Export {
             _ => Readiness::NotReady,
         };
         let endpoint = Endpoint { readiness, zone: instance.availability_zone(node).cloned() };
+
         for address in addresses(Offer { node, instance })? {
             let group = self
                 .endpoints
                 .entry(Group { is_v6: address.is_ipv6(), ports: ports.clone() })
                 .or_default();
+
+            // Instances with the same address and ports are one endpoint, which has the best readiness among them.
             let known = group.entry(address).or_insert_with(|| endpoint.clone());
             *known = known.clone().min(endpoint.clone());
         }
+
+        // The first instance that states a number or a name for the Service's first port decides it.
         let stated = instance.meta.as_ref().and_then(|it| it.get(PORT_META)?.trim().parse().ok());
         self.port = self.port.or(stated.filter(|it| *it > 0));
         let named =
@@ -197,26 +235,26 @@ fn port_name(name: &str) -> Option<String> {
     Some(LabelRules::Rfc1123.cut(name)).filter(|it| !it.is_empty())
 }
 
-/// None if the instance has no default port.
+/// The ports of an instance, sorted by name. Empty if it has no default port.
 fn ports(instance: &model::Instance) -> Vec<Port> {
     let port = |name: String, protocol: &str, number: i64| {
         let protocol = ["UDP", "SCTP"]
             .into_iter()
             .find(|it| it.eq_ignore_ascii_case(protocol))
             .unwrap_or("TCP");
-        Some((name, protocol, u16::try_from(number).ok().filter(|it| *it > 0)?))
+        let number = u16::try_from(number).ok().filter(|it| *it > 0)?;
+        Some(Port { name, protocol, number })
     };
+
     let protocol =
         instance.ports.iter().find(|it| it.is_default).map_or("", |it| it.protocol.as_str());
     let Some(default) = port(String::new(), protocol, instance.port) else { return Vec::new() };
+
     let others = instance.ports.iter().filter(|it| !it.is_default);
-    let mut all = Vec::from_iter(
-        others
-            .filter_map(|it| port(port_name(&it.name)?, &it.protocol, it.number))
-            .chain([default]),
-    );
+    let others = others.filter_map(|it| port(port_name(&it.name)?, &it.protocol, it.number));
+    let mut all = Vec::from_iter(others.chain([default]));
     all.sort();
-    all.dedup_by(|one, other| one.0 == other.0);
+    all.dedup_by(|one, other| one.name == other.name);
     all.truncate(MAX_PORTS);
     all
 }
@@ -228,24 +266,31 @@ fn addresses(Offer { node, instance }: Offer<'_>) -> Result<Vec<IpAddr>, &'stati
     let first = parse(if is_own { &instance.address } else { &node.address });
     let first =
         first.ok_or("its address is a host name; such a service needs the type ExternalName")?;
+
+    // The node's other address counts only for an instance that also uses the node's first one.
     let tag = if first.is_ipv4() { "lan_ipv6" } else { "lan_ipv4" };
-    let own = instance.tagged_addresses.as_ref().and_then(|it| Some(&it.get(tag)?.address));
-    let other = own
-        .or(node.tagged_addresses.as_ref().and_then(|it| it.get(tag)).filter(|_| !is_own))
-        .and_then(parse);
-    let is_accepted = |ip: &IpAddr| {
-        let is_link_local = match ip {
-            IpAddr::V4(ip) => ip.is_link_local(),
-            IpAddr::V6(ip) => ip.is_unicast_link_local(),
-        };
-        !(is_link_local || ip.is_loopback() || ip.is_unspecified() || ip.is_multicast())
-    };
+    let mut other = instance.tagged_addresses.as_ref().and_then(|it| Some(&it.get(tag)?.address));
+    if other.is_none() && !is_own {
+        other = node.tagged_addresses.as_ref().and_then(|it| it.get(tag));
+    }
+    let other = other.and_then(parse);
+
     let accepted = Vec::from_iter([first].into_iter().chain(other).filter(is_accepted));
     if accepted.is_empty() {
         Err("Kubernetes accepts no loopback, link-local or group address")
     } else {
         Ok(accepted)
     }
+}
+
+/// Whether Kubernetes accepts an address for an endpoint.
+fn is_accepted(ip: &IpAddr) -> bool {
+    let is_link_local = match ip {
+        IpAddr::V4(ip) => ip.is_link_local(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    };
+
+    !(is_link_local || ip.is_loopback() || ip.is_unspecified() || ip.is_multicast())
 }
 
 #[cfg(test)]

@@ -2,8 +2,9 @@
 //!
 //! Each write names the version or the uid that it has seen, so it never replaces a newer object.
 
-use crate::client::{Failure, within};
+use crate::client::{ApiError, within};
 use crate::watched::{Change, Watched, version};
+use http::StatusCode;
 use kube::api::{Api, DeleteParams, PostParams, Preconditions, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -60,7 +61,7 @@ where
     }
 
     /// Lists the objects that a label selector matches, and returns their later changes.
-    pub async fn list(&mut self, labels: Option<&str>) -> Result<Watched<K>, Failure> {
+    pub async fn list(&mut self, labels: Option<&str>) -> Result<Watched<K>, ApiError> {
         let api = self.api.clone();
 
         Watched::list(api, labels, |object| self.insert(object)).await
@@ -92,7 +93,7 @@ where
     }
 
     /// Creates or replaces an object, unless it is as it should be.
-    pub async fn put(&mut self, object: K) -> Result<K, Failure> {
+    pub async fn put(&mut self, object: K) -> Result<K, ApiError> {
         if self.all.get(&self.key(&object)) == Some(&object) {
             return Ok(object);
         }
@@ -110,14 +111,15 @@ where
         Ok(written)
     }
 
-    pub async fn delete(&mut self, object: &K) -> Result<(), Failure> {
+    /// Deletes an object unless it has changed meanwhile. An object that is already gone is no error.
+    pub async fn delete(&mut self, object: &K) -> Result<(), ApiError> {
         let name = object.name_any();
         debug!(kind = %K::kind(&()), name, "object is deleted");
 
         let seen = Preconditions { uid: object.uid(), resource_version: object.resource_version() };
         let how = DeleteParams::default().preconditions(seen);
         if let Err(failure) = within(WRITE_LIMIT, self.api.delete(&name, &how)).await
-            && failure.status != Some(404)
+            && !failure.has_status(StatusCode::NOT_FOUND)
         {
             return Err(failure);
         }
@@ -127,7 +129,7 @@ where
     }
 
     fn insert(&mut self, mut object: K) {
-        // They are large, and the API server keeps them when a write has none.
+        // The managed fields are large, and the API server keeps them when a write has none.
         object.meta_mut().managed_fields = None;
         self.all.insert(self.key(&object), object);
     }

@@ -22,6 +22,7 @@ impl Losses {
     pub fn add(&mut self, vanished: BTreeMap<String, usize>, ready: usize, now: Instant) {
         self.0.retain(|name, loss| now < loss.at + WINDOW && !vanished.contains_key(name));
 
+        // The share is measured against the namespace as it was before the recent losses were written.
         let recent = self.0.values();
         let removed: usize =
             recent.clone().filter(|loss| !loss.is_held).map(|loss| loss.endpoints).sum();

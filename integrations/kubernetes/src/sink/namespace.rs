@@ -6,11 +6,12 @@
 use super::exports::{Export, Exports};
 use super::known::Known;
 use super::losses::Losses;
-use super::objects::{MANAGER, MANAGER_LABEL, Pattern, SERVICE_LABEL};
+use super::objects::{MANAGER, MANAGER_LABEL, SERVICE_LABEL, Template};
 use super::ownership::{Author, Claim, REFUSED_CLAIMS};
 use super::schedule::Schedule;
 use super::settings::Config;
-use crate::client::Failure;
+use crate::client::ApiError;
+use http::StatusCode;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -20,6 +21,7 @@ use rutter_core::Diagnostic;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
+use tracing::debug;
 
 /// The annotation with the time since which the catalog lacks the service. It outlives a change of the writer.
 const ABSENT_SINCE: &str = "rutter/absent-since";
@@ -33,7 +35,7 @@ const RESTORE_WAIT: Duration = Duration::from_millis(catalog::MAX_HOLD);
 /// The objects of a namespace, and what is left to do for them.
 pub struct Namespace<'c> {
     config: &'c Config,
-    pattern: Pattern,
+    template: Template,
     began: Instant,
     pub services: Known<Service>,
     pub slices: Known<EndpointSlice>,
@@ -49,10 +51,13 @@ pub struct Namespace<'c> {
 pub enum Obstacle {
     /// Somebody else has written a Service with that name.
     Taken(Author),
+    /// We have claimed the Service of another rutter cluster, which still has time to refuse.
     AwaitsAnswerToClaim,
+    /// Another rutter cluster has written the Service, and a restore may still bring its instances to our catalog.
     AwaitsRestore,
+    /// Its endpoints are held, because many have vanished at once.
     MassLoss,
-    NotWritten(Failure),
+    NotWritten(ApiError),
 }
 
 impl Obstacle {
@@ -95,22 +100,22 @@ impl Obstacle {
     }
 }
 
-impl From<Failure> for Obstacle {
-    fn from(failure: Failure) -> Obstacle {
+impl From<ApiError> for Obstacle {
+    fn from(failure: ApiError) -> Obstacle {
         Obstacle::NotWritten(failure)
     }
 }
 
 impl<'c> Namespace<'c> {
     /// No object is known yet.
-    pub fn new(client: &Client, config: &'c Config, pattern: Pattern) -> Namespace<'c> {
+    pub fn new(client: &Client, config: &'c Config, template: Template) -> Namespace<'c> {
         let name = config.namespace.as_deref().unwrap_or(client.default_namespace());
         let service_of =
             |slice: &EndpointSlice| slice.labels().get(SERVICE_LABEL).cloned().unwrap_or_default();
 
         Namespace {
             config,
-            pattern,
+            template,
             began: Instant::now(),
             services: Known::new(Api::namespaced(client.clone(), name), Service::name_any),
             slices: Known::new(Api::namespaced(client.clone(), name), service_of),
@@ -142,7 +147,7 @@ impl<'c> Namespace<'c> {
     }
 
     fn ready_endpoints(&self, name: &str) -> usize {
-        let own = self.slices.of(name).filter(|slice| self.pattern.marks.have_names_on(*slice));
+        let own = self.slices.of(name).filter(|slice| self.template.marks.have_names_on(*slice));
         let conditions =
             own.flat_map(|slice| &slice.endpoints).flat_map(|endpoint| &endpoint.conditions);
 
@@ -150,7 +155,7 @@ impl<'c> Namespace<'c> {
     }
 
     /// Writes the next Service that is due. It fails only if the other Services would fail too.
-    pub async fn write_next(&mut self, exports: &Exports) -> Result<(), Failure> {
+    pub async fn write_next(&mut self, exports: &Exports) -> Result<(), ApiError> {
         let Some(name) = self.schedule.pop() else { return Ok(()) };
 
         let Err(obstacle) = self.write(&name, exports.get(&name).map(AsRef::as_ref)).await else {
@@ -158,8 +163,15 @@ impl<'c> Namespace<'c> {
             return Ok(());
         };
 
+        debug!(
+            cause = obstacle.diagnostic(&name).detail,
+            "Kubernetes sink cannot complete a Service"
+        );
         if let Obstacle::NotWritten(failure) = &obstacle {
-            if matches!(failure.status, None | Some(401 | 429)) {
+            let affects_all = failure.status.is_none()
+                || failure.has_status(StatusCode::UNAUTHORIZED)
+                || failure.has_status(StatusCode::TOO_MANY_REQUESTS);
+            if affects_all {
                 return Err(failure.clone());
             }
             self.schedule.postpone(&name);
@@ -169,6 +181,7 @@ impl<'c> Namespace<'c> {
         Ok(())
     }
 
+    /// Makes the objects with this name match `export`, which is `None` if the service is not exported.
     async fn write(&mut self, name: &str, export: Option<&Export>) -> Result<(), Obstacle> {
         let existing = self.services.of(name).next().cloned();
         if let Some(service) = &existing
@@ -176,7 +189,7 @@ impl<'c> Namespace<'c> {
         {
             // The Service of another is an obstacle only if we need its name.
             return match export {
-                Some(_) => Err(Obstacle::Taken(self.pattern.marks.author(service))),
+                Some(_) => Err(Obstacle::Taken(self.template.marks.author(service))),
                 None => Ok(()),
             };
         }
@@ -205,7 +218,7 @@ impl<'c> Namespace<'c> {
         let now = Instant::now();
         let claimed = self.claims.remove(&name).unwrap_or(now);
 
-        match self.pattern.marks.author(service) {
+        match self.template.marks.author(service) {
             Author::ThisSink => Ok(true),
             Author::ConsulK8s => Ok(self.config.adopts_consul_k8s && has_instances),
             Author::Stranger => {
@@ -221,7 +234,7 @@ impl<'c> Namespace<'c> {
             }
             Author::OtherCluster(Claim::NotMade) => {
                 let mut service = service.clone();
-                self.pattern.marks.claim(&mut service);
+                self.template.marks.claim(&mut service);
                 self.services.put(service).await?;
 
                 Err(self.await_answer(name, Instant::now()))
@@ -241,7 +254,7 @@ impl<'c> Namespace<'c> {
     }
 
     /// Empties the Service of a service that the catalog lacks, and deletes it when its time is over.
-    async fn retire(&mut self, name: &str, existing: Service) -> Result<(), Failure> {
+    async fn retire(&mut self, name: &str, existing: Service) -> Result<(), ApiError> {
         let now = Timestamp::now();
         let since = existing
             .annotations()
@@ -255,6 +268,7 @@ impl<'c> Namespace<'c> {
         if let Some(service) = self.config.service_behind(name)
             && !time_left.is_zero()
         {
+            debug!(name, ?time_left, "Kubernetes sink keeps a Service without endpoints");
             self.schedule.revisit(name, Instant::now() + time_left);
 
             let empty = Export { service, ..Export::default() };
@@ -265,18 +279,19 @@ impl<'c> Namespace<'c> {
         self.delete_slices(name).await
     }
 
+    /// Writes a Service and then its slices. A Service whose type cannot be changed in place is deleted first.
     async fn put(
         &mut self,
         name: &str,
         export: &Export,
         mut existing: Option<Service>,
         absent_since: Option<Timestamp>,
-    ) -> Result<(), Failure> {
-        if let Some(old) = existing.take_if(|service| !self.pattern.can_convert(service)) {
+    ) -> Result<(), ApiError> {
+        if let Some(old) = existing.take_if(|service| !self.template.can_convert(service)) {
             self.services.delete(&old).await?;
         }
 
-        let mut service = self.pattern.service(name, export, existing);
+        let mut service = self.template.service(name, export, existing);
         match absent_since {
             Some(time) => {
                 service.annotations_mut().insert(ABSENT_SINCE.to_owned(), format!("{time:.0}"))
@@ -288,10 +303,10 @@ impl<'c> Namespace<'c> {
         // Either kind of label shows that a slice of our Service is ours, so the other kind can be repaired.
         let own = self.slices.of(name).filter(|slice| {
             let manager = slice.labels().get(MANAGER_LABEL);
-            self.pattern.marks.have_names_on(*slice)
+            self.template.marks.have_names_on(*slice)
                 || manager.is_some_and(|manager| manager == MANAGER)
         });
-        let plan = self.pattern.slices(&service, export, own.cloned().collect());
+        let plan = self.template.slices(&service, export, own.cloned().collect());
 
         // New endpoints are written first, so that the Service is not empty in between.
         for slice in plan.desired {
@@ -303,8 +318,8 @@ impl<'c> Namespace<'c> {
         Ok(())
     }
 
-    async fn delete_slices(&mut self, name: &str) -> Result<(), Failure> {
-        let own = self.slices.of(name).filter(|slice| self.pattern.marks.have_names_on(*slice));
+    async fn delete_slices(&mut self, name: &str) -> Result<(), ApiError> {
+        let own = self.slices.of(name).filter(|slice| self.template.marks.have_names_on(*slice));
 
         for slice in Vec::from_iter(own.cloned()) {
             self.slices.delete(&slice).await?;

@@ -1,6 +1,6 @@
 //! Makes the Service and the slices of an export, from those that exist: pure.
 
-use super::exports::{Endpoint, Export, Group};
+use super::exports::{Endpoint, Export, Group, Port};
 use super::ownership::Marks;
 use super::settings::Type;
 use super::slices::distribute;
@@ -11,6 +11,7 @@ use k8s_openapi::api::discovery::v1::{
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::{Resource, ResourceExt};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -20,6 +21,9 @@ pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 /// The first port of a Service that has never had an instance.
 const USUAL_PORT: u16 = 80;
 
+/// The name of that port, which shows that the port of the first instance may replace it.
+const PLACEHOLDER_PORT: &str = "unknown";
+
 /// The label of a slice with the program that writes it, and our value for it.
 pub const MANAGER_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 pub const MANAGER: &str = "rutter";
@@ -28,7 +32,7 @@ pub const MANAGER: &str = "rutter";
 const PORTS: &str = "rutter/ports";
 
 /// What all objects of a sink have.
-pub struct Pattern {
+pub struct Template {
     pub marks: Marks,
     pub kind: Type,
     /// The domain of our DNS.
@@ -42,7 +46,7 @@ pub struct SlicePlan {
     pub unneeded: Vec<EndpointSlice>,
 }
 
-impl Pattern {
+impl Template {
     /// Whether a Service can get the configured type in place. A cluster IP, or `None` for it, cannot be changed.
     pub fn can_convert(&self, service: &Service) -> bool {
         match service.spec.as_ref().and_then(|spec| spec.cluster_ip.as_deref()) {
@@ -89,30 +93,26 @@ impl Pattern {
         export: &Export,
         mut existing: Vec<EndpointSlice>,
     ) -> SlicePlan {
-        let first = service
-            .spec
-            .iter()
-            .flat_map(|it| it.ports.iter().flatten())
-            .next()
-            .and_then(|it| it.name.as_deref());
+        let first_port = service.spec.as_ref().and_then(|spec| spec.ports.as_ref()?.first());
+        let default_name = first_port.and_then(|port| port.name.as_deref()).unwrap_or_default();
         let mut desired = Vec::new();
         let mut unneeded = Vec::new();
 
         for (group, endpoints) in &export.endpoints {
-            let empty = self.empty_slice(service, group, first.unwrap_or_default());
+            let empty = self.empty_slice(service, group, default_name);
             let is_alike = |it: &mut EndpointSlice| {
                 it.address_type == empty.address_type
                     && it.ports.iter().flatten().eq(empty.ports.iter().flatten())
             };
             let alike: Vec<_> = existing.extract_if(.., is_alike).collect();
+
             let addresses = |it: &EndpointSlice| {
                 it.endpoints.iter().filter_map(|it| it.addresses.first()?.parse().ok()).collect()
             };
             let distributed = distribute(endpoints, &Vec::from_iter(alike.iter().map(addresses)));
-            for (addresses, mut slice) in distributed
-                .into_iter()
-                .zip(alike.into_iter().chain(std::iter::repeat(empty.clone())))
-            {
+
+            let existing_then_new = alike.into_iter().chain(std::iter::repeat(empty.clone()));
+            for (addresses, mut slice) in distributed.into_iter().zip(existing_then_new) {
                 slice.endpoints =
                     addresses.iter().map(|it| endpoint(*it, &endpoints[it])).collect();
                 slice.labels_mut().extend(empty.labels().clone());
@@ -120,34 +120,35 @@ impl Pattern {
                 if addresses.is_empty() { unneeded.push(slice) } else { desired.push(slice) }
             }
         }
+
+        // The remaining slices have a family or ports that no endpoint has any more.
         unneeded.extend(existing);
         SlicePlan { desired, unneeded }
     }
 
-    /// `first` is the name of the Service's first port.
-    fn empty_slice(&self, service: &Service, group: &Group, first: &str) -> EndpointSlice {
-        let ports = group.ports.iter().filter(|(name, ..)| name.is_empty() || name != first).map(
-            |(name, protocol, number)| EndpointPort {
-                name: Some(if name.is_empty() { first } else { name }.to_owned()),
-                protocol: Some((*protocol).to_owned()),
-                port: Some((*number).into()),
-                ..EndpointPort::default()
-            },
-        );
+    /// A slice for a group, without endpoints. `default_name` is the name of the Service's first port.
+    fn empty_slice(&self, service: &Service, group: &Group, default_name: &str) -> EndpointSlice {
+        // Kubernetes matches ports by name. So the default port takes that name, and no other port may have it.
+        let ports = group.ports.iter().filter(|it| it.name.is_empty() || it.name != default_name);
+        let ports = ports.map(|Port { name, protocol, number }| EndpointPort {
+            name: Some(if name.is_empty() { default_name } else { name }.to_owned()),
+            protocol: Some((*protocol).to_owned()),
+            port: Some((*number).into()),
+            ..EndpointPort::default()
+        });
+
         let address_type = if group.is_v6 { "IPv6" } else { "IPv4" }.to_owned();
         let mut slice = EndpointSlice {
             address_type,
             ports: Some(ports.collect()),
             ..EndpointSlice::default()
         };
+
         slice.metadata.generate_name = Some(format!("{}-", service.name_any()));
-        let labels = [(SERVICE_LABEL, service.name_any()), (MANAGER_LABEL, MANAGER.to_owned())];
-        slice.labels_mut().extend(
-            labels
-                .map(|(key, value)| (key.to_owned(), value))
-                .into_iter()
-                .chain(self.marks.labels()),
-        );
+        let labels = slice.labels_mut();
+        labels.insert(SERVICE_LABEL.to_owned(), service.name_any());
+        labels.insert(MANAGER_LABEL.to_owned(), MANAGER.to_owned());
+        labels.extend(self.marks.labels());
         slice
     }
 }
@@ -181,48 +182,61 @@ fn record_of(ports: &[ServicePort]) -> String {
 
 /// The ports of a Service. Clients know their names and numbers, so those of existing ones stay while instances move.
 fn ports(export: &Export, existing: &[ServicePort], kind: Type) -> Vec<ServicePort> {
-    // For each name, how many endpoints have a protocol and a number.
-    let mut counts = BTreeMap::<&str, BTreeMap<_, usize>>::new();
-    for (group, endpoints) in &export.endpoints {
-        for (name, protocol, number) in &group.ports {
-            *counts.entry(name).or_default().entry((*number, *protocol)).or_default() +=
-                endpoints.len();
+    let usual_ports = most_common_ports(export);
+    if usual_ports.is_empty() {
+        // The API server refuses a Service that has a cluster IP and no port.
+        if existing.is_empty() && kind == Type::ClusterIp {
+            let number = export.port.unwrap_or(USUAL_PORT);
+            return vec![port(PLACEHOLDER_PORT, number.into(), "TCP", None)];
         }
+        return existing.to_vec();
     }
-    let is_guessed = |port: &&ServicePort| port.name.as_deref() == Some("unknown");
-    if counts.is_empty() {
-        let guessed = port("unknown", export.port.unwrap_or(USUAL_PORT).into(), "TCP", None);
-        return if existing.is_empty() && kind == Type::ClusterIp {
-            vec![guessed]
-        } else {
-            existing.to_vec()
-        };
-    }
+
     let mut all: Vec<ServicePort> = Vec::new();
-    for (name, counts) in counts {
-        let ((usual, protocol), _) =
-            counts.into_iter().rev().max_by_key(|(_, count)| *count).expect("it was counted");
-        let (old, stated, name) = match name {
-            "" => (
-                existing.first().filter(|it| !is_guessed(it)),
-                export.port,
-                export.port_name.as_deref().unwrap_or("default"),
-            ),
-            name => (existing.iter().find(|it| it.name.as_deref() == Some(name)), None, name),
+    for usual in usual_ports {
+        let new = service_port(usual, export, existing);
+        let collides = |it: &ServicePort| {
+            it.name == new.name || (it.port == new.port && it.protocol == new.protocol)
         };
-        let name = old.and_then(|it| it.name.as_deref()).unwrap_or(name);
-        let number = stated.map(i32::from).or(old.map(|it| it.port)).unwrap_or(usual.into());
-        let new = port(name, number, protocol, old);
-        if !all
-            .iter()
-            .any(|it| it.name == new.name || (it.port, &it.protocol) == (new.port, &new.protocol))
-        {
+        if !all.iter().any(collides) {
             all.push(new);
         }
     }
     all
 }
 
+/// For each name, the port that most endpoints have. In a tie, the lowest number wins.
+fn most_common_ports(export: &Export) -> Vec<&Port> {
+    let mut by_name = BTreeMap::<&str, BTreeMap<&Port, usize>>::new();
+    for (group, endpoints) in &export.endpoints {
+        for port in &group.ports {
+            let counts = by_name.entry(&port.name).or_default();
+            *counts.entry(port).or_default() += endpoints.len();
+        }
+    }
+
+    let winners = by_name.into_values().filter_map(|counts| {
+        counts.into_iter().min_by_key(|(port, count)| (Reverse(*count), port.number, port.protocol))
+    });
+    winners.map(|(port, _)| port).collect()
+}
+
+/// The Service's port for a port of its endpoints.
+fn service_port(usual: &Port, export: &Export, existing: &[ServicePort]) -> ServicePort {
+    if !usual.name.is_empty() {
+        let old = existing.iter().find(|it| it.name.as_ref() == Some(&usual.name));
+        let number = old.map_or(usual.number.into(), |it| it.port);
+        return port(&usual.name, number, usual.protocol, old);
+    }
+
+    // The default port is the Service's first one, and only its number can be configured.
+    let old = existing.first().filter(|it| it.name.as_deref() != Some(PLACEHOLDER_PORT));
+    let name = old.and_then(|it| it.name.as_deref()).or(export.port_name.as_deref());
+    let number = export.port.map(i32::from).or(old.map(|it| it.port));
+    port(name.unwrap_or("default"), number.unwrap_or(usual.number.into()), usual.protocol, old)
+}
+
+/// A port of a Service, which keeps the fields that others have added to the `old` one.
 fn port(name: &str, number: i32, protocol: &str, old: Option<&ServicePort>) -> ServicePort {
     ServicePort {
         name: Some(name.to_owned()),

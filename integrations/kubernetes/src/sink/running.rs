@@ -14,13 +14,15 @@ use rutter_core::{
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tracing::debug;
 
 /// How long a view waits for its writes before the next is taken.
 const WRITE_WAIT: Duration = Duration::from_millis(500);
 
-/// The most complaints that are reported.
-const MAX_COMPLAINTS: usize = 100;
+/// The most diagnostics that are reported.
+const MAX_DIAGNOSTICS: usize = 100;
 
+/// The half of the sink that runs on every node. It selects the exports, and reports the progress of the [`Writer`].
 struct Running {
     config: Arc<Config>,
     reader: Option<Arc<dyn Reader>>,
@@ -42,7 +44,8 @@ struct Running {
 
 /// Makes the sink. It writes once it has the lease and a complete view.
 pub fn open(name: &str, settings: &Settings, tools: &sinks::Tools) -> Box<dyn Sink> {
-    let config = Arc::new(Config::read(settings).0);
+    let (config, _errors) = Config::read(settings);
+    let config = Arc::new(config);
     let surroundings = tools.shared.get::<Neighbours>().cloned().unwrap_or_default().0.subscribe();
     let datacenter = tools.datacenters.as_ref().map_or("", |it| it.own()).to_owned();
     let domain = surroundings.borrow().domain.clone();
@@ -79,17 +82,16 @@ impl Running {
     fn configured_sources(&mut self) -> Option<Vec<Owner>> {
         let url = |connection: &Connection| connection.config().ok().map(|it| it.cluster_url);
         let own = url(&self.config.connection)?;
+
         let surroundings = self.surroundings.borrow_and_update();
         let same = surroundings
             .sources
             .iter()
             .filter(|(_, it)| url(it).as_ref() == Some(&own))
             .map(|(name, _)| name);
-        Some(
-            same.chain(&self.config.skipped_sources)
-                .map(|name| Owner::source(crate::source::FACTORY.kind, name))
-                .collect(),
-        )
+
+        let names = same.chain(&self.config.skipped_sources);
+        Some(names.map(|name| Owner::source(crate::source::FACTORY.kind, name)).collect())
     }
 
     /// The sources that read the sink's own Kubernetes cluster, on any node. `None` while that is unknown.
@@ -119,6 +121,7 @@ impl Running {
         let cluster = reader.log_position().cluster?;
 
         if skipped != self.skipped {
+            debug!(sink = self.writer.name, ?skipped, "Kubernetes sink leaves out sources");
             self.skipped = skipped;
             self.selection = Selection::default();
         }
@@ -134,13 +137,16 @@ impl Running {
     }
 
     /// A node on standby has nothing to apply. The holder's progress reaches operators through the lease.
-    fn outcome(runs_on: &RunsOn, progress: &Progress, wanted: &Exports) -> Applied {
+    fn outcome(runs_on: &RunsOn, progress: &Progress, desired: &Exports) -> Applied {
         let is_standby = matches!(runs_on, RunsOn::Other(_));
         let is_written =
-            !progress.has_failed && progress.tried.as_ref().is_some_and(|it| it.ptr_eq(wanted));
+            !progress.has_failed && progress.tried.as_ref().is_some_and(|it| it.ptr_eq(desired));
 
-        let complaints = runs_on.obstacle().into_iter().chain(&progress.complaints);
-        Applied { is_complete: is_standby || is_written, complaints: complaints.cloned().collect() }
+        let diagnostics = runs_on.obstacle().into_iter().chain(&progress.diagnostics);
+        Applied {
+            is_complete: is_standby || is_written,
+            complaints: diagnostics.cloned().collect(),
+        }
     }
 }
 
@@ -166,13 +172,15 @@ impl Sink for Running {
                 let is_tried = |it: &Progress| {
                     it.has_failed || Running::outcome(&runs_on, it, exports).is_complete
                 };
+                // If the writer needs longer, `changed` notices its result.
                 drop(tokio::time::timeout(WRITE_WAIT, self.progress.wait_for(is_tried)).await);
             }
+
             self.reported =
                 Running::outcome(&runs_on, &self.progress.borrow(), &self.selection.exports);
-            let complaints = self.reported.complaints.iter().chain(self.selection.complaints());
+            let diagnostics = self.reported.complaints.iter().chain(self.selection.diagnostics());
             Applied {
-                complaints: complaints.take(MAX_COMPLAINTS).cloned().collect(),
+                complaints: diagnostics.take(MAX_DIAGNOSTICS).cloned().collect(),
                 ..self.reported
             }
         })
@@ -184,11 +192,13 @@ impl Sink for Running {
 
     fn changed(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async {
+            // No event says that the files have become readable or the catalog complete, so those are polled.
             let is_waiting = self.configured.is_none() || self.desired.borrow().is_none();
             let runs_on = self.runs_on.borrow().clone();
             let differs = |it: &Progress| {
                 Running::outcome(&runs_on, it, &self.selection.exports) != self.reported
             };
+
             tokio::select! {
                 true = async { self.progress.wait_for(differs).await.is_ok() } => {}
                 Ok(()) = self.runs_on.changed() => {}
@@ -209,6 +219,7 @@ impl Sink for Running {
     }
 }
 
+/// Tells operators which node writes.
 struct Access(watch::Receiver<RunsOn>);
 
 impl SinkAccess for Access {

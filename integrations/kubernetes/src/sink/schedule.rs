@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 use tokio::time::Instant;
+use tracing::debug;
 
 /// How often the objects of one Service are changed back without a pause, in case something else keeps changing them.
 const MAX_REPAIRS: u32 = 10;
@@ -82,6 +83,7 @@ impl Schedule {
             *count += 1;
 
             if *count > MAX_REPAIRS {
+                debug!(name, "repair of a Kubernetes Service that keeps changing is postponed");
                 self.postpone(&name);
             } else {
                 self.due.insert(name);

@@ -90,32 +90,41 @@ pub struct Config {
 impl Config {
     /// The settings, and what is wrong with them.
     pub fn read(settings: &Settings) -> (Config, Vec<String>) {
-        let mut wrong = Vec::new();
+        let mut errors = Vec::new();
         let get = |key: &Key| Some(settings.text(key)).filter(|it| !it.trim().is_empty());
+
         let kind = match settings.text(&TYPE).to_ascii_lowercase().as_str() {
             "clusterip" => Type::ClusterIp,
             "headless" => Type::Headless,
             "externalname" => Type::ExternalName,
             _ => {
-                wrong.push("type must be ClusterIP, Headless or ExternalName".to_owned());
+                errors.push("type must be ClusterIP, Headless or ExternalName".to_owned());
                 Type::ClusterIp
             }
         };
-        let filter = get(&FILTER).and_then(|it| {
-            HealthFilter::compile(it).map_err(|why| wrong.push(format!("filter: {why}"))).ok()
-        });
+
+        let filter = match get(&FILTER).map(HealthFilter::compile).transpose() {
+            Ok(filter) => filter,
+            Err(why) => {
+                errors.push(format!("filter: {why}"));
+                None
+            }
+        };
         if get(&NAMESPACE).is_some_and(|it| !crate::is_label(it)) {
-            wrong.push("namespace may only have small letters, digits and `-`".to_owned());
+            errors.push("namespace may only have small letters, digits and `-`".to_owned());
         }
+
+        // The `a` stands for the shortest name of a service.
         let prefix = settings.text(&PREFIX).to_ascii_lowercase();
         if !is_service_name(&format!("{prefix}a")) {
-            wrong.push(
+            errors.push(
                 "prefix must begin with a letter, and may only have letters, digits and `-`"
                     .to_owned(),
             );
         }
+
         let config = Config {
-            connection: Connection::read(settings, &mut wrong),
+            connection: Connection::read(settings, &mut errors),
             namespace: get(&NAMESPACE).map(str::to_owned),
             services: settings.texts(&SERVICES).iter().map(|it| Folded::new(it)).collect(),
             filter,
@@ -126,7 +135,7 @@ impl Config {
             delete_after: settings.duration(&DELETE_AFTER),
             adopts_consul_k8s: settings.truth(&ADOPT_CONSUL_K8S),
         };
-        (config, wrong)
+        (config, errors)
     }
 
     /// The service that the block would export under this name, if it had instances.

@@ -7,22 +7,24 @@ use std::net::IpAddr;
 pub const MAX_ENDPOINTS: usize = 100;
 
 /// The addresses for each of the existing slices, which is deleted if it has none, and then those of new slices.
-pub fn distribute<T>(wanted: &BTreeMap<IpAddr, T>, existing: &[Vec<IpAddr>]) -> Vec<Vec<IpAddr>> {
-    let mut homeless: BTreeSet<IpAddr> = wanted.keys().copied().collect();
+pub fn distribute<T>(desired: &BTreeMap<IpAddr, T>, existing: &[Vec<IpAddr>]) -> Vec<Vec<IpAddr>> {
+    let mut unplaced: BTreeSet<IpAddr> = desired.keys().copied().collect();
     let keep = |old: &Vec<IpAddr>| {
-        Vec::from_iter(old.iter().copied().filter(|it| homeless.remove(it)).take(MAX_ENDPOINTS))
+        Vec::from_iter(old.iter().copied().filter(|it| unplaced.remove(it)).take(MAX_ENDPOINTS))
     };
     let mut slices: Vec<_> = existing.iter().map(keep).collect();
-    // Those that are written anyway are filled first.
+
+    // Slices that have changed must be written anyway, so they are filled first.
     let mut order = Vec::from_iter(0..slices.len());
     order.sort_by_key(|at| slices[*at] == existing[*at]);
-    let mut homeless = homeless.into_iter().peekable();
+    let mut unplaced = unplaced.into_iter().peekable();
     for at in order {
         let room = MAX_ENDPOINTS - slices[at].len();
-        slices[at].extend(homeless.by_ref().take(room));
+        slices[at].extend(unplaced.by_ref().take(room));
     }
-    while homeless.peek().is_some() {
-        slices.push(homeless.by_ref().take(MAX_ENDPOINTS).collect());
+
+    while unplaced.peek().is_some() {
+        slices.push(unplaced.by_ref().take(MAX_ENDPOINTS).collect());
     }
     slices
 }

@@ -2,10 +2,10 @@
 
 use super::exports::Exports;
 use super::namespace::{Namespace, Obstacle};
-use super::objects::{MANAGER_LABEL, Pattern};
+use super::objects::{MANAGER_LABEL, Template};
 use super::ownership::Marks;
 use super::settings::Config;
-use crate::client::{Failure, within};
+use crate::client::{ApiError, within};
 use crate::watched::{LIST_PERIOD, RETRY};
 use algorithms::Backoff;
 use imbl::ordmap::DiffItem;
@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
+use tracing::debug;
 
 /// After this time without the response to a request, another node may take over. It is shorter than the limit of a write,
 /// because a network that drops packets must not delay changes for that long.
@@ -38,7 +39,7 @@ pub struct Progress {
     /// The exports that it has tried last, each at least once.
     pub tried: Option<Exports>,
     pub has_failed: bool,
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
     /// Whether the API server cannot be used at all. A Service that it refuses would be refused to any node.
     is_cut_off: bool,
     /// Since when the writer waits for the response to a request.
@@ -113,26 +114,34 @@ impl Drop for Term<'_> {
 }
 
 impl Writer {
+    /// Follows the namespace, and starts over after each failure and after each [`LIST_PERIOD`].
     async fn write(&self) -> Infallible {
         let mut retry = RETRY;
         loop {
-            let Ok(Err(failure)) = timeout(LIST_PERIOD, self.follow(&mut retry)).await else {
-                continue;
+            debug!(sink = self.name, "Kubernetes sink lists its objects");
+            let failure = match timeout(LIST_PERIOD, self.follow(&mut retry)).await {
+                Ok(Err(failure)) => failure,
+                // The catalog belongs to another cluster now, or it is time for a new list.
+                Ok(Ok(())) | Err(_) => continue,
             };
 
-            let complaint = Diagnostic { cause: "API server cannot be used", detail: failure.text };
+            let wait = retry.next_wait().max(failure.retry_after);
+            debug!(sink = self.name, %failure, ?wait, "Kubernetes sink starts over after a wait");
+
+            let diagnostic =
+                Diagnostic { cause: "API server cannot be used", detail: failure.text };
             self.progress.send_modify(|progress| {
                 progress.tried = None;
                 progress.has_failed = true;
                 progress.is_cut_off = true;
-                progress.complaints = vec![complaint];
+                progress.diagnostics = vec![diagnostic];
             });
-            sleep(retry.next_wait().max(failure.retry_after)).await;
+            sleep(wait).await;
         }
     }
 
     /// Lists one object of each kind that the writer needs.
-    async fn probe(&self) -> Result<(), Failure> {
+    async fn probe(&self) -> Result<(), ApiError> {
         let client = self.config.connection.client().await?;
         let name = self.config.namespace.as_deref().unwrap_or(client.default_namespace());
         let one = ListParams::default().limit(1);
@@ -155,15 +164,15 @@ impl Writer {
     }
 
     /// Lists the objects and keeps them matching. It returns without an error if the catalog is of another cluster now.
-    async fn follow(&self, retry: &mut Backoff) -> Result<(), Failure> {
+    async fn follow(&self, retry: &mut Backoff) -> Result<(), ApiError> {
         let mut updates = self.desired.clone();
         let mut desired = self.first_exports(&mut updates).await?;
 
         self.begin_request();
         let client = self.config.connection.client().await?;
         let marks = Marks::new(&self.name, &self.datacenter, desired.cluster);
-        let pattern = Pattern { marks, kind: self.config.kind, domain: self.domain.clone() };
-        let mut namespace = Namespace::new(&client, &self.config, pattern);
+        let template = Template { marks, kind: self.config.kind, domain: self.domain.clone() };
+        let mut namespace = Namespace::new(&client, &self.config, template);
 
         // The slices of Pods are never ours, and change all the time.
         let not_of_pods = format!("{MANAGER_LABEL}!=endpointslice-controller.k8s.io");
@@ -183,16 +192,23 @@ impl Writer {
                 self.progress.send_replace(progress(&namespace, &desired.exports));
             }
 
-            // All news is taken in before the next write, so that it is based on the newest state.
+            // All changes are received before the next write, so that it is based on the newest state.
             tokio::select! {
                 biased;
-                change = services.next() => namespace.schedule.repair(namespace.services.on_change(change?)),
-                change = slices.next() => namespace.schedule.repair(namespace.slices.on_change(change?)),
+                change = services.next() => {
+                    namespace.schedule.repair(namespace.services.on_change(change?));
+                }
+                change = slices.next() => {
+                    namespace.schedule.repair(namespace.slices.on_change(change?));
+                }
                 Ok(()) = updates.changed() => {
                     let newest = updates.borrow_and_update().clone();
-                    let Some(newest) = newest.filter(|newest| newest.cluster == desired.cluster) else { return Ok(()) };
+                    let Some(newest) = newest.filter(|it| it.cluster == desired.cluster) else {
+                        return Ok(());
+                    };
 
-                    namespace.on_changes(changed_names(&desired.exports, &newest.exports), &newest.exports);
+                    let names = changed_names(&desired.exports, &newest.exports);
+                    namespace.on_changes(names, &newest.exports);
                     desired = newest;
                 }
                 () = namespace.schedule.wake() => {}
@@ -208,11 +224,11 @@ impl Writer {
     async fn first_exports(
         &self,
         updates: &mut watch::Receiver<Option<Desired>>,
-    ) -> Result<Desired, Failure> {
+    ) -> Result<Desired, ApiError> {
         if updates.borrow().is_none() {
             self.begin_request();
             if let SystemIdentity::Unreachable(why) = self.identify().await {
-                return Err(Failure::new(why));
+                return Err(ApiError::new(why));
             }
             self.note_response();
         }
@@ -221,7 +237,7 @@ impl Writer {
         first
             .ok()
             .and_then(|desired| desired.clone())
-            .ok_or_else(|| Failure::new("the sink has ended"))
+            .ok_or_else(|| ApiError::new("the sink has ended"))
     }
 
     fn note_response(&self) {
@@ -249,7 +265,7 @@ fn progress(namespace: &Namespace<'_>, exports: &Exports) -> Progress {
     Progress {
         tried: Some(exports.clone()),
         has_failed: obstacles.values().any(Obstacle::delays_convergence),
-        complaints: obstacles.iter().map(|(name, obstacle)| obstacle.diagnostic(name)).collect(),
+        diagnostics: obstacles.iter().map(|(name, obstacle)| obstacle.diagnostic(name)).collect(),
         succeeded: Some(Instant::now()),
         ..Progress::default()
     }

@@ -2,7 +2,7 @@
 //!
 //! Source: Kubernetes, "EndpointSlices".
 
-use super::objects::{Endpoint, Key, Kind, Node, Port, Service, Slice};
+use super::objects::{Endpoint, Key, Kind, Node, Port, Service, Slice, Target};
 use crate::{ANNOTATIONS, Readiness, SINK_LABEL};
 use algorithms::hash::fnv1;
 use k8s_openapi::api::{core::v1 as core, discovery::v1 as discovery};
@@ -34,6 +34,7 @@ pub fn service(given: core::Service) -> Service {
     let annotations = annotations
         .filter_map(|(key, value)| Some((key.strip_prefix(ANNOTATIONS)?.into(), Text::new(value))));
     let annotations = annotations.collect();
+
     let spec = given.spec.unwrap_or_default();
     let kind = match spec.type_.as_deref() {
         Some("NodePort") => Kind::NodePort,
@@ -46,10 +47,12 @@ pub fn service(given: core::Service) -> Service {
         }
         _ => Kind::ClusterIp,
     };
+
     let ports = spec.ports.iter().flatten().filter_map(|it| {
         let node_port = it.node_port.and_then(|it| it.try_into().ok()).unwrap_or_default();
         Some(Port { node_port, ..port(&it.name, it.port, &it.protocol)? })
     });
+
     Service {
         kind,
         ports: ports.collect(),
@@ -63,36 +66,37 @@ pub fn service(given: core::Service) -> Service {
 /// `None` if it belongs to no Service.
 pub fn slice(given: &discovery::EndpointSlice) -> Option<Slice> {
     let endpoints: Box<[_]> = given.endpoints.iter().filter_map(endpoint).collect();
+    let ports =
+        given.ports.iter().flatten().filter_map(|it| port(&it.name, it.port?, &it.protocol));
+
     Some(Slice {
         service: Text::new(given.labels().get("kubernetes.io/service-name")?),
         version: crate::watched::version(given.metadata.resource_version.as_ref()),
-        ports: given
-            .ports
-            .iter()
-            .flatten()
-            .filter_map(|it| port(&it.name, it.port?, &it.protocol))
-            .collect(),
+        ports: ports.collect(),
         has_names: endpoints.len() < given.endpoints.len(),
         endpoints,
     })
 }
 
+/// `None` if it has no IP address.
 fn endpoint(given: &discovery::Endpoint) -> Option<Endpoint> {
-    let is = given.conditions.clone().unwrap_or_default();
-    let readiness = match (
-        is.ready.unwrap_or(true),
-        is.serving.unwrap_or(true),
-        is.terminating.unwrap_or(false),
-    ) {
-        (true, ..) => Readiness::Ready,
-        (_, true, true) => Readiness::Draining,
-        _ => Readiness::NotReady,
+    // The API defines that an absent `ready` or `serving` is true, and an absent `terminating` false.
+    let conditions = given.conditions.clone().unwrap_or_default();
+    let readiness = if conditions.ready.unwrap_or(true) {
+        Readiness::Ready
+    } else if conditions.serving.unwrap_or(true) && conditions.terminating.unwrap_or(false) {
+        Readiness::Draining
+    } else {
+        Readiness::NotReady
     };
+
     let target = given.target_ref.as_ref();
     Some(Endpoint {
         address: given.addresses.first()?.parse().ok()?,
         readiness,
-        target: target.map(|it| [text(&it.kind), text(&it.name)]).unwrap_or_default(),
+        target: target
+            .map(|it| Target { kind: text(&it.kind), name: text(&it.name) })
+            .unwrap_or_default(),
         uid: target.and_then(|it| it.uid.as_ref()).map_or(0, |uid| fnv1(uid.as_bytes()) as u32),
         node: Text::pooled(given.node_name.as_deref().unwrap_or_default()),
         zone: text(&given.zone),
@@ -101,9 +105,9 @@ fn endpoint(given: &discovery::Endpoint) -> Option<Endpoint> {
 }
 
 pub fn node(given: &core::Node) -> Node {
-    let of_type = |wanted: &str| {
+    let of_type = |address_type: &str| {
         let all = given.status.iter().flat_map(|it| it.addresses.iter().flatten());
-        all.filter(|it| it.type_ == wanted).filter_map(|it| it.address.parse().ok()).collect()
+        all.filter(|it| it.type_ == address_type).filter_map(|it| it.address.parse().ok()).collect()
     };
     Node { external: of_type("ExternalIP"), internal: of_type("InternalIP") }
 }

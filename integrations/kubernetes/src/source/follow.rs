@@ -6,8 +6,9 @@ use super::convert::{self, key};
 use super::known::{Known, Update};
 use super::objects::Objects;
 use super::settings::{Config, Part};
-use crate::client::{Failure, within};
+use crate::client::{ApiError, within};
 use crate::watched::{Change, LIST_PERIOD, RETRY, Watched, version};
+use http::StatusCode;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{Node, Service};
 use kube::Client;
@@ -21,6 +22,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
+use tracing::debug;
 
 /// The most updates that wait, and that go into one set.
 const MAX_UPDATES: usize = 256;
@@ -50,11 +52,13 @@ async fn follow(config: Arc<Config>, publisher: Publisher) {
     let mut updates = Vec::new();
     let mut readers = BTreeMap::new();
     publisher.reads_every(config.interval);
+
     loop {
+        // The part for Nodes comes and goes with the NodePort Services. Dropping a reader's handle ends its task.
         readers.retain(|part, _| known.parts.contains_key(part));
         for part in known.parts.keys() {
             readers.entry(part.clone()).or_insert_with(|| {
-                let reader = Reader {
+                let reader = PartReader {
                     config: Arc::clone(&config),
                     part: part.clone(),
                     sender: sender.clone(),
@@ -62,43 +66,58 @@ async fn follow(config: Arc<Config>, publisher: Publisher) {
                 AbortOnDropHandle::new(tokio::spawn(reader.run()))
             });
         }
+
         let stale_at = known.stale_at();
         tokio::select! {
             _ = received.recv_many(&mut updates, MAX_UPDATES) => {}
             () = sleep_until(began + stale_at.unwrap_or_default()), if stale_at.is_some() => {}
         }
+
         let now = began.elapsed();
-        updates.drain(..).for_each(|(part, update)| known.update(&part, update, now));
-        let set = known.set(now);
-        let failure = known
-            .parts
-            .iter()
-            .find_map(|(part, it)| Some(format!("{}: {}", part.name(), it.error.as_ref()?)));
-        let failure =
-            failure.map(|detail| Diagnostic { cause: "API server cannot be read", detail });
+        for (part, update) in updates.drain(..) {
+            known.update(&part, update, now);
+        }
+        publish(&mut known, &publisher, began, now);
+    }
+}
+
+/// Publishes the current set, and the failure of the first part that has one. `now` counts from `began`.
+fn publish(known: &mut Known, publisher: &Publisher, began: Instant, now: Duration) {
+    let set = known.set(now);
+    let failure = known.parts.iter().find_map(|(part, progress)| {
+        let detail = format!("{}: {}", part.name(), progress.error.as_ref()?);
+        Some(Diagnostic { cause: "API server cannot be read", detail })
+    });
+
+    // An empty set for which no part was read would let sinks begin as if the cluster were empty.
+    let is_any_read = known.parts.values().any(|it| it.read_at.is_some());
+    if let Some(set) = set
+        && (is_any_read || set.items().next().is_some())
+    {
         let read_at =
             known.parts.iter().map(|(part, it)| (part.name(), it.read_at.map(|at| began + at)));
-        // A set without any part would let sinks begin as if the cluster were empty.
-        match set.filter(|set| {
-            set.items().next().is_some() || known.parts.values().any(|it| it.read_at.is_some())
-        }) {
-            Some(set) => publisher.publish_parts(set, read_at.collect(), failure),
-            None => failure.into_iter().for_each(|it| publisher.fail(it)),
-        }
+        publisher.publish_parts(set, read_at.collect(), failure);
+    } else if let Some(failure) = failure {
+        publisher.fail(failure);
     }
 }
 
 /// Reads one part.
-struct Reader {
+struct PartReader {
     config: Arc<Config>,
     part: Part,
     sender: mpsc::Sender<(Part, Update)>,
 }
 
-impl Reader {
+impl PartReader {
+    /// Lists and watches the part, and starts over after each failure and after each [`LIST_PERIOD`].
     async fn run(self) {
+        let source = self.config.name.as_str();
+        let part = self.part.name();
         let mut retry = RETRY;
+
         loop {
+            debug!(source, %part, "Kubernetes source lists its objects");
             let began = Instant::now();
             let read = async {
                 let client = self.config.connection.client().await?;
@@ -108,12 +127,19 @@ impl Reader {
                     self.read_services(client).await
                 }
             };
-            let Ok(Err(failure)) = tokio::time::timeout(LIST_PERIOD, read).await else { continue };
+            let failure = match tokio::time::timeout(LIST_PERIOD, read).await {
+                Ok(Err(failure)) => failure,
+                Err(_period_is_over) => continue,
+            };
+
             if began.elapsed() > STEADY {
                 retry.reset();
             }
+            let wait = retry.next_wait().max(failure.retry_after);
+            debug!(source, %part, %failure, ?wait, "Kubernetes source starts over after a wait");
+
             self.report(Update::Failed(failure.text)).await;
-            sleep(retry.next_wait().max(failure.retry_after)).await;
+            sleep(wait).await;
         }
     }
 
@@ -132,17 +158,30 @@ impl Reader {
         }
     }
 
-    async fn read_services(&self, client: Client) -> Result<Infallible, Failure> {
+    async fn read_services(&self, client: Client) -> Result<Infallible, ApiError> {
         let mut all = Objects::default();
-        let add = |it: Service| drop(all.services.insert(key(&it), convert::service(it)));
+        let add = |service: Service| {
+            all.services.insert(key(&service), convert::service(service));
+        };
         let mut services = Watched::list(self.api(&client), None, add).await?;
-        let mut nodes = HashSet::new();
-        let add = |it| {
-            all.slices
-                .extend(convert::slice(&it).map(|slice| (key(&it), slice.sharing(&mut nodes))))
+
+        let mut node_names = HashSet::new();
+        let add = |object| {
+            if let Some(slice) = convert::slice(&object) {
+                all.slices.insert(key(&object), slice.sharing(&mut node_names));
+            }
         };
         let mut slices = Watched::list(self.api(&client), None, add).await?;
+
+        debug!(
+            source = self.config.name,
+            part = %self.part.name(),
+            services = all.services.len(),
+            slices = all.slices.len(),
+            "Kubernetes source watches Services"
+        );
         self.report(Update::Listed(all)).await;
+
         let mut confirming = std::pin::pin!(self.confirm(self.api::<Service>(&client)));
         loop {
             let update = tokio::select! {
@@ -160,14 +199,17 @@ impl Reader {
         }
     }
 
-    async fn read_nodes(&self, client: Client) -> Result<Infallible, Failure> {
+    async fn read_nodes(&self, client: Client) -> Result<Infallible, ApiError> {
         let api = Api::<Node>::all(client);
         let mut all = BTreeMap::new();
-        let mut nodes = Watched::list(api.clone(), None, |it| {
-            drop(all.insert(key(&it).name, convert::node(&it)))
-        })
-        .await?;
+        let add = |node| {
+            all.insert(key(&node).name, convert::node(&node));
+        };
+        let mut nodes = Watched::list(api.clone(), None, add).await?;
+
+        debug!(source = self.config.name, nodes = all.len(), "Kubernetes source watches Nodes");
         self.report(Update::ListedNodes(all)).await;
+
         let mut confirming = std::pin::pin!(self.confirm(api));
         loop {
             let update = tokio::select! {
@@ -183,32 +225,38 @@ impl Reader {
 
     /// Lists one object at each interval, because a silent watch may be a dead one. Returns if the part must be read with a
     /// new client. A server that is only slow keeps its watches, and gets no further lists.
-    async fn confirm<K>(&self, api: Api<K>) -> Failure
+    async fn confirm<K>(&self, api: Api<K>) -> ApiError
     where
         K: Clone + serde::de::DeserializeOwned + std::fmt::Debug,
     {
         let deadline = Deadline::new(self.config.interval);
         let one = ListParams::default().limit(1);
         let mut wait = self.config.interval;
-        let mut newest = 0;
+        let mut last_version = 0;
+
         loop {
             sleep(wait).await;
             match deadline.measure(within(deadline.limit(), api.list(&one))).await {
                 Ok(list) => {
-                    let last = std::mem::replace(
-                        &mut newest,
-                        version(list.metadata.resource_version.as_ref()),
-                    );
-                    if newest < last {
-                        return Failure::new(
+                    let current_version = version(list.metadata.resource_version.as_ref());
+                    if current_version < last_version {
+                        return ApiError::new(
                             "the cluster has an older state than before; all objects are listed again",
                         );
                     }
+
+                    last_version = current_version;
                     wait = self.config.interval;
                     self.report(Update::Confirmed).await;
                 }
-                Err(failure) if failure.status == Some(401) => return failure,
+                Err(failure) if failure.has_status(StatusCode::UNAUTHORIZED) => return failure,
                 Err(failure) => {
+                    debug!(
+                        source = self.config.name,
+                        part = %self.part.name(),
+                        %failure,
+                        "Kubernetes source keeps its watches after a failed confirmation"
+                    );
                     wait =
                         self.config.interval.min(sources::deadline::RETRY).max(failure.retry_after);
                     self.report(Update::Failed(failure.text)).await;

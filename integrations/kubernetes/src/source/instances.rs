@@ -8,8 +8,8 @@
 //! | NodePort | endpoint, at its Node's address | `nodePort` |
 //! | ClusterIP, also headless | endpoint | the slice's |
 
-use super::annotations::{self, Annotations, DefaultPort};
-use super::objects::{Endpoint, Key, Kind, Node, Port, Service, Slice};
+use super::annotations::{self, Annotated, Annotations, DefaultPort};
+use super::objects::{Endpoint, Key, Kind, Node, Port, Service, Slice, Target};
 use super::settings::{Config, NodeAddress};
 use crate::{ANNOTATIONS, Readiness};
 use model::{
@@ -26,10 +26,40 @@ const NODE_ADDRESS: &str = "127.0.0.1";
 
 /// Texts of all instances, which share their memory.
 static CHECK_NAME: LazyLock<Text> = LazyLock::new(|| "Kubernetes Readiness Check".into());
-static META: LazyLock<[Text; 5]> = LazyLock::new(|| {
-    ["ns", "ref-kind", "ref-name", "node-name", "topology-zone"]
-        .map(|it| format!("external-k8s-{it}").into())
+static META_KEYS: LazyLock<MetaKeys> = LazyLock::new(|| MetaKeys {
+    namespace: "external-k8s-ns".into(),
+    target_kind: "external-k8s-ref-kind".into(),
+    target_name: "external-k8s-ref-name".into(),
+    node: "external-k8s-node-name".into(),
+    zone: "external-k8s-topology-zone".into(),
 });
+
+/// With how many of a Service's first instances a new one tries to share its details.
+const SHARING_CANDIDATES: usize = 8;
+
+/// The keys of the metadata that consul-k8s gives an instance.
+struct MetaKeys {
+    namespace: Text,
+    target_kind: Text,
+    target_name: Text,
+    node: Text,
+    zone: Text,
+}
+
+/// The state of an instance's readiness check.
+#[derive(Clone)]
+pub struct CheckResult {
+    pub status: Status,
+    pub output: &'static str,
+}
+
+impl CheckResult {
+    const READY: CheckResult = CheckResult { status: Status::Passing, output: "ready" };
+
+    pub fn critical(output: &'static str) -> CheckResult {
+        CheckResult { status: Status::Critical, output }
+    }
+}
 
 /// A Service with what its instances depend on.
 pub struct Input<'i> {
@@ -52,88 +82,117 @@ pub struct Converted {
     pub uses_nodes: bool,
 }
 
-/// The copies of an endpoint for IPv4 and IPv6, each with its slice.
-type Copies<'i> = [Option<(&'i Endpoint, &'i Slice)>; 2];
+/// A slice has one address family, so the Pod of a dual-stack Service appears in two slices.
+#[derive(Default)]
+struct Copies<'i> {
+    v4: Option<InSlice<'i>>,
+    v6: Option<InSlice<'i>>,
+}
+
+/// An endpoint with its slice, which has the ports.
+#[derive(Clone, Copy)]
+struct InSlice<'i> {
+    endpoint: &'i Endpoint,
+    slice: &'i Slice,
+}
 
 /// Makes the instances of one Service.
-struct Maker<'i> {
+struct Builder<'i> {
     input: &'i Input<'i>,
     config: &'i Config,
     annotations: &'i Annotations<'i>,
     /// What all its instances have.
-    model: Instance,
+    template: Instance,
     instances: Vec<Listed>,
+    /// The reasons for which endpoints were left out.
     skipped: BTreeSet<&'static str>,
 }
 
-/// Converts a Service.
+/// The instances of a Service, with diagnostics for what is left out.
 pub fn convert(input: &Input<'_>, config: &Config) -> Converted {
     let Input { key, service, .. } = input;
     let is_denied = config.denied.iter().any(|it| it == key.namespace.as_str());
     let is_internal = service.kind == Kind::ClusterIp && service.external_ips.is_empty();
-    if service.is_exported || is_denied || is_internal && !config.syncs_cluster_ip {
+    if service.is_exported || is_denied || (is_internal && !config.syncs_cluster_ip) {
         return Converted::default();
     }
+
     let annotations = annotations::read(service, config);
-    let complaint =
+    let diagnostic =
         |cause, what: &str| Diagnostic { cause, detail: format!("Service {key}: {what}") };
-    let wrong = annotations
-        .wrong
-        .iter()
-        .map(|it| complaint("annotation is invalid", &format!("{ANNOTATIONS}{it}")));
     let mut converted =
-        Converted { is_derived: annotations.name.is_none(), ..Converted::default() };
-    converted.item.complaints.extend(wrong);
-    let name = match annotations.name {
-        Some(name) => name.map(ServiceName::from).or_else(|| input.last_name.clone()),
-        None if config.adds_namespace => {
-            Some(ServiceName::new(format!("{}{}-{}", config.prefix, key.name, key.namespace)))
-        }
-        None => Some(ServiceName::new(format!("{}{}", config.prefix, key.name))),
-    };
-    let Some(name) = name else { return converted };
+        Converted { is_derived: annotations.name == Annotated::Absent, ..Converted::default() };
+    for error in &annotations.errors {
+        let what = format!("{ANNOTATIONS}{error}");
+        converted.item.complaints.push(diagnostic("annotation is invalid", &what));
+    }
+
+    let Some(name) = catalog_name(input, config, &annotations) else { return converted };
     if !annotations.is_synced {
         return converted;
     }
 
+    // `service_names` does not restrict the names that end with the Service's own namespace.
     let has_own_namespace = converted.is_derived && config.adds_namespace;
     if !has_own_namespace && !config.allows_name(&key.namespace, name.as_str()) {
         let why = format!(
             "service_names does not give the name {name} to its namespace, so it is left out"
         );
-        converted.item.complaints.push(complaint("name is not allowed", &why));
+        converted.item.complaints.push(diagnostic("name is not allowed", &why));
         return converted;
     }
 
-    let model = model(input, config, &annotations, name);
-    let mut maker = Maker {
+    let mut builder = Builder {
         input,
         config,
         annotations: &annotations,
-        model,
+        template: template(input, config, &annotations, name),
         instances: Vec::new(),
         skipped: BTreeSet::new(),
     };
+
     match &service.kind {
-        _ if !service.external_ips.is_empty() => maker.add_hosts(&service.external_ips),
-        Kind::LoadBalancer(hosts) if !config.uses_balanced_endpoints => maker.add_hosts(hosts),
-        Kind::ExternalName(host) => maker.add_hosts(std::slice::from_ref(host)),
+        _ if !service.external_ips.is_empty() => builder.add_hosts(&service.external_ips),
+        Kind::LoadBalancer(hosts) if !config.uses_balanced_endpoints => builder.add_hosts(hosts),
+        Kind::ExternalName(host) => builder.add_hosts(std::slice::from_ref(host)),
         Kind::NodePort => {
             converted.uses_nodes = true;
-            input.nodes.into_iter().for_each(|nodes| maker.add_endpoints(Some(nodes)));
+            if let Some(nodes) = input.nodes {
+                builder.add_endpoints(Some(nodes));
+            }
         }
-        Kind::ClusterIp | Kind::LoadBalancer(_) => maker.add_endpoints(None),
+        Kind::ClusterIp | Kind::LoadBalancer(_) => builder.add_endpoints(None),
     }
-    converted
-        .item
-        .complaints
-        .extend(maker.skipped.iter().map(|why| complaint("endpoints are left out", why)));
-    converted.item.instances = maker.instances;
+
+    for why in builder.skipped {
+        converted.item.complaints.push(diagnostic("endpoints are left out", why));
+    }
+    converted.item.instances = builder.instances;
     converted.item.instances.shrink_to_fit();
     converted
 }
 
-fn model(
+/// The name of a Service in the catalog. `None` if its annotation is invalid, and it has no earlier name to keep.
+fn catalog_name(
+    input: &Input<'_>,
+    config: &Config,
+    annotations: &Annotations<'_>,
+) -> Option<ServiceName> {
+    let Key { namespace, name } = input.key;
+    let prefix = &config.prefix;
+
+    match annotations.name {
+        Annotated::Valid(annotated) => Some(ServiceName::from(annotated)),
+        Annotated::Invalid => input.last_name.clone(),
+        Annotated::Absent if config.adds_namespace => {
+            Some(ServiceName::new(format!("{prefix}{name}-{namespace}")))
+        }
+        Annotated::Absent => Some(ServiceName::new(format!("{prefix}{name}"))),
+    }
+}
+
+/// An instance with the fields that all instances of a Service have in common.
+fn template(
     input: &Input<'_>,
     config: &Config,
     annotations: &Annotations<'_>,
@@ -146,10 +205,11 @@ fn model(
         .map(|it| (format!("port-{}", it.name).into(), it.number.to_string().into()));
     let own = [
         ("external-source".into(), "kubernetes".into()),
-        (META[0].clone(), input.key.namespace.clone()),
+        (META_KEYS.namespace.clone(), input.key.namespace.clone()),
     ];
     let tag = Some(&config.tag).filter(|it| !it.is_empty());
-    let mut model = Instance {
+
+    let mut template = Instance {
         node: config.node.clone(),
         service,
         tags: tag.into_iter().chain(&annotations.tags).cloned().collect(),
@@ -157,12 +217,13 @@ fn model(
         ..Instance::default()
     };
     if let Some(weight) = annotations.weight {
-        model.weights.passing = weight;
+        template.weights.passing = weight;
     }
-    model
+    template
 }
 
-impl<'i> Maker<'i> {
+impl<'i> Builder<'i> {
+    /// Adds an instance for each distinct address or host name, with the Service's own ports.
     fn add_hosts(&mut self, hosts: &[Text]) {
         let health = self.health_behind_hosts();
 
@@ -174,7 +235,7 @@ impl<'i> Maker<'i> {
     }
 
     /// The check of an address that leads to all Pods. kube-proxy rejects connections to it while none of them is ready.
-    fn health_behind_hosts(&self) -> Option<(Status, &'static str)> {
+    fn health_behind_hosts(&self) -> Option<CheckResult> {
         let leads_to_pods = match self.input.service.kind {
             Kind::LoadBalancer(_) => true,
             Kind::ExternalName(_) => false,
@@ -187,88 +248,91 @@ impl<'i> Maker<'i> {
 
         let mut endpoints = self.input.slices.iter().flat_map(|slice| &slice.endpoints);
         if endpoints.any(|endpoint| endpoint.readiness == Readiness::Ready) {
-            Some((Status::Passing, "ready"))
+            Some(CheckResult::READY)
         } else {
-            Some((Status::Critical, "no Pod of the Service is ready"))
+            Some(CheckResult::critical("no Pod of the Service is ready"))
         }
     }
 
-    /// With `nodes`, the instances are at the addresses of these.
+    /// Adds an instance for each endpoint. With `nodes`, it has its Node's address and the node ports.
     fn add_endpoints(&mut self, nodes: Option<&BTreeMap<Text, Node>>) {
         let service = self.input.service;
         let node_ports = service.ports.iter().map(|it| Port { number: it.node_port, ..it.clone() });
         let node_ports: Vec<_> = node_ports.filter(|it| it.number > 0).collect();
-        for (name, mut copies) in self.endpoints() {
-            if service.prefers_v6 {
-                copies.reverse();
-            }
-            let Some((endpoint, slice)) = copies[0].or(copies[1]) else { continue };
-            let same = copies.iter().flatten().filter(|(it, _)| it.uid == endpoint.uid);
+
+        for (name, Copies { v4, v6 }) in self.endpoints() {
+            let copies = if service.prefers_v6 { [v6, v4] } else { [v4, v6] };
+            let Some(&InSlice { endpoint, slice }) = copies.iter().flatten().next() else {
+                continue;
+            };
+
+            // The slice of the other family may list a different Pod with the same name, while that Pod is replaced.
+            let of_same_pod = copies.iter().flatten().filter(|it| it.endpoint.uid == endpoint.uid);
             let addresses = match nodes {
                 Some(nodes) => self.addresses_of(nodes.get(&endpoint.node)),
-                None => same.map(|(it, _)| it.address).collect(),
+                None => of_same_pod.map(|it| it.endpoint.address).collect(),
             };
             let Some(address) = addresses.first() else {
                 self.skipped
                     .insert("their Node is unknown, or has no address that fits node_port_address");
                 continue;
             };
+
             let mut instance = self.instance(&name, address.to_string().into());
-            if !self
-                .set_ports(&mut instance, if nodes.is_some() { &node_ports } else { &slice.ports })
-            {
+            let ports = if nodes.is_some() { &node_ports } else { &slice.ports };
+            if !self.set_ports(&mut instance, ports) {
                 self.skipped
                     .insert("their Pods lack the default port; see the Service's targetPort");
                 continue;
             }
             describe(&mut instance, endpoint, &addresses);
+
             // Endpoints of one zone mostly have the same details.
-            self.instances
-                .iter()
-                .take(8)
-                .for_each(|it| instance.details.share(&it.registration.instance.details));
+            for other in self.instances.iter().take(SHARING_CANDIDATES) {
+                instance.details.share(&other.registration.instance.details);
+            }
+
             let check = match endpoint.readiness {
-                Readiness::Ready => (Status::Passing, "ready"),
-                Readiness::Draining => (Status::Critical, "terminating"),
-                Readiness::NotReady => (Status::Critical, "not ready"),
+                Readiness::Ready => CheckResult::READY,
+                Readiness::Draining => CheckResult::critical("terminating"),
+                Readiness::NotReady => CheckResult::critical("not ready"),
             };
             self.instances.push(listed(instance, Some(check)));
         }
     }
 
-    /// The union of the slices, by the end of the instance's id. Of several copies the last one counts.
+    /// The endpoints of all slices, by [`endpoint_name`]. If several slices of one family list an endpoint, the newest wins.
     fn endpoints(&mut self) -> BTreeMap<Text, Copies<'i>> {
-        let (mut slices, mut all) = (self.input.slices.clone(), BTreeMap::<_, Copies<'_>>::new());
+        let mut slices = self.input.slices.clone();
         slices.sort_by_key(|it| it.version);
+
+        let mut all = BTreeMap::<_, Copies<'_>>::new();
         for slice in slices {
             if slice.has_names {
                 self.skipped.insert("a slice has host names, which Kubernetes gives no meaning");
             }
             for endpoint in &slice.endpoints {
-                let name = match &endpoint.target {
-                    [kind, name] if kind.as_str() == "Pod" && !name.is_empty() => name.clone(),
-                    _ => format!(
-                        "{}:{}",
-                        endpoint.address,
-                        slice.ports.iter().map(|it| it.number).min().unwrap_or(0)
-                    )
-                    .into(),
-                };
-                all.entry(name).or_default()[usize::from(endpoint.address.is_ipv6())] =
-                    Some((endpoint, slice));
+                let copies = all.entry(endpoint_name(endpoint, slice)).or_default();
+                let copy = Some(InSlice { endpoint, slice });
+                match endpoint.address {
+                    IpAddr::V4(_) => copies.v4 = copy,
+                    IpAddr::V6(_) => copies.v6 = copy,
+                }
             }
         }
         all
     }
 
-    /// The first address of each family that the Service has endpoints for, that of its first family first.
+    /// One address of a Node for each family in which the Service has endpoints. The preferred family comes first.
     fn addresses_of(&self, node: Option<&Node>) -> Vec<IpAddr> {
         let Some(node) = node else { return Vec::new() };
+
         let all = match self.config.node_address {
             NodeAddress::ExternalFirst if node.external.is_empty() => &node.internal,
             NodeAddress::ExternalFirst | NodeAddress::ExternalOnly => &node.external,
             NodeAddress::InternalOnly => &node.internal,
         };
+
         let prefers_v6 = self.input.service.prefers_v6;
         let is_served = |is_v6: &bool| {
             self.input
@@ -283,32 +347,40 @@ impl<'i> Maker<'i> {
     fn instance(&self, name: &str, address: Text) -> Instance {
         let Key { namespace, name: service } = self.input.key;
         let id = format!("{}:{namespace}:{service}:{name}", self.config.name);
-        Instance { id: id.as_str().into(), address, ..self.model.clone() }
+        Instance { id: id.as_str().into(), address, ..self.template.clone() }
     }
 
-    /// Names these ports in the Service's order. Returns false if the default one is missing: a client of it must not get
-    /// another. A slice that was written by hand may have other names than its Service.
+    /// Gives an instance these ports, in the Service's order. Returns `false` if the default port is missing, because its
+    /// clients must not be sent to another port.
     fn set_ports(&self, instance: &mut Instance, ports: &[Port]) -> bool {
         let declared = &self.input.service.ports;
         let place = |port: &Port| declared.iter().position(|it| it.name == port.name);
+
+        // One place stays free for the port that the annotation may add.
         let mut ports: Vec<_> = ports.iter().take(model::NAMED_PORTS_MAX - 1).collect();
         ports.sort_by_key(|it| place(it).unwrap_or(usize::MAX));
+
         let named = |name: &str| ports.iter().position(|it| it.name.as_str() == name);
         let mut default = match self.annotations.port {
             Some(DefaultPort::Number(number)) => ports.iter().position(|it| it.number == number),
             Some(DefaultPort::Named(name)) => named(name),
             None => declared.first().and_then(|it| named(&it.name)),
         };
+
+        // The annotation may state a number that none of the ports has.
         let given;
         if let (None, Some(DefaultPort::Number(number))) = (default, self.annotations.port) {
             given = Port { name: "service-port".into(), number, ..Port::default() };
             default = Some(ports.len());
             ports.push(&given);
         }
+
+        // A slice that was written by hand may have other names than its Service. The first such port is the default then.
         let Some(default) = default.or_else(|| ports.iter().position(|it| place(it).is_none()))
         else {
             return declared.is_empty();
         };
+
         let all = ports.iter().enumerate().map(|(at, port)| NamedPort {
             name: if port.name.is_empty() {
                 format!("port{}", at + 1).into()
@@ -320,20 +392,34 @@ impl<'i> Maker<'i> {
             protocol: port.protocol.clone(),
         });
         if instance.name_ports(all.collect()).is_err() {
-            // A name that was made here is also one of the Service's.
+            // A generated name such as `port1` collides with a declared one, so only the default port is set.
             instance.port = ports[default].number.into();
         }
         true
     }
 }
 
+/// The end of an instance's id: the name of its Pod, or else its address and lowest port.
+fn endpoint_name(endpoint: &Endpoint, slice: &Slice) -> Text {
+    let Target { kind, name } = &endpoint.target;
+    if kind.as_str() == "Pod" && !name.is_empty() {
+        return name.clone();
+    }
+
+    let port = slice.ports.iter().map(|it| it.number).min().unwrap_or(0);
+    format!("{}:{port}", endpoint.address).into()
+}
+
 /// Adds what an endpoint says about its Pod.
 fn describe(instance: &mut Instance, endpoint: &Endpoint, addresses: &[IpAddr]) {
-    let [kind, name] = &endpoint.target;
-    let facts = META[1..]
-        .iter()
-        .zip([kind, name, &endpoint.node, &endpoint.zone])
-        .filter(|(_, it)| !it.is_empty());
+    let keys = &*META_KEYS;
+    let facts = [
+        (&keys.target_kind, &endpoint.target.kind),
+        (&keys.target_name, &endpoint.target.name),
+        (&keys.node, &endpoint.node),
+        (&keys.zone, &endpoint.zone),
+    ];
+    let facts = facts.into_iter().filter(|(_, value)| !value.is_empty());
     let meta = instance.meta.iter().flatten().chain(facts);
     instance.meta = Some(meta.map(|(key, value)| (key.clone(), value.clone())).collect());
 
@@ -348,6 +434,7 @@ fn describe(instance: &mut Instance, endpoint: &Endpoint, addresses: &[IpAddr]) 
             ..Locality::default()
         }));
     }
+
     if addresses.len() > 1 {
         let port = instance.port;
         let tagged = addresses.iter().map(|ip| {
@@ -356,14 +443,15 @@ fn describe(instance: &mut Instance, endpoint: &Endpoint, addresses: &[IpAddr]) 
         });
         instance.tagged_addresses = Some(tagged.collect());
     }
+
     if endpoint.readiness == Readiness::Draining {
         instance.phase = Phase::Killing;
     }
 }
 
 /// An instance with the status and the output of its check, if it has one.
-pub fn listed(instance: Instance, result: Option<(Status, &str)>) -> Listed {
-    let check = |(status, output): (Status, &str)| {
+pub fn listed(instance: Instance, result: Option<CheckResult>) -> Listed {
+    let check = |CheckResult { status, output }| {
         let namespace = Key::in_id(instance.id.as_str()).unwrap_or_default().namespace;
         let id = format!("{namespace}/{}", instance.id);
         vec![Check {
@@ -374,6 +462,7 @@ pub fn listed(instance: Instance, result: Option<(Status, &str)>) -> Listed {
             ..Check::default()
         }]
     };
+
     let checks = result.map(check).unwrap_or_default();
     Listed {
         host: NODE_ADDRESS.into(),

@@ -3,17 +3,21 @@
 //! A change converts only its Service again. The end of an instance is confirmed if its Service still exists, or if an
 //! event has deleted that. A Service that a new list lacks is left to the loss guard: it may be the wrong cluster.
 
-use super::instances::{self, Input, listed};
+use super::instances::{self, CheckResult, Converted, Input, listed};
 use super::objects::{Key, Node, Objects, Service, Slice};
 use super::settings::{Config, Part};
-use model::{Folded, Instance, Row, ServiceName, Status, Text};
-use rutter_core::{Diagnostic, Item, Recipe, Set, Unread};
+use model::{Folded, Instance, Row, ServiceName, Text};
+use rutter_core::{Diagnostic, Item, Listed, Recipe, Set, Unread};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tracing::debug;
 
 /// The output of the checks in a part that has been unreadable for too long.
 const STALE: &str = "the API server cannot be read; see `rutter sources`";
+
+/// The most Services that the report of a shared name lists.
+const MAX_REPORTED: usize = 10;
 
 /// What a reader of a part reports. An object is `None` if it was deleted.
 #[derive(Debug)]
@@ -34,9 +38,18 @@ pub struct Progress {
     /// When it was listed or confirmed last.
     pub read_at: Option<Duration>,
     pub error: Option<String>,
-    /// The same, or when its last event came.
+    /// When it was listed or confirmed last, or when its last event came.
     current_at: Duration,
     is_stale: bool,
+}
+
+/// Why a Service must be converted again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    /// An event has deleted it, which confirms the end of its instances.
+    Deleted,
+    /// Anything else, including its absence from a new list.
+    Changed,
 }
 
 /// What is known of a cluster.
@@ -55,8 +68,8 @@ pub struct Known {
     earlier: BTreeMap<Key, Vec<Arc<Row<Instance>>>>,
     /// The Services with instances whose name comes from their own.
     derived: BTreeSet<(Folded, Key)>,
-    /// The Services to convert again, each with whether an event has deleted it.
-    changed: BTreeMap<Key, bool>,
+    /// The Services to convert again.
+    changed: BTreeMap<Key, Cause>,
     set: Set,
 }
 
@@ -64,36 +77,36 @@ impl Known {
     /// Nothing is read yet. `earlier` are the source's instances in the catalog.
     pub fn new(config: Config, earlier: Vec<Arc<Row<Instance>>>) -> Known {
         let parts = config.parts.iter().map(|part| (part.clone(), Progress::default())).collect();
-        let (services, slices, slices_of, nodes, on_nodes, derived, changed, set) =
-            Default::default();
-        let mut known = Known {
+
+        let mut by_service = BTreeMap::<_, Vec<_>>::new();
+        for row in earlier {
+            let key = Key::in_id(row.id.as_str()).unwrap_or_default();
+            by_service.entry(key).or_default().push(row);
+        }
+
+        Known {
             config: Arc::new(config),
             parts,
-            services,
-            slices,
-            slices_of,
-            nodes,
-            on_nodes,
-            earlier: BTreeMap::new(),
-            derived,
-            changed,
-            set,
-        };
-        for row in earlier {
-            known
-                .earlier
-                .entry(Key::in_id(row.id.as_str()).unwrap_or_default())
-                .or_default()
-                .push(row);
+            services: BTreeMap::new(),
+            slices: BTreeMap::new(),
+            slices_of: BTreeSet::new(),
+            nodes: BTreeMap::new(),
+            on_nodes: BTreeSet::new(),
+            earlier: by_service,
+            derived: BTreeSet::new(),
+            changed: BTreeMap::new(),
+            set: Set::default(),
         }
-        known
     }
 
-    /// Takes what the reader of a part reports.
+    /// Records what the reader of a part reports. Services are converted later, in [`Known::set`].
     pub fn update(&mut self, part: &Part, update: Update, now: Duration) {
         let Some(progress) = self.parts.get_mut(part) else { return };
         match &update {
-            Update::Failed(error) => return progress.error = Some(error.clone()),
+            Update::Failed(error) => {
+                progress.error = Some(error.clone());
+                return;
+            }
             Update::Listed(_) | Update::ListedNodes(_) | Update::Confirmed => {
                 progress.read_at = Some(now);
                 progress.error = None;
@@ -101,34 +114,36 @@ impl Known {
             _ => {}
         }
         progress.current_at = now;
+
         match update {
             Update::Listed(objects) => self.replace(part, objects),
             Update::Service(key, service) => {
-                self.changed.insert(key.clone(), service.is_none());
+                let cause = if service.is_some() { Cause::Changed } else { Cause::Deleted };
+                self.changed.insert(key.clone(), cause);
                 self.put_service(key, service);
             }
             Update::Slice(key, slice) => self.put_slice(key, slice),
             Update::ListedNodes(nodes) => {
                 self.nodes = nodes;
-                self.change(self.on_nodes.clone());
+                self.mark_changed(self.on_nodes.clone());
             }
             Update::Node(name, node) if self.nodes.get(&name) != node.as_ref() => {
                 put(&mut self.nodes, name, node);
-                self.change(self.on_nodes.clone());
+                self.mark_changed(self.on_nodes.clone());
             }
             Update::Node(..) | Update::Confirmed | Update::Failed(_) => {}
         }
     }
 
-    fn change(&mut self, services: impl IntoIterator<Item = Key>) {
+    fn mark_changed(&mut self, services: impl IntoIterator<Item = Key>) {
         for key in services {
-            self.changed.entry(key).or_default();
+            self.changed.entry(key).or_insert(Cause::Changed);
         }
     }
 
     fn put_service(&mut self, key: Key, service: Option<Service>) {
         if self.services.get(&key).map(Arc::as_ref) != service.as_ref() {
-            self.change([key.clone()]);
+            self.mark_changed([key.clone()]);
             put(&mut self.services, key, service.map(Arc::new));
         }
     }
@@ -138,12 +153,17 @@ impl Known {
         if old == slice.as_ref() {
             return;
         }
-        let [old, new] = [old, slice.as_ref()].map(|it| it.map(|it| key.beside(&it.service)));
-        if let Some(old) = &old {
-            self.slices_of.remove(&(old.clone(), key.name.clone()));
+
+        // An edit of its label moves a slice to another Service, and then both have changed.
+        if let Some(service) = old.map(|it| key.beside(&it.service)) {
+            self.slices_of.remove(&(service.clone(), key.name.clone()));
+            self.mark_changed([service]);
         }
-        self.slices_of.extend(new.clone().map(|new| (new, key.name.clone())));
-        self.change(old.into_iter().chain(new));
+        if let Some(service) = slice.as_ref().map(|it| key.beside(&it.service)) {
+            self.slices_of.insert((service.clone(), key.name.clone()));
+            self.mark_changed([service]);
+        }
+
         put(&mut self.slices, key, slice.map(Arc::new));
     }
 
@@ -152,22 +172,28 @@ impl Known {
         map.keys().filter(|key| self.config.part_of(&key.namespace) == *part).cloned().collect()
     }
 
+    /// Replaces the objects of a part with a new list.
     fn replace(&mut self, part: &Part, new: Objects) {
-        for key in self
-            .keys_in(part, &self.services)
-            .into_iter()
-            .filter(|it| !new.services.contains_key(it))
-        {
-            self.put_service(key, None);
+        for key in self.keys_in(part, &self.services) {
+            if !new.services.contains_key(&key) {
+                self.put_service(key, None);
+            }
         }
-        for key in
-            self.keys_in(part, &self.slices).into_iter().filter(|it| !new.slices.contains_key(it))
-        {
-            self.put_slice(key, None);
+        for key in self.keys_in(part, &self.slices) {
+            if !new.slices.contains_key(&key) {
+                self.put_slice(key, None);
+            }
         }
-        new.services.into_iter().for_each(|(key, service)| self.put_service(key, Some(service)));
-        new.slices.into_iter().for_each(|(key, slice)| self.put_slice(key, Some(slice)));
-        self.change(self.keys_in(part, &self.earlier));
+
+        for (key, service) in new.services {
+            self.put_service(key, Some(service));
+        }
+        for (key, slice) in new.slices {
+            self.put_slice(key, Some(slice));
+        }
+
+        // The list also decides about the instances that the catalog had at the start.
+        self.mark_changed(self.keys_in(part, &self.earlier));
     }
 
     /// When the next part becomes stale, unless it is read before.
@@ -178,37 +204,27 @@ impl Known {
 
     /// The set after all updates; `None` until each part was read or has failed.
     pub fn set(&mut self, now: Duration) -> Option<Set> {
-        for part in self.config.parts.clone() {
-            let progress =
-                self.parts.get_mut(&part).expect("only the part for Nodes is ever removed");
-            let is_stale =
-                self.config.stale_after.is_some_and(|after| now >= progress.current_at + after);
-            if std::mem::replace(&mut progress.is_stale, is_stale) != is_stale {
-                self.change(
-                    [self.keys_in(&part, &self.services), self.keys_in(&part, &self.earlier)]
-                        .concat(),
-                );
-            }
-        }
+        self.update_staleness(now);
+
         self.set.ended.expire(now);
-        for (key, is_deleted) in std::mem::take(&mut self.changed) {
-            self.convert(&key, is_deleted);
+        for (key, cause) in std::mem::take(&mut self.changed) {
+            self.convert(&key, cause);
         }
+
+        // The Nodes are read only while a Service needs them.
         if self.on_nodes.is_empty() {
             self.parts.remove(&Part::Nodes);
             self.nodes.clear();
         } else {
             self.parts.entry(Part::Nodes).or_default();
         }
+
         let is_first = self.set.parts.is_empty();
-        if is_first
-            && !self
-                .parts
-                .values()
-                .all(|it| it.read_at.is_some() || it.error.is_some() || it.is_stale)
-        {
+        let was_tried = |it: &Progress| it.read_at.is_some() || it.error.is_some() || it.is_stale;
+        if is_first && !self.parts.values().all(was_tried) {
             return None;
         }
+
         let parts = self.parts.iter().map(|(part, it)| {
             let unread = it.read_at.is_none().then(|| self.unread(part));
             (part.name(), rutter_core::Part { error: it.error.clone(), unread })
@@ -217,12 +233,36 @@ impl Known {
         Some(self.set.clone())
     }
 
-    /// Recognizes the instances of a part.
+    /// Marks all Services of a part as changed when that part becomes stale, or is no longer stale.
+    fn update_staleness(&mut self, now: Duration) {
+        for part in self.config.parts.clone() {
+            let progress =
+                self.parts.get_mut(&part).expect("only the part for Nodes is ever removed");
+            let is_stale =
+                self.config.stale_after.is_some_and(|after| now >= progress.current_at + after);
+            if progress.is_stale == is_stale {
+                continue;
+            }
+
+            debug!(
+                source = self.config.name,
+                part = %part.name(),
+                is_stale,
+                "staleness of Kubernetes objects changes"
+            );
+            progress.is_stale = is_stale;
+            self.mark_changed(self.keys_in(&part, &self.services));
+            self.mark_changed(self.keys_in(&part, &self.earlier));
+        }
+    }
+
+    /// Recognizes the catalog's instances that belong to a part which was not read yet.
     fn unread(&self, part: &Part) -> Unread {
         let is_in = |names: &BTreeSet<Text>, instance: &Instance| {
             let key = Key::in_id(instance.id.as_str()).unwrap_or_default();
             names.contains(&key.namespace) || names.contains(key.to_string().as_str())
         };
+
         match part {
             Part::AllNamespaces => Unread::any(),
             Part::Namespace(name) => Unread::new([name.clone()], is_in),
@@ -230,79 +270,97 @@ impl Known {
         }
     }
 
-    fn convert(&mut self, key: &Key, is_deleted: bool) {
-        let is_read = |part: &Part| self.parts.get(part).is_some_and(|it| it.read_at.is_some());
-        let part = self.config.part_of(&key.namespace);
-        let name = Text::from(key.to_string());
-        let before = self.set.item(&name).map(Item::whole);
-        let shown = before.iter().flat_map(|it| &it.instances).map(|it| &it.registration.instance);
+    fn is_read(&self, part: &Part) -> bool {
+        self.parts.get(part).is_some_and(|it| it.read_at.is_some())
+    }
+
+    /// Replaces the item of one Service in the set.
+    fn convert(&mut self, key: &Key, cause: Cause) {
+        let item_key = Text::from(key.to_string());
+        let before = self.set.item(&item_key).map(Item::whole);
+        let published =
+            before.iter().flat_map(|it| &it.instances).map(|it| &it.registration.instance);
         let earlier = self.earlier.get(key).into_iter().flatten().map(|row| &row.claim);
-        let old = Vec::from_iter(shown.chain(earlier));
+        let old = Vec::from_iter(published.chain(earlier));
+        let last_name = old.first().map(|it| &it.service);
+
         let service = self.services.get(key);
-        let convert =
-            service.map(|it| self.converter(key, it, old.first().map(|it| it.service.clone())));
-        let converted = convert.as_ref().map(|it| it(is_read(&Part::Nodes).then_some(&self.nodes)));
-        let instances::Converted { mut item, is_derived, uses_nodes } =
-            converted.unwrap_or_default();
+        let nodes = self.is_read(&Part::Nodes).then_some(&self.nodes);
+        let converter = service.map(|it| self.converter(key, it, last_name.cloned()));
+        let Converted { mut item, is_derived, uses_nodes } =
+            converter.as_ref().map(|convert| convert(nodes)).unwrap_or_default();
+
+        // Until everything that a Service depends on was read, it keeps the instances that it had.
+        let part = self.config.part_of(&key.namespace);
         let is_stale = self.parts.get(&part).is_some_and(|it| it.is_stale);
-        let is_known = is_read(&part) && (!uses_nodes || is_read(&Part::Nodes));
-        let critical =
-            |instance: &Instance| listed(instance.clone(), Some((Status::Critical, STALE)));
+        let is_known = self.is_read(&part) && (!uses_nodes || nodes.is_some());
         if is_stale && is_known {
-            item.instances =
-                item.instances.iter().map(|it| critical(&it.registration.instance)).collect();
+            item.instances = as_stale(item.instances.iter().map(|it| &it.registration.instance));
+        } else if is_stale {
+            // Reversed, so that a published instance replaces the earlier row with its id.
+            let by_id = BTreeMap::from_iter(old.iter().rev().map(|it| (&it.id, *it)));
+            item.instances = as_stale(by_id.into_values());
         } else if !is_known {
-            // The Service keeps its instances, as far as they are known here.
-            item.instances = match is_stale {
-                true => BTreeMap::from_iter(old.iter().rev().map(|it| (&it.id, *it)))
-                    .into_values()
-                    .map(critical)
-                    .collect(),
-                false => before.as_ref().map(|it| it.instances.clone()).unwrap_or_default(),
-            };
+            item.instances = before.as_ref().map(|it| it.instances.clone()).unwrap_or_default();
         }
-        let ids: BTreeSet<_> =
-            item.instances.iter().map(|it| &it.registration.instance.id).collect();
-        let is_confirmed = is_known && (service.is_some() || is_deleted);
-        let ended = Vec::from_iter(
-            old.iter().filter(|it| is_confirmed && !ids.contains(&it.id)).map(|it| it.id.clone()),
+
+        let mut ended = Vec::new();
+        if is_known && (service.is_some() || cause == Cause::Deleted) {
+            let ids: BTreeSet<_> =
+                item.instances.iter().map(|it| &it.registration.instance.id).collect();
+            ended.extend(old.iter().map(|it| &it.id).filter(|id| !ids.contains(id)).cloned());
+        }
+
+        let old_name = last_name.map(|name| name.fold());
+        let new_name = match item.instances.first() {
+            Some(first) if is_derived => Some(first.registration.instance.service.fold()),
+            _ => None,
+        };
+        let count = item.instances.len();
+        debug!(
+            source = self.config.name,
+            service = %key,
+            ?cause,
+            instances = count,
+            ended = ended.len(),
+            "Kubernetes Service is converted"
         );
-        let old_name = old.first().map(|it| it.service.fold());
-        let new_name = item
-            .instances
-            .first()
-            .filter(|_| is_derived)
-            .map(|it| it.registration.instance.service.fold());
-        let is_plain = is_known && !is_stale && !uses_nodes && !item.instances.is_empty();
-        item.recipe = convert.filter(|_| is_plain).map(|convert| {
-            Recipe::new(std::mem::take(&mut item.instances).len(), move || {
-                convert(None).item.instances
-            })
-        });
+
+        // To save memory, the set has only a recipe for instances that follow from the Service and its slices alone.
+        let is_reproducible = is_known && !is_stale && !uses_nodes;
+        if let Some(convert) = converter
+            && is_reproducible
+            && count > 0
+        {
+            item.instances = Vec::new();
+            item.recipe = Some(Recipe::new(count, move || convert(None).item.instances));
+        }
+
         self.set.ended.extend(ended);
-        self.set.put(&name, item);
+        self.set.put(&item_key, item);
         self.rename(key, old_name, new_name);
         if is_known {
             self.earlier.remove(key);
         }
         if uses_nodes {
-            self.on_nodes.insert(key.clone())
+            self.on_nodes.insert(key.clone());
         } else {
-            self.on_nodes.remove(key)
-        };
+            self.on_nodes.remove(key);
+        }
     }
 
-    /// Converts a Service with the slices that it has now, and the Nodes that it is given.
+    /// A function that converts a Service with the slices that it has now, and with the Nodes that are passed to it.
     fn converter(
         &self,
         key: &Key,
         service: &Arc<Service>,
         last_name: Option<ServiceName>,
-    ) -> impl Fn(Option<&BTreeMap<Text, Node>>) -> instances::Converted + use<> {
+    ) -> impl Fn(Option<&BTreeMap<Text, Node>>) -> Converted + use<> {
         let names =
             self.slices_of.range((key.clone(), Text::EMPTY)..).take_while(|(of, _)| of == key);
         let slices: Box<[_]> =
             names.map(|(_, name)| Arc::clone(&self.slices[&key.beside(name)])).collect();
+
         let key = key.clone();
         let service = Arc::clone(service);
         let config = Arc::clone(&self.config);
@@ -316,37 +374,45 @@ impl Known {
         }
     }
 
-    /// Reports the names that several Services have without an annotation that says so.
+    /// Records the derived name of a Service, and checks both its old and its new name for collisions.
     fn rename(&mut self, key: &Key, old: Option<Folded>, new: Option<Folded>) {
         if let Some(old) = &old {
             self.derived.remove(&(old.clone(), key.clone()));
         }
-        self.derived.extend(new.clone().map(|new| (new, key.clone())));
-        for name in old.into_iter().chain(new) {
-            let sharing = self
-                .derived
-                .range((name.clone(), Key::default())..)
-                .take_while(|(it, _)| *it == name);
-            let sharing = Vec::from_iter(sharing.map(|(_, key)| key.to_string()).take(10));
-            let fault = (sharing.len() > 1).then(|| {
-                let advice = "set the annotation service-name or the key add_namespace";
-                let detail = format!(
-                    "service {name}: the Services {} have this one name; {advice}",
-                    sharing.join(", ")
-                );
-                (
-                    name.text().clone(),
-                    Diagnostic { cause: "several Services have one name", detail },
-                )
-            });
-            self.set.put(
-                &format!("name {name}").into(),
-                Item { faults: Vec::from_iter(fault), ..Item::default() },
-            );
+        if let Some(new) = &new {
+            self.derived.insert((new.clone(), key.clone()));
         }
+
+        for name in old.into_iter().chain(new) {
+            self.report_collision(&name);
+        }
+    }
+
+    /// Reports that several Services have this name without an annotation that says so, or withdraws that report.
+    fn report_collision(&mut self, name: &Folded) {
+        let sharing =
+            self.derived.range((name.clone(), Key::default())..).take_while(|(it, _)| it == name);
+        let sharing = Vec::from_iter(sharing.map(|(_, key)| key.to_string()).take(MAX_REPORTED));
+
+        let mut item = Item::default();
+        if sharing.len() > 1 {
+            let services = sharing.join(", ");
+            let advice = "set the annotation service-name or the key add_namespace";
+            let detail =
+                format!("service {name}: the Services {services} have this one name; {advice}");
+            let diagnostic = Diagnostic { cause: "several Services have one name", detail };
+            item.faults = vec![(name.text().clone(), diagnostic)];
+        }
+        self.set.put(&format!("name {name}").into(), item);
     }
 }
 
+/// These instances, each with a critical check which says that the API server cannot be read.
+fn as_stale<'i>(instances: impl Iterator<Item = &'i Instance>) -> Vec<Listed> {
+    instances.map(|it| listed(it.clone(), Some(CheckResult::critical(STALE)))).collect()
+}
+
+/// Inserts a value, or removes the key if there is none.
 fn put<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
     match value {
         Some(value) => map.insert(key, value),

@@ -13,7 +13,7 @@ pub struct Key {
     pub name: Text,
 }
 
-/// A Service.
+/// The fields of a Service that its instances depend on.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Service {
     pub kind: Kind,
@@ -21,7 +21,7 @@ pub struct Service {
     pub ports: Vec<Port>,
     /// Whether its first family is IPv6.
     pub prefers_v6: bool,
-    /// Those of consul-k8s, without their common start.
+    /// The annotations of consul-k8s, without their common prefix.
     pub annotations: Vec<(Text, Text)>,
     /// Whether a sink has written it, ours or that of consul-k8s.
     pub is_exported: bool,
@@ -68,14 +68,20 @@ pub struct Slice {
 pub struct Endpoint {
     pub address: IpAddr,
     pub readiness: Readiness,
-    /// The kind and the name of the object behind it; empty if there is none.
-    pub target: [Text; 2],
-    /// A hash of that object's uid.
+    pub target: Target,
+    /// A hash of the target's uid, which tells a Pod from a replacement with the same name.
     pub uid: u32,
     pub node: Text,
     pub zone: Text,
     /// The name that a StatefulSet gives its Pod in DNS. It is boxed, because few endpoints have one.
     pub hostname: Option<Box<Text>>,
+}
+
+/// The object behind an endpoint, usually a Pod. Both fields are empty if there is none.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Target {
+    pub kind: Text,
+    pub name: Text,
 }
 
 /// The addresses of a Node.

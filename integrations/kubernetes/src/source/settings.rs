@@ -109,9 +109,11 @@ pub struct Config {
     pub connection: Connection,
     /// Without the Nodes, which are read only while a NodePort needs them.
     pub parts: BTreeSet<Part>,
+    /// The namespaces that are left out.
     pub denied: Vec<String>,
     pub syncs_by_default: bool,
     pub syncs_cluster_ip: bool,
+    /// Whether the instances of a LoadBalancer are its endpoints instead of its addresses.
     pub uses_balanced_endpoints: bool,
     pub node_address: NodeAddress,
     pub prefix: String,
@@ -127,23 +129,24 @@ pub struct Config {
 impl Config {
     /// The settings, and what is wrong with them.
     pub fn read(name: &str, settings: &Settings) -> (Config, Vec<String>) {
-        let mut wrong = Vec::new();
+        let mut errors = Vec::new();
         let node_address = match settings.text(&NODE_PORT_ADDRESS).to_ascii_lowercase().as_str() {
             "externalfirst" => NodeAddress::ExternalFirst,
             "externalonly" => NodeAddress::ExternalOnly,
             "internalonly" => NodeAddress::InternalOnly,
             _ => {
-                wrong.push(
+                errors.push(
                     "node_port_address must be ExternalFirst, ExternalOnly or InternalOnly"
                         .to_owned(),
                 );
                 NodeAddress::ExternalFirst
             }
         };
+
         let config = Config {
             name: name.to_owned(),
-            connection: Connection::read(settings, &mut wrong),
-            parts: parts(settings, &mut wrong),
+            connection: Connection::read(settings, &mut errors),
+            parts: parts(settings, &mut errors),
             denied: settings.texts(&DENY_NAMESPACES).to_vec(),
             syncs_by_default: settings.truth(&DEFAULT_SYNC),
             syncs_cluster_ip: settings.truth(&CLUSTER_IP),
@@ -151,19 +154,20 @@ impl Config {
             node_address,
             prefix: settings.text(&PREFIX).to_owned(),
             adds_namespace: settings.truth(&ADD_NAMESPACE),
-            service_names: service_names(settings, &mut wrong),
+            service_names: service_names(settings, &mut errors),
             tag: settings.text(&TAG).into(),
             node: settings.text(&NODE).trim().into(),
             interval: settings.duration(&INTERVAL),
             stale_after: Some(settings.duration(&STALE_AFTER)).filter(|it| !it.is_zero()),
         };
+
         if config.node.is_empty() {
-            wrong.push("node must not be empty".to_owned());
+            errors.push("node must not be empty".to_owned());
         }
         if config.stale_after.is_some_and(|it| it < 2 * config.interval) {
-            wrong.push("stale_after must be 0, or at least twice the interval".to_owned());
+            errors.push("stale_after must be 0, or at least twice the interval".to_owned());
         }
-        (config, wrong)
+        (config, errors)
     }
 
     /// Whether the Services of a namespace may take this name in the catalog.
@@ -190,17 +194,17 @@ impl Config {
     }
 }
 
-fn service_names(settings: &Settings, wrong: &mut Vec<String>) -> BTreeMap<String, Vec<String>> {
+fn service_names(settings: &Settings, errors: &mut Vec<String>) -> BTreeMap<String, Vec<String>> {
     let mut by_namespace = settings.texts_by_name(&SERVICE_NAMES).clone();
 
     for (namespace, patterns) in &mut by_namespace {
         if namespace != "*" && !crate::is_label(namespace) {
-            wrong.push(format!("service_names: {namespace:?} is neither a namespace nor \"*\""));
+            errors.push(format!("service_names: {namespace:?} is neither a namespace nor \"*\""));
         }
 
         for pattern in patterns {
             if pattern.strip_suffix('*').unwrap_or(pattern).contains('*') {
-                wrong.push(format!("service_names: {pattern:?} may have `*` only at its end"));
+                errors.push(format!("service_names: {pattern:?} may have `*` only at its end"));
             }
 
             // DNS ignores case, so `Vault` would join `vault`.
@@ -211,21 +215,23 @@ fn service_names(settings: &Settings, wrong: &mut Vec<String>) -> BTreeMap<Strin
     by_namespace
 }
 
-fn parts(settings: &Settings, wrong: &mut Vec<String>) -> BTreeSet<Part> {
+fn parts(settings: &Settings, errors: &mut Vec<String>) -> BTreeSet<Part> {
     let named = settings.texts(&NAMESPACES);
     let denied = settings.texts(&DENY_NAMESPACES);
     let invalid =
         named.iter().filter(|it| *it != "*").chain(denied).filter(|it| !crate::is_label(it));
-    wrong.extend(invalid.map(|it| {
+    errors.extend(invalid.map(|it| {
         format!("{it:?} cannot be a namespace, which has small letters, digits and `-`")
     }));
+
     if named.iter().any(|it| it == "*") {
         return [Part::AllNamespaces].into();
     }
+
     let allowed = named.iter().filter(|it| !denied.contains(it));
     let parts: BTreeSet<_> = allowed.map(|it| Part::Namespace(it.as_str().into())).collect();
     if !(1..=MAX_NAMESPACES).contains(&parts.len()) {
-        wrong.push(format!(
+        errors.push(format!(
             "namespaces must have \"*\", or 1 to {MAX_NAMESPACES} that are not in deny_namespaces"
         ));
     }

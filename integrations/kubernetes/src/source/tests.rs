@@ -1,7 +1,7 @@
 //! From objects to the set, without an API server.
 
 use super::known::{Known, Update};
-use super::objects::{Endpoint, Key, Kind, Node, Objects, Port, Service, Slice};
+use super::objects::{Endpoint, Key, Kind, Node, Objects, Port, Service, Slice, Target};
 use super::settings::{Config, KEYS, Part};
 use crate::Readiness::{self, Draining, NotReady, Ready};
 use gocompat::settings::Settings;
@@ -46,7 +46,7 @@ fn slice(version: u64, pods: &[(&str, &str, Readiness)]) -> Slice {
     let endpoint = |(pod, address, readiness): &(&str, &str, Readiness)| Endpoint {
         address: address.parse().unwrap(),
         readiness: *readiness,
-        target: ["Pod".into(), (*pod).into()],
+        target: Target { kind: "Pod".into(), name: (*pod).into() },
         uid: 1,
         node: "n1".into(),
         zone: "a".into(),

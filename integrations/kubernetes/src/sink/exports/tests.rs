@@ -47,7 +47,7 @@ fn what_kubernetes_would_refuse_is_left_out_and_reported() {
         ("filter = \"Service.Port == 80\"", "web[10.0.0.1]", 2),
         ("services = [\"consul\"]", "consul[10.0.0.1]", 0),
     ];
-    for (block, expected, complaints) in cases {
+    for (block, expected, diagnostics) in cases {
         let mut selection = Selection::default();
         selection.update(
             &catalog.access().reader.view(),
@@ -58,8 +58,8 @@ fn what_kubernetes_would_refuse_is_left_out_and_reported() {
         };
         let shown = Vec::from_iter(selection.exports.iter().map(show)).join(" ");
         assert_eq!(
-            (shown.as_str(), selection.complaints().count()),
-            (expected, complaints),
+            (shown.as_str(), selection.diagnostics().count()),
+            (expected, diagnostics),
             "{block}"
         );
     }

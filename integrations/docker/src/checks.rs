@@ -80,11 +80,13 @@ fn defined(service: &Service<'_>, rules: &Rules) -> Result<Option<Check>, String
     {
         return Err(unknown.error("checks have no such attribute"));
     }
+
     let selected = KINDS.into_iter().find_map(|(name, kind)| {
         let is_switch = matches!(kind, "tcp" | "grpc");
         Some((name, kind, get(name).filter(|attribute| !is_switch || attribute.is_on())?))
     });
     let Some((name, kind, attribute)) = selected else { return Ok(None) };
+
     let interval = get("check_interval").map(duration);
     let timeout = get("check_timeout").map(duration);
     let definition = CheckDefinition {
@@ -93,6 +95,7 @@ fn defined(service: &Service<'_>, rules: &Rules) -> Result<Option<Check>, String
         tls_skip_verify: get("check_tls_skip_verify").is_some_and(Attribute::is_on),
         ..target(name, attribute, service, rules)?
     };
+
     let status = match get("check_initial_status").map(|given| (given, Status::parse(given.value)))
     {
         Some((given, Status::Other(_))) => {
@@ -101,11 +104,13 @@ fn defined(service: &Service<'_>, rules: &Rules) -> Result<Option<Check>, String
         Some((_, status)) => status,
         None => Status::Critical,
     };
+
     let shown = |nanos: Nanos| {
         nanos.positive().map_or(Text::EMPTY, |_| gocompat::duration::format(nanos.0).into())
     };
     let interval = shown(definition.interval);
     let timeout = shown(definition.timeout);
+
     Ok(Some(Check {
         name: get("check_name").map_or("Service check", |name| name.value).into(),
         status,

@@ -132,8 +132,10 @@ impl Container {
         if container.id.is_empty() {
             return Err(serde::de::Error::missing_field("Id"));
         }
+
         container.name = container.name.trim_start_matches('/').to_owned();
         container.config.env.retain(|variable| variable.starts_with(super::attributes::PREFIX));
+
         let state = &mut container.state;
         let defined = container.config.healthcheck.take().unwrap_or_default();
         // Podman may have no status before the first run.
@@ -148,13 +150,16 @@ impl Container {
             .or(state.healthcheck.take())
             .filter(|it| !it.status.is_empty())
             .or(first);
+
         if let Some(health) = &mut container.state.health {
-            let last = health.log.pop().filter(|_| health.status == "unhealthy");
-            health.log = last.into_iter().collect();
+            let last = health.log.pop();
+            health.log =
+                if health.status == "unhealthy" { Vec::from_iter(last) } else { Vec::new() };
             for HealthRun { output } in &mut health.log {
                 output.truncate(output.floor_char_boundary(MAX_OUTPUT));
             }
         }
+
         Ok(container)
     }
 

@@ -37,9 +37,11 @@ pub fn endpoint(container: &Container, port: Port, rules: &Rules) -> Option<Sock
     if container.host_config.network_mode == "host" {
         return Some(SocketAddr::new(rules.address, port.number));
     }
+
     if let Some(ip) = shared_address(container, rules) {
         return Some(SocketAddr::new(ip, port.number));
     }
+
     let protocol = if port.is_udp { "udp" } else { "tcp" };
     let bindings = container.network_settings.ports.get(&format!("{}/{protocol}", port.number))?;
     let published =
@@ -50,18 +52,20 @@ pub fn endpoint(container: &Container, port: Port, rules: &Rules) -> Option<Sock
 
 fn shared_address(container: &Container, rules: &Rules) -> Option<IpAddr> {
     let networks = &container.network_settings.networks;
-    let configured = rules.networks.iter().flat_map(|wanted| {
+    let configured = rules.networks.iter().flat_map(|pattern| {
         networks
             .iter()
-            .filter(move |(name, _)| wanted == *name || wanted == "*" && *name != INGRESS)
+            .filter(move |(name, _)| pattern == *name || pattern == "*" && *name != INGRESS)
     });
     let configured = configured.flat_map(|(_, attachment)| addresses(attachment));
+
     let others = networks.iter().filter(|(name, _)| *name != INGRESS);
     let with_node =
         others.flat_map(|(_, attachment)| addresses(attachment)).filter(|(ip, prefix)| {
             let subnet = format!("{ip}/{prefix}").parse::<Network>();
             *prefix > 0 && subnet.is_ok_and(|subnet| subnet.contains(rules.address))
         });
+
     configured.chain(with_node).map(|(ip, _)| ip).next()
 }
 

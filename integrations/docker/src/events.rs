@@ -9,6 +9,7 @@ use serde_json::Value;
 use sources::upstream::Backoff;
 use std::time::Duration;
 use tokio::sync::mpsc::Sender;
+use tracing::debug;
 
 /// The events after which a container may have other instances. In Podman's filters they are `died` and `remove`.
 const EVENTS: &str = r#"{"type":["container","network"],"event":["start","restart","die","died","destroy","remove","pause","unpause","rename","health_status","connect","disconnect"]}"#;
@@ -17,7 +18,7 @@ const MAX_EVENT: usize = 4 << 20;
 const SILENCE: Duration = Duration::from_secs(365 * 86_400);
 
 /// What happens on the stream.
-pub enum News {
+pub enum StreamEvent {
     /// It is open: from now on, changes are reported.
     Opened,
     /// The container with this id may have changed.
@@ -29,15 +30,16 @@ pub enum News {
 }
 
 /// Follows the stream for ever.
-pub async fn follow(daemon: &Daemon, connect: Duration, news: Sender<News>) {
+pub async fn follow(daemon: &Daemon, connect: Duration, sender: Sender<StreamEvent>) {
     let mut backoff = Backoff::default();
     loop {
-        let error = receive(daemon, connect, &news, &mut backoff).await.err();
-        let _ = news
-            .send(News::Closed(
-                error.unwrap_or_else(|| DockerError::Failed("it has ended the stream".into())),
-            ))
-            .await;
+        let error = match receive(daemon, connect, &sender, &mut backoff).await {
+            Ok(()) => DockerError::Failed("it has ended the stream".into()),
+            Err(error) => error,
+        };
+        debug!(%daemon, %error, "stream of Docker events is closed");
+
+        let _ = sender.send(StreamEvent::Closed(error)).await;
         tokio::time::sleep(backoff.next_wait()).await;
     }
 }
@@ -45,25 +47,28 @@ pub async fn follow(daemon: &Daemon, connect: Duration, news: Sender<News>) {
 async fn receive(
     daemon: &Daemon,
     connect: Duration,
-    news: &Sender<News>,
+    sender: &Sender<StreamEvent>,
     backoff: &mut Backoff,
 ) -> Result<(), DockerError> {
     let limits = Limits { connect, silence: SILENCE, total: None };
     let mut events = daemon.get(&["events"], &[("filters", EVENTS)], limits).await?;
+    debug!(%daemon, "stream of Docker events is open");
+
     let mut line = Vec::new();
     // The receiver owns this future, so it is there.
-    let _ = news.send(News::Opened).await;
+    let _ = sender.send(StreamEvent::Opened).await;
+
     while let Some(part) = events.body.next().await? {
         backoff.reset();
-        for piece in part.split_inclusive(|byte| *byte == b'\n') {
-            line.extend_from_slice(piece);
+        for chunk in part.split_inclusive(|byte| *byte == b'\n') {
+            line.extend_from_slice(chunk);
             if line.len() > MAX_EVENT {
                 return Err(DockerError::Failed("an event is too large".into()));
             }
-            if piece.ends_with(b"\n")
+            if chunk.ends_with(b"\n")
                 && let Some(event) = parse(&std::mem::take(&mut line))
             {
-                let _ = news.send(event).await;
+                let _ = sender.send(event).await;
             }
         }
     }
@@ -71,16 +76,18 @@ async fn receive(
 }
 
 /// The next list repairs what an event that cannot be parsed would have changed.
-fn parse(line: &[u8]) -> Option<News> {
+fn parse(line: &[u8]) -> Option<StreamEvent> {
     let event: Value = serde_json::from_slice(line).ok()?;
     let actor = &event["Actor"];
     // Docker's events of a network have the network's id, Podman's that of the container.
     let of_network =
-        actor["Attributes"]["container"].as_str().filter(|_| event["Type"] == "network");
+        if event["Type"] == "network" { actor["Attributes"]["container"].as_str() } else { None };
     let id = of_network.or(actor["ID"].as_str()).filter(|id| !id.is_empty())?.to_owned();
+    debug!(container = id, action = event["Action"].as_str(), "Docker reports an event");
+
     Some(if event["Action"] == "die" || event["Action"] == "died" {
-        News::Died(id)
+        StreamEvent::Died(id)
     } else {
-        News::Changed(id)
+        StreamEvent::Changed(id)
     })
 }

@@ -5,7 +5,7 @@
 
 use super::Rules;
 use super::container::Container;
-use super::events::{self, News};
+use super::events::{self, StreamEvent};
 use super::known::Known;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -19,6 +19,7 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
+use tracing::debug;
 
 /// The most containers that are inspected at the same time.
 const MAX_INSPECTIONS: usize = 16;
@@ -33,7 +34,7 @@ const MAX_WAIT: Duration = Duration::from_secs(3);
 /// When a container is inspected again that could not be, or whose health is not known yet, in case that no event reports it.
 const SOON: Duration = Duration::from_secs(1);
 /// How long an end waits for the inspections of new containers, which may replace it.
-const TIMEOUT: Duration = Duration::from_millis(700);
+const PUBLISH_DELAY: Duration = Duration::from_millis(700);
 
 /// The source for one daemon.
 pub struct Containers {
@@ -85,12 +86,16 @@ impl Source for Containers {
             known.earlier =
                 publisher.take_earlier().instances.iter().map(|row| row.id.clone()).collect();
             publisher.reads_every(self.interval);
+
             let began = Instant::now();
             loop {
                 let Err(error) = self.follow(&mut known, &publisher, &mut backoff, began).await;
                 let detail = format!("{}: {error}", self.daemon);
                 publisher.fail(Diagnostic { cause: "daemon cannot be read", detail });
-                sleep(backoff.next_wait().min(MAX_WAIT)).await;
+
+                let wait = backoff.next_wait().min(MAX_WAIT);
+                debug!(daemon = %self.daemon, %error, ?wait, "Docker source starts over");
+                sleep(wait).await;
             }
         })
     }
@@ -105,47 +110,53 @@ impl Containers {
         backoff: &mut Backoff,
         began: Instant,
     ) -> Result<std::convert::Infallible, DockerError> {
-        let (sender, mut news) = mpsc::channel(MAX_INSPECTIONS);
+        let (sender, mut receiver) = mpsc::channel(MAX_INSPECTIONS);
         let mut events = pin!(events::follow(&self.daemon, self.timeout, sender));
         let mut requests: FuturesUnordered<BoxFuture<'_, Response>> = FuturesUnordered::new();
         let mut work = Work { next_list: Some(Instant::now()), ..Work::default() };
+
         loop {
-            let times = [
-                work.next_list.filter(|_| !work.is_listing),
-                work.publish_at,
-                work.again.as_ref().map(|(_, at)| *at),
-            ];
-            let wake = times.into_iter().flatten().min();
+            let wake = work.next_wakeup();
             let is_changed = tokio::select! {
                 () = &mut events => false,
-                Some(news) = news.recv(), if work.due.len() < 2 * MAX_CONTAINERS => work.take_news(news, known),
-                Some(response) = requests.next() => work.take(response, known)?,
+                Some(event) = receiver.recv(), if work.due.len() < 2 * MAX_CONTAINERS => {
+                    work.on_event(event, known)
+                }
+                Some(response) = requests.next() => work.on_response(response, known)?,
                 () = sleep_until(wake.unwrap_or(began)), if wake.is_some() => false,
             };
+
             let now = Instant::now();
             if !work.is_listing && work.next_list.is_some_and(|at| at <= now) {
                 work.next_list = Some(now + self.interval);
                 work.is_listing = true;
                 requests.push(Box::pin(async { Response::Listed(self.list().await) }));
             }
-            work.due.extend(
-                work.again.take_if(|(_, at)| *at <= now).into_iter().flat_map(|(ids, _)| ids),
-            );
+            if let Some((ids, _)) = work.again.take_if(|(_, at)| *at <= now) {
+                work.due.extend(ids);
+            }
             while let Some(id) = work.next_inspection() {
                 requests.push(Box::pin(async move {
                     let inspected = self.inspect(&id).await;
                     Response::Inspected(id, Box::new(inspected))
                 }));
             }
+
             if !work.is_due(is_changed, known, now) {
                 continue;
             }
+
             let unread = work.unread.take();
             for id in unread.iter().flatten() {
                 if !known.has(id) {
+                    debug!(
+                        container = id,
+                        "Docker source publishes without waiting for a container"
+                    );
                     known.fail(id, work.names.get(id).map(String::as_str), None);
                 }
             }
+
             let mut set = known.set(&self.rules, began.elapsed());
             set.notes.extend(work.silence.clone());
             if unread.is_some() {
@@ -153,6 +164,7 @@ impl Containers {
             } else {
                 publisher.change(set)
             }
+
             work.publish_at = None;
             work.is_complete = true;
             backoff.reset();
@@ -191,36 +203,51 @@ impl Containers {
 }
 
 impl Work {
-    /// Takes news of the stream. Returns whether a container has changed.
-    fn take_news(&mut self, news: News, known: &mut Known) -> bool {
-        // A daemon that is shutting down ends its containers, and responds to no inspection.
-        let is_changed = matches!(&news, News::Died(id) if known.update(id, None));
-        if let News::Changed(id) = &news {
-            self.starting.insert(id.clone());
-        }
-        let silence = match news {
-            News::Changed(id) | News::Died(id) => {
+    /// The earliest time at which a list, an inspection or a publication is due.
+    fn next_wakeup(&self) -> Option<Instant> {
+        let list_at = if self.is_listing { None } else { self.next_list };
+        let inspect_at = self.again.as_ref().map(|(_, at)| *at);
+
+        [list_at, self.publish_at, inspect_at].into_iter().flatten().min()
+    }
+
+    /// Returns whether a container has changed.
+    fn on_event(&mut self, event: StreamEvent, known: &mut Known) -> bool {
+        match event {
+            StreamEvent::Died(id) => {
+                // A daemon that is shutting down ends its containers, and responds to no inspection.
+                let is_changed = known.update(&id, None);
                 self.due.insert(id);
                 return is_changed;
             }
-            News::Opened => None,
-            News::Closed(error) => {
-                Some(Diagnostic { cause: "events cannot be received", detail: error.to_string() })
+            StreamEvent::Changed(id) => {
+                self.starting.insert(id.clone());
+                self.due.insert(id);
             }
-        };
-        // Changes may have been missed.
-        self.silence = silence;
-        self.next_list = Some(Instant::now());
+            // In both cases changes may have been missed, so a list is due.
+            StreamEvent::Opened => {
+                self.silence = None;
+                self.next_list = Some(Instant::now());
+            }
+            StreamEvent::Closed(error) => {
+                let detail = error.to_string();
+                self.silence = Some(Diagnostic { cause: "events cannot be received", detail });
+                self.next_list = Some(Instant::now());
+            }
+        }
         false
     }
 
     /// Whether a set is to be published now.
     fn is_due(&mut self, is_changed: bool, known: &Known, now: Instant) -> bool {
-        if self.unread.is_some() || is_changed && self.is_complete {
+        if self.unread.is_some() || (is_changed && self.is_complete) {
             // The first set waits as long as inspections end.
-            self.publish_at =
-                self.publish_at.filter(|_| self.is_complete || !is_changed).or(Some(now + TIMEOUT));
+            let extends_wait = is_changed && !self.is_complete;
+            if extends_wait || self.publish_at.is_none() {
+                self.publish_at = Some(now + PUBLISH_DELAY);
+            }
         }
+
         self.starting
             .retain(|id| !known.has(id) && (self.due.contains(id) || self.under_way.contains(id)));
         let is_settled =
@@ -228,34 +255,46 @@ impl Work {
         self.publish_at.is_some_and(|at| is_settled || at <= now)
     }
 
-    /// Takes a response. Returns whether a container has changed.
-    fn take(&mut self, response: Response, known: &mut Known) -> Result<bool, DockerError> {
+    /// Returns whether a container has changed. Only a failed list is an error.
+    fn on_response(&mut self, response: Response, known: &mut Known) -> Result<bool, DockerError> {
         let (id, inspected) = match response {
             Response::Inspected(id, inspected) => (id, *inspected),
             Response::Listed(names) => {
                 self.names = names?;
                 self.is_listing = false;
+                debug!(containers = self.names.len(), "Docker lists its containers");
+
                 let all: BTreeSet<String> = self.names.keys().chain(known.ids()).cloned().collect();
                 self.due.extend(all.difference(&self.under_way).cloned());
                 self.unread = Some(all);
                 return Ok(false);
             }
         };
+
         self.under_way.remove(&id);
-        if inspected
-            .as_ref()
-            .map_or(true, |it| it.as_ref().is_some_and(|it| it.is_running() && it.is_starting()))
-        {
-            self.again.get_or_insert((BTreeSet::new(), Instant::now() + SOON)).0.insert(id.clone());
+        let is_undecided = match &inspected {
+            Ok(Some(container)) => container.is_running() && container.is_starting(),
+            Ok(None) => false,
+            Err(_) => true,
+        };
+        if is_undecided {
+            let (ids, _) = self.again.get_or_insert((BTreeSet::new(), Instant::now() + SOON));
+            ids.insert(id.clone());
         }
+
         let is_changed = match inspected {
             // An event has arrived meanwhile, so this may be older than what is known.
-            Ok(_) if self.due.contains(&id) => return Ok(false),
+            Ok(_) if self.due.contains(&id) => {
+                debug!(container = id, "outdated inspection of a Docker container is ignored");
+                return Ok(false);
+            }
             Ok(container) => known.update(&id, container),
             Err(error) => {
+                debug!(container = id, %error, "inspection of a Docker container will be repeated");
                 known.fail(&id, self.names.get(&id).map(String::as_str), Some(error.to_string()))
             }
         };
+
         if let Some(unread) = &mut self.unread {
             unread.remove(&id);
         }
@@ -264,8 +303,11 @@ impl Work {
 
     /// The next container to inspect, if there is room for one more.
     fn next_inspection(&mut self) -> Option<String> {
-        let id = self.due.difference(&self.under_way).next().cloned();
-        let id = id.filter(|_| self.under_way.len() < MAX_INSPECTIONS)?;
+        if self.under_way.len() >= MAX_INSPECTIONS {
+            return None;
+        }
+
+        let id = self.due.difference(&self.under_way).next()?.clone();
         self.due.remove(&id);
         self.under_way.insert(id.clone());
         Some(id)

@@ -16,13 +16,15 @@ const MAX_INSTANCES: usize = 256;
 /// The most bytes of a name or an id.
 const MAX_NAME: usize = 255;
 /// Consul's limits for the metadata of a service: pairs, bytes of a key, bytes of a value.
-const MAX_META: (usize, usize, usize) = (64, 128, 512);
+const MAX_META_PAIRS: usize = 64;
+const MAX_META_KEY: usize = 128;
+const MAX_META_VALUE: usize = 512;
 
 /// The instances of a container, and what is wrong with it.
 #[derive(Debug, Default)]
 pub struct Converted {
     pub registrations: Vec<Registration>,
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
     /// The ports that cannot be reached, with the service of the first.
     pub fault: Option<(Text, Diagnostic)>,
     /// The services that are named after its image.
@@ -37,28 +39,27 @@ pub struct Service<'c> {
     pub attributes: OfPort<'c>,
 }
 
-/// The cause of all complaints about variables and labels.
+/// The cause of all diagnostics about variables and labels.
 pub const INVALID: &str = "label or variable is invalid";
 
 /// Converts a container. `network` is the one whose network namespace it has: usually itself.
 pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Converted {
     let attributes = Attributes::of(&container.config);
-    let is_wanted = |attributes: &OfPort<'_>| {
+    let is_selected = |attributes: &OfPort<'_>| {
         let is_ignored = attributes.get("ignore").is_some_and(|ignore| ignore.is_on());
         !is_ignored && (attributes.contains_key("name") || !rules.is_explicit)
     };
     let ports = ports(container, &attributes);
     let mut converted = Converted::default();
-    let mut complain = |cause, what: String| {
+    let mut report = |cause, what: String| {
         let detail = format!("container {}: {what}", container.name);
-        converted.complaints.push(Diagnostic { cause, detail });
+        converted.diagnostics.push(Diagnostic { cause, detail });
     };
-    if ports.is_empty() && is_wanted(&attributes.of_port(None)) {
-        complain(
-            "container has no port",
-            "expose or publish one, or set SERVICE_IGNORE=true".into(),
-        );
+
+    if ports.is_empty() && is_selected(&attributes.of_port(None)) {
+        report("container has no port", "expose or publish one, or set SERVICE_IGNORE=true".into());
     }
+
     // As in Registrator, a port that is ignored counts too.
     let reachable = ports.iter().filter(|port| endpoint(network, **port, rules).is_some()).count();
     let mut services = Vec::new();
@@ -67,7 +68,7 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
         let attributes = attributes.of_port(Some(port.number));
         let is_named = attributes.get("name").is_some_and(|name| name.is_of_port);
         match endpoint(network, port, rules) {
-            _ if !is_wanted(&attributes) => {}
+            _ if !is_selected(&attributes) => {}
             Some(endpoint) => services.push(Service { container, port, endpoint, attributes }),
             // Images expose ports that most users do not need.
             None if reachable > 0 && !is_named => {}
@@ -75,6 +76,7 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
                 .push((port.number.to_string(), attributes.get("name").map(|name| name.value))),
         }
     }
+
     converted.fault = unreachable.first().map(|(_, name)| {
         let ports = Vec::from_iter(unreachable.iter().map(|(port, _)| port.as_str())).join(", ");
         let fix = format!(
@@ -87,11 +89,13 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
             Diagnostic { cause: "port cannot be reached", detail },
         )
     });
+
     if services.len() > MAX_INSTANCES {
         let what = format!("only the lowest {MAX_INSTANCES} of {} are registered", services.len());
-        complain("container has too many ports", what);
+        report("container has too many ports", what);
         services.truncate(MAX_INSTANCES);
     }
+
     let mut errors = BTreeSet::new();
     let registrations = services.iter().filter_map(|service| {
         let instance = service.instance(reachable > 1, rules, &mut errors)?;
@@ -102,7 +106,7 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
         Some(Registration { instance, checks, token: None })
     });
     let registrations = registrations.collect();
-    errors.into_iter().for_each(|error| complain(INVALID, error));
+    errors.into_iter().for_each(|error| report(INVALID, error));
     Converted { registrations, ..converted }
 }
 
@@ -137,17 +141,20 @@ impl Service<'_> {
             errors.insert(error);
             return None;
         }
+
         let Port { number, is_udp } = self.port;
         let mut service = name.map_or(default_name(self.container), |name| name.value).to_owned();
         if has_siblings && !name.is_some_and(|name| name.is_of_port) {
             service = format!("{service}-{number}");
         }
+
         let udp = if is_udp && (has_siblings || id.is_none()) { ":udp" } else { "" };
         let id = match id {
             Some(id) if id.is_of_port || !has_siblings => format!("{}{udp}", id.value),
             Some(id) => format!("{}:{number}{udp}", id.value),
             None => format!("{}:{}:{number}{udp}", rules.node, self.container.name),
         };
+
         let own_tags = self.attributes.get("tags").map(|tags| tags.list()).unwrap_or_default();
         let tags =
             own_tags.iter().chain(&rules.tags).map(String::as_str).chain(is_udp.then_some("udp"));
@@ -173,21 +180,21 @@ impl Service<'_> {
         });
         let others = others.map(|(name, attribute)| (name.as_str(), attribute.value));
         let labels = self.container.config.labels.iter().filter(|(name, _)| is_sink_label(name));
-        let (pairs, key_bytes, value_bytes) = MAX_META;
+
         let mut meta = TextMap::new();
         for (key, value) in
             others.chain(labels.map(|(name, value)| (name.as_str(), value.as_str())))
         {
-            if meta.len() < pairs
-                && key.len() <= key_bytes
-                && value.len() <= value_bytes
+            if meta.len() < MAX_META_PAIRS
+                && key.len() <= MAX_META_KEY
+                && value.len() <= MAX_META_VALUE
                 && is_name(key, "-_")
             {
                 meta.insert(key.into(), value.into());
             } else {
                 errors.insert(format!(
-                    "{key:?} is omitted: metadata has at most {pairs} keys of {key_bytes} letters, digits and `-_`, \
-                     with values of {value_bytes} bytes"
+                    "{key:?} is omitted: metadata has at most {MAX_META_PAIRS} keys of {MAX_META_KEY} letters, digits and `-_`, \
+                     with values of {MAX_META_VALUE} bytes"
                 ));
             }
         }

@@ -7,6 +7,7 @@ use model::{Folded, Instance, InstanceId, Text};
 use rutter_core::{Diagnostic, Item, Listed, Part, Set, Unread};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tracing::debug;
 
 /// What is known of a daemon's containers. All maps are by the id of the container.
 #[derive(Default)]
@@ -43,11 +44,20 @@ impl Known {
         let container = container.filter(Container::is_running);
         let is_new = self.containers.get(id) != container.as_ref();
         if is_new {
+            debug!(
+                container = id,
+                is_running = container.is_some(),
+                "Docker container has changed"
+            );
             self.release(id);
             self.containers.remove(id);
             self.joined.remove(id);
-            self.joined.extend(container.as_ref().and_then(network_owner).map(|_| id.to_owned()));
-            self.containers.extend(container.map(|it| (id.to_owned(), it)));
+            if let Some(container) = container {
+                if network_owner(&container).is_some() {
+                    self.joined.insert(id.to_owned());
+                }
+                self.containers.insert(id.to_owned(), container);
+            }
         }
         self.failures.remove(id).is_some() || is_new
     }
@@ -65,6 +75,7 @@ impl Known {
     pub fn set(&mut self, rules: &Rules, now: Duration) -> Set {
         self.joined.clone().iter().for_each(|id| self.release(id));
         self.changed.clone().iter().for_each(|id| self.claim(id, rules));
+
         let changed = std::mem::take(&mut self.changed);
         // Each is missing only because of what the daemon has reported of its container.
         let old =
@@ -74,6 +85,7 @@ impl Known {
         for id in changed {
             self.set.put(&id.as_str().into(), self.item(&id));
         }
+
         self.report_failures(rules);
         if !self.set.is_partial() {
             self.set.ended.extend(self.earlier.drain(..));
@@ -92,22 +104,33 @@ impl Known {
             self.changed.extend(others.iter().map(|(_, other)| other.clone()));
             self.claims.extend((!others.is_empty()).then_some((key, others)));
         }
+
         let image = repository(&self.containers[id]).to_owned();
         converted.named_by_image.iter().for_each(|service| self.count_image(service, &image, -1));
     }
 
+    /// Converts a container unless that is done already, and claims the ids of its instances.
     fn claim(&mut self, id: &str, rules: &Rules) {
-        let Some(container) = self.containers.get(id).filter(|_| !self.converted.contains_key(id))
-        else {
+        let Some(container) = self.containers.get(id) else { return };
+        if self.converted.contains_key(id) {
             return;
-        };
+        }
+
         let converted = convert(container, self.network_of(container), rules);
+        debug!(
+            container = id,
+            name = container.name,
+            instances = converted.registrations.len(),
+            "Docker container is converted"
+        );
+
         let image = repository(container).to_owned();
         for registration in &converted.registrations {
             let all = self.claims.entry(registration.instance.id.fold()).or_default();
             self.changed.extend(all.iter().map(|(_, other)| other.clone()));
             all.insert((container.created.trim_end_matches('Z').to_owned(), id.to_owned()));
         }
+
         converted.named_by_image.iter().for_each(|service| self.count_image(service, &image, 1));
         self.converted.insert(id.to_owned(), converted);
     }
@@ -117,6 +140,7 @@ impl Known {
         let mut images = self.images.remove(service).unwrap_or_default();
         let count = images.remove(image).unwrap_or(0).saturating_add_signed(step);
         images.extend((count > 0).then(|| (image.to_owned(), count)));
+
         let fault = (images.len() > 1).then(|| {
             let names = Vec::from_iter(images.keys().map(String::as_str)).join(" and ");
             let detail = format!(
@@ -133,15 +157,16 @@ impl Known {
 
     /// The instances of a container. Of two with the same id, that of the older container is taken.
     fn item(&self, id: &str) -> Item {
-        let Some(Converted { registrations, complaints, fault, .. }) = self.converted.get(id)
+        let Some(Converted { registrations, diagnostics, fault, .. }) = self.converted.get(id)
         else {
             return Item::default();
         };
         let mut item = Item {
-            complaints: complaints.clone(),
+            complaints: diagnostics.clone(),
             faults: fault.iter().cloned().collect(),
             ..Item::default()
         };
+
         for registration in registrations.iter().cloned() {
             let claimed = &registration.instance.id;
             match self.claims[&claimed.fold()].first().filter(|(_, first)| first != id) {
@@ -160,15 +185,17 @@ impl Known {
     }
 
     fn report_failures(&mut self, rules: &Rules) {
-        (self.set.parts, self.set.notes) = Default::default();
+        self.set.parts.clear();
+        self.set.notes.clear();
+
         for (id, (name, error)) in &self.failures {
             let unread = (!self.has(id))
                 .then(|| Unread::new([format!("{}:{name}", rules.node).into()], may_be_of));
-            let complaint = |why| Diagnostic {
+            let diagnostic = |why| Diagnostic {
                 cause: "container cannot be read",
                 detail: format!("container {name}: {why}"),
             };
-            self.set.notes.extend(error.as_ref().map(complaint));
+            self.set.notes.extend(error.as_ref().map(diagnostic));
             self.set
                 .parts
                 .insert(format!("container {name}").into(), Part { error: error.clone(), unread });

@@ -327,9 +327,9 @@ async fn becomes(
     let has = |set: &Set| {
         set.instances().map(|is| is.registration.instance.id.as_str()).eq(ids.iter().copied())
     };
-    let wanted =
+    let desired =
         published.wait_for(|now| now.set.as_ref().is_some_and(|set| has(set) && holds(now, set)));
-    let is_in_time = timeout(Duration::from_secs(60), wanted).await.is_ok();
+    let is_in_time = timeout(Duration::from_secs(60), desired).await.is_ok();
     assert!(is_in_time, "{:#?}", published.borrow());
 }
 

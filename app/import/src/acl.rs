@@ -6,27 +6,54 @@ use super::row::{AclKind, Id, Row, is_empty, pruned, text};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-const fn kind(
-    name: &'static str,
-    [table, list, id, unique, unlisted]: [&'static str; 5],
-) -> AclKind {
-    AclKind { name, table, list, id, unique, unlisted }
-}
-
-pub const POLICY: &AclKind =
-    &kind("policy", ["policies", "/v1/acl/policies", "ID", "Name", "Rules"]);
-pub const ROLE: &AclKind = &kind("role", ["roles", "/v1/acl/roles", "ID", "Name", ""]);
-pub const METHOD: &AclKind =
-    &kind("auth-method", ["auth methods", "/v1/acl/auth-methods", "Name", "", "Config"]);
-pub const RULE: &AclKind =
-    &kind("binding-rule", ["binding rules", "/v1/acl/binding-rules", "ID", "", ""]);
-pub const TOKEN: &AclKind =
-    &kind("token", ["tokens", "/v1/acl/tokens", "AccessorID", "SecretID", "SecretID"]);
+pub const POLICY: &AclKind = &AclKind {
+    name: "policy",
+    table: "policies",
+    list: "/v1/acl/policies",
+    id: "ID",
+    unique: Some("Name"),
+    unlisted: Some("Rules"),
+};
+pub const ROLE: &AclKind = &AclKind {
+    name: "role",
+    table: "roles",
+    list: "/v1/acl/roles",
+    id: "ID",
+    unique: Some("Name"),
+    unlisted: None,
+};
+pub const METHOD: &AclKind = &AclKind {
+    name: "auth-method",
+    table: "auth methods",
+    list: "/v1/acl/auth-methods",
+    id: "Name",
+    unique: None,
+    unlisted: Some("Config"),
+};
+pub const RULE: &AclKind = &AclKind {
+    name: "binding-rule",
+    table: "binding rules",
+    list: "/v1/acl/binding-rules",
+    id: "ID",
+    unique: None,
+    unlisted: None,
+};
+pub const TOKEN: &AclKind = &AclKind {
+    name: "token",
+    table: "tokens",
+    list: "/v1/acl/tokens",
+    id: "AccessorID",
+    unique: Some("SecretID"),
+    unlisted: Some("SecretID"),
+};
 
 /// All kinds, each after those that it refers to.
 pub const KINDS: [&AclKind; 5] = [POLICY, ROLE, METHOD, RULE, TOKEN];
 
+/// The fields that list links to other objects, each with the kind of those objects.
 const LINKS: [(&str, &AclKind); 2] = [("Policies", POLICY), ("Roles", ROLE)];
+
+/// The fields that grant permissions without a link.
 const IDENTITIES: [&str; 3] = ["ServiceIdentities", "NodeIdentities", "TemplatedPolicies"];
 
 /// The fields that rutter stores of a kind of object.
@@ -48,7 +75,8 @@ pub fn drop_unknown_fields(consul: &mut Inventory) {
         let Id::Acl(kind, _) = id else { continue };
         let Some(fields) = row.body.as_object_mut() else { continue };
         let stored = stored_fields(kind);
-        let unknown = Vec::from_iter(fields.keys().filter(|it| !stored.contains(&&***it)).cloned());
+        let unknown =
+            Vec::from_iter(fields.keys().filter(|it| !stored.contains(&it.as_str())).cloned());
 
         for name in unknown {
             if fields.remove(&name).is_some_and(|value| !is_empty(&value)) {
@@ -86,29 +114,29 @@ pub fn row(kind: &'static AclKind, mut body: Value) -> Option<(Id, Row)> {
         // Consul keeps the case of an id that a user has chosen, and rutter does not.
         body[kind.id] = id.as_str().into();
     }
-    let mut grants = LINKS.iter().map(|it| it.0).chain(IDENTITIES).chain(["Rules"]);
+
+    let mut grants = LINKS.iter().map(|(field, _)| *field).chain(IDENTITIES).chain(["Rules"]);
     if is_built_in(&id) && (kind == POLICY || grants.all(|field| is_empty(&body[field]))) {
         return None;
     }
+
     for (field, _) in LINKS {
-        each(&mut body, field).for_each(|link| *link = json!({ "ID": link["ID"] }));
+        for link in list_mut(&mut body, field) {
+            *link = json!({ "ID": link["ID"] });
+        }
     }
     for field in IDENTITIES {
-        for identity in each(&mut body, field).filter(|it| it.is_object()) {
-            identity["TemplateID"] = Value::Null;
-            identity["TemplateVariables"] = variables(&identity["TemplateVariables"]);
-            identity["Datacenters"]
-                .as_array_mut()
-                .into_iter()
-                .for_each(|it| it.sort_by_key(Value::to_string));
-            *identity = pruned(identity.take());
+        for identity in list_mut(&mut body, field).filter(|it| it.is_object()) {
+            normalise_identity(identity);
         }
     }
     body["BindVars"] = variables(&body["BindVars"]);
+
     // rutter stores milliseconds.
     let end = text(&body["ExpirationTime"]).parse::<jiff::Timestamp>().ok();
     body["ExpirationTime"] =
         end.filter(|it| it.as_second() > 0).map(|it| format!("{it:.3}")).into();
+
     let created = text(&body["CreateTime"]).to_owned();
     let mut derived =
         vec!["Legacy", "Syntax", "CreateTime", "ExpirationTTL", "AuthMethodNamespace"];
@@ -119,7 +147,18 @@ pub fn row(kind: &'static AclKind, mut body: Value) -> Option<(Id, Row)> {
     Some((Id::Acl(kind, id), Row::new(pruned(body), created, &derived)))
 }
 
-fn each<'v>(body: &'v mut Value, list: &str) -> impl Iterator<Item = &'v mut Value> + use<'v> {
+/// Gives an identity or a templated policy the same form, whichever system or snapshot it is from.
+fn normalise_identity(identity: &mut Value) {
+    identity["TemplateID"] = Value::Null;
+    identity["TemplateVariables"] = variables(&identity["TemplateVariables"]);
+    if let Some(datacenters) = identity["Datacenters"].as_array_mut() {
+        datacenters.sort_by_key(Value::to_string);
+    }
+
+    *identity = pruned(identity.take());
+}
+
+fn list_mut<'v>(body: &'v mut Value, list: &str) -> impl Iterator<Item = &'v mut Value> + use<'v> {
     body.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten()
 }
 
@@ -139,28 +178,9 @@ pub fn ignored_keys(policy: &Row) -> BTreeSet<String> {
 /// One that the target has itself, with the same name or secret, gets the id and the description that it has there. Links
 /// to deleted objects, which only a snapshot has, are removed.
 pub fn align(source: &mut Inventory, target: &Inventory, marks: &Marks) {
-    let unique = |id: &Id, row: &Row| match id {
-        Id::Acl(kind, _) if *kind == TOKEN => Some((*kind, row.text(kind.unique).to_owned())),
-        Id::Acl(kind, _) if !kind.unique.is_empty() => {
-            Some((*kind, row.text(kind.unique).to_lowercase()))
-        }
-        _ => None,
-    };
-    let is_own = |id: &Id| {
-        !source.rows.contains_key(id) && !marks.get(&id.digest()).is_some_and(|it| it.is_brought)
-    };
-    let own = target.rows.iter().filter(|(id, _)| is_own(id));
-    let own: BTreeMap<_, _> = own.filter_map(|(id, row)| Some((unique(id, row)?, id))).collect();
-    let in_target = |id: &Id, row| {
-        unique(id, row)
-            .and_then(|it| own.get(&it).copied())
-            .filter(|_| !target.rows.contains_key(id))
-            .unwrap_or(id)
-            .clone()
-    };
-    let ids: BTreeMap<Id, Id> =
-        source.rows.iter().map(|(id, row)| (id.clone(), in_target(id, row))).collect();
-    for (id, Row { mut body, address, .. }) in std::mem::take(&mut source.rows) {
+    let ids = ids_in_target(source, target, marks);
+
+    for (id, Row { mut body, context, .. }) in std::mem::take(&mut source.rows) {
         let new = &ids[&id];
         if let Id::Acl(kind, name) = new
             && *new != id
@@ -169,19 +189,55 @@ pub fn align(source: &mut Inventory, target: &Inventory, marks: &Marks) {
             body["Description"] = target.rows[new].text("Description").into();
             source.renamed.push(id);
         }
-        for (field, kind) in LINKS {
-            let Some(links) = body.get_mut(field).and_then(Value::as_array_mut) else { continue };
-            links.retain_mut(|link| {
-                match ids.get(&Id::Acl(kind, text(&link["ID"]).to_lowercase())) {
-                    Some(Id::Acl(_, id)) => {
-                        link["ID"] = id.as_str().into();
-                        true
-                    }
-                    _ => is_built_in(text(&link["ID"])),
-                }
-            });
+
+        redirect_links(&mut body, &ids);
+
+        source.add((new.clone(), Row::new(body, context, &[])));
+    }
+}
+
+/// Maps the id of each object in the source to the id that it has, or will get, in the target.
+fn ids_in_target(source: &Inventory, target: &Inventory, marks: &Marks) -> BTreeMap<Id, Id> {
+    let mut created_in_target = BTreeMap::new();
+    for (id, row) in &target.rows {
+        let is_copy =
+            source.rows.contains_key(id) || marks.get(&id.digest()).is_some_and(|it| it.is_brought);
+        if !is_copy && let Some(key) = unique_key(id, row) {
+            created_in_target.insert(key, id);
         }
-        source.add((new.clone(), Row::new(body, address, &[])));
+    }
+
+    let mut ids = BTreeMap::new();
+    for (id, row) in &source.rows {
+        let in_target = match unique_key(id, row).and_then(|key| created_in_target.get(&key)) {
+            Some(&twin) if !target.rows.contains_key(id) => twin,
+            _ => id,
+        };
+        ids.insert(id.clone(), in_target.clone());
+    }
+    ids
+}
+
+/// The name or secret that no other object of the same kind can have. Only secrets are case-sensitive.
+fn unique_key(id: &Id, row: &Row) -> Option<(&'static AclKind, String)> {
+    let Id::Acl(kind, _) = *id else { return None };
+    let value = row.text(kind.unique?);
+
+    Some((kind, if kind == TOKEN { value.to_owned() } else { value.to_lowercase() }))
+}
+
+/// Gives the links of an object the target's `ids`, and removes links to objects that do not exist.
+fn redirect_links(body: &mut Value, ids: &BTreeMap<Id, Id>) {
+    for (field, kind) in LINKS {
+        let Some(links) = body.get_mut(field).and_then(Value::as_array_mut) else { continue };
+        links.retain_mut(|link| match ids.get(&Id::Acl(kind, text(&link["ID"]).to_lowercase())) {
+            Some(Id::Acl(_, id)) => {
+                link["ID"] = id.as_str().into();
+                true
+            }
+            // Built-in policies exist, but have no rows.
+            _ => is_built_in(text(&link["ID"])),
+        });
     }
 }
 

@@ -3,7 +3,8 @@
 //! Not compared: indexes, the order of lists, locks, and rows that describe a system itself or that the target maintains.
 
 use super::inventory::{
-    Direction, FAILED_IN_RUTTER, Inventory, LIVENESS, NEWER_FIELDS, is_check, items,
+    Direction, FAILED_IN_RUTTER, Inventory, LIVENESS, NEWER_FIELDS, instance_of_check, is_check,
+    items,
 };
 use super::record::Marks;
 use super::report::Difference;
@@ -40,6 +41,7 @@ impl Judge {
         ignored.extend(source.left_out().into_keys());
         ignored.extend(target.left_out().into_keys().filter(|id| !source.rows.contains_key(id)));
         ignored.extend(target.managed.iter().filter(|id| !matches!(id, Id::Key(_))).cloned());
+
         let instances = source.instances().chain(target.instances());
         instances.filter(|(id, ..)| ignored.contains(id)).map(|(.., service)| service).collect()
     }
@@ -55,7 +57,7 @@ impl Judge {
     pub fn select(&self, inventory: &mut Inventory) {
         inventory.drop_limits_of_critical_checks();
         inventory.rows.retain(|id, row| {
-            let instance = row.checked_instance().filter(|_| matches!(id, Id::Check(..)));
+            let instance = instance_of_check(id, row);
             !self.ignores(id) && !instance.is_some_and(|id| self.ignores(&id))
         });
     }
@@ -92,18 +94,23 @@ impl Judge {
             match (source.rows.get(id), target.rows.get(id)) {
                 (Some(one), Some(other)) if one.digest == other.digest => {}
                 (Some(one), Some(other)) => {
-                    found.extend(self.values(request, &id.to_string(), &one.body, &other.body))
+                    let mut fields = self.fields(&one.body, &other.body);
+                    // An older Consul has dropped these when a check was copied back.
+                    fields.retain(|it| {
+                        !(NEWER_FIELDS.contains(&it.path.as_str()) && it.consul.is_null())
+                    });
+
+                    let row = id.to_string();
+                    for mut field in fields {
+                        // The settings of an auth method may have credentials.
+                        field.is_secret |= matches!(id, Id::Acl(..)) && field.path == "Config";
+                        found.push(field.into_difference(request, &row));
+                    }
                 }
                 (one, _) => found.push(self.one_sided(request, id.to_string(), one.is_some())),
             }
         }
-        // The settings of an auth method may have credentials.
-        for it in found.iter_mut().filter(|it| it.field == "Config" && request.contains("/acl/")) {
-            it.consul = "one value".to_owned();
-            it.rutter = "another".to_owned();
-        }
-        // An older Consul has dropped these when a check was copied back.
-        found.retain(|it| !(NEWER_FIELDS.contains(&it.field.as_str()) && it.consul == EMPTY));
+
         found
     }
 
@@ -122,36 +129,64 @@ impl Judge {
         source: &Value,
         target: &Value,
     ) -> Vec<Difference> {
+        let fields = self.fields(source, target);
+        fields.into_iter().map(|field| field.into_difference(request, row)).collect()
+    }
+
+    fn fields<'v>(&self, source: &'v Value, target: &'v Value) -> Vec<DifferentField<'v>> {
         let (consul, rutter) = self.direction.order(source, target);
+
         let mut found = Vec::new();
-        fields("", consul, rutter, &mut found);
-        let difference = |(field, consul, rutter)| Difference {
-            request: request.to_owned(),
-            row: row.to_owned(),
-            field,
-            consul,
-            rutter,
-        };
-        found.into_iter().map(difference).collect()
+        add_different_fields("", consul, rutter, &mut found);
+        found
     }
 }
 
-/// Adds each field that differs, with both values as text.
-fn fields(prefix: &str, one: &Value, other: &Value, found: &mut Vec<(String, String, String)>) {
-    let members = [one, other].into_iter().filter_map(Value::as_object).flatten();
-    for name in members.map(|(name, _)| name).collect::<BTreeSet<_>>() {
-        let one = &one[name];
-        let other = &other[name];
-        let field = format!("{prefix}{name}");
-        if one == other || (is_empty_field(name, one) && is_empty_field(name, other)) {
+/// A field for which the two systems return different values.
+struct DifferentField<'v> {
+    /// For example `DNS.TTL`.
+    path: String,
+    consul: &'v Value,
+    rutter: &'v Value,
+    /// Whether the values must not be printed.
+    is_secret: bool,
+}
+
+impl DifferentField<'_> {
+    fn into_difference(self, request: &str, row: &str) -> Difference {
+        Difference {
+            request: request.to_owned(),
+            row: row.to_owned(),
+            field: self.path,
+            consul: if self.is_secret { "one value".to_owned() } else { shown(self.consul) },
+            rutter: if self.is_secret { "another".to_owned() } else { shown(self.rutter) },
+        }
+    }
+}
+
+/// Compares two objects recursively. A secret, or a map whose keys users choose, counts as one field.
+fn add_different_fields<'v>(
+    prefix: &str,
+    consul: &'v Value,
+    rutter: &'v Value,
+    found: &mut Vec<DifferentField<'v>>,
+) {
+    let members = [consul, rutter].into_iter().filter_map(Value::as_object).flatten();
+    let names: BTreeSet<_> = members.map(|(name, _)| name).collect();
+
+    for name in names {
+        let consul = &consul[name];
+        let rutter = &rutter[name];
+        if consul == rutter || (is_empty_field(name, consul) && is_empty_field(name, rutter)) {
             continue;
         }
-        if SECRET.contains(&name.as_str()) {
-            found.push((field, "one value".to_owned(), "another".to_owned()));
-        } else if (one.is_object() || other.is_object()) && !is_user_map(name) {
-            fields(&format!("{field}."), one, other, found);
+
+        let path = format!("{prefix}{name}");
+        let is_secret = SECRET.contains(&name.as_str());
+        if (consul.is_object() || rutter.is_object()) && !is_secret && !is_user_map(name) {
+            add_different_fields(&format!("{path}."), consul, rutter, found);
         } else {
-            found.push((field, shown(one), shown(other)));
+            found.push(DifferentField { path, consul, rutter, is_secret });
         }
     }
 }

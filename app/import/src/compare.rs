@@ -41,6 +41,36 @@ impl Probe {
     }
 }
 
+/// A service as the instances of both systems show it.
+#[derive(Default)]
+struct ServiceSummary<'i> {
+    /// One spelling of its name. Instances may differ in case.
+    name: &'i str,
+    tags: BTreeSet<&'i str>,
+}
+
+/// The response to a probe over HTTP.
+struct ProbeResponse {
+    /// The other compared fields of a query's result; null for a plain list.
+    summary: Value,
+    instances: Value,
+}
+
+impl ProbeResponse {
+    fn of(mut body: Value) -> ProbeResponse {
+        let Some(instances) = body.get_mut("Nodes").map(Value::take) else {
+            return ProbeResponse { summary: Value::Null, instances: body };
+        };
+
+        let summary = json!({
+            "Service": body["Service"],
+            "DNS": body["DNS"],
+            "Failovers": body["Failovers"],
+        });
+        ProbeResponse { summary, instances }
+    }
+}
+
 /// A comparison of both systems.
 pub struct Comparison<'c> {
     /// The systems.
@@ -56,7 +86,8 @@ pub struct Comparison<'c> {
 impl Comparison<'_> {
     /// Compares a part.
     pub async fn run(&mut self, part: Part, direction: Direction) -> Result<Report, Error> {
-        if (part, direction) == (Part::Acl, Direction::Back) {
+        // ACL objects are never copied back.
+        if part == Part::Acl && direction == Direction::Back {
             return Ok(Report::default());
         }
         self.import.with_progress(part, "comparing", self.compare(part, direction)).await
@@ -82,26 +113,39 @@ impl Comparison<'_> {
             let (source, target) = import.read(Part::Catalog, direction).await?;
             managed = judge.ignore_uncopied(&source, &target);
         }
+
         judge.select(&mut source);
         judge.select(&mut target);
-        for id in judge.take_own(&source, &mut target, import.store.lock().await.record.marks(part))
-        {
+        let own =
+            judge.take_own(&source, &mut target, import.store.lock().await.record.marks(part));
+        for id in own {
             report.note(Topic::Own, to, &id);
         }
+
         let mut compared = 0;
-        for (list, tables) in lists(part, &import.prefixes) {
-            let [one, other] = [&mut source, &mut target].map(|all| rows_in(all, &tables));
-            report.differences.extend(judge.rows(&format!("GET {list}"), &one, &other));
-            compared += usize::from(!source.missing.contains(&list));
-            source.rows.extend(one.rows.into_iter().filter(|_| part != Part::Keys));
-            target.rows.extend(other.rows.into_iter().filter(|_| part != Part::Keys));
+        for list in lists(part, &import.prefixes) {
+            let in_source = list.take_rows(&mut source);
+            let in_target = list.take_rows(&mut target);
+            let request = format!("GET {}", list.path);
+            report.differences.extend(judge.rows(&request, &in_source, &in_target));
+            if !source.missing.contains(&list.path) {
+                compared += 1;
+            }
+
+            // The rows are put back because the probes are made from them. Keys have no probes.
+            if part != Part::Keys {
+                source.rows.extend(in_source.rows);
+                target.rows.extend(in_target.rows);
+            }
         }
+
         let probes = match part {
             _ if import.consul.snapshot.is_some() => Vec::new(),
             Part::Catalog => self.catalog_probes(&source, &target, &managed),
             Part::Queries if executes => self.query_probes(&source, &managed),
             Part::Queries | Part::Keys | Part::Acl | Part::Config => Vec::new(),
         };
+
         *report.compared.get_or_insert(0) += compared;
         report.add(self.probe_all(probes, &judge).await?);
         Ok(report)
@@ -125,14 +169,16 @@ impl Comparison<'_> {
         report
     }
 
+    /// Sends the probes that have not passed before. Those that have still count as compared.
     async fn probe_all(&mut self, probes: Vec<Probe>, judge: &Judge) -> Result<Report, Error> {
-        let mut report = Report::default();
-        let mut compared = 0;
-        let from = judge.direction.names().0;
         let (passed, probes): (Vec<_>, Vec<_>) =
             probes.into_iter().partition(|it| self.passed.contains(&it.title()));
         let results = stream::iter(&probes).map(|probe| self.probe(probe, judge)).buffered(AT_ONCE);
         let results: Vec<_> = results.try_collect().await?;
+
+        let (from, _) = judge.direction.names();
+        let mut report = Report::default();
+        let mut compared = 0;
         for (probe, found) in probes.iter().zip(results) {
             match found {
                 None => report.note(
@@ -142,11 +188,14 @@ impl Comparison<'_> {
                 ),
                 Some(found) => {
                     compared += 1;
-                    self.passed.extend(found.is_empty().then(|| probe.title()));
+                    if found.is_empty() {
+                        self.passed.insert(probe.title());
+                    }
                     report.differences.extend(found);
                 }
             }
         }
+
         report.compared = Some(compared + passed.len());
         Ok(report)
     }
@@ -158,14 +207,15 @@ impl Comparison<'_> {
         target: &Inventory,
         managed: &BTreeSet<String>,
     ) -> Vec<Probe> {
-        let mut services: BTreeMap<String, (&str, BTreeSet<&str>)> = BTreeMap::new();
+        let mut services: BTreeMap<String, ServiceSummary<'_>> = BTreeMap::new();
         for (_, row, service) in source.instances().chain(target.instances()) {
-            let (name, tags) = services.entry(service).or_default();
+            let ServiceSummary { name, tags } = services.entry(service).or_default();
             *name = row.text("Service").max(*name);
             tags.extend(row.body["Tags"].as_array().into_iter().flatten().map(text));
         }
+
         let mut probes = Vec::new();
-        for (service, (name, tags)) in &services {
+        for (service, ServiceSummary { name, tags }) in &services {
             // The instances of such a service were compared as rows.
             if !fits_in_path(name) {
                 continue;
@@ -177,12 +227,14 @@ impl Comparison<'_> {
             let plain =
                 [path("/v1/catalog/service/", name), health.clone(), format!("{health}?passing")];
             probes.extend(plain.into_iter().chain(tagged).map(Probe::Instances));
+
             if !managed.contains(service) {
                 probes.extend(self.names(&[name, "service"], &dns::OF_SERVICES));
                 probes
                     .extend(tags.flat_map(|tag| self.names(&[tag, name, "service"], &[dns::SRV])));
             }
         }
+
         let nodes = source.rows.iter().filter(|(id, _)| matches!(id, Id::Node(_)));
         probes.extend(
             nodes.flat_map(|(_, row)| self.names(&[row.text("Node"), "node"], &dns::OF_NODES)),
@@ -203,6 +255,7 @@ impl Comparison<'_> {
         probes
     }
 
+    /// A DNS probe for each type; none if names are not compared, or if the labels make no host name.
     fn names(&self, labels: &[&str], types: &[dns::Type]) -> Vec<Probe> {
         let question = |kind: &dns::Type| self.resolvers?.question(labels, *kind);
         types.iter().filter_map(question).map(Probe::Name).collect()
@@ -219,6 +272,7 @@ impl Comparison<'_> {
                 return Ok(Some(different_records(&request, &consul, &rutter)));
             }
         };
+
         let (source, target) = self.import.sides(judge.direction);
         let (source, target) =
             tokio::try_join!(source.system.read(path), target.system.read(path))?;
@@ -226,15 +280,14 @@ impl Comparison<'_> {
         let Some(target) = target else {
             return Ok(Some(vec![judge.one_sided(&request, "the response".to_owned(), true)]));
         };
-        let [(one, source), (other, target)] = [source.body, target.body].map(|mut body| match body.get_mut("Nodes").map(Value::take) {
-            Some(nodes) => (json!({ "Service": body["Service"], "DNS": body["DNS"], "Failovers": body["Failovers"] }), nodes),
-            None => (Value::Null, body),
-        });
-        let mut found = judge.values(&request, "the result", &one, &other);
 
-        let mut source = judge.rows_of(source);
-        self.import.unknown_fields.borrow().remove_from(&mut source);
-        found.extend(judge.rows(&request, &source, &judge.rows_of(target)));
+        let source = ProbeResponse::of(source.body);
+        let target = ProbeResponse::of(target.body);
+        let mut found = judge.values(&request, "the result", &source.summary, &target.summary);
+
+        let mut source_rows = judge.rows_of(source.instances);
+        self.import.unknown_fields.borrow().remove_from(&mut source_rows);
+        found.extend(judge.rows(&request, &source_rows, &judge.rows_of(target.instances)));
         Ok(Some(found))
     }
 }
@@ -260,30 +313,40 @@ fn different_records(request: &str, consul: &Records, rutter: &Records) -> Vec<D
     }]
 }
 
-/// The lists of a part, each with a table and the beginning of the keys that it has.
-fn lists(part: Part, prefixes: &[String]) -> Vec<(String, (&'static str, &str))> {
-    let whole = |(list, table): (&str, &'static str)| (list.to_owned(), (table, ""));
-    match part {
-        Part::Catalog => {
-            [(NODES, "nodes"), (SERVICES, "instances"), (CHECKS, "checks")].map(whole).into()
-        }
-        Part::Keys => {
-            prefixes.iter().map(|prefix| (keys_path(prefix), ("keys", &**prefix))).collect()
-        }
-        Part::Queries => vec![whole((QUERIES, "queries"))],
-        Part::Acl => super::acl::KINDS.map(|kind| whole((kind.list, kind.table))).into(),
-        Part::Config => vec![whole((ENTRIES, "config entries"))],
+/// An endpoint that lists rows. Differences in those rows are reported under its path.
+struct List<'p> {
+    path: String,
+    table: &'static str,
+    /// The prefix of its keys; empty for other tables.
+    prefix: &'p str,
+}
+
+impl List<'_> {
+    /// Moves the rows of this list out of an inventory.
+    fn take_rows(&self, all: &mut Inventory) -> Inventory {
+        let is_listed = |id: &Id| match id {
+            Id::Key(key) => key.starts_with(self.prefix),
+            other => other.table() == self.table,
+        };
+
+        let rows = all.rows.extract_if(.., |id, _| is_listed(id)).collect();
+        Inventory { rows, ..Inventory::default() }
     }
 }
 
-/// Moves the rows of a list out of an inventory.
-fn rows_in(all: &mut Inventory, (table, prefix): &(&str, &str)) -> Inventory {
-    let is_listed = |id: &Id| match id {
-        Id::Key(key) => key.starts_with(prefix),
-        other => other.table() == *table,
-    };
-    Inventory {
-        rows: all.rows.extract_if(.., |id, _| is_listed(id)).collect(),
-        ..Inventory::default()
+fn lists(part: Part, prefixes: &[String]) -> Vec<List<'_>> {
+    let whole = |path: &str, table| List { path: path.to_owned(), table, prefix: "" };
+
+    match part {
+        Part::Catalog => {
+            vec![whole(NODES, "nodes"), whole(SERVICES, "instances"), whole(CHECKS, "checks")]
+        }
+        Part::Keys => prefixes
+            .iter()
+            .map(|prefix| List { path: keys_path(prefix), table: "keys", prefix })
+            .collect(),
+        Part::Queries => vec![whole(QUERIES, "queries")],
+        Part::Acl => super::acl::KINDS.map(|kind| whole(kind.list, kind.table)).into(),
+        Part::Config => vec![whole(ENTRIES, "config entries")],
     }
 }

@@ -11,13 +11,17 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// A type of record: its number and its name.
-pub type Type = (u16, &'static str);
+/// A type of DNS record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Type {
+    code: u16,
+    name: &'static str,
+}
 
-const A: Type = (1, "A");
-const AAAA: Type = (28, "AAAA");
-/// The type with ports.
-pub const SRV: Type = (33, "SRV");
+const A: Type = Type { code: 1, name: "A" };
+const AAAA: Type = Type { code: 28, name: "AAAA" };
+pub const SRV: Type = Type { code: 33, name: "SRV" };
+
 /// The types that are compared for a service.
 pub const OF_SERVICES: [Type; 3] = [A, AAAA, SRV];
 /// The types that are compared for a node.
@@ -32,7 +36,7 @@ const MAX_UNANSWERED: usize = 24;
 /// The records of a response as text without TTLs, or why there is no response.
 pub type Records = Result<BTreeSet<String>, String>;
 
-/// A query.
+/// A name and a type that both servers are asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Question {
     name: String,
@@ -41,7 +45,7 @@ pub struct Question {
 
 impl fmt::Display for Question {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.name, self.kind.1)
+        write!(f, "{} {}", self.name, self.kind.name)
     }
 }
 
@@ -63,12 +67,13 @@ pub struct Resolvers {
 impl Resolvers {
     /// Servers for the names below a domain.
     pub fn new(consul: SocketAddr, rutter: SocketAddr, domain: &str) -> Resolvers {
-        let [consul, rutter] = [consul, rutter].map(|address| Server {
-            address,
-            idle: Mutex::default(),
-            unanswered: Cell::new(0),
-        });
-        Resolvers { consul, rutter, domain: domain.trim_matches('.').to_owned() }
+        let server = |address| Server { address, idle: Mutex::default(), unanswered: Cell::new(0) };
+
+        Resolvers {
+            consul: server(consul),
+            rutter: server(rutter),
+            domain: domain.trim_matches('.').to_owned(),
+        }
     }
 
     /// The query for a name in the domain; `None` if it is no ordinary host name.
@@ -111,6 +116,7 @@ impl Server {
         }
     }
 
+    /// Sends a query on an idle connection, and on a new one if there is none or it fails.
     async fn exchange(&self, query: &[u8]) -> std::io::Result<Vec<u8>> {
         let mut idle = self.idle.lock().ok().and_then(|mut idle| idle.pop());
         loop {
@@ -119,6 +125,7 @@ impl Server {
                 Some(stream) => stream,
                 None => TcpStream::connect(self.address).await?,
             };
+
             let exchanged = async {
                 stream.write_all(query).await?;
                 let mut response = vec![0; usize::from(stream.read_u16().await?)];
@@ -129,7 +136,9 @@ impl Server {
                 Err(_) if !is_new => {}
                 Err(error) => return Err(error),
                 Ok(response) => {
-                    let _poisoned = self.idle.lock().map(|mut idle| idle.push(stream));
+                    if let Ok(mut idle) = self.idle.lock() {
+                        idle.push(stream);
+                    }
                     return Ok(response);
                 }
             }
@@ -139,13 +148,18 @@ impl Server {
 
 /// A query with its length (RFC 1035, 4.1 and 4.2.2). Recursion is not requested.
 fn encode(question: &Question) -> Vec<u8> {
-    let mut query = vec![0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0];
+    /// The id 1, no flags, one question, and no records.
+    const HEADER: [u8; 12] = [0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0];
+    const CLASS_IN: u16 = 1;
+
+    let mut query = HEADER.to_vec();
     for label in question.name.split('.').chain([""]) {
         query.push(label.len() as u8);
         query.extend(label.bytes());
     }
-    query.extend(question.kind.0.to_be_bytes().into_iter().chain([0, 1]));
-    let length = (query.len() - 2) as u16;
-    query[..2].copy_from_slice(&length.to_be_bytes());
-    query
+    query.extend(question.kind.code.to_be_bytes());
+    query.extend(CLASS_IN.to_be_bytes());
+
+    let length = query.len() as u16;
+    [&length.to_be_bytes()[..], &query].concat()
 }

@@ -59,8 +59,14 @@ pub struct Replicator<'f> {
 impl Replicator<'_> {
     /// A follower that has made no round.
     pub fn new(import: &Import, part: Part, format: Format) -> Replicator<'_> {
-        let (changed, current_at, failure) = Default::default();
-        Replicator { import, part, format, changed, current_at, failure }
+        Replicator {
+            import,
+            part,
+            format,
+            changed: Notify::new(),
+            current_at: Cell::new(None),
+            failure: Cell::new(None),
+        }
     }
 
     /// Follows until another command changes the phase of the part.
@@ -86,9 +92,11 @@ impl Replicator<'_> {
         }
     }
 
+    /// Makes a round after each change, until the phase of the part has ended.
     async fn rounds(&self, mut progress: Progress) {
         let mut notes = None;
         let mut full_at = Instant::now();
+
         loop {
             let began = Instant::now();
             if began >= full_at + FULL_PERIOD {
@@ -97,11 +105,13 @@ impl Replicator<'_> {
                 self.import.consul.forget_instances();
                 self.import.rutter.forget_instances();
             }
+
             let result = match self.has_ended(progress.phase).await {
                 Ok(true) => return,
                 Ok(false) => self.import.round(&mut progress).await,
                 Err(error) => Err(error),
             };
+
             let pause = (began.elapsed() / 2).clamp(PAUSE, MAX_PAUSE);
             match result {
                 Err(Error::PhaseChanged) => continue,
@@ -112,8 +122,11 @@ impl Replicator<'_> {
                 }
                 Ok(report) => self.report_round(&report, &mut notes),
             }
+
             self.current_at.set(Some(began));
             sleep(pause).await;
+
+            // Another command's change of the phase wakes nobody, so the phase is polled during the wait.
             while !progress.is_unfinished && began.elapsed() < PERIOD {
                 let is_woken = timeout(TICK, self.changed.notified()).await.is_ok();
                 if is_woken || self.phase().await != Ok(Some(progress.phase)) {
@@ -134,7 +147,8 @@ impl Replicator<'_> {
         let text = match self.phase().await? {
             Some(phase) if phase == own => return Ok(false),
             None if self.import.direction == Direction::In => {
-                return self.import.enter(&[self.part], own, "").await.map(|()| false);
+                self.import.enter(&[self.part], own, "").await?;
+                return Ok(false);
             }
             None => "the record of the import is gone",
             Some(Phase::Switched) => "switched to rutter",
@@ -171,18 +185,21 @@ impl Replicator<'_> {
 
     /// Wakes the loop when a list changes or cannot be read. Never returns.
     async fn watch(&self, path: &str, wait: Duration) {
-        let source = &self.import.sides(self.import.direction).0.system;
+        let source = &self.import.source().system;
         let mut index = 0;
         let mut last = None;
         let mut blocks = true;
+
         loop {
             let began = Instant::now();
-            let query = match index > 0 && blocks {
-                true => Query::new().blocking("index", index, wait),
-                false => Query::new(),
+            let is_blocking = index > 0 && blocks;
+            let query = if is_blocking {
+                Query::new().blocking("index", index, wait)
+            } else {
+                Query::new()
             };
-            let is_blocking = query != Query::new();
             let response = source.send(Method::GET, path, query, Vec::new()).await;
+
             // A server that does not know blocking queries is polled, and tried again after a change.
             let is_unknown = |it: &Response| it.status == StatusCode::NOT_FOUND && it.index() == 0;
             if is_blocking && response.as_ref().is_ok_and(is_unknown) {
@@ -190,24 +207,19 @@ impl Replicator<'_> {
                 sleep(TICK).await;
                 continue;
             }
+
             // A lower index is taken too: after a restore, the higher one would block past all changes.
             index = response.as_ref().map_or(0, |response| response.index());
-            // The tags in the list of services have a random order.
-            let digest = |body: &[u8]| {
-                if path == SERVICES {
-                    body.len() as u64
-                } else {
-                    Digest::new().bytes(body).finish()
-                }
-            };
-            let now = Some(response.ok().map(|it| (it.status, index, digest(&it.body))));
+            let now = Some(response.ok().map(|it| (it.status, index, list_digest(path, &it.body))));
             let has_changed = now != last;
             if has_changed {
                 blocks = true;
                 self.changed.notify_one();
             }
             last = now;
-            sleep_until(began + if has_changed && index > 0 { PAUSE } else { TICK }).await;
+
+            let pause = if has_changed && index > 0 { PAUSE } else { TICK };
+            sleep_until(began + pause).await;
         }
     }
 
@@ -216,35 +228,41 @@ impl Replicator<'_> {
         let total = report.total();
         let notes = report.notes_json();
         let has_recovered = self.failure.take().is_some();
-        let are_new = last_notes.as_ref() != Some(&notes);
-        if !(are_new || has_recovered || total.written + total.removed > 0) {
+        let has_new_notes = last_notes.as_ref() != Some(&notes);
+        if !(has_new_notes || has_recovered || total.written + total.removed > 0) {
             return;
         }
+
         let state = if report.is_clean() { "up to date" } else { "incomplete" };
         let mut lines = vec![format!(
             "{state}: {} written, {} removed, {} unchanged",
             total.written, total.removed, total.unchanged
         )];
-        lines.extend(
-            report.note_lines().into_iter().filter(|_| are_new).map(|line| format!("  {line}")),
-        );
+        if has_new_notes {
+            lines.extend(report.note_lines().iter().map(|line| format!("  {line}")));
+        }
+
         let event =
             json!({ "Event": "round", "Clean": report.is_clean(), "Rows": total, "Notes": notes });
         self.print(&lines.join("\n"), event);
         *last_notes = Some(notes);
     }
 
+    /// Prints a failure, but the same one only once in each [`PERIOD`].
     fn report_failure(&self, error: Error) {
         let last = self.failure.take();
         if last.as_ref().is_some_and(|(known, at)| *known == error && at.elapsed() < PERIOD) {
-            return self.failure.set(last);
+            self.failure.set(last);
+            return;
         }
+
         let age = self.current_at.get().map(|at| at.elapsed().as_secs());
-        let to = self.import.direction.names().1;
+        let (_, to) = self.import.direction.names();
         let state = match age {
             Some(age) => format!("{to} keeps the data that was read {age}s ago"),
             None => format!("{to} keeps the data that it has"),
         };
+
         let event = json!({ "Event": "failed", "Error": error.to_string(), "AgeSeconds": age });
         self.print(&format!("{error}; {state}; trying again"), event);
         self.failure.set(Some((error, Instant::now())));
@@ -262,4 +280,10 @@ impl Replicator<'_> {
             }
         }
     }
+}
+
+/// A number by which a change in the body of a list is noticed.
+fn list_digest(path: &str, body: &[u8]) -> u64 {
+    // The tags in the list of services have a random order, so only its length counts.
+    if path == SERVICES { body.len() as u64 } else { Digest::new().bytes(body).finish() }
 }

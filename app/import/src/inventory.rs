@@ -1,6 +1,7 @@
 //! The rows of one part in one system, and how those of a source are adapted before they are planned. Pure.
 
-use super::row::{Id, Row, text};
+use super::acl;
+use super::row::{HIDDEN, Id, Row, text};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +48,8 @@ pub enum Direction {
 }
 
 impl Direction {
-    /// Puts something of Consul and of rutter in the order source, target; and the reverse.
+    /// Turns Consul's and rutter's value into the source's and the target's. It is its own inverse, so it also turns those
+    /// back into Consul's and rutter's.
     pub fn order<T>(self, consul: T, rutter: T) -> (T, T) {
         match self {
             Direction::In => (consul, rutter),
@@ -134,7 +136,9 @@ impl Inventory {
     pub fn add_key(&mut self, key: Value) {
         let is_locked = !text(&key["Session"]).is_empty();
         let (id, row) = Row::key(key);
-        self.managed.extend(is_locked.then(|| id.clone()));
+        if is_locked {
+            self.managed.insert(id.clone());
+        }
         self.add((id, row));
     }
 
@@ -148,13 +152,21 @@ impl Inventory {
                 text(&it["SourceName"]).to_owned(),
             )
         });
+
         let source = |it: &Value| {
             json!({
-                "Name": it["SourceName"], "Action": it["Action"], "Type": "consul", "Precedence": it["Precedence"],
-                "Description": it["Description"], "LegacyID": it["ID"], "LegacyMeta": it["Meta"],
-                "LegacyCreateTime": it["CreatedAt"], "LegacyUpdateTime": it["UpdatedAt"],
+                "Name": it["SourceName"],
+                "Action": it["Action"],
+                "Type": "consul",
+                "Precedence": it["Precedence"],
+                "Description": it["Description"],
+                "LegacyID": it["ID"],
+                "LegacyMeta": it["Meta"],
+                "LegacyCreateTime": it["CreatedAt"],
+                "LegacyUpdateTime": it["UpdatedAt"],
             })
         };
+
         for same in all.chunk_by(|one, next| one["DestinationName"] == next["DestinationName"]) {
             let name = &same[0]["DestinationName"];
             let sources = Value::from_iter(same.iter().map(source));
@@ -169,10 +181,14 @@ impl Inventory {
         let Value::Object(entry) = entry else { return None };
         let is_flat = entry.contains_key("ServiceID");
         let mut entry = if is_flat { unflattened(entry) } else { Value::Object(entry) };
+
         let node = text(&entry["Node"]["Node"]).to_owned();
         let (id, row) = Row::node(entry["Node"].take());
         self.rows.entry(id).or_insert(row);
-        items(entry["Checks"].take()).for_each(|check| self.add(Row::check(check)));
+        for check in items(entry["Checks"].take()) {
+            self.add(Row::check(check));
+        }
+
         let (id, row) = Row::instance(&node, entry["Service"].take());
         self.add((id.clone(), row));
         Some(id)
@@ -181,10 +197,10 @@ impl Inventory {
     /// Removes rows whose node or instance is missing, because it was removed between two requests.
     pub fn drop_orphans(&mut self) {
         let is_missing = |id: Option<Id>| id.is_some_and(|id| !self.rows.contains_key(&id));
-        let orphans = self.rows.iter().filter(|(id, row)| {
-            is_missing(id.host())
-                || (matches!(id, Id::Check(..)) && is_missing(row.checked_instance()))
-        });
+        let orphans = self
+            .rows
+            .iter()
+            .filter(|(id, row)| is_missing(id.host()) || is_missing(instance_of_check(id, row)));
         for id in orphans.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
             self.rows.remove(&id);
         }
@@ -213,14 +229,13 @@ impl Inventory {
         }
 
         for (id, row) in &self.rows {
-            let mut parents = [id.host(), row.checked_instance()].into_iter().flatten();
-            if ids.contains(id) || parents.any(|parent| ids.contains(&parent)) {
+            if ids.contains(id) || parents(id, row).any(|parent| ids.contains(&parent)) {
                 self.excluded.insert(id.clone(), why);
             }
         }
     }
 
-    /// Adds the rows of the catalog that Consul's leader maintains.
+    /// Marks what Consul's leader maintains: all liveness checks, the nodes that are alive, and the servers' instances.
     pub fn add_managed_by_consul(&mut self) {
         let liveness = self.rows.iter().filter(|(id, _)| is_check(id, LIVENESS));
         let alive = liveness.clone().filter(|(_, row)| row.text("Status") == "passing");
@@ -229,33 +244,28 @@ impl Inventory {
         self.managed = ids.chain(alive.filter_map(|(id, _)| id.host())).collect();
     }
 
-    /// The rows that are never copied. The node of a server is copied only if it has other instances.
+    /// The rows that are never copied.
     pub fn left_out(&self) -> BTreeMap<Id, LeftOut> {
+        let of_servers = self.rows_of_servers();
+
+        let mut all = self.excluded.clone();
+        for (id, row) in &self.rows {
+            if let Some(why) = why_left_out(id, row, &of_servers) {
+                all.insert(id.clone(), why);
+            }
+        }
+        all
+    }
+
+    /// The instances of the servers, and their nodes unless those have other instances too.
+    fn rows_of_servers(&self) -> BTreeSet<Id> {
         let (servers, others): (Vec<_>, Vec<_>) =
             self.instances().partition(|(_, _, service)| service == SERVERS);
         let used: BTreeSet<Id> = others.iter().filter_map(|(id, ..)| id.host()).collect();
+
         let hosts = servers.iter().filter_map(|(id, ..)| id.host());
         let unused = hosts.filter(|node| !used.contains(node));
-        let of_servers: BTreeSet<Id> =
-            unused.chain(servers.iter().map(|(id, ..)| (*id).clone())).collect();
-        let is_of_server = |id: Option<Id>| id.is_some_and(|id| of_servers.contains(&id));
-        let reason = |id: &Id, row: &Row| match id {
-            Id::Key(_) => None,
-            Id::Acl(kind, _) => (kind.name == "token"
-                && (row.text(kind.id).is_empty() || !row.text("Rules").is_empty()))
-            .then_some(LeftOut::LegacyToken),
-            Id::Query(_) if !row.text("Session").is_empty() => Some(LeftOut::BoundToSession),
-            Id::Query(_) => (row.text("Token") == "<hidden>").then_some(LeftOut::HiddenToken),
-            Id::Entry(kind, _) => (!KINDS.contains(&&**kind)).then_some(LeftOut::UnknownKind),
-            _ => [Some(id.clone()), id.host(), row.checked_instance()]
-                .into_iter()
-                .any(is_of_server)
-                .then_some(LeftOut::Server),
-        };
-
-        let mut all = self.excluded.clone();
-        all.extend(self.rows.iter().filter_map(|(id, row)| Some((id.clone(), reason(id, row)?))));
-        all
+        unused.chain(servers.iter().map(|(id, ..)| (*id).clone())).collect()
     }
 
     /// Removes the time limit of critical checks. rutter's leader would apply it, which Consul's does not, and the next
@@ -273,9 +283,11 @@ impl Inventory {
             |row: &Row| row.checked_instance().is_some_and(|id| target.managed.contains(&id));
         self.rows.retain(|id, row| !(matches!(id, Id::Check(..)) && is_taken(row)));
         self.rows.retain(|id, _| !is_check(id, FAILED_IN_RUTTER));
+
         if direction == Direction::Back {
             self.replace_liveness(target);
         }
+
         // Writing a node with the id of another one would remove that, with everything on it.
         let nodes = target.rows.iter().filter(|(id, _)| matches!(id, Id::Node(_)));
         let holders: BTreeMap<&str, &Id> = nodes.map(|(id, row)| (row.text("ID"), id)).collect();
@@ -286,14 +298,15 @@ impl Inventory {
         }
     }
 
+    /// Removes the liveness checks, and gives failed nodes the check [`FAILED_IN_RUTTER`] instead.
     fn replace_liveness(&mut self, target: &Inventory) {
         let checks = self.rows.extract_if(.., |id, _| is_check(id, LIVENESS)).collect::<Vec<_>>();
         for (id, row) in checks {
-            let is_news = self.managed.contains(&id) || !target.rows.contains_key(&id);
+            let is_unknown_to_consul = self.managed.contains(&id) || !target.rows.contains_key(&id);
             let has_agent = id.host().is_some_and(|node| target.managed.contains(&node));
-            if row.text("Status") == "critical" && is_news && !has_agent {
+            if row.text("Status") == "critical" && is_unknown_to_consul && !has_agent {
                 self.add(Row::check(json!({
-                    "Node": row.address,
+                    "Node": row.node_name(),
                     "CheckID": FAILED_IN_RUTTER,
                     "Name": "Agent of rutter",
                     "Status": "critical",
@@ -301,6 +314,37 @@ impl Inventory {
                 })));
             }
         }
+    }
+}
+
+fn why_left_out(id: &Id, row: &Row, of_servers: &BTreeSet<Id>) -> Option<LeftOut> {
+    match id {
+        Id::Node(_) | Id::Instance(..) | Id::Check(..) => {
+            let is_of_server =
+                of_servers.contains(id) || parents(id, row).any(|it| of_servers.contains(&it));
+            is_of_server.then_some(LeftOut::Server)
+        }
+        Id::Acl(kind, _) if *kind == acl::TOKEN => {
+            let is_legacy = row.text(kind.id).is_empty() || !row.text("Rules").is_empty();
+            is_legacy.then_some(LeftOut::LegacyToken)
+        }
+        Id::Query(_) if !row.text("Session").is_empty() => Some(LeftOut::BoundToSession),
+        Id::Query(_) if row.text("Token") == HIDDEN => Some(LeftOut::HiddenToken),
+        Id::Entry(kind, _) if !KINDS.contains(&kind.as_str()) => Some(LeftOut::UnknownKind),
+        Id::Key(_) | Id::Acl(..) | Id::Query(_) | Id::Entry(..) => None,
+    }
+}
+
+/// The rows whose removal also removes this one: its node, and for a check its instance.
+pub fn parents(id: &Id, row: &Row) -> impl Iterator<Item = Id> {
+    [id.host(), row.checked_instance()].into_iter().flatten()
+}
+
+/// The instance that a row checks. `None` for the check of a node, and for a row that is no check.
+pub fn instance_of_check(id: &Id, row: &Row) -> Option<Id> {
+    match id {
+        Id::Check(..) => row.checked_instance(),
+        _ => None,
     }
 }
 

@@ -41,13 +41,13 @@ use client::failure::Outcome;
 use client::flags::ClientFlags;
 use client::output::{self, Format};
 use inventory::Direction;
-use read::Reader;
+use read::InventoryReader;
 use round::Import;
 use row::Part;
 use source_flags::SourceFlags;
 use std::net::SocketAddr;
 use steps::{Steps, unchanged};
-use system::System;
+use system::{Product, System};
 
 /// Flags of `rutter import consul`.
 #[derive(Args)]
@@ -119,7 +119,8 @@ impl Consul {
     /// Carries out the step that the flags select.
     pub async fn run(self) -> Outcome {
         self.check_flags().map_err(unchanged)?;
-        let rutter = System::new("rutter", self.client.client()?, None, Vec::new());
+
+        let rutter = System::new(Product::Rutter, self.client.client()?, None, Vec::new());
         if self.forget {
             let existed = store::forget(&rutter).await.map_err(unchanged)?;
             output::print(if existed {
@@ -129,10 +130,11 @@ impl Consul {
             });
             return Ok(());
         }
+
         let url = self.url.as_deref().ok_or_else(|| unchanged("the URL of Consul is missing"))?;
         let import = Import {
             consul: self.reader(url).map_err(unchanged)?,
-            rutter: Reader::new(rutter, None),
+            rutter: InventoryReader::new(rutter, None),
             store: Default::default(),
             unknown_fields: Default::default(),
             direction: if self.back { Direction::Back } else { Direction::In },
@@ -140,19 +142,19 @@ impl Consul {
             overwrite: self.overwrite,
             is_dry_run: self.dry_run,
         };
+
         let resolvers = |consul| dns::Resolvers::new(consul, self.dns_addr, &self.dns_domain);
+        let is_selected = |part: &Part| self.only.is_empty() || self.only.contains(part);
+        let parts: Vec<_> = Part::ALL.into_iter().filter(is_selected).collect();
         let steps = Steps {
             import,
-            parts: Part::ALL
-                .into_iter()
-                .filter(|it| self.only.is_empty() || self.only.contains(it))
-                .collect::<Vec<_>>()
-                .into(),
+            parts: parts.into(),
             resolvers: self.consul_dns_addr.map(resolvers),
             allow_removals: self.allow_removals,
             force: self.force,
             format: self.format,
         };
+
         match self {
             Consul { follow: true, .. } => steps.follow().await,
             Consul { compare: true, .. } => steps.compare().await,
@@ -161,49 +163,56 @@ impl Consul {
         }
     }
 
-    fn reader(&self, url: &str) -> Result<Reader, String> {
+    /// The reader for Consul. `url` is the address of an agent, or the path of a snapshot.
+    fn reader(&self, url: &str) -> Result<InventoryReader, String> {
         let looks_like_file =
-            url.starts_with(['/', '.']) || url.ends_with(".snap") && !url.contains("://");
+            url.starts_with(['/', '.']) || (url.ends_with(".snap") && !url.contains("://"));
         if !looks_like_file && !std::path::Path::new(url).is_file() {
-            return Ok(Reader::new(self.source.system(url)?, None));
+            return Ok(InventoryReader::new(self.source.system(url)?, None));
         }
+
         if self.follow || self.back {
             return Err("-follow and -back need a running Consul, not a snapshot".to_owned());
         }
+
         let bytes = std::fs::read(url).map_err(|error| format!("cannot read {url}: {error}"))?;
         let snapshot = snapshot::Snapshot::new(bytes).map_err(|why| format!("{url} {why}"))?;
-        Ok(Reader::new(System::of_snapshot(url), Some(snapshot)))
+        Ok(InventoryReader::new(System::of_snapshot(url), Some(snapshot)))
     }
 
     fn check_flags(&self) -> Result<(), String> {
-        let given = |flags: &[(&'static str, bool)]| {
-            let given: Vec<_> =
-                flags.iter().filter(|(_, is_set)| *is_set).map(|(name, _)| *name).collect();
-            if given.len() > 1 {
-                Err(format!("{} exclude each other", given.join(" and ")))
-            } else {
-                Ok(())
-            }
-        };
         let switch = ("-switch", self.switch);
         let forget = ("-forget", self.forget);
-        given(&[
+
+        at_most_one(&[
             ("-dry-run", self.dry_run),
             ("-follow", self.follow),
             ("-compare", self.compare),
             switch,
             forget,
         ])?;
-        given(&[("-back", self.back), switch, forget])?;
-        given(&[("-only", !self.only.is_empty()), forget])
+        at_most_one(&[("-back", self.back), switch, forget])?;
+        at_most_one(&[("-only", !self.only.is_empty()), forget])
     }
+}
+
+/// Fails if several of these flags are set. Each is given by its name and whether it is set.
+fn at_most_one(flags: &[(&str, bool)]) -> Result<(), String> {
+    let given: Vec<_> = flags.iter().filter(|(_, is_set)| *is_set).map(|(name, _)| *name).collect();
+    if given.len() > 1 {
+        return Err(format!("{} exclude each other", given.join(" and ")));
+    }
+    Ok(())
 }
 
 /// The prefixes without those that another one includes; the empty one if none is given.
 fn disjoint(given: &[String]) -> Vec<String> {
+    if given.is_empty() {
+        return vec![String::new()];
+    }
+
     let mut all: Vec<String> =
         given.iter().map(|it| it.strip_prefix('/').unwrap_or(it).to_owned()).collect();
-    all.extend(given.is_empty().then(String::new));
     all.sort();
     all.dedup_by(|longer, shorter| longer.starts_with(shorter.as_str()));
     all

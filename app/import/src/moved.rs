@@ -36,7 +36,7 @@ struct Place {
 impl Place {
     fn of(instance: &Row) -> Place {
         let service = instance.text("Service").to_lowercase();
-        Place { node: instance.address.to_lowercase(), service }
+        Place { node: instance.node_name().to_lowercase(), service }
     }
 }
 
@@ -137,6 +137,7 @@ impl<'m> Machines<'m> {
         counts
     }
 
+    /// Forgets the oldest services until the rest fits in [`MAX_AWAITED_BYTES`]. Losses go only if that is not enough.
     fn limit(&self, all: &mut Vec<Awaited>) {
         let size = |it: &Awaited| serde_json::to_string(it).map_or(0, |json| json.len());
         let mut total: usize = all.iter().map(size).sum();
@@ -156,6 +157,7 @@ impl<'m> Machines<'m> {
         self.claimed.get(place).copied().unwrap_or(0)
     }
 
+    /// Whether the new agent still has fewer instances of the service than the old one had.
     fn is_open(&self, awaited: &Awaited) -> bool {
         self.claimed(&awaited.place) < awaited.instances
     }

@@ -11,13 +11,14 @@
 //! | missing | as recorded | removed, unless it is held; in rutter only if the import created it |
 //! | missing | changed, or never recorded | the target's own: unchanged |
 
-use super::inventory::{Direction, Inventory, LeftOut};
+use super::inventory::{Direction, Inventory, LeftOut, instance_of_check, parents};
 use super::record::{Mark, Marks};
 use super::row::{Id, Row};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A mass loss is at least this many rows, and this percentage of the recorded ones, as in decision 0015.
-const MASS_LOSS: (usize, usize) = (10, 30);
+const MASS_LOSS_ROWS: usize = 10;
+const MASS_LOSS_PERCENT: usize = 30;
 
 /// A source without any row has lost its data if at least this many are missing.
 const TOTAL_LOSS: usize = 3;
@@ -86,19 +87,19 @@ pub struct Planner<'p> {
     pub left_out: &'p BTreeMap<Id, LeftOut>,
     /// The rows that the target has.
     pub target: &'p Inventory,
-    /// The record.
+    /// What both systems had when they last agreed.
     pub marks: &'p Marks,
-    /// The rules.
     pub rules: Rules,
 }
 
 impl Planner<'_> {
-    /// Makes the plan.
+    /// Plans the source's rows first, and then the rows that only the target has.
     pub fn plan(&self) -> Plan {
         let mut plan = Plan::default();
         for (id, row) in &self.source.rows {
-            self.present(id, row, &mut plan);
+            self.plan_present(id, row, &mut plan);
         }
+
         let mut missing = Vec::new();
         for (id, row) in self.target.rows.iter().filter(|(id, _)| self.is_missing(id)) {
             let Some(mark) = self.marks.get(&id.digest()) else { continue };
@@ -111,11 +112,15 @@ impl Planner<'_> {
                     missing.push((id, *mark));
                 }
             } else if self.is_complete() {
+                // The row is the target's own from now on.
                 plan.marks.push((id.digest(), None));
             }
         }
-        self.missing(&missing, &mut plan);
+
+        self.plan_missing(&missing, &mut plan);
         self.keep_used(&mut plan);
+
+        // The marks of rows that neither system has are dropped, but only if all rows were read.
         if self.rules.is_whole && self.is_complete() {
             let ids = self.source.rows.keys().chain(self.target.rows.keys());
             let known: BTreeSet<u64> = ids.map(Id::digest).collect();
@@ -129,6 +134,7 @@ impl Planner<'_> {
         self.source.is_complete()
     }
 
+    /// Whether the source no longer provides a row. Rows that are only left out do not count, except those of servers.
     fn is_missing(&self, id: &Id) -> bool {
         if self.source.excluded.contains_key(id) {
             return true;
@@ -145,82 +151,112 @@ impl Planner<'_> {
     }
 
     /// Plans a row that the source has.
-    fn present(&self, id: &Id, row: &Row, plan: &mut Plan) {
-        let Rules { direction, overwrite, .. } = self.rules;
+    fn plan_present(&self, id: &Id, row: &Row, plan: &mut Plan) {
+        let direction = self.rules.direction;
         let mark = self.marks.get(&id.digest()).copied().unwrap_or_default();
         let (in_source, in_target) = direction.order(mark.consul, mark.rutter);
-        let is_old_news = direction == Direction::Back && row.digest == in_source && !overwrite;
-        let old = self.target.rows.get(id);
-        let agrees = |old: &&Row| {
-            old.digest == row.digest || (row.digest, old.digest) == (in_source, in_target)
-        };
-        let kept = if let Some(old) = old.filter(agrees) {
+
+        // The systems may store one row differently, so they also agree if neither has changed it since it was recorded.
+        if let Some(old) = self.target.rows.get(id)
+            && (old.digest == row.digest || (row.digest == in_source && old.digest == in_target))
+        {
             let (consul, rutter) = direction.order(row.digest, old.digest);
             let agreed = Mark { is_brought: mark.is_brought, consul, rutter, ..Mark::default() };
-            plan.marks.extend((agreed != mark).then(|| (id.digest(), Some(agreed))));
+            if agreed != mark {
+                plan.marks.push((id.digest(), Some(agreed)));
+            }
             *plan.unchanged.entry(id.table()).or_default() += 1;
             return;
-        } else if self.target.managed.contains(id) {
+        }
+
+        let kept = if self.target.managed.contains(id) {
             Kept::Managed
-        } else if old.is_some_and(|old| !overwrite && !self.is_as_recorded(old, &mark))
-            || (old.is_none() && is_old_news && !self.source.managed.contains(id))
-            || !self.has_instance(id, row, plan)
-        {
+        } else if self.is_conflict(id, row, &mark) || !self.has_instance(id, row, plan) {
             Kept::Conflict
         } else {
-            return self.write(id, row, plan);
+            self.write(id, row, plan);
+            return;
         };
         plan.kept.insert(id.clone(), kept);
-        plan.marks
-            .extend(mark.is_held.then(|| (id.digest(), Some(Mark { is_held: false, ..mark }))));
+
+        // The source has the row again, so there is no removal to hold any more.
+        if mark.is_held {
+            plan.marks.push((id.digest(), Some(Mark { is_held: false, ..mark })));
+        }
+    }
+
+    /// Whether writing the source's row would undo a change in the target that must stay.
+    fn is_conflict(&self, id: &Id, row: &Row, mark: &Mark) -> bool {
+        if self.rules.overwrite {
+            return false;
+        }
+
+        match (self.target.rows.get(id), self.rules.direction) {
+            (Some(old), _) => !self.is_as_recorded(old, mark),
+            (None, Direction::In) => false,
+            // A removal in Consul stays, unless rutter has changed the row or maintains it.
+            (None, Direction::Back) => {
+                row.digest == mark.rutter && !self.source.managed.contains(id)
+            }
+        }
     }
 
     /// Whether the instance that a check needs exists or is written.
     fn has_instance(&self, id: &Id, row: &Row, plan: &Plan) -> bool {
-        let instance = row.checked_instance().filter(|_| matches!(id, Id::Check(..)));
-        instance
+        instance_of_check(id, row)
             .is_none_or(|id| self.target.rows.contains_key(&id) || plan.writes.contains_key(&id))
     }
 
+    /// Plans the write of a row, and of its node if the target lacks that.
     fn write(&self, id: &Id, row: &Row, plan: &mut Plan) {
         let host = id.host().filter(|node| !self.target.rows.contains_key(node));
         if let Some((node, row)) = host.and_then(|node| self.source.rows.get_key_value(&node)) {
             self.write(node, row, plan);
         }
+
         let mut mark = self.marks.get(&id.digest()).copied().unwrap_or_default();
         let (_, recorded) = self.rules.direction.order(&mut mark.consul, &mut mark.rutter);
         let old = self.target.rows.get(id);
         // The content that is replaced may be that of an interrupted write.
         *recorded = old.map_or(0, |old| old.digest);
         mark.is_brought |= self.rules.direction == Direction::In && old.is_none();
+
         plan.kept.remove(id);
         plan.writes.insert(id.clone(), Mark { is_held: false, pending: row.digest, ..mark });
     }
 
     /// Removes or holds the rows that the source no longer lists.
-    fn missing(&self, missing: &[(&Id, Mark)], plan: &mut Plan) {
-        let new = missing.iter().filter(|(_, mark)| !mark.is_held).count();
-        let is_catalog = missing.iter().any(|(id, _)| id.host().is_some() || id.table() == "nodes");
-        let is_empty = self.source.rows.is_empty() && !is_catalog && new >= TOTAL_LOSS;
-        let is_mass =
-            new >= MASS_LOSS.0 && new * 100 >= (new + self.source.rows.len()) * MASS_LOSS.1;
-        for (id, mark) in missing {
+    fn plan_missing(&self, missing: &[(&Id, Mark)], plan: &mut Plan) {
+        let lost = missing.iter().filter(|(_, mark)| !mark.is_held).count();
+        let total = lost + self.source.rows.len();
+        let is_catalog = missing
+            .iter()
+            .any(|(id, _)| matches!(id, Id::Node(_) | Id::Instance(..) | Id::Check(..)));
+        let is_total_loss = self.source.rows.is_empty() && !is_catalog && lost >= TOTAL_LOSS;
+        let is_mass_loss = lost >= MASS_LOSS_ROWS && lost * 100 >= total * MASS_LOSS_PERCENT;
+
+        for &(id, mark) in missing {
             let hold = if !self.is_complete() && !self.rules.has_index_fallen {
-                Hold::Incomplete
+                Some(Hold::Incomplete)
             } else if self.rules.allow_removals && self.is_complete() {
-                plan.removals.insert((*id).clone());
-                continue;
-            } else if mark.is_held || self.rules.has_index_fallen || is_empty {
-                let held = Mark { is_held: true, ..*mark };
-                plan.marks.extend((!mark.is_held).then(|| (id.digest(), Some(held))));
-                Hold::DataLost
-            } else if is_mass && !self.rules.is_mass_loss_confirmed {
-                Hold::MassLoss
+                None
+            } else if mark.is_held || self.rules.has_index_fallen || is_total_loss {
+                Some(Hold::DataLost)
+            } else if is_mass_loss && !self.rules.is_mass_loss_confirmed {
+                Some(Hold::MassLoss)
             } else {
-                plan.removals.insert((*id).clone());
+                None
+            };
+            let Some(hold) = hold else {
+                plan.removals.insert(id.clone());
                 continue;
             };
-            plan.kept.insert((*id).clone(), Kept::Held(hold));
+
+            // This hold is recorded, because a later round may no longer see its cause.
+            if hold == Hold::DataLost && !mark.is_held {
+                plan.marks.push((id.digest(), Some(Mark { is_held: true, ..mark })));
+            }
+            plan.kept.insert(id.clone(), Kept::Held(hold));
         }
     }
 
@@ -232,12 +268,15 @@ impl Planner<'_> {
             true => (id, self.source.rows.get(id).unwrap_or(row)),
             false => (id, row),
         });
-        let used = staying.flat_map(|(id, row)| [id.host(), row.checked_instance()]).flatten();
+
+        let used = staying.flat_map(|(id, row)| parents(id, row));
         let used: BTreeSet<Id> = used.filter(|id| plan.removals.contains(id)).collect();
+
         // An instance that stays keeps its checks, or it could become healthy.
         let is_of_used = |row: &Row| row.checked_instance().is_some_and(|id| used.contains(&id));
         let checks =
             plan.removals.iter().filter(|id| self.target.rows.get(id).is_some_and(is_of_used));
+
         for id in checks.chain(&used).cloned().collect::<Vec<_>>() {
             plan.removals.remove(&id);
             plan.kept.insert(id, Kept::InUse);

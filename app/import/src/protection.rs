@@ -5,7 +5,7 @@
 
 use super::inventory::items;
 use super::row::{Part, text};
-use super::system::{Error, System};
+use super::system::{Error, System, is_unknown_endpoint};
 use catalog::acl::{Access, Change, Resource};
 use catalog::{Acl, Authorizer, Command, Entry, View};
 use http::StatusCode;
@@ -23,41 +23,40 @@ pub struct Protection {
 impl Protection {
     /// `None` if the system has no ACLs.
     pub async fn of(system: &System) -> Result<Option<Protection>, Error> {
-        let path = "/v1/acl/token/self";
         if system.lacks_acl_api.get() {
             return Ok(None);
         }
-        let response = system.get(path).await?;
+
+        let response = system.get("/v1/acl/token/self").await?;
+        system.lacks_acl_api.set(is_unknown_endpoint(response.status));
+        // A system whose ACLs are disabled responds with 401.
+        if system.lacks_acl_api.get() || response.status == StatusCode::UNAUTHORIZED {
+            return Ok(None);
+        }
+
         let policy = response.headers.get("x-consul-default-acl-policy");
         let default_allows = policy.is_some_and(|it| it == "allow");
-        system.lacks_acl_api.set(matches!(response.status.as_u16(), 404 | 405 | 501));
-        match response.status {
-            StatusCode::UNAUTHORIZED => Ok(None),
-            _ if system.lacks_acl_api.get() => Ok(None),
-            _ => {
-                Ok(Some(Protection { default_allows, token: response.json().unwrap_or_default() }))
-            }
-        }
+        Ok(Some(Protection { default_allows, token: response.json().unwrap_or_default() }))
     }
 
-    /// The rights of the token; `None` if it may not read its own rules.
-    async fn rights(&self, system: &System) -> Result<Option<Authorizer>, Error> {
+    /// The permissions of the token; `None` if it may not read its own rules.
+    async fn permissions(&self, system: &System) -> Result<Option<Authorizer>, Error> {
         let mut links = Vec::from_iter(items(self.token["Policies"].clone()));
         for role in items(self.token["Roles"].clone()) {
-            let Some(mut role) =
-                system.find(&format!("/v1/acl/role/{}", text(&role["ID"]))).await?
-            else {
+            let path = format!("/v1/acl/role/{}", text(&role["ID"]));
+            let Some(mut role) = system.find(&path).await? else {
                 return Ok(None);
             };
             links.extend(items(role["Policies"].take()));
         }
+
         let mut rules = Vec::new();
         for link in links {
-            let Some(policy) =
-                system.find(&format!("/v1/acl/policy/{}", text(&link["ID"]))).await?
-            else {
+            let path = format!("/v1/acl/policy/{}", text(&link["ID"]));
+            let Some(policy) = system.find(&path).await? else {
                 return Ok(None);
             };
+
             let only_in = policy["Datacenters"].as_array().filter(|it| !it.is_empty());
             if let Some(only_in) = only_in
                 && !only_in.contains(&system.datacenter().await?.into())
@@ -76,43 +75,52 @@ pub async fn may_hide(system: &System, part: Part, prefixes: &[String]) -> Resul
     if !protection.token.is_object() {
         return Ok(true);
     }
-    let shows_all = |rights: Authorizer| {
-        let reads = |resource, prefix: &str| rights.allows_all(resource, prefix, Access::Read);
+
+    let shows_all = |permissions: Authorizer| {
+        let reads = |resource, prefix: &str| permissions.allows_all(resource, prefix, Access::Read);
         match part {
-            Part::Catalog => rights.reads_registry(),
+            Part::Catalog => permissions.reads_registry(),
             Part::Keys => prefixes.iter().all(|prefix| reads(Resource::Key, prefix)),
             // Queries without a name are shown only to management tokens.
-            Part::Queries | Part::Acl => rights.acl_write(),
+            Part::Queries | Part::Acl => permissions.acl_write(),
             Part::Config => reads(Resource::Service, "") && reads(Resource::Intention, ""),
         }
     };
-    Ok(!protection.rights(system).await?.is_some_and(shows_all) && !marks_filtered(system).await?)
+    if protection.permissions(system).await?.is_some_and(shows_all) {
+        return Ok(false);
+    }
+
+    Ok(!marks_filtered(system).await?)
 }
 
+/// Whether the system is known to be at least Consul 1.11, which marks filtered lists.
 async fn marks_filtered(system: &System) -> Result<bool, Error> {
     for (path, at) in [
         ("/v1/agent/self", "/Config/Version"),
         ("/v1/catalog/service/consul", "/0/ServiceMeta/version"),
     ] {
         if let Some(version) = system.find(path).await?.unwrap_or_default().pointer(at) {
-            return Ok(text(version).split('.').map_while(|it| it.parse::<u32>().ok()).ge([1, 11]));
+            let numbers = text(version).split('.').map_while(|it| it.parse::<u32>().ok());
+            return Ok(numbers.ge([1, 11]));
         }
     }
     Ok(false)
 }
 
-/// Evaluates policies as a server does.
+/// Evaluates policies as a server does, by creating them and a token for them in an empty catalog.
 fn authorizer(rules: Vec<String>, default_allows: bool) -> Authorizer {
     let policy = |rules: String| {
         let id = uuid::Uuid::new_v4();
         Policy { id, name: id.to_string().into(), rules: rules.into(), ..Policy::default() }
     };
+
     let policies: Vec<_> = rules.into_iter().map(policy).collect();
     let links = Links { policies: policies.iter().map(|it| it.id).collect(), ..Links::default() };
     let token = Change::Create(
         Object::Token(Token { links, ..Token::default() }),
         Some(Secret("own".into())),
     );
+
     let changes =
         policies.into_iter().map(|it| Change::Create(Object::Policy(it), None)).chain([token]);
     let entry = Entry::new(Default::default(), changes.map(|it| Command::Acl(it.into())).collect());

@@ -6,11 +6,12 @@
 use super::acl;
 use super::inventory::{Inventory, KINDS, LIVENESS, is_check, items};
 use super::protection::may_hide;
-use super::row::{AclKind, Id, Part, Row, text};
+use super::row::{AclKind, Digest, HIDDEN, Id, Part, Row, text};
 use super::snapshot::Snapshot;
-use super::system::{AT_ONCE, Error, Listing, System};
+use super::system::{AT_ONCE, Error, Listing, Product, System};
 use client::path;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use http::StatusCode;
 use serde_json::Value;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +31,7 @@ pub const ENTRIES: &str = "/v1/config/";
 
 /// The list of intentions, which are config entries since Consul 1.9.
 pub const INTENTIONS: &str = "/v1/connect/intentions";
+
 /// The instances of at most this many services are read in each round.
 const FEW_SERVICES: usize = 32;
 
@@ -45,25 +47,36 @@ pub fn fits_in_path(name: &str) -> bool {
     segments.all(|it| !matches!(it, "" | "." | "..")) && name.chars().all(model::is_printable)
 }
 
+/// ACL objects by the digest of their entry in a list. `None` for one that is built in, or was deleted meanwhile.
 type Objects = BTreeMap<u64, Option<(Id, Row)>>;
 type Instances = Vec<(Id, Row)>;
 
-/// Reads a system.
-pub struct Reader {
-    /// The system.
+/// All instances, with the list of services and its index at the time when they were read.
+struct CachedInstances {
+    index: u64,
+    services: Value,
+    instances: Instances,
+}
+
+/// Reads a system, and caches what takes many requests.
+pub struct InventoryReader {
     pub system: System,
     /// The file that is read in its place.
     pub snapshot: Option<Snapshot>,
     /// The objects of access control that need a request of their own, by the digest of their entry in the list.
     objects: RefCell<BTreeMap<&'static AclKind, Objects>>,
-    /// The instances, and the list of services with its index when they were read.
-    instances: RefCell<Option<(u64, Value, Instances)>>,
+    instances: RefCell<Option<CachedInstances>>,
 }
 
-impl Reader {
+impl InventoryReader {
     /// A reader that has read nothing.
-    pub fn new(system: System, snapshot: Option<Snapshot>) -> Reader {
-        Reader { system, snapshot, objects: RefCell::default(), instances: RefCell::default() }
+    pub fn new(system: System, snapshot: Option<Snapshot>) -> InventoryReader {
+        InventoryReader {
+            system,
+            snapshot,
+            objects: RefCell::default(),
+            instances: RefCell::default(),
+        }
     }
 
     /// Makes the next read request all instances.
@@ -76,26 +89,24 @@ impl Reader {
         if let Some(snapshot) = &self.snapshot {
             return Ok(snapshot.read(part, prefixes));
         }
+
+        // This is asked before and after, because the token's permissions may change while the lists are read.
+        let did_hide = self.may_hide(part, prefixes).await?;
+
         let mut found = Inventory::default();
-        // The token may lose its rights or get them back while the lists are read.
-        let hides = async || {
-            Ok::<_, Error>(
-                self.system.name == "Consul" && may_hide(&self.system, part, prefixes).await?,
-            )
-        };
-        let did_hide = hides().await?;
         match part {
             Part::Catalog => self.catalog(&mut found).await?,
             Part::Keys => {
                 for prefix in prefixes {
                     let path = keys_path(prefix);
                     let listing = self.system.read_each(&path, |key| found.add_key(key)).await?;
-                    self.note(&path, listing, &mut found)?;
+                    self.record_listing(&path, listing, &mut found)?;
                 }
             }
             Part::Queries => {
-                items(self.list(QUERIES, &mut found).await?)
-                    .for_each(|it| found.add(Row::query(it)));
+                for query in items(self.list(QUERIES, &mut found).await?) {
+                    found.add(Row::query(query));
+                }
             }
             Part::Config => self.entries(&mut found).await?,
             // In this order, all that an object refers to is listed.
@@ -105,7 +116,8 @@ impl Reader {
                 }
             }
         }
-        if found.filtered.is_empty() && (did_hide || hides().await?) {
+
+        if found.filtered.is_empty() && (did_hide || self.may_hide(part, prefixes).await?) {
             self.forget_instances();
             found.filtered.push(format!(
                 "{}: its rules do not allow all of it, or cannot be read; use a management token",
@@ -113,6 +125,13 @@ impl Reader {
             ));
         }
         Ok(found)
+    }
+
+    async fn may_hide(&self, part: Part, prefixes: &[String]) -> Result<bool, Error> {
+        match self.system.product {
+            Product::Consul => may_hide(&self.system, part, prefixes).await,
+            Product::Rutter => Ok(false),
+        }
     }
 
     /// Reads only the checks of the catalog.
@@ -124,27 +143,28 @@ impl Reader {
         Ok(found)
     }
 
+    /// Reads the ACL objects of one kind. An object is requested again only if its entry in the list has changed.
     async fn objects(&self, kind: &'static AclKind, found: &mut Inventory) -> Result<(), Error> {
         let mut known = self.objects.borrow_mut().remove(kind).unwrap_or_default();
         let listed = items(self.list(kind.list, found).await?).map(|listed| {
-            let digest = super::row::Digest::new().bytes(listed.to_string().as_bytes()).finish();
+            let digest = Digest::new().bytes(listed.to_string().as_bytes()).finish();
             let known = known.remove(&digest);
             async move {
-                Ok::<_, Error>((
-                    digest,
-                    match known {
-                        Some(row) => row,
-                        None => self.object(kind, listed).await?,
-                    },
-                ))
+                let row = match known {
+                    Some(row) => row,
+                    None => self.object(kind, listed).await?,
+                };
+                Ok::<_, Error>((digest, row))
             }
         });
         let mut all: Objects = stream::iter(listed).buffered(AT_ONCE).try_collect().await?;
+
         let count = all.len();
-        all.retain(|_, it| it.as_ref().is_none_or(|(_, row)| row.text("SecretID") != "<hidden>"));
-        found.filtered.extend(
-            (all.len() < count).then(|| "the secrets of tokens, which need acl:write".to_owned()),
-        );
+        all.retain(|_, it| it.as_ref().is_none_or(|(_, row)| row.text("SecretID") != HIDDEN));
+        if all.len() < count {
+            found.filtered.push("the secrets of tokens, which need acl:write".to_owned());
+        }
+
         found.rows.extend(all.values().flatten().cloned());
         self.objects.borrow_mut().insert(kind, all);
         Ok(())
@@ -157,31 +177,36 @@ impl Reader {
         listed: Value,
     ) -> Result<Option<(Id, Row)>, Error> {
         let id = text(&listed[kind.id]);
-        let is_whole = kind.unlisted.is_empty()
-            || listed.get(kind.unlisted).is_some() && listed["Legacy"] != true;
+        let is_whole = kind
+            .unlisted
+            .is_none_or(|field| listed.get(field).is_some() && listed["Legacy"] != true);
         if is_whole || id.is_empty() {
             return Ok(acl::row(kind, listed));
         }
+
         let path = path(&format!("/v1/acl/{}/", kind.name), id);
         let response = self.system.get(&path).await?;
         if let Some(object) = response.json().ok().filter(|it| it.get(kind.id).is_some()) {
             return Ok(acl::row(kind, object));
         }
+
         // Consul says the same about a deleted object and about the expired token of the request.
-        let why = self.system.complaint(&response);
-        let is_gone = response.status == 404 || why.contains("ACL not found");
-        match is_gone && self.system.find("/v1/acl/token/self").await?.is_some() {
-            true => Ok(None),
-            false => Err(self.system.rejected("GET", &path, &why)),
+        let is_gone = response.status == StatusCode::NOT_FOUND
+            || self.system.error_text(&response).contains("ACL not found");
+        if is_gone && self.system.find("/v1/acl/token/self").await?.is_some() {
+            return Ok(None);
         }
+
+        Err(self.system.rejected("GET", &path, &self.system.diagnostic(&response)))
     }
 
     /// Reads a list, and notes its index and whether it is complete.
     async fn list(&self, path: &str, found: &mut Inventory) -> Result<Value, Error> {
-        self.note(path, self.system.read(path).await?, found)
+        self.record_listing(path, self.system.read(path).await?, found)
     }
 
-    fn note(
+    /// Notes in `found` the index of a list, and whether it is missing or filtered. Returns its body.
+    fn record_listing(
         &self,
         path: &str,
         listing: Option<Listing>,
@@ -191,11 +216,18 @@ impl Reader {
             found.missing.push(path.to_owned());
             return Ok(Value::Null);
         };
-        if !(body.is_null() || if path == SERVICES { body.is_object() } else { body.is_array() }) {
+
+        let has_expected_type = if path == SERVICES { body.is_object() } else { body.is_array() };
+        if !has_expected_type && !body.is_null() {
             return Err(self.system.rejected("GET", path, "the response is not the expected list"));
         }
-        found.filtered.extend(is_filtered.then(|| path.to_owned()));
-        found.indexes.extend((index > 0).then(|| (path.to_owned(), index)));
+
+        if is_filtered {
+            found.filtered.push(path.to_owned());
+        }
+        if index > 0 {
+            found.indexes.insert(path.to_owned(), index);
+        }
         Ok(body)
     }
 
@@ -204,6 +236,7 @@ impl Reader {
         let nodes = self.list(NODES, found).await?;
         let checks = self.list(CHECKS, found).await?;
         let services = self.list(SERVICES, found).await?;
+
         // Every cluster has a server. Older versions of Consul do not mark filtered lists.
         for (path, list) in [(NODES, &nodes), (SERVICES, &services)] {
             if list.as_array().is_some_and(Vec::is_empty)
@@ -212,27 +245,32 @@ impl Reader {
                 found.filtered.push(path.to_owned());
             }
         }
-        let listed = services.as_object().into_iter().flatten().map(|(name, _)| name.as_str());
-        let checked = checks.as_array().into_iter().flatten().map(|it| text(&it["ServiceName"]));
-        let names = listed.chain(checked.filter(|name| services.is_null() && !name.is_empty()));
-        // Names that differ only in case have the same instances.
-        let names: BTreeMap<_, _> =
-            names.map(|name| (name.to_lowercase(), name.to_owned())).collect();
-        items(nodes).for_each(|node| found.add(Row::node(node)));
-        items(checks).for_each(|check| found.add(Row::check(check)));
+
+        let names = service_names(&services, &checks);
+
+        for node in items(nodes) {
+            found.add(Row::node(node));
+        }
+        for check in items(checks) {
+            found.add(Row::check(check));
+        }
+
         let index = found.indexes.get(SERVICES).copied().unwrap_or(0);
         let services = sorted_tags(services);
-        let kept = self.instances.take().filter(|kept| (kept.0, &kept.1) == (index, &services));
-        let instances = match kept.filter(|_| found.missing.is_empty() && found.filtered.is_empty())
-        {
-            Some((.., instances)) => instances,
+        let cached = self
+            .instances
+            .take()
+            .filter(|it| it.index == index && it.services == services && found.is_complete());
+        let instances = match cached {
+            Some(cached) => cached.instances,
             None => self.instances(names.values(), found).await?,
         };
+
         found.rows.extend(instances.iter().cloned());
-        let is_complete = found.missing.is_empty() && found.filtered.is_empty();
-        if index > 0 && names.len() > FEW_SERVICES && is_complete {
-            self.instances.replace(Some((index, services, instances)));
+        if index > 0 && names.len() > FEW_SERVICES && found.is_complete() {
+            self.instances.replace(Some(CachedInstances { index, services, instances }));
         }
+
         found.drop_orphans();
         Ok(())
     }
@@ -244,7 +282,7 @@ impl Reader {
         found: &mut Inventory,
     ) -> Result<Instances, Error> {
         let (names, unusual): (Vec<_>, Vec<_>) =
-            names.partition(|name| self.system.name != "Consul" || fits_in_path(name));
+            names.partition(|name| self.system.product == Product::Rutter || fits_in_path(name));
         if !unusual.is_empty() {
             self.add_instances_without_path(found).await?;
         }
@@ -255,15 +293,18 @@ impl Reader {
                 found.missing.push(path);
                 continue;
             };
-            found.filtered.extend(list.is_filtered.then_some(path));
+            if list.is_filtered {
+                found.filtered.push(path);
+            }
             for entry in items(list.body) {
                 found.add_entry(entry);
             }
         }
+
         // After a restore in the meantime, the missing instances would look like ordinary removals.
         let after = self.system.read(SERVICES).await?.map(|list| list.index);
         if after.zip(found.indexes.get(SERVICES)).is_some_and(|(after, before)| after < *before) {
-            let name = self.system.name;
+            let name = self.system.product;
             return Err(Error::Unavailable(format!("the index of {name} fell while it was read")));
         }
         Ok(found.instances().map(|(id, row, _)| (id.clone(), row.clone())).collect())
@@ -288,6 +329,7 @@ impl Reader {
         Ok(())
     }
 
+    /// The instances of a service, from the catalog's endpoint if there is none for health, and the path for reports.
     async fn service(&self, name: &str) -> Result<(String, Option<Listing>), Error> {
         let health = path("/v1/health/service/", name);
         let list = match self.system.read(&health).await? {
@@ -297,21 +339,29 @@ impl Reader {
         Ok((health, list))
     }
 
+    /// Reads the config entries, both from the list of all and kind by kind.
     async fn entries(&self, found: &mut Inventory) -> Result<(), Error> {
         let paths = [""].into_iter().chain(KINDS).map(|kind| format!("{ENTRIES}{kind}"));
         for path in paths {
-            items(self.list(&path, found).await?).for_each(|entry| found.add(Row::entry(entry)));
+            for entry in items(self.list(&path, found).await?) {
+                found.add(Row::entry(entry));
+            }
         }
+
         if found.missing.iter().any(|path| path.ends_with("service-intentions"))
             && let Some(list) = self.system.read(INTENTIONS).await?
         {
             found.add_old_intentions(list.body);
         }
-        // Each version of Consul has other kinds, and all lists have the same index.
+
+        // The lists count as one, which is missing only if all are: each version of Consul has other kinds.
         let is_supported = found.missing.len() <= KINDS.len();
-        found.missing = Vec::from_iter((!is_supported).then(|| ENTRIES.to_owned()));
-        let index = found.indexes.values().min().copied();
-        found.indexes = index.map(|index| (ENTRIES.to_owned(), index)).into_iter().collect();
+        found.missing = if is_supported { Vec::new() } else { vec![ENTRIES.to_owned()] };
+
+        // They also share one index.
+        if let Some(&index) = found.indexes.values().min() {
+            found.indexes = BTreeMap::from([(ENTRIES.to_owned(), index)]);
+        }
         Ok(())
     }
 
@@ -320,15 +370,31 @@ impl Reader {
         let path = "/v1/rutter/import/managed";
         let listing = self.system.read(path).await?;
         let body = listing.ok_or_else(|| self.system.rejected("GET", path, "status 404"))?.body;
+
         let list = |name: &str| body[name].as_array().into_iter().flatten();
         found.managed.extend(list("Nodes").map(|name| Id::node(text(name))));
         found.managed.extend(list("Instances").map(|it| Id::instance(text(&it[0]), text(&it[1]))));
         found.managed.extend(list("Checks").map(|it| Id::check(text(&it[0]), text(&it[1]))));
+
         let members = found.managed.iter().filter(|id| is_check(id, LIVENESS)).filter_map(Id::host);
         let members: BTreeSet<Id> = members.collect();
         found.managed.extend(members);
         Ok(())
     }
+}
+
+/// The names of all services by their lower case, because names that differ only in case have the same instances.
+///
+/// If the system has no list of services, the names are taken from the checks.
+fn service_names(services: &Value, checks: &Value) -> BTreeMap<String, String> {
+    let entry = |name: &str| (name.to_lowercase(), name.to_owned());
+
+    if let Some(services) = services.as_object() {
+        return services.keys().map(|name| entry(name)).collect();
+    }
+
+    let checked = checks.as_array().into_iter().flatten().map(|it| text(&it["ServiceName"]));
+    checked.filter(|name| !name.is_empty()).map(entry).collect()
 }
 
 /// The list of services with sorted tags; Consul's order is random.

@@ -6,6 +6,8 @@
 //! | page | line |
 //! |---|---|
 //! | `keys-3f` | `NUMBER STATE CONSUL RUTTER PENDING`; numbers are hexadecimal; `RUTTER` is `=` if it equals `CONSUL` |
+//!
+//! `STATE` is `b` if the import has brought the row, and otherwise `s`. It is a capital letter while the row is held.
 
 use super::moved::Awaited;
 use super::row::Part;
@@ -17,9 +19,8 @@ use std::fmt::Write as _;
 
 const HEAD: &str = "head";
 
-/// The states of a mark, by whether it was brought and is held.
-const STATES: [(&str, bool, bool); 4] =
-    [("b", true, false), ("B", true, true), ("s", false, false), ("S", false, true)];
+/// Shifting the number of a row by this leaves its first byte, which selects its page.
+const PAGE_SHIFT: u32 = 56;
 
 /// Which system has the valid data of a part.
 #[derive(Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,10 +67,9 @@ pub struct Head {
     pub awaited: Option<Vec<Awaited>>,
 }
 
-/// The record.
+/// All pages of the record, parsed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Record {
-    /// The state.
     pub head: Head,
     marks: [Marks; Part::ALL.len()],
 }
@@ -98,15 +98,11 @@ impl Record {
             self.head = serde_json::from_str(text).ok()?;
             return Some(());
         }
+
         let part = Part::from_str(name.split_once('-')?.0, false).ok()?;
         for line in text.lines() {
-            let words: [&str; 5] = Vec::from_iter(line.split(' ')).try_into().ok()?;
-            let number = |at: usize| u64::from_str_radix(words[at], 16).ok();
-            let (_, is_brought, is_held) = *STATES.iter().find(|state| state.0 == words[1])?;
-            let consul = number(2)?;
-            let rutter = number(if words[3] == "=" { 2 } else { 3 })?;
-            let mark = Mark { is_brought, is_held, consul, rutter, pending: number(4)? };
-            self.marks[part as usize].insert(number(0)?, mark);
+            let (number, mark) = parse_line(line)?;
+            self.marks[part as usize].insert(number, mark);
         }
         Some(())
     }
@@ -136,11 +132,13 @@ impl Record {
                 None => marks.remove(&number),
             };
             if old != mark {
-                changed.insert((part, number >> 56));
+                changed.insert((part, number >> PAGE_SHIFT));
             }
         }
+
         let mut pages: Vec<_> =
             changed.into_iter().map(|(part, nth)| self.page(part, nth)).collect();
+
         let old = self.head.clone();
         self.head.phases.extend(update.head.phases.clone());
         self.head.indexes.extend(update.head.indexes.clone());
@@ -157,16 +155,40 @@ impl Record {
         pages
     }
 
+    /// The name of a page, and its text unless it is empty.
     fn page(&self, part: Part, nth: u64) -> (String, Option<String>) {
+        let first = nth << PAGE_SHIFT;
+        let last = first | ((1 << PAGE_SHIFT) - 1);
+
         let mut text = String::new();
-        for (number, mark) in self.marks(part).range(nth << 56..=(nth << 56 | u64::MAX >> 8)) {
+        for (number, mark) in self.marks(part).range(first..=last) {
             let Mark { is_brought, is_held, consul, rutter, pending } = *mark;
-            let state = STATES[2 * usize::from(!is_brought) + usize::from(is_held)].0;
+            let letter = if is_brought { 'b' } else { 's' };
+            let state = if is_held { letter.to_ascii_uppercase() } else { letter };
             let rutter = if rutter == consul { "=".to_owned() } else { format!("{rutter:x}") };
             let _cannot_fail = writeln!(text, "{number:x} {state} {consul:x} {rutter} {pending:x}");
         }
+
         (format!("{}-{nth:02x}", part.name()), Some(text).filter(|text| !text.is_empty()))
     }
+}
+
+/// The number of a row and its mark; `None` if the line is damaged.
+fn parse_line(line: &str) -> Option<(u64, Mark)> {
+    let words = Vec::from_iter(line.split(' '));
+    let [number, state @ ("b" | "B" | "s" | "S"), consul, rutter, pending] = words[..] else {
+        return None;
+    };
+
+    let hex = |word: &str| u64::from_str_radix(word, 16).ok();
+    let mark = Mark {
+        is_brought: matches!(state, "b" | "B"),
+        is_held: matches!(state, "B" | "S"),
+        consul: hex(consul)?,
+        rutter: hex(if rutter == "=" { consul } else { rutter })?,
+        pending: hex(pending)?,
+    };
+    Some((hex(number)?, mark))
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ const MAX_DIFFERENCES: usize = 50;
 /// The order of the tables.
 const TABLES: [&str; 6] = ["nodes", "instances", "checks", "keys", "queries", "config entries"];
 
-/// What a note is about.
+/// What a note is about, in the order of printing. A note from [`Topic::Filtered`] on makes a report unclean.
 #[derive(Serialize, Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
     /// A change that a dry run does not make.
@@ -61,7 +61,6 @@ impl Topic {
 pub struct Counts {
     /// Created or replaced.
     pub written: usize,
-    /// Removed.
     pub removed: usize,
     /// Equal already.
     pub unchanged: usize,
@@ -116,13 +115,6 @@ impl Report {
         self.notes.entry((topic, reason.into())).or_default().insert(row.to_string());
     }
 
-    /// The same on a condition.
-    pub fn note_if(&mut self, holds: bool, topic: Topic, reason: &str, row: &impl Display) {
-        if holds {
-            self.note(topic, reason, row);
-        }
-    }
-
     /// Adds a note without rows.
     pub fn remark(&mut self, topic: Topic, text: impl Into<String>) {
         self.notes.entry((topic, text.into())).or_default();
@@ -148,7 +140,9 @@ impl Report {
             self.notes.entry(note).or_default().extend(rows);
         }
         self.tables.extend(other.tables);
-        self.compared = [self.compared, other.compared].into_iter().flatten().reduce(|a, b| a + b);
+        if let Some(count) = other.compared {
+            *self.compared.get_or_insert(0) += count;
+        }
         self.differences.extend(other.differences);
     }
 
@@ -167,6 +161,7 @@ impl Report {
     pub fn continue_from(&mut self, earlier: &Report) {
         for (table, before) in &earlier.tables {
             let counts = self.counts(table);
+            // What the earlier round has written, this one has counted as unchanged.
             counts.unchanged = counts.unchanged.saturating_sub(before.written);
             counts.written += before.written;
             counts.removed += before.removed;
@@ -193,7 +188,9 @@ impl Report {
             let most = if *topic == Topic::Planned { usize::MAX } else { MAX_NAMED };
             lines.push(format!("{} {reason}", topic.heading()));
             lines.extend(rows.iter().take(most).map(|row| format!("  {}", output::escaped(row))));
-            lines.extend((rows.len() > most).then(|| format!("  and {} more", rows.len() - most)));
+            if rows.len() > most {
+                lines.push(format!("  and {} more", rows.len() - most));
+            }
         }
         lines
     }
@@ -208,41 +205,57 @@ impl Report {
             .collect()
     }
 
-    /// The text.
+    /// The report for people: the counts, the notes, and then the result of the comparison.
     pub fn text(&self) -> String {
+        let mut lines = Vec::from_iter(self.table_of_counts());
+        lines.extend(self.note_lines());
+        lines.extend(self.comparison_lines());
+        lines.join("\n")
+    }
+
+    /// `None` if no rows were counted.
+    fn table_of_counts(&self) -> Option<String> {
         let mut table =
             vec![["Rows", "Written", "Removed", "Unchanged"].map(str::to_owned).to_vec()];
-        for (name, it) in TABLES
-            .into_iter()
-            .chain(super::acl::KINDS.map(|it| it.table))
-            .filter_map(|name| self.tables.get_key_value(name))
-        {
+        let names = TABLES.into_iter().chain(super::acl::KINDS.map(|it| it.table));
+        for (name, it) in names.filter_map(|name| self.tables.get_key_value(name)) {
             let numbers = [it.written, it.removed, it.unchanged].map(|count| count.to_string());
             table.push([(*name).to_owned()].into_iter().chain(numbers).collect());
         }
-        let mut lines = Vec::from_iter((table.len() > 1).then(|| output::columns(&table)));
-        lines.extend(self.note_lines());
-        let mut last = "";
-        for Difference { request, row, field, consul, rutter } in
-            self.differences.iter().take(MAX_DIFFERENCES)
-        {
-            lines.extend((request != last).then(|| format!("Different: {request}")));
+
+        (table.len() > 1).then(|| output::columns(&table))
+    }
+
+    /// The differences under a heading for each request, and a summary.
+    fn comparison_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        let mut last_request = "";
+        for difference in self.differences.iter().take(MAX_DIFFERENCES) {
+            let Difference { request, row, field, consul, rutter } = difference;
+            if request != last_request {
+                lines.push(format!("Different: {request}"));
+                last_request = request;
+            }
+
             let field = if field.is_empty() { String::new() } else { format!(" {field} is") };
             let line = format!("{row}:{field} {consul} in Consul, {rutter} in rutter");
             lines.push(format!("  {}", output::escaped(&line)));
-            last = request;
         }
+
         let more = self.differences.len().saturating_sub(MAX_DIFFERENCES);
-        lines.extend((more > 0).then(|| format!("{more} more differences are in -format=json")));
+        if more > 0 {
+            lines.push(format!("{more} more differences are in -format=json"));
+        }
+
         let requests: BTreeSet<&String> = self.differences.iter().map(|it| &it.request).collect();
         lines.extend(self.compared.map(|count| match requests.len() {
             0 => format!("Compared {count} answers: all are the same"),
             different => format!("Compared {count} answers: {different} are different"),
         }));
-        lines.join("\n")
+        lines
     }
 
-    /// The JSON.
+    /// The report for `-format=json`, in which no list is shortened.
     pub fn json(&self) -> Value {
         json!({
             "Clean": self.is_clean(),

@@ -3,14 +3,14 @@
 use super::inventory::{Direction, Inventory, LeftOut};
 use super::moved::{self, Machines};
 use super::plan::{Hold, Kept, Plan, Planner, Rules};
-use super::read::Reader;
+use super::read::InventoryReader;
 use super::record::{Head, Mark, Phase, Update};
 use super::report::{Report, Topic};
 use super::row::{Id, Part};
 use super::store::Store;
 use super::system::Error;
 use super::unknown::UnknownFields;
-use super::write::{Failure, Failures, Writer};
+use super::write::{Refusal, RowFailure, RowFailures, Writer};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -24,11 +24,9 @@ const PROGRESS_PERIOD: Duration = Duration::from_secs(2);
 
 /// Both systems, and what the user has chosen.
 pub struct Import {
-    /// Consul.
-    pub consul: Reader,
-    /// rutter.
-    pub rutter: Reader,
-    /// The record.
+    pub consul: InventoryReader,
+    pub rutter: InventoryReader,
+    /// The record of what both systems had when they last agreed.
     pub store: Mutex<Store>,
     /// The fields of Consul's rows that rutter has refused.
     pub unknown_fields: RefCell<UnknownFields>,
@@ -44,31 +42,37 @@ pub struct Import {
 
 /// What the rounds of a part remember.
 pub struct Progress {
-    /// The part.
     pub part: Part,
-    /// The phase that it must be in.
+    /// The phase that the part must be in. A round fails if another command has changed it.
     pub phase: Phase,
     /// Whether the next round removes rows that would be held.
     pub allow_removals: bool,
     /// Whether the last round left something that another one can complete.
     pub is_unfinished: bool,
-    /// Rows that the target has refused, with their content and its reason. They are not sent again until they change.
-    pub refused: BTreeMap<Id, (u64, String)>,
+    /// Rows that the target has refused. They are not sent again until they change.
+    pub refused: BTreeMap<Id, RefusedRow>,
+    /// The last index of each list of the source. The record may have older ones, because idle rounds do not write it.
     indexes: BTreeMap<String, u64>,
     mass_loss_since: Option<Instant>,
+}
+
+/// A write that the target has refused.
+pub struct RefusedRow {
+    /// The digest of the content that was sent.
+    digest: u64,
+    refusal: Refusal,
 }
 
 impl Progress {
     /// The state before the first round.
     pub fn new(part: Part, phase: Phase, allow_removals: bool) -> Progress {
-        let (refused, indexes) = Default::default();
         Progress {
             part,
             phase,
             allow_removals,
             is_unfinished: false,
-            refused,
-            indexes,
+            refused: BTreeMap::new(),
+            indexes: BTreeMap::new(),
             mass_loss_since: None,
         }
     }
@@ -85,8 +89,20 @@ struct Round {
 
 impl Import {
     /// The source and the target.
-    pub fn sides(&self, direction: Direction) -> (&Reader, &Reader) {
+    pub fn sides(&self, direction: Direction) -> (&InventoryReader, &InventoryReader) {
         direction.order(&self.consul, &self.rutter)
+    }
+
+    /// The system that is copied, in the direction that the user has chosen.
+    pub fn source(&self) -> &InventoryReader {
+        let (source, _) = self.sides(self.direction);
+        source
+    }
+
+    /// The system that is written to.
+    fn target(&self) -> &InventoryReader {
+        let (_, target) = self.sides(self.direction);
+        target
     }
 
     /// Reads the inventories of the source and the target.
@@ -110,6 +126,7 @@ impl Import {
                 moved::exclude_unclaimed(&mut consul, &rutter, &running);
             }
         }
+
         if part == Part::Acl {
             super::acl::drop_unknown_fields(&mut consul);
             super::acl::align(&mut consul, &rutter, self.store.lock().await.record.marks(part));
@@ -118,6 +135,7 @@ impl Import {
                 super::acl::drop_global_objects(&mut rutter);
             }
         }
+
         Ok(direction.order(consul, rutter))
     }
 
@@ -178,14 +196,16 @@ impl Import {
         let mut work = Box::pin(work);
         let began = Instant::now();
         let before = responses();
+
         loop {
             if let Ok(done) = tokio::time::timeout(PROGRESS_PERIOD, &mut work).await {
                 return done;
             }
+
             let part = part.name();
             let seconds = began.elapsed().as_secs();
             let count = responses() - before;
-            let left = match self.sides(self.direction).1.system.unwritten.get() {
+            let left = match self.target().system.unwritten.get() {
                 0 => String::new(),
                 rows => format!(", {rows} rows left to write"),
             };
@@ -214,6 +234,7 @@ impl Import {
                 return Ok(report);
             }
 
+            // The refused rows are sent again, now without the fields that rutter does not know.
             progress.refused.clear();
             earlier = report;
         }
@@ -227,18 +248,22 @@ impl Import {
         }
 
         let mut has_learned = false;
-        for (id, (_, reason)) in &progress.refused {
-            has_learned |= self.unknown_fields.borrow_mut().learn(id, reason);
+        for (id, row) in &progress.refused {
+            if let Some(field) = &row.refusal.unknown_field {
+                has_learned |= self.unknown_fields.borrow_mut().learn(id, field);
+            }
         }
         has_learned
     }
 
+    /// Reads, plans and writes once.
     async fn copy(&self, progress: &mut Progress) -> Result<Report, Error> {
         let mut report = Report::default();
-        if (progress.part, self.direction) == (Part::Acl, Direction::Back) {
+        if progress.part == Part::Acl && self.direction == Direction::Back {
             report.remark(Topic::LeftOut, "changes of ACL objects, which are not copied to Consul");
             return Ok(report);
         }
+
         let (mut source, target) = self.read(progress.part, self.direction).await?;
         let (from, to) = self.direction.names();
         if let Some(list) = target.filtered.first() {
@@ -266,15 +291,17 @@ impl Import {
                         move them, or they may be blocked for their whole wait time";
             report.remark(Topic::Warning, text);
         }
+
         source.rows.retain(|id, _| !left_out.contains_key(id));
         source.adapt(self.direction, &target);
         if progress.phase == Phase::Importing {
             source.drop_limits_of_critical_checks();
         }
-        let mut round = self.plan(progress, source, &left_out, target).await?;
+
+        let round = self.plan(progress, source, &left_out, target).await?;
         let failures = match self.is_dry_run {
-            true => Failures::new(),
-            false => self.execute(progress, &mut round).await?,
+            true => RowFailures::new(),
+            false => self.execute(progress, &round).await?,
         };
         self.note_results(progress, &round, failures, &mut report);
         progress.allow_removals = false;
@@ -290,11 +317,13 @@ impl Import {
         target: Inventory,
     ) -> Result<Round, Error> {
         let part = progress.part;
-        let from = self.direction.names().0;
+        let (from, _) = self.direction.names();
         let indexes = source.indexes.iter().map(|(list, index)| (format!("{from} {list}"), *index));
         let indexes: BTreeMap<String, u64> = indexes.collect();
+
         let mut store = self.store.lock().await;
         store.load(&self.rutter.system).await?;
+
         let last = |list| progress.indexes.get(list).or(store.record.head.indexes.get(list));
         let rules = Rules {
             direction: self.direction,
@@ -308,22 +337,20 @@ impl Import {
                 .is_some_and(|it| it.elapsed() >= CONFIRMED_AFTER),
             is_whole: part != Part::Keys || self.prefixes == [""],
         };
+
         let marks = store.record.marks(part);
         let mut plan = Planner { source: &source, left_out, target: &target, marks, rules }.plan();
         progress
             .refused
-            .retain(|id, (digest, _)| plan.writes.get(id).is_some_and(|it| it.pending == *digest));
+            .retain(|id, row| plan.writes.get(id).is_some_and(|it| it.pending == row.digest));
         plan.writes.retain(|id, _| !progress.refused.contains_key(id));
         let before =
             plan.writes.keys().map(|id| (id.clone(), marks.get(&id.digest()).copied())).collect();
+
         if !self.is_dry_run {
             let pending = plan.writes.iter().map(|(id, mark)| (id.digest(), Some(*mark)));
-            let marks = plan
-                .marks
-                .iter()
-                .copied()
-                .chain(pending)
-                .map(|(number, mark)| (part, number, mark));
+            let marks = plan.marks.iter().copied().chain(pending);
+            let marks = marks.map(|(number, mark)| (part, number, mark));
             let mut update = Update { marks: marks.collect(), ..Update::default() };
             // A round that changes nothing writes nothing.
             if rules.has_index_fallen || !update.marks.is_empty() || !plan.removals.is_empty() {
@@ -331,82 +358,105 @@ impl Import {
             }
             store.save(&self.rutter.system, &update, Some((part, progress.phase))).await?;
         }
+
         progress.indexes.extend(indexes);
         let is_mass_loss = plan.kept.values().any(|why| *why == Kept::Held(Hold::MassLoss));
-        progress.mass_loss_since =
-            is_mass_loss.then(|| progress.mass_loss_since.unwrap_or_else(Instant::now));
+        if is_mass_loss {
+            progress.mass_loss_since.get_or_insert_with(Instant::now);
+        } else {
+            progress.mass_loss_since = None;
+        }
+
         Ok(Round { source, target, plan, before })
     }
 
     /// Writes, and records what the target has afterwards.
-    async fn execute(&self, progress: &Progress, round: &mut Round) -> Result<Failures, Error> {
+    async fn execute(&self, progress: &Progress, round: &Round) -> Result<RowFailures, Error> {
         let part = progress.part;
-        let reader = self.sides(self.direction).1;
+        let reader = self.target();
         let Round { source, target, plan, before } = round;
+
         let failures = Writer { system: &reader.system, source, target, plan }.write(part).await;
         reader.system.unwritten.set(0);
         let failures = failures?;
+
         // Keys are stored as they are written. Other rows may get defaults, or lose fields in an older Consul.
         let stored = match part == Part::Keys || plan.writes.is_empty() {
             true => Inventory::default(),
             false => reader.read(part, &[]).await?,
         };
-        let written = plan.writes.iter().map(|(id, mark)| {
-            let stored = stored.rows.get(id).map_or(mark.pending, |row| row.digest);
-            let (consul, rutter) = self.direction.order(mark.pending, stored);
-            match failures.contains_key(id) {
-                true => (id, before.get(id).copied().flatten()),
-                false => (id, Some(Mark { consul, rutter, pending: 0, ..*mark })),
-            }
-        });
-        let removed =
-            plan.removals.iter().filter(|id| !failures.contains_key(id)).map(|id| (id, None));
-        let marks = written.chain(removed).map(|(id, mark)| (part, id.digest(), mark)).collect();
-        // It is true whatever the phase has become.
+
+        let mut marks = Vec::new();
+        for (id, mark) in &plan.writes {
+            let mark = if failures.contains_key(id) {
+                before.get(id).copied().flatten()
+            } else {
+                let stored = stored.rows.get(id).map_or(mark.pending, |row| row.digest);
+                let (consul, rutter) = self.direction.order(mark.pending, stored);
+                Some(Mark { consul, rutter, pending: 0, ..*mark })
+            };
+            marks.push((part, id.digest(), mark));
+        }
+        for id in plan.removals.iter().filter(|id| !failures.contains_key(id)) {
+            marks.push((part, id.digest(), None));
+        }
+
+        // There is no guard: the writes have happened, whatever the phase has become.
         let update = Update { marks, ..Update::default() };
         self.store.lock().await.save(&self.rutter.system, &update, None).await?;
         Ok(failures)
     }
 
+    /// Adds the outcome of a round to the report, and notes in `progress` what the next round must know.
     fn note_results(
         &self,
         progress: &mut Progress,
         round: &Round,
-        failures: Failures,
+        failures: RowFailures,
         report: &mut Report,
     ) {
         let plan = &round.plan;
         let (from, to) = self.direction.names();
+
         for (table, count) in &plan.unchanged {
             report.counts(table).unchanged += count;
         }
         for id in plan.writes.keys().filter(|id| !failures.contains_key(id)) {
             report.counts(id.table()).written += 1;
-            report.note_if(self.is_dry_run, Topic::Planned, "write", id);
+            if self.is_dry_run {
+                report.note(Topic::Planned, "write", id);
+            }
         }
         for id in plan.removals.iter().filter(|id| !failures.contains_key(id)) {
             report.counts(id.table()).removed += 1;
-            report.note_if(self.is_dry_run, Topic::Planned, "remove", id);
+            if self.is_dry_run {
+                report.note(Topic::Planned, "remove", id);
+            }
         }
         for (id, why) in &plan.kept {
             let (topic, reason) = reason_for(*why, from, to);
             report.note(topic, reason, id);
         }
-        // A node's id may become free, or its liveness check may have been removed for a new id.
+
+        // The change of an existing node needs another round. Its id may have become free, or its liveness check may have
+        // been removed for a new id.
         let is_node = |id: &Id| matches!(id, Id::Node(_)) && round.target.rows.contains_key(id);
         let mut changed = plan.writes.keys().chain(&plan.removals);
         progress.is_unfinished = changed.any(|id| is_node(id) && !failures.contains_key(id));
+
         for (id, failure) in failures {
             match (failure, plan.writes.get(&id)) {
-                (Failure::Raced, _) => progress.is_unfinished = true,
-                (Failure::Refused(why), Some(mark)) => {
-                    drop(progress.refused.insert(id, (mark.pending, why)))
+                (RowFailure::Raced, _) => progress.is_unfinished = true,
+                (RowFailure::Refused(refusal), Some(mark)) => {
+                    progress.refused.insert(id, RefusedRow { digest: mark.pending, refusal });
                 }
-                (Failure::Refused(why), None) => report.note(Topic::Refused, why, &id),
+                (RowFailure::Refused(refusal), None) => {
+                    report.note(Topic::Refused, refusal.reason, &id)
+                }
             }
         }
-        for (id, (_, why)) in &progress.refused {
-            report.note(Topic::Refused, why, id);
+        for (id, row) in &progress.refused {
+            report.note(Topic::Refused, &row.refusal.reason, id);
         }
     }
 }
@@ -424,13 +474,16 @@ fn note_gaps(
     }
     for (field, ids) in &source.unknown_fields {
         let text = format!("the field {field:?}, which rutter does not have; the rest is copied");
-        ids.iter().for_each(|id| report.note(Topic::LeftOut, &text, id));
+        for id in ids {
+            report.note(Topic::LeftOut, &text, id);
+        }
     }
     if source.lacks_global_objects {
         let text =
             "policies, roles and global tokens; the import of the primary datacenter copies them";
         report.remark(Topic::LeftOut, text);
     }
+
     for id in &source.renamed {
         report.note(
             Topic::Kept,
@@ -438,9 +491,12 @@ fn note_gaps(
             id,
         );
     }
+
     for (id, row) in source.rows.iter().filter(|(id, _)| id.table() == super::acl::METHOD.table) {
         let text = "logins need the type jwt; the tokens of these methods work, but no new ones are issued";
-        report.note_if(row.text("Type") != "jwt", Topic::Warning, text, id);
+        if row.text("Type") != "jwt" {
+            report.note(Topic::Warning, text, id);
+        }
     }
     for (id, row) in source.rows.iter().filter(|(id, _)| id.table() == super::acl::POLICY.table) {
         for key in super::acl::ignored_keys(row) {
@@ -449,6 +505,7 @@ fn note_gaps(
             report.note(Topic::Warning, text, &format!("{id} ({})", row.text("Name")));
         }
     }
+
     for id in source.managed.iter().filter(|id| matches!(id, Id::Key(_))) {
         report.note(Topic::LeftOut, "the lock, whose session is not copied; the value is", id);
     }

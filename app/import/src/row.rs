@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::fmt;
 
+/// What both systems return in place of a secret that the token may not read.
+pub const HIDDEN: &str = "<hidden>";
+
 /// Fields whose members users choose.
 const USER_MAPS: [&str; 7] =
     ["Meta", "NodeMeta", "ServiceMeta", "TaggedAddresses", "Header", "Config", "Arguments"];
@@ -68,10 +71,10 @@ pub struct AclKind {
     pub list: &'static str,
     /// The field with its id.
     pub id: &'static str,
-    /// Another field that no two objects have in common; empty if there is none.
-    pub unique: &'static str,
-    /// The field that the list may lack; empty if it has all.
-    pub unlisted: &'static str,
+    /// Another field in which no two objects have the same value.
+    pub unique: Option<&'static str>,
+    /// The field that the list may lack, so that each object needs a request of its own.
+    pub unlisted: Option<&'static str>,
 }
 
 /// What identifies a row in both systems. Names other than keys are in lower case. A row sorts after those that it needs.
@@ -111,7 +114,8 @@ impl Id {
 
     /// The name of its table.
     pub fn table(&self) -> &'static str {
-        self.names().0
+        let (table, ..) = self.names();
+        table
     }
 
     /// The node that an instance or a check is on.
@@ -138,6 +142,7 @@ impl Id {
         Digest::new().text(table).text(first).text(second).finish()
     }
 
+    /// The table, and the one or two names within it. They go into the stored [`Id::digest`], so they must not change.
     fn names(&self) -> (&'static str, &str, &str) {
         match self {
             Id::Node(name) => ("nodes", name, ""),
@@ -170,9 +175,15 @@ impl fmt::Display for Id {
 pub struct Row {
     /// Its fields, as both systems accept them in a write.
     pub body: Value,
-    /// What a write needs besides: the name of the node of an instance or check, the id of a query, the intentions
-    /// of an entry with their ids, the time of a token's creation.
-    pub address: String,
+    /// What a write needs besides the body. It is not compared.
+    ///
+    /// | row | context |
+    /// |---|---|
+    /// | instance, check | the name of its node |
+    /// | query | its id |
+    /// | config entry | its intentions as JSON, if they have ids |
+    /// | ACL object | the time of its creation |
+    pub context: String,
     /// The index of its last change.
     pub index: u64,
     /// Equal for rows with equal fields; never 0.
@@ -181,12 +192,15 @@ pub struct Row {
 
 impl Row {
     /// A row without the `derived` fields.
-    pub fn new(mut body: Value, address: String, derived: &[&str]) -> Row {
+    pub fn new(mut body: Value, context: String, derived: &[&str]) -> Row {
         let index = body["ModifyIndex"].as_u64().unwrap_or(0);
         if let Some(fields) = body.as_object_mut() {
-            fields.retain(|name, _| ![&ASSIGNED, derived].iter().any(|all| all.contains(&&**name)));
+            fields.retain(|name, _| {
+                !ASSIGNED.contains(&name.as_str()) && !derived.contains(&name.as_str())
+            });
         }
-        Row { digest: Digest::new().value(&body, false).finish(), body, address, index }
+
+        Row { digest: Digest::new().value(&body, false).finish(), body, context, index }
     }
 
     /// A node, as in `/v1/catalog/nodes`.
@@ -209,6 +223,7 @@ impl Row {
         if let Some(nanos @ 1..) = body["Definition"]["TTL"].as_i64() {
             body["Definition"]["TTL"] = gocompat::duration::format(nanos).into();
         }
+
         let node = text(&body["Node"]).to_owned();
         let id = Id::check(&node, text(&body["CheckID"]));
         (id, Row::new(pruned(body), node, &["Node", "ServiceName", "ServiceTags"]))
@@ -218,6 +233,7 @@ impl Row {
     pub fn key(body: Value) -> (Id, Row) {
         let id = Id::Key(text(&body["Key"]).to_owned());
         let row = Row::new(body, String::new(), &["Session", "LockIndex"]);
+
         // A new map has no room for the removed fields, which is half of the memory of a key.
         let Value::Object(fields) = row.body else { return (id, row) };
         (id, Row { body: Value::Object(fields.into_iter().collect()), ..row })
@@ -225,7 +241,10 @@ impl Row {
 
     /// A prepared query; one without a name is identified by its id.
     pub fn query(mut body: Value) -> (Id, Row) {
-        body.get_mut("Service").into_iter().for_each(remove_default_tenancy);
+        if let Some(service) = body.get_mut("Service") {
+            remove_default_tenancy(service);
+        }
+
         let name = text(&body["Name"]);
         let id = text(&body["ID"]).to_owned();
         let is_named = !name.is_empty() || !is_empty(&body["Template"]);
@@ -236,16 +255,20 @@ impl Row {
     /// A config entry.
     pub fn entry(mut body: Value) -> (Id, Row) {
         remove_default_tenancy(&mut body);
+
+        // Only rutter accepts the ids of old intentions in a write, so they are kept apart from the body.
         let has_ids = body["Sources"][0]["LegacyID"].as_str().is_some_and(|id| !id.is_empty());
         let with_ids = if has_ids { body["Sources"].to_string() } else { String::new() };
         let sources = body.get_mut("Sources").and_then(Value::as_array_mut).into_iter().flatten();
         for source in sources.filter_map(Value::as_object_mut) {
             source.retain(|name, _| !OF_OLD_INTENTIONS.contains(&name.as_str()));
         }
+
         if let Some(fields) = body.as_object_mut() {
             // An older Consul may not know these. Deeper ones stay, because there empty and missing can differ.
             fields.retain(|name, value| !(value.is_object() && is_empty_field(name, value)));
         }
+
         let id = Id::Entry(text(&body["Kind"]).to_owned(), text(&body["Name"]).to_lowercase());
         (id, Row::new(body, with_ids, &["Status"]))
     }
@@ -255,10 +278,15 @@ impl Row {
         text(&self.body[field])
     }
 
+    /// The name of the node of an instance or a check, in its original case.
+    pub fn node_name(&self) -> &str {
+        &self.context
+    }
+
     /// The instance that a check is of.
     pub fn checked_instance(&self) -> Option<Id> {
         let id = self.text("ServiceID");
-        (!id.is_empty()).then(|| Id::instance(&self.address, id))
+        (!id.is_empty()).then(|| Id::instance(self.node_name(), id))
     }
 
     /// Removes a field of the object at a JSON pointer.
@@ -284,6 +312,7 @@ fn remove_default_tenancy(object: &mut Value) {
             _ => {}
         }
     }
+
     if TENANCY.iter().any(|name| object[name] == "default") {
         remove(object);
     }
@@ -313,20 +342,27 @@ pub fn is_empty(value: &Value) -> bool {
 
 /// The same for a field, which may be a user's map.
 pub fn is_empty_field(name: &str, value: &Value) -> bool {
-    match value.as_object().filter(|_| is_user_map(name)) {
-        Some(members) => members.is_empty(),
-        None => is_empty(value),
+    match value {
+        Value::Object(members) if is_user_map(name) => members.is_empty(),
+        _ => is_empty(value),
     }
 }
 
 /// Removes empty fields, which an older Consul may not know. Empty lists and maps stay: clients see that they are not null.
 pub fn pruned(value: Value) -> Value {
     let Value::Object(fields) = value else { return value };
-    let field = |(name, value): (String, Value)| match is_user_map(&name) || value.is_array() {
-        true => (!value.is_null()).then_some((name, value)),
-        false => (!is_empty(&value)).then(|| (name, pruned(value))),
-    };
-    Value::Object(fields.into_iter().filter_map(field).collect::<Map<_, _>>())
+
+    let mut kept = Map::new();
+    for (name, value) in fields {
+        if is_user_map(&name) || value.is_array() {
+            if !value.is_null() {
+                kept.insert(name, value);
+            }
+        } else if !is_empty(&value) {
+            kept.insert(name, pruned(value));
+        }
+    }
+    Value::Object(kept)
 }
 
 /// FNV-1a. Its results are stored in the record, so it must not change.
@@ -353,20 +389,23 @@ impl Digest {
         self.bytes(text.as_bytes())
     }
 
-    fn value(self, value: &Value, is_users: bool) -> Digest {
+    /// Adds JSON regardless of the order of its fields. Empty fields count only within a user's map.
+    fn value(self, value: &Value, in_user_map: bool) -> Digest {
         match value {
             Value::Object(fields) => {
-                let kept = fields.iter().filter(|(name, it)| is_users || !is_empty_field(name, it));
+                let kept =
+                    fields.iter().filter(|(name, it)| in_user_map || !is_empty_field(name, it));
                 let mut kept: Vec<_> = kept.collect();
                 kept.sort_unstable_by_key(|(name, _)| *name);
                 let add = |digest: Digest, (name, value): (&String, &Value)| {
-                    digest.text(name).value(value, is_users || is_user_map(name))
+                    digest.text(name).value(value, in_user_map || is_user_map(name))
                 };
                 kept.into_iter().fold(self.text("{"), add).text("}")
             }
-            Value::Array(items) => {
-                items.iter().fold(self.text("["), |all, item| all.value(item, is_users)).text("]")
-            }
+            Value::Array(items) => items
+                .iter()
+                .fold(self.text("["), |all, item| all.value(item, in_user_map))
+                .text("]"),
             Value::String(text) => self.text("\"").text(text),
             other => self.text(&other.to_string()),
         }

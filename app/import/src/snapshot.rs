@@ -4,11 +4,13 @@
 //! Source: Consul, `agent/consul/fsm/snapshot_ce.go`.
 
 mod json;
+mod record_type;
 
 use super::acl;
 use super::inventory::Inventory;
 use super::row::{Part, Row, text};
 use flate2::read::MultiGzDecoder;
+use record_type::RecordType;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -30,29 +32,6 @@ pub struct Snapshot {
     pub left_out: BTreeMap<String, usize>,
 }
 
-/// The part of a record, or the name of what is not copied; an empty one for Consul's own bookkeeping.
-fn part_of(kind: u8) -> Result<Part, String> {
-    Err(match kind {
-        0 => return Ok(Part::Catalog),
-        2 => return Ok(Part::Keys),
-        7 => return Ok(Part::Queries),
-        12 | 22 => return Ok(Part::Config),
-        17 | 19 | 23 | 25 | 27 => return Ok(Part::Acl),
-        5 | 11 | 16 | 29 | 31 | 33 | 34 => "",
-        3 => "sessions",
-        4 => "tokens from before Consul 1.4",
-        6 => "coordinates",
-        9 => "settings of autopilot",
-        13..=15 => "records of the certificate authority",
-        30 => "states of federation",
-        32 => "virtual IPs of the mesh",
-        35..=40 => "records of peering",
-        42 => "resources of the API v2",
-        other => return Err(format!("records of the unknown type {other}")),
-    }
-    .to_owned())
-}
-
 /// Why a record of a part is not copied.
 fn exclusion(record: &Value) -> Option<&'static str> {
     let has = |field| {
@@ -60,69 +39,86 @@ fn exclusion(record: &Value) -> Option<&'static str> {
             .iter()
             .any(|it| !["", "default"].contains(&text(&it[field])))
     };
-    let end = text(&record["ExpirationTime"]).parse::<jiff::Timestamp>();
     if has("PeerName") || has("Namespace") || has("Partition") {
         return Some("records of peers, or of other namespaces or partitions");
     }
+
+    let end = text(&record["ExpirationTime"]).parse::<jiff::Timestamp>();
     end.is_ok_and(|end| end <= jiff::Timestamp::now()).then_some("expired tokens")
 }
 
 impl Snapshot {
     /// Verifies the whole file. The error completes the sentence "FILE …".
     pub fn new(bytes: Vec<u8>) -> Result<Snapshot, String> {
-        let mut found = Snapshot::default();
         verify(&bytes)?;
-        let counted = records(&bytes, |kind, record| {
-            let why = match part_of(kind) {
-                Err(name) => name,
-                Ok(part) => {
-                    let record = json::record(kind, record)?;
-                    found.has_acls |= part == Part::Acl;
-                    if part == Part::Catalog
-                        && found.datacenter.is_empty()
-                        && exclusion(&record).is_none()
-                    {
-                        found.datacenter = text(&record["Datacenter"]).to_owned();
-                    }
-                    exclusion(&record).unwrap_or_default().to_owned()
+
+        let mut snapshot = Snapshot::default();
+        records(&bytes, |code, record| snapshot.survey(code, record))
+            .map_err(|error| format!("has a state that is not Consul's: {error}"))?;
+        Ok(Snapshot { bytes, ..snapshot })
+    }
+
+    /// Notes what one record says about the whole snapshot, and counts it if it is not copied.
+    fn survey(&mut self, code: u8, record: rmpv::Value) -> io::Result<()> {
+        let kind = RecordType::of(code);
+        let why_left_out = match kind {
+            RecordType::Bookkeeping => None,
+            RecordType::NotCopied(name) => Some(name.to_owned()),
+            RecordType::Unknown => Some(format!("records of the unknown type {code}")),
+            _ => {
+                let record = json::record(code, record)?;
+                let exclusion = exclusion(&record);
+
+                self.has_acls |= matches!(kind, RecordType::Acl(_));
+                if kind == RecordType::Registration
+                    && self.datacenter.is_empty()
+                    && exclusion.is_none()
+                {
+                    self.datacenter = text(&record["Datacenter"]).to_owned();
                 }
-            };
-            *found.left_out.entry(why).or_default() += 1;
-            Ok(())
-        });
-        counted.map_err(|error| format!("has a state that is not Consul's: {error}"))?;
-        found.left_out.remove("");
-        Ok(Snapshot { bytes, ..found })
+                exclusion.map(str::to_owned)
+            }
+        };
+
+        if let Some(why) = why_left_out {
+            *self.left_out.entry(why).or_default() += 1;
+        }
+        Ok(())
     }
 
     /// The rows of a part; of the keys, those with the prefixes.
     pub fn read(&self, part: Part, prefixes: &[String]) -> Inventory {
         let mut found = Inventory::default();
         let mut intentions = Vec::new();
-        let read = records(&self.bytes, |kind, record| {
-            if part_of(kind) != Ok(part) {
+
+        let read = records(&self.bytes, |code, record| {
+            let kind = RecordType::of(code);
+            if kind.part() != Some(part) {
                 return Ok(());
             }
-            let record = json::record(kind, record)?;
+
+            let record = json::record(code, record)?;
+            if exclusion(&record).is_some() {
+                return Ok(());
+            }
+
             match kind {
-                _ if exclusion(&record).is_some() => {}
-                0 => register(record, &mut found),
-                2 if prefixes.iter().any(|it| text(&record["Key"]).starts_with(it)) => {
-                    found.add_key(record)
+                RecordType::Registration => register(record, &mut found),
+                RecordType::Key => {
+                    if prefixes.iter().any(|it| text(&record["Key"]).starts_with(it)) {
+                        found.add_key(record);
+                    }
                 }
-                7 => found.add(Row::query(record)),
-                12 => intentions.push(record),
-                22 => found.add(Row::entry(record)),
-                17 => found.rows.extend(acl::row(acl::TOKEN, record)),
-                19 => found.rows.extend(acl::row(acl::POLICY, record)),
-                23 => found.rows.extend(acl::row(acl::ROLE, record)),
-                25 => found.rows.extend(acl::row(acl::RULE, record)),
-                27 => found.rows.extend(acl::row(acl::METHOD, record)),
-                _ => {}
+                RecordType::Query => found.add(Row::query(record)),
+                RecordType::OldIntention => intentions.push(record),
+                RecordType::ConfigEntry => found.add(Row::entry(record)),
+                RecordType::Acl(kind) => found.rows.extend(acl::row(kind, record)),
+                RecordType::Bookkeeping | RecordType::NotCopied(_) | RecordType::Unknown => {}
             }
             Ok(())
         });
         read.expect("`new` has read the same bytes");
+
         found.add_old_intentions(intentions.into());
         found
     }
@@ -153,6 +149,7 @@ fn files(
     let source: Box<dyn Read> =
         if is_gzip(bytes) { Box::new(MultiGzDecoder::new(bytes)) } else { Box::new(bytes) };
     let mut archive = tar::Archive::new(source);
+
     for file in archive.entries()? {
         let file = file?;
         let name = String::from_utf8_lossy(&file.path_bytes()).trim_start_matches("./").to_owned();
@@ -165,29 +162,26 @@ fn is_gzip(bytes: &[u8]) -> bool {
     bytes.starts_with(&[0x1f, 0x8b])
 }
 
+/// Checks that the archive is complete, and that its state matches its checksum.
 fn verify(bytes: &[u8]) -> Result<(), String> {
-    const FOREIGN: &str = "is not a file of `consul snapshot save`";
-    let mut state = None;
+    let mut state_sum = None;
     let mut meta = String::new();
     let mut sums = String::new();
     let read = files(bytes, |name, file| match name {
         "meta.json" => file.take(MAX_RECORD_BYTES).read_to_string(&mut meta).map(drop),
         "SHA256SUMS" => file.take(MAX_RECORD_BYTES).read_to_string(&mut sums).map(drop),
         "state.bin" => {
-            let hash = state.insert(Sha256::new());
-            while let piece @ [_, ..] = file.fill_buf()? {
-                hash.update(piece);
-                let length = piece.len();
-                file.consume(length);
-            }
+            state_sum = Some(sha256(file)?);
             Ok(())
         }
         _ => Ok(()),
     });
-    match (read, state.map(|it| hex::encode(it.finalize()))) {
-        _ if meta.contains("\"Rutter\"") => {
-            Err("is a snapshot of rutter; `rutter snapshot restore` reads it".to_owned())
-        }
+
+    if meta.contains("\"Rutter\"") {
+        return Err("is a snapshot of rutter; `rutter snapshot restore` reads it".to_owned());
+    }
+
+    match (read, state_sum) {
         (Err(error), _) if error.kind() == io::ErrorKind::UnexpectedEof || !meta.is_empty() => {
             Err(format!("is cut or damaged: {error}"))
         }
@@ -195,10 +189,26 @@ fn verify(bytes: &[u8]) -> Result<(), String> {
         (Ok(()), Some(_)) => {
             Err("is cut or damaged: its state does not match its checksum".to_owned())
         }
-        _ => Err(FOREIGN.to_owned()),
+        _ => Err("is not a file of `consul snapshot save`".to_owned()),
     }
 }
 
+/// The checksum of a file, in hexadecimal.
+fn sha256(file: &mut dyn BufRead) -> io::Result<String> {
+    let mut hash = Sha256::new();
+    loop {
+        let chunk = file.fill_buf()?;
+        if chunk.is_empty() {
+            return Ok(hex::encode(hash.finalize()));
+        }
+
+        hash.update(chunk);
+        let length = chunk.len();
+        file.consume(length);
+    }
+}
+
+/// Calls `visit` for each record of the state, with the code of its [`RecordType`].
 fn records(
     bytes: &[u8],
     mut visit: impl FnMut(u8, rmpv::Value) -> io::Result<()>,
@@ -207,13 +217,15 @@ fn records(
         if name != "state.bin" {
             return Ok(());
         }
+
         // Nomad and Vault write the same archive with other headers.
         if !json::decode(file.take(MAX_RECORD_BYTES))?["LastIndex"].is_u64() {
             return Err(io::Error::other("its header has no index"));
         }
-        while let Some(&kind) = file.fill_buf()?.first() {
+
+        while let Some(&code) = file.fill_buf()?.first() {
             file.consume(1);
-            visit(kind, json::decode(file.take(MAX_RECORD_BYTES))?)?;
+            visit(code, json::decode(file.take(MAX_RECORD_BYTES))?)?;
         }
         Ok(())
     })

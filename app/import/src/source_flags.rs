@@ -1,6 +1,6 @@
 //! The flags for the connection to Consul. The `CONSUL_*` variables are those of rutter's agent, and are not used here.
 
-use super::system::System;
+use super::system::{Product, System};
 use clap::Args;
 use client::flags::read_token;
 use client::{Client, Settings, Tls, Transport};
@@ -50,6 +50,7 @@ impl SourceFlags {
         let token = token.filter(|token| !token.is_empty());
         let secrets =
             token.iter().chain(auth.iter().map(|(_, password)| password)).cloned().collect();
+
         let client = Client::new(Settings {
             transport: Transport::parse(&url, false)?,
             token,
@@ -66,11 +67,11 @@ impl SourceFlags {
                 verify: true,
             },
         })?;
-        Ok(System::new("Consul", client, self.consul_datacenter.clone(), secrets))
+        Ok(System::new(Product::Consul, client, self.consul_datacenter.clone(), secrets))
     }
 }
 
-/// A URL without its user and password, and those.
+/// Returns the URL without its credentials, and the user and password if it has them.
 fn split_credentials(url: &str) -> Result<(String, Option<(String, String)>), String> {
     if url.contains('?') {
         // The URL is not repeated: it may contain a token.
@@ -79,11 +80,16 @@ fn split_credentials(url: &str) -> Result<(String, Option<(String, String)>), St
                 .to_owned(),
         );
     }
+
     let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
-    let Some((given, host)) = rest.rsplit_once('@').filter(|_| scheme != "unix") else {
-        return Ok((url.to_owned(), None));
+    let (given, host) = match rest.rsplit_once('@') {
+        // In the path of a socket, `@` is an ordinary character.
+        Some(parts) if scheme != "unix" => parts,
+        _ => return Ok((url.to_owned(), None)),
     };
+
     let (user, password) = given.split_once(':').unwrap_or((given, ""));
+    // Unlike in a query, `+` is no space here.
     let decoded = |text: &str| gocompat::url::query_unescape(&text.replace('+', "%2B"));
     Ok((format!("{scheme}://{host}"), Some((decoded(user), decoded(password)))))
 }

@@ -5,18 +5,20 @@ use super::dns::Resolvers;
 use super::follow::{Replicator, TICK};
 use super::inventory::{Direction, items};
 use super::protection::Protection;
+use super::read::InventoryReader;
 use super::record::Phase;
 use super::report::{Report, Topic};
 use super::round::{Import, Progress};
 use super::row::{Id, Part, text};
-use super::system::Error;
+use super::system::{Error, System};
 use client::failure::{Failure, Outcome};
 use client::output::{self, Format};
 use client::signals::Stop;
 use client::status::HAS_COMPLAINTS;
 use futures_util::future::join_all;
+use serde_json::Value;
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How often a part is copied and compared while the source keeps changing.
@@ -53,18 +55,46 @@ pub struct Steps {
     pub format: Format,
 }
 
+/// What a system allows a client for which it has no rule.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum AclMode {
+    Disabled,
+    DefaultAllow,
+    DefaultDeny,
+}
+
+impl AclMode {
+    async fn of(reader: &InventoryReader) -> Result<AclMode, Error> {
+        // A snapshot does not have the default policy, so the stricter one is assumed.
+        if let Some(snapshot) = &reader.snapshot {
+            return Ok(if snapshot.has_acls { AclMode::DefaultDeny } else { AclMode::Disabled });
+        }
+
+        Ok(match Protection::of(&reader.system).await? {
+            None => AclMode::Disabled,
+            Some(protection) if protection.default_allows => AclMode::DefaultAllow,
+            Some(_) => AclMode::DefaultDeny,
+        })
+    }
+}
+
 /// The failure of a step that has changed nothing.
 pub fn unchanged(error: impl std::fmt::Display) -> Failure {
     format!("Error: {error}. Nothing was changed.").into()
 }
 
+/// The failure of a step that may have copied some rows.
 fn interrupted(error: Error) -> Failure {
     format!("Error: {error}. What was copied so far stays; repeat the command to continue.").into()
 }
 
 impl Steps {
+    /// The phase of the parts while they are copied.
     fn phase(&self) -> Phase {
-        self.import.direction.order(Phase::Importing, Phase::Returning).0
+        match self.import.direction {
+            Direction::In => Phase::Importing,
+            Direction::Back => Phase::Returning,
+        }
     }
 
     /// Checks that both systems are the right ones. Returns Consul's datacenter, and notes if rutter's is another one.
@@ -72,23 +102,27 @@ impl Steps {
         let Import { consul, rutter, store, .. } = &self.import;
         let mut store = store.lock().await;
         store.load(&rutter.system).await?;
+
         let theirs = match &consul.snapshot {
             Some(snapshot) => snapshot.datacenter.clone(),
             None => consul.system.datacenter().await?,
         };
         let ours = rutter.system.datacenter().await?;
+
         let recorded = &store.record.head.datacenter;
         if !theirs.is_empty() && !recorded.is_empty() && theirs != *recorded {
             return Err(Error::Rejected(format!(
                 "this rutter has an import of datacenter {recorded}, and this Consul is {theirs}; -forget ends the first import"
             )));
         }
+
         if !theirs.is_empty() && theirs != ours {
             let text = format!(
                 "Consul's datacenter is {theirs} and rutter's is {ours}; clients that name it will notice"
             );
             report.remark(Topic::Warning, text);
         }
+
         self.check_protection(report).await?;
         Ok(theirs)
     }
@@ -96,24 +130,26 @@ impl Steps {
     /// Leaves out the part `acl` unless both systems have ACLs, and warns at once if rutter protects less than Consul.
     async fn check_protection(&self, report: &mut Report) -> Result<(), Error> {
         let Import { consul, rutter, direction, .. } = &self.import;
-        let theirs = match &consul.snapshot {
-            Some(snapshot) => snapshot.has_acls.then_some(false),
-            None => Protection::of(&consul.system).await?.map(|it| it.default_allows),
-        };
-        let ours = Protection::of(&rutter.system).await?.map(|it| it.default_allows);
-        if theirs.and(ours).is_none() {
+        let theirs = AclMode::of(consul).await?;
+        let ours = AclMode::of(rutter).await?;
+
+        if theirs == AclMode::Disabled || ours == AclMode::Disabled {
             if *self.parts.borrow() == [Part::Acl] {
-                let name = if ours.is_none() { "rutter" } else { "Consul" };
+                let name = if ours == AclMode::Disabled { "rutter" } else { "Consul" };
                 return Err(Error::Rejected(format!("{name} has no ACLs")));
             }
             self.parts.borrow_mut().retain(|part| *part != Part::Acl);
         }
+
         let (from, to) = direction.names();
         let lack = match direction.order(theirs, ours) {
-            (Some(_), None) => "has none, and gets no tokens or policies",
-            (Some(false), Some(true)) => "allows by default",
+            (AclMode::DefaultAllow | AclMode::DefaultDeny, AclMode::Disabled) => {
+                "has none, and gets no tokens or policies"
+            }
+            (AclMode::DefaultDeny, AclMode::DefaultAllow) => "allows by default",
             _ => return Ok(()),
         };
+
         let text = format!(
             "{from} has ACLs and {to} {lack}: its clients can read what is copied, keys and tokens of queries too"
         );
@@ -124,29 +160,30 @@ impl Steps {
 
     /// Counts what the source has besides the parts.
     async fn count_left_out(&self, report: &mut Report) -> Result<(), Error> {
-        let source = self.import.sides(self.import.direction).0;
-        let acl =
-            super::acl::KINDS.into_iter().filter(|_| !self.parts.borrow().contains(&Part::Acl));
-        let acl: Vec<_> = acl.map(|kind| (kind.table, kind.list)).collect();
-        let mut counts = source.snapshot.as_ref().map(|it| it.left_out.clone()).unwrap_or_default();
-        if let Some(snapshot) = source.snapshot.as_ref().filter(|_| !acl.is_empty()) {
-            for id in snapshot.read(Part::Acl, &[]).rows.keys() {
-                *counts.entry(id.table().to_owned()).or_default() += 1;
+        let source = self.import.source();
+        let skips_acls = !self.parts.borrow().contains(&Part::Acl);
+
+        let mut counts = BTreeMap::new();
+        if let Some(snapshot) = &source.snapshot {
+            counts.clone_from(&snapshot.left_out);
+            if skips_acls {
+                for id in snapshot.read(Part::Acl, &[]).rows.keys() {
+                    *counts.entry(id.table().to_owned()).or_default() += 1;
+                }
             }
-        }
-        for (name, path) in
-            NEVER_COPIED.into_iter().chain(acl).filter(|_| source.snapshot.is_none())
-        {
-            let list = source.system.find(path).await?;
-            counts.extend(list.and_then(|it| Some((name.to_owned(), it.as_array()?.len()))));
-        }
-        for (kind, path) in TENANTS.into_iter().filter(|_| source.snapshot.is_none()) {
-            for tenant in items(source.system.find(path).await?.unwrap_or_default()) {
-                let name = text(&tenant["Name"]);
-                let why = "all data of other namespaces and partitions";
-                report.note_if(name != "default", Topic::LeftOut, why, &format!("{kind} {name}"));
+        } else {
+            let mut lists = NEVER_COPIED.to_vec();
+            if skips_acls {
+                lists.extend(super::acl::KINDS.map(|kind| (kind.table, kind.list)));
             }
+            for (name, path) in lists {
+                if let Some(Value::Array(list)) = source.system.find(path).await? {
+                    counts.insert(name.to_owned(), list.len());
+                }
+            }
+            note_other_tenants(&source.system, report).await?;
         }
+
         report
             .remark(Topic::LeftOut, "sessions, events, coordinates and the certificate authority");
         for (name, count) in counts.into_iter().filter(|(_, count)| *count > 0) {
@@ -155,14 +192,14 @@ impl Steps {
         Ok(())
     }
 
-    /// The selected parts whose phase is as wanted.
-    async fn parts_in(&self, is_wanted: impl Fn(Option<Phase>) -> bool) -> Vec<Part> {
+    /// The selected parts for whose phase `accepts` holds. A part that was never imported has no phase.
+    async fn parts_in(&self, accepts: impl Fn(Option<Phase>) -> bool) -> Vec<Part> {
         let store = self.import.store.lock().await;
         self.parts
             .borrow()
             .iter()
             .copied()
-            .filter(|part| is_wanted(store.record.phase(*part)))
+            .filter(|part| accepts(store.record.phase(*part)))
             .collect()
     }
 
@@ -180,10 +217,12 @@ impl Steps {
         if parts.is_empty() {
             return Err(unchanged(format!("the data is not copied, because {why}")));
         }
+
         for part in self.parts.borrow().iter().filter(|part| !parts.contains(part)) {
             report.note(Topic::LeftOut, why, &part.name());
         }
         self.count_left_out(report).await.map_err(unchanged)?;
+
         if !self.import.is_dry_run {
             self.import.enter(&parts, self.phase(), datacenter).await.map_err(unchanged)?;
         }
@@ -199,7 +238,7 @@ impl Steps {
         }
     }
 
-    /// Copies and compares each part, and repeats that while it has differences that a round changes.
+    /// Copies and compares each part. A dry run only plans.
     async fn copy_parts(
         &self,
         parts: &[Part],
@@ -209,31 +248,51 @@ impl Steps {
         for part in parts {
             let mut progress = Progress::new(*part, self.phase(), self.allow_removals);
             let mut copied = self.import.round(&mut progress).await?;
-            for attempt in (1..=ATTEMPTS).filter(|_| !self.import.is_dry_run) {
-                let compared = comparison.run(*part, self.import.direction).await?;
-                if compared.differences.is_empty() || attempt == ATTEMPTS {
-                    report.add(compared);
-                    break;
-                }
-                let mut next = self.import.round(&mut progress).await?;
-                let is_stable = next.total().written + next.total().removed == 0;
-                next.continue_from(&copied);
-                copied = next;
-                if is_stable && attempt > 1 {
-                    report.add(compared);
-                    break;
-                }
+            if !self.import.is_dry_run {
+                let compared = self.converge(&mut progress, &mut comparison, &mut copied).await?;
+                report.add(compared);
             }
             report.add(copied);
         }
-        let is_missing = |(topic, _): &(Topic, String)| *topic == Topic::Missing;
-        match report.compared == Some(0) && report.notes.keys().any(is_missing) {
-            true => Err(Error::Rejected(format!(
-                "{} has none of the endpoints; check the URL",
-                self.import.consul.system.title()
-            ))),
-            false => Ok(()),
+
+        let lacks_endpoints = report.notes.keys().any(|(topic, _)| *topic == Topic::Missing);
+        if report.compared == Some(0) && lacks_endpoints {
+            return Err(self.no_endpoints());
         }
+        Ok(())
+    }
+
+    /// Compares a part, and copies it again while that may remove differences. Returns the last comparison, and adds the
+    /// further rounds to `copied`.
+    async fn converge(
+        &self,
+        progress: &mut Progress,
+        comparison: &mut Comparison<'_>,
+        copied: &mut Report,
+    ) -> Result<Report, Error> {
+        let mut attempt = 1;
+        loop {
+            let compared = comparison.run(progress.part, self.import.direction).await?;
+            if compared.differences.is_empty() || attempt == ATTEMPTS {
+                return Ok(compared);
+            }
+
+            let mut next = self.import.round(progress).await?;
+            let is_stable = next.total().written + next.total().removed == 0;
+            next.continue_from(copied);
+            *copied = next;
+
+            // The first differences are always checked again, because they may have gone without this round's help.
+            if is_stable && attempt > 1 {
+                return Ok(compared);
+            }
+            attempt += 1;
+        }
+    }
+
+    fn no_endpoints(&self) -> Error {
+        let consul = self.import.consul.system.title();
+        Error::Rejected(format!("{consul} has none of the endpoints; check the URL"))
     }
 
     /// Copies once, in either direction, and compares.
@@ -241,8 +300,10 @@ impl Steps {
         let mut report = Report::default();
         let datacenter = self.connect(&mut report).await.map_err(unchanged)?;
         let parts = self.begin(&datacenter, &mut report).await?;
+
         let failed = if self.import.is_dry_run { unchanged } else { interrupted };
         self.copy_parts(&parts, self.comparison(), &mut report).await.map_err(failed)?;
+
         let end =
             if self.import.is_dry_run { "This was a dry run: nothing was written" } else { "" };
         self.finish(&report, end, report.is_clean())
@@ -253,31 +314,17 @@ impl Steps {
         let mut report = Report::default();
         let mut comparison = self.comparison();
         self.connect(&mut report).await.map_err(unchanged)?;
+
         let returning = self.parts_in(|phase| phase == Some(Phase::Returning)).await;
         for part in &self.parts_in(|_| true).await {
             let direction =
                 if returning.contains(part) { Direction::Back } else { self.import.direction };
-            let mut compared = comparison.run(*part, direction).await.map_err(unchanged)?;
-            for _ in 1..ATTEMPTS {
-                if compared.differences.is_empty() {
-                    break;
-                }
-                tokio::time::sleep(SETTLING).await;
-                let last = std::mem::replace(
-                    &mut compared,
-                    comparison.run(*part, direction).await.map_err(unchanged)?,
-                );
-                if last.differences == compared.differences {
-                    break;
-                }
-            }
-            report.add(compared);
+            let compared = compare_until_settled(&mut comparison, *part, direction).await;
+            report.add(compared.map_err(unchanged)?);
         }
+
         if report.compared == Some(0) {
-            return Err(unchanged(format!(
-                "{} has none of the endpoints; check the URL",
-                self.import.consul.system.title()
-            )));
+            return Err(unchanged(self.no_endpoints()));
         }
         self.finish(&report, "", report.is_clean())
     }
@@ -287,25 +334,15 @@ impl Steps {
         let mut report = Report::default();
         let rutter = &self.import.rutter.system;
         self.import.store.lock().await.load(rutter).await.map_err(unchanged)?;
-        let is_open = |phase| phase != Some(Phase::Switched);
-        // Without ACLs, their part was never begun. Consul may be gone by now.
-        let open = self.parts_in(is_open).await;
-        let unbegun = self.parts_in(|it| it.is_none()).await;
-        if open.is_empty()
-            || open == [Part::Acl]
-                && unbegun == open
-                && self.parts.borrow().len() > 1
-                && self
-                    .connect(&mut Report::default())
-                    .await
-                    .map_or(true, |_| !self.parts.borrow().contains(&Part::Acl))
-        {
+        if self.is_switched().await {
             return self.finish(&report, "Switched already: the data is rutter's own", true);
         }
+
         let datacenter = self.connect(&mut report).await.map_err(unchanged)?;
-        let open = self.parts_in(is_open).await;
+        let open = self.unswitched_parts().await;
         self.count_left_out(&mut report).await.map_err(unchanged)?;
         self.import.enter(&open, Phase::Importing, &datacenter).await.map_err(unchanged)?;
+
         let comparison = Comparison { is_for_switch: true, ..self.comparison() };
         self.copy_parts(&open, comparison, &mut report).await.map_err(interrupted)?;
         if !report.is_clean() && !self.force {
@@ -315,6 +352,7 @@ impl Steps {
                 false,
             );
         }
+
         self.import.enter(&open, Phase::Switched, &datacenter).await.map_err(interrupted)?;
         if let Err(error) = self.after_switch(&open, &mut report).await {
             report.remark(
@@ -322,6 +360,7 @@ impl Steps {
                 format!("changes of Consul since the comparison may be missing: {error}"),
             );
         }
+
         let names = open.iter().map(|part| part.name()).collect::<Vec<_>>().join(", ");
         self.finish(
             &report,
@@ -330,12 +369,40 @@ impl Steps {
         )
     }
 
+    async fn unswitched_parts(&self) -> Vec<Part> {
+        self.parts_in(|phase| phase != Some(Phase::Switched)).await
+    }
+
+    /// Whether an earlier switch has left nothing to do for the selected parts.
+    async fn is_switched(&self) -> bool {
+        let open = self.unswitched_parts().await;
+        let never_imported = self.parts_in(|phase| phase.is_none()).await;
+        if open.is_empty() {
+            return true;
+        }
+
+        // If a system has no ACLs, that part stays open after the switch of all others.
+        let lacks_only_acls =
+            open == [Part::Acl] && never_imported == open && self.parts.borrow().len() > 1;
+        if !lacks_only_acls {
+            return false;
+        }
+
+        match self.connect(&mut Report::default()).await {
+            // Connecting deselects the part unless both systems have ACLs.
+            Ok(_) => !self.parts.borrow().contains(&Part::Acl),
+            // Consul may be gone by now.
+            Err(_) => true,
+        }
+    }
+
     /// Copies what has changed during the comparison, with the time limits of checks. Notes checks that no agent runs.
     async fn after_switch(&self, parts: &[Part], report: &mut Report) -> Result<(), Error> {
         for part in parts {
             let last = self.import.round(&mut Progress::new(*part, Phase::Switched, false)).await?;
             report.add_changes(&last);
         }
+
         if parts.contains(&Part::Catalog) {
             let (_, rutter) = self.import.read(Part::Catalog, Direction::In).await?;
             let checks = rutter.rows.keys().filter(|id| matches!(id, Id::Check(..)));
@@ -356,24 +423,32 @@ impl Steps {
         }
     }
 
-    async fn follow_parts(&self) -> Outcome {
-        let mut report = Report::default();
-        let mut last = None;
-        let datacenter = loop {
-            match self.connect(&mut report).await {
-                Ok(datacenter) => break datacenter,
-                Err(Error::Unavailable(why)) if last.as_ref() == Some(&why) => {}
-                Err(Error::Unavailable(why)) => {
-                    output::eprint(&format!("{}; trying again", last.insert(why)))
-                }
-                Err(error) => return Err(unchanged(error)),
+    /// Connects, and waits for a system that is unavailable. A cause is printed only when it changes.
+    async fn connect_with_retries(&self, report: &mut Report) -> Result<String, Error> {
+        let mut last_cause = None;
+        loop {
+            let cause = match self.connect(report).await {
+                Err(Error::Unavailable(cause)) => cause,
+                result => return result,
+            };
+
+            if last_cause.as_ref() != Some(&cause) {
+                output::eprint(&format!("{cause}; trying again"));
+                last_cause = Some(cause);
             }
             tokio::time::sleep(TICK).await;
-        };
+        }
+    }
+
+    async fn follow_parts(&self) -> Outcome {
+        let mut report = Report::default();
+        let datacenter = self.connect_with_retries(&mut report).await.map_err(unchanged)?;
+
         let parts = self.begin(&datacenter, &mut report).await?;
         if self.format == Format::Pretty {
             output::print(&format!("Following {}\n{}", self.route(), report.text()));
         }
+
         let follow = async |part: Part| {
             let progress = Progress::new(part, self.phase(), self.allow_removals);
             Replicator::new(&self.import, part, self.format).run(progress).await;
@@ -404,4 +479,41 @@ impl Steps {
         }
         if is_success { Ok(()) } else { Err(Failure::silent(HAS_COMPLAINTS)) }
     }
+}
+
+/// Repeats a comparison until it finds no differences, or the same ones twice, but at most [`ATTEMPTS`] times.
+async fn compare_until_settled(
+    comparison: &mut Comparison<'_>,
+    part: Part,
+    direction: Direction,
+) -> Result<Report, Error> {
+    let mut compared = comparison.run(part, direction).await?;
+
+    for _ in 1..ATTEMPTS {
+        if compared.differences.is_empty() {
+            break;
+        }
+
+        tokio::time::sleep(SETTLING).await;
+        let next = comparison.run(part, direction).await?;
+        if next.differences == compared.differences {
+            return Ok(next);
+        }
+        compared = next;
+    }
+    Ok(compared)
+}
+
+/// Notes the namespaces and partitions of Consul Enterprise that are not copied.
+async fn note_other_tenants(source: &System, report: &mut Report) -> Result<(), Error> {
+    for (kind, path) in TENANTS {
+        for tenant in items(source.find(path).await?.unwrap_or_default()) {
+            let name = text(&tenant["Name"]);
+            if name != "default" {
+                let why = "all data of other namespaces and partitions";
+                report.note(Topic::LeftOut, why, &format!("{kind} {name}"));
+            }
+        }
+    }
+    Ok(())
 }

@@ -31,22 +31,24 @@ impl Store {
         let known = self.revision.as_deref().filter(|revision| !revision.is_empty());
         let query = Query::new().with_some("known", known);
         let response = rutter.send(Method::GET, READ, query, Vec::new()).await?;
+
         let body = response.json().unwrap_or_default();
         let Some(revision) = body["Revision"].as_str() else {
             return Err(Error::Rejected(match response.status {
                 StatusCode::FORBIDDEN => format!(
                     "{}: {}; pass a management token of rutter with -token",
                     rutter.title(),
-                    rutter.complaint(&response)
+                    rutter.diagnostic(&response)
                 ),
                 StatusCode::NOT_FOUND | StatusCode::OK => format!(
                     "there is no {} that can import; -http-addr or CONSUL_HTTP_ADDR must be the address of \
                      rutter, not of Consul",
                     rutter.title()
                 ),
-                _ => format!("{}: {}", rutter.title(), rutter.complaint(&response)),
+                _ => format!("{}: {}", rutter.title(), rutter.diagnostic(&response)),
             }));
         };
+
         if let Some(pages) = body["Pages"].as_object() {
             self.record = Record::parse(pages).map_err(|page| {
                 Error::Rejected(format!(
@@ -72,6 +74,8 @@ impl Store {
             if guard.is_some_and(|(part, phase)| self.record.phase(part) != Some(phase)) {
                 return Err(Error::PhaseChanged);
             }
+
+            // The revision is taken out first, so that the changed copy is loaded again if the write fails.
             let revision = self.revision.take().unwrap_or_default();
             self.revision = put(rutter, revision, self.record.apply(update)).await?;
             if self.revision.is_some() {
@@ -92,10 +96,13 @@ async fn put(
     while pages.peek().is_some() {
         let mut batch = Map::new();
         let mut bytes = 0;
-        while let Some((name, page)) = pages.next_if(|_| bytes < BATCH_BYTES) {
+        while bytes < BATCH_BYTES
+            && let Some((name, page)) = pages.next()
+        {
             bytes += page.as_ref().map_or(0, String::len);
             batch.insert(name, page.into());
         }
+
         let query = Query::new().with("known", &revision);
         let body = Value::Object(batch).to_string();
         let response = rutter.send(Method::PUT, WRITE, query, body.into()).await?;
@@ -104,7 +111,7 @@ async fn put(
                 revision = text(&response.json().unwrap_or_default()["Revision"]).to_owned()
             }
             StatusCode::CONFLICT => return Ok(None),
-            _ => return Err(rutter.rejected("PUT", WRITE, &rutter.complaint(&response))),
+            _ => return Err(rutter.rejected("PUT", WRITE, &rutter.diagnostic(&response))),
         }
     }
     Ok(Some(revision))
@@ -115,6 +122,6 @@ pub async fn forget(rutter: &System) -> Result<bool, Error> {
     let response = rutter.send(Method::DELETE, WRITE, Query::new(), Vec::new()).await?;
     match response.status {
         StatusCode::OK => Ok(response.is_true()),
-        _ => Err(rutter.rejected("DELETE", WRITE, &rutter.complaint(&response))),
+        _ => Err(rutter.rejected("DELETE", WRITE, &rutter.diagnostic(&response))),
     }
 }

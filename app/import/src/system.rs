@@ -5,6 +5,7 @@ use http::{Method, StatusCode};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::cell::Cell;
+use std::fmt;
 use std::time::Duration;
 
 /// How many requests are sent to a system at a time.
@@ -45,12 +46,32 @@ pub struct Listing {
     pub is_filtered: bool,
 }
 
-/// Consul or rutter.
+/// Which of the two systems something is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Product {
+    Consul,
+    Rutter,
+}
+
+impl fmt::Display for Product {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Product::Consul => "Consul",
+            Product::Rutter => "rutter",
+        })
+    }
+}
+
+/// Where the data of a system comes from.
+enum Backend {
+    Server(Box<Client>),
+    Snapshot { file: String },
+}
+
+/// The connection to Consul or to rutter.
 pub struct System {
-    /// `Consul` or `rutter`.
-    pub name: &'static str,
-    /// The client, or the name of the snapshot that is read in its place.
-    client: Result<Client, String>,
+    pub product: Product,
+    backend: Backend,
     datacenter: Option<String>,
     secrets: Vec<String>,
     /// Whether it is known to have no endpoints for ACLs.
@@ -64,26 +85,29 @@ pub struct System {
 impl System {
     /// A system whose requests go to this datacenter. `secrets` are removed from error texts.
     pub fn new(
-        name: &'static str,
+        product: Product,
         client: Client,
         datacenter: Option<String>,
         secrets: Vec<String>,
     ) -> System {
-        let client = Ok(client.reusing_connections());
-        System { name, client, datacenter, secrets, ..System::of_snapshot("") }
+        let backend = Backend::Server(Box::new(client.reusing_connections()));
+        System { datacenter, secrets, ..System::with_backend(product, backend) }
     }
 
     /// A Consul of which only this file is left.
     pub fn of_snapshot(file: &str) -> System {
-        let (datacenter, secrets, lacks_acl_api, responses, unwritten) = Default::default();
+        System::with_backend(Product::Consul, Backend::Snapshot { file: file.to_owned() })
+    }
+
+    fn with_backend(product: Product, backend: Backend) -> System {
         System {
-            name: "Consul",
-            client: Err(format!("the snapshot {file}")),
-            datacenter,
-            secrets,
-            lacks_acl_api,
-            responses,
-            unwritten,
+            product,
+            backend,
+            datacenter: None,
+            secrets: Vec::new(),
+            lacks_acl_api: Cell::new(false),
+            responses: Cell::new(0),
+            unwritten: Cell::new(0),
         }
     }
 
@@ -95,16 +119,19 @@ impl System {
     /// Reads a list or an object; `None` if it does not exist or the token may not read it.
     pub async fn find(&self, path: &str) -> Result<Option<Value>, Error> {
         let response = self.get(path).await?;
-        let body = response.json().ok().filter(|it| it.is_object() || it.is_array());
-        Ok(body.filter(|_| response.status == StatusCode::OK))
+        if response.status != StatusCode::OK {
+            return Ok(None);
+        }
+
+        Ok(response.json().ok().filter(|it| it.is_object() || it.is_array()))
     }
 
     /// Its name and address.
     pub fn title(&self) -> String {
-        match self.client.as_ref().map(Client::url) {
-            Err(file) => file.clone(),
-            Ok(url) if url.is_empty() => self.name.to_owned(),
-            Ok(url) => format!("{} at {url}", self.name),
+        match &self.backend {
+            Backend::Snapshot { file } => format!("the snapshot {file}"),
+            Backend::Server(client) if client.url().is_empty() => self.product.to_string(),
+            Backend::Server(client) => format!("{} at {}", self.product, client.url()),
         }
     }
 
@@ -116,23 +143,21 @@ impl System {
         query: Query,
         body: Vec<u8>,
     ) -> Result<Response, Error> {
+        let Backend::Server(client) = &self.backend else {
+            return Err(Error::Rejected(format!("{} is no server", self.title())));
+        };
+
         let query = query.with_some("dc", self.datacenter.as_deref()).with_timeout(TIMEOUT);
-        let client =
-            self.client.as_ref().map_err(|file| Error::Rejected(format!("{file} is no server")))?;
         let sent = client.send(method.clone(), path, &query, body.into()).await;
-        let failed = |error: ClientError| format!("{} does not respond: {error}", self.name);
+        let failed = |error: ClientError| format!("{} does not respond: {error}", self.product);
         let response = sent.map_err(|error| Error::Unavailable(self.scrubbed(&failed(error))))?;
         self.responses.update(|count| count + 1);
-        let text = || format!("{} {method} {path}: {}", self.name, self.complaint(&response));
-        let is_unavailable = || {
-            let body = String::from_utf8_lossy(&response.body);
-            UNAVAILABLE.iter().any(|text| body.contains(text))
-        };
-        match response.status.as_u16() {
-            429 | 502..=504 => Err(Error::Unavailable(text())),
-            500 if is_unavailable() => Err(Error::Unavailable(text())),
-            _ => Ok(response),
+
+        if is_unavailable(&response) {
+            let why = self.diagnostic(&response);
+            return Err(Error::Unavailable(format!("{} {method} {path}: {why}", self.product)));
         }
+        Ok(response)
     }
 
     /// Reads JSON; `None` if the system does not have this endpoint.
@@ -157,6 +182,7 @@ impl System {
         })
     }
 
+    /// Interprets the response to a read; `None` if the system does not have the endpoint.
     fn listing(
         &self,
         path: &str,
@@ -166,25 +192,26 @@ impl System {
         let index = response.index();
         let header = "x-consul-results-filtered-by-acls";
         let is_filtered = response.headers.get(header).is_some_and(|value| value == "true");
+
         let body = match response.status {
             StatusCode::OK => parse(&response.body).map_err(|error| {
                 self.rejected("GET", path, &format!("the response is not JSON: {error}"))
             })?,
+            // The index tells a prefix without keys from an unknown endpoint.
             StatusCode::NOT_FOUND if index > 0 && path.starts_with("/v1/kv/") => Value::Null,
-            StatusCode::NOT_FOUND
-            | StatusCode::METHOD_NOT_ALLOWED
-            | StatusCode::NOT_IMPLEMENTED => return Ok(None),
+            status if is_unknown_endpoint(status) => return Ok(None),
             StatusCode::FORBIDDEN
-                if path.starts_with("/v1/acl/") && self.complaint(response).contains("denied") =>
+                if path.starts_with("/v1/acl/") && self.error_text(response).contains("denied") =>
             {
                 return Ok(Some(Listing { is_filtered: true, ..Listing::default() }));
             }
             _ if is_about_kind(response) => return Ok(None),
-            _ => return Err(self.rejected("GET", path, &self.complaint(response))),
+            _ => return Err(self.rejected("GET", path, &self.diagnostic(response))),
         };
+
         // Lists that are filtered for the anonymous token are not marked.
         let policy = response.headers.get("x-consul-default-acl-policy");
-        let is_anonymous = self.name == "Consul" && self.secrets.is_empty();
+        let is_anonymous = self.product == Product::Consul && self.secrets.is_empty();
         let may_be_hidden = is_anonymous && policy.is_some_and(|it| it == "deny");
         Ok(Some(Listing { body, index, is_filtered: is_filtered || may_be_hidden }))
     }
@@ -192,11 +219,11 @@ impl System {
     /// The name of its datacenter; empty if it does not say.
     pub async fn datacenter(&self) -> Result<String, Error> {
         if let Some(name) = &self.datacenter {
-            return self
-                .send(Method::GET, "/v1/status/leader", Query::new(), Vec::new())
-                .await
-                .map(|_| name.clone());
+            // The request fails if the datacenter that the user has named cannot be reached.
+            self.get("/v1/status/leader").await?;
+            return Ok(name.clone());
         }
+
         for (path, pointer) in
             [("/v1/agent/self", "/Config/Datacenter"), ("/v1/catalog/datacenters", "/0")]
         {
@@ -218,21 +245,50 @@ impl System {
     }
 
     /// The status and the beginning of the body of a response that is no success.
-    pub fn complaint(&self, response: &Response) -> String {
+    pub fn diagnostic(&self, response: &Response) -> String {
+        format!("status {} ({})", response.status.as_u16(), self.error_text(response))
+    }
+
+    /// The beginning of the server's own error, on one line and without secrets.
+    ///
+    /// Consul's API has no error codes, so some causes can only be told from this text.
+    pub fn error_text(&self, response: &Response) -> String {
         let body = self.scrubbed(&String::from_utf8_lossy(&response.body));
         let body = body.split_whitespace().collect::<Vec<_>>().join(" ");
-        let body: String = body.chars().take(MAX_ERROR).collect();
-        format!("status {} ({body})", response.status.as_u16())
+        body.chars().take(MAX_ERROR).collect()
     }
 
     /// The error for a request that the system does not accept.
     pub fn rejected(&self, method: &str, path: &str, why: &str) -> Error {
-        Error::Rejected(format!("{} {method} {path}: {why}", self.name))
+        Error::Rejected(format!("{} {method} {path}: {why}", self.product))
     }
 
     fn scrubbed(&self, text: &str) -> String {
         let secrets = self.secrets.iter().filter(|secret| !secret.is_empty());
         secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "<hidden>"))
+    }
+}
+
+/// Whether a status says that the system does not have the endpoint.
+pub fn is_unknown_endpoint(status: StatusCode) -> bool {
+    matches!(
+        status,
+        StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED | StatusCode::NOT_IMPLEMENTED
+    )
+}
+
+/// Whether a response says that the system cannot serve any request at present.
+fn is_unavailable(response: &Response) -> bool {
+    match response.status {
+        StatusCode::TOO_MANY_REQUESTS
+        | StatusCode::BAD_GATEWAY
+        | StatusCode::SERVICE_UNAVAILABLE
+        | StatusCode::GATEWAY_TIMEOUT => true,
+        StatusCode::INTERNAL_SERVER_ERROR => {
+            let body = String::from_utf8_lossy(&response.body);
+            UNAVAILABLE.iter().any(|text| body.contains(text))
+        }
+        _ => false,
     }
 }
 

@@ -10,23 +10,32 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What precedes the name of such a field in an error. Consul's API has no other sign of it.
 const INTRODUCTIONS: [&str; 2] = ["unknown field \"", "invalid config key \""];
 
+/// The name of a field that a server does not know, without the path to it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnknownField(String);
+
+impl UnknownField {
+    /// Decodes the body of an error response; `None` if it is about something else.
+    pub fn from_response(body: &str) -> Option<UnknownField> {
+        let (_, rest) = INTRODUCTIONS.iter().find_map(|text| body.split_once(text))?;
+        let (path, _) = rest.split_once('"')?;
+        let name = path.rsplit('.').next().unwrap_or(path);
+
+        Some(UnknownField(name.to_owned()))
+    }
+}
+
 /// The names of the refused fields, by row.
 #[derive(Default)]
 pub struct UnknownFields(BTreeMap<Id, BTreeSet<String>>);
 
 impl UnknownFields {
-    /// Learns from the reason for which a row was refused. Returns whether it names a further field.
-    pub fn learn(&mut self, id: &Id, reason: &str) -> bool {
+    /// Notes that a row was refused for a field. Returns whether the field is newly left out, so that a retry may succeed.
+    pub fn learn(&mut self, id: &Id, UnknownField(name): &UnknownField) -> bool {
         // Without one of its fields, an intention might allow more.
         if matches!(id, Id::Entry(kind, _) if kind == "service-intentions") {
             return false;
         }
-
-        let Some((_, rest)) = INTRODUCTIONS.iter().find_map(|text| reason.split_once(text)) else {
-            return false;
-        };
-        let Some((path, _)) = rest.split_once('"') else { return false };
-        let name = path.rsplit('.').next().unwrap_or(path);
 
         self.0.entry(id.clone()).or_default().insert(name.to_owned())
     }
@@ -82,7 +91,8 @@ mod tests {
         consul.add((id.clone(), row));
 
         let mut unknown = UnknownFields::default();
-        unknown.learn(&id, "status 400 (invalid config key \"List[0].New\")");
+        let field = UnknownField::from_response("invalid config key \"List[0].New\"").unwrap();
+        unknown.learn(&id, &field);
         unknown.remove_from(&mut consul);
 
         consul.rows[&id].body.clone()

@@ -4,10 +4,11 @@
 //! checks, so that it is never served without them; a transaction cannot carry all fields of a check.
 
 use super::acl;
-use super::inventory::{Inventory, KINDS, LIVENESS, NEWER_FIELDS};
+use super::inventory::{Inventory, KINDS, LIVENESS, NEWER_FIELDS, parents};
 use super::plan::Plan;
-use super::row::{Id, Part, Row, text};
-use super::system::{AT_ONCE, Error, System};
+use super::row::{AclKind, Id, Part, Row, text};
+use super::system::{AT_ONCE, Error, Product, System};
+use super::unknown::UnknownField;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use client::{Query, Response, path};
@@ -24,15 +25,30 @@ const BATCH_BYTES: usize = 256 << 10;
 
 /// Why a row was not changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Failure {
+pub enum RowFailure {
     /// A client has changed it since it was read.
     Raced,
-    /// The target does not accept it, with its reason.
-    Refused(String),
+    /// The target does not accept it.
+    Refused(Refusal),
+}
+
+/// Why the target does not accept a row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Refusal {
+    /// The text for the report.
+    pub reason: String,
+    /// Set if the cause is a field that the target does not know.
+    pub unknown_field: Option<UnknownField>,
+}
+
+impl RowFailure {
+    fn refused(reason: impl Into<String>) -> RowFailure {
+        RowFailure::Refused(Refusal { reason: reason.into(), unknown_field: None })
+    }
 }
 
 /// The rows that were not changed.
-pub type Failures = BTreeMap<Id, Failure>;
+pub type RowFailures = BTreeMap<Id, RowFailure>;
 
 /// A request that changes rows.
 struct Request {
@@ -68,7 +84,7 @@ pub struct Writer<'w> {
 
 impl Writer<'_> {
     /// Makes the changes. After an error, any of them may have been made.
-    pub async fn write(&self, part: Part) -> Result<Failures, Error> {
+    pub async fn write(&self, part: Part) -> Result<RowFailures, Error> {
         self.system.unwritten.set(self.plan.writes.len() + self.plan.removals.len());
         match part {
             Part::Catalog => self.catalog().await,
@@ -80,37 +96,17 @@ impl Writer<'_> {
     }
 
     /// Removals are first, so that their names are free. An object is written after those that it refers to.
-    async fn objects(&self) -> Result<Failures, Error> {
-        let mut failures = Failures::new();
+    async fn objects(&self) -> Result<RowFailures, Error> {
+        let mut failures = RowFailures::new();
         for kind in acl::KINDS.into_iter().rev() {
-            let requests =
-                self.removals().filter(|(id, _)| id.table() == kind.table).map(|(id, row)| {
-                    let path = path(&format!("/v1/acl/{}/", kind.name), row.text(kind.id));
-                    // The anonymous token only loses its rights.
-                    match acl::is_built_in(row.text(kind.id)) {
-                        true => Request::new(
-                            id,
-                            Method::PUT,
-                            path,
-                            Some(&json!({ "Description": row.text("Description") })),
-                        ),
-                        false => Request::new(id, Method::DELETE, path, None),
-                    }
-                });
+            let rows = self.removals().filter(|(id, _)| id.table() == kind.table);
+            let requests = rows.map(|(id, row)| acl_removal(kind, id, row));
             failures.extend(self.send_all(requests, AT_ONCE).await?);
         }
+
         for kind in acl::KINDS {
-            let requests =
-                self.writes().filter(|(id, _)| id.table() == kind.table).map(|(id, row)| {
-                    let mut body = row.body.clone();
-                    body["CreateTime"] = row.address.as_str().into();
-                    Request::new(
-                        id,
-                        Method::PUT,
-                        format!("/v1/rutter/import/acl/{}", kind.name),
-                        Some(&body),
-                    )
-                });
+            let rows = self.writes().filter(|(id, _)| id.table() == kind.table);
+            let requests = rows.map(|(id, row)| acl_write(kind, id, row));
             failures.extend(self.send_all(requests, AT_ONCE).await?);
         }
         Ok(failures)
@@ -124,50 +120,67 @@ impl Writer<'_> {
         self.plan.removals.iter().filter_map(|id| self.target.rows.get_key_value(id))
     }
 
+    /// The index for a check-and-set of a row. With 0, the row must not exist.
     fn index_of(&self, id: &Id) -> u64 {
         self.target.rows.get(id).map_or(0, |row| row.index)
     }
 
-    async fn catalog(&self) -> Result<Failures, Error> {
+    async fn catalog(&self) -> Result<RowFailures, Error> {
+        let mut failures = self.send_all(self.name_releases(), AT_ONCE).await?;
+        self.register(&mut failures).await?;
+        self.deregister(&mut failures).await?;
+        Ok(failures)
+    }
+
+    /// Registers the nodes and then the instances, each together with its checks.
+    async fn register(&self, failures: &mut RowFailures) -> Result<(), Error> {
         let mut groups: BTreeMap<Id, Vec<(&Id, &Row)>> = BTreeMap::new();
         for (id, row) in self.writes() {
-            let parent = || row.checked_instance().or_else(|| id.host());
-            let group = matches!(id, Id::Check(..)).then(parent).flatten();
-            groups.entry(group.unwrap_or_else(|| id.clone())).or_default().push((id, row));
+            let owner = match id {
+                Id::Check(node, _) => {
+                    row.checked_instance().unwrap_or_else(|| Id::Node(node.clone()))
+                }
+                _ => id.clone(),
+            };
+            groups.entry(owner).or_default().push((id, row));
         }
-        let (nodes, instances): (Vec<_>, Vec<_>) =
-            groups.iter().partition(|(id, _)| id.host().is_none());
-        let mut failures = self.send_all(self.name_releases(), AT_ONCE).await?;
-        failures.extend(
-            self.send_all(nodes.iter().map(|(_, rows)| registration(rows)), AT_ONCE).await?,
-        );
-        let (orphans, instances): (Vec<_>, Vec<_>) = instances.into_iter().partition(|(id, _)| {
-            id.host().is_some_and(|node| {
-                failures.contains_key(&node) && !self.target.rows.contains_key(&node)
-            })
-        });
-        let refused = Failure::Refused("its node was refused".to_owned());
-        failures.extend(
-            orphans
-                .iter()
-                .flat_map(|(_, rows)| *rows)
-                .map(|(id, _)| ((*id).clone(), refused.clone())),
-        );
-        failures.extend(
-            self.send_all(instances.iter().map(|(_, rows)| registration(rows)), AT_ONCE).await?,
-        );
-        // Rows go with their node or instance: an instance must not be served without its checks.
-        let is_removed = |id: Option<Id>| id.is_some_and(|id| self.plan.removals.contains(&id));
-        let (dependent, removals): (Vec<_>, Vec<_>) = self
+
+        let nodes = groups.iter().filter(|(owner, _)| matches!(owner, Id::Node(_)));
+        failures.extend(self.send_all(nodes.map(|(_, rows)| registration(rows)), AT_ONCE).await?);
+
+        let mut instances = Vec::new();
+        for (owner, rows) in &groups {
+            let Some(node) = owner.host() else { continue };
+            if failures.contains_key(&node) && !self.target.rows.contains_key(&node) {
+                for &(id, _) in rows {
+                    failures.insert(id.clone(), RowFailure::refused("its node was refused"));
+                }
+            } else {
+                instances.push(rows.as_slice());
+            }
+        }
+        failures.extend(self.send_all(instances.into_iter().map(registration), AT_ONCE).await?);
+        Ok(())
+    }
+
+    /// Removes rows of the catalog.
+    ///
+    /// A row whose node or instance is removed too gets no request of its own, because an instance must never be served
+    /// without its checks. It shares the outcome of that parent.
+    async fn deregister(&self, failures: &mut RowFailures) -> Result<(), Error> {
+        let (dependent, independent): (Vec<_>, Vec<_>) = self
             .removals()
-            .partition(|(id, row)| is_removed(id.host()) || is_removed(row.checked_instance()));
-        failures.extend(self.send_all(removals.into_iter().map(deregistration), AT_ONCE).await?);
+            .partition(|(id, row)| parents(id, row).any(|it| self.plan.removals.contains(&it)));
+
+        let requests = independent.into_iter().map(|(id, row)| deregistration(id, row));
+        failures.extend(self.send_all(requests, AT_ONCE).await?);
+
         for (id, row) in dependent {
-            let parents = [id.host(), row.checked_instance()].into_iter().flatten();
-            let failure = parents.filter_map(|parent| failures.get(&parent)).next().cloned();
-            failures.extend(failure.map(|failure| (id.clone(), failure)));
+            if let Some(failure) = parents(id, row).find_map(|it| failures.get(&it).cloned()) {
+                failures.insert(id.clone(), failure);
+            }
         }
-        Ok(failures)
+        Ok(())
     }
 
     /// A node that is alive keeps its name from any other id. Its liveness check is removed first; the next round restores it.
@@ -177,19 +190,23 @@ impl Writer<'_> {
             let old = self.target.rows.get(id).map_or("", |old| old.text("ID"));
             !old.is_empty() && !new.text("ID").is_empty() && old != new.text("ID")
         };
+
         let checks = nodes.filter(has_new_id).map(|(_, row)| Id::check(row.text("Node"), LIVENESS));
         let checks = checks.filter(|id| !self.target.managed.contains(id));
         let checks = checks.filter_map(|id| self.target.rows.get_key_value(&id));
-        checks.filter(|(_, row)| row.text("Status") != "critical").map(deregistration)
+        let alive = checks.filter(|(_, row)| row.text("Status") != "critical");
+        alive.map(|(id, row)| deregistration(id, row))
     }
 
-    async fn keys(&self) -> Result<Failures, Error> {
+    async fn keys(&self) -> Result<RowFailures, Error> {
         let mut keys = self.writes().chain(self.removals()).peekable();
         let batches = std::iter::from_fn(|| {
             let size = |row: &Row| row.text("Key").len() + row.text("Value").len();
-            let first = keys.next()?;
-            let mut batch = vec![first.0];
-            let mut bytes = size(first.1);
+
+            // The first key is always taken, even if it alone exceeds the limit.
+            let (id, row) = keys.next()?;
+            let mut batch = vec![id];
+            let mut bytes = size(row);
             while let Some((id, row)) = keys.next_if(|(_, row)| {
                 batch.len() < MAX_OPERATIONS && bytes + size(row) <= BATCH_BYTES
             }) {
@@ -198,11 +215,12 @@ impl Writer<'_> {
             }
             Some(batch)
         });
+
         stream::iter(batches).map(|batch| self.transact(batch)).buffered(AT_ONCE).try_concat().await
     }
 
     /// Changes keys in one transaction, or one by one if that fails, which shows the keys that are the cause.
-    async fn transact(&self, ids: Vec<&Id>) -> Result<Failures, Error> {
+    async fn transact(&self, ids: Vec<&Id>) -> Result<RowFailures, Error> {
         if ids.len() > 1 {
             let operation = |id: &&Id| {
                 let (verb, mut fields) = match self.source.rows.get(id) {
@@ -213,18 +231,21 @@ impl Writer<'_> {
                 fields["Index"] = self.index_of(id).into();
                 json!({ "KV": fields })
             };
+
             let body = Value::from_iter(ids.iter().map(operation)).to_string();
             let response =
                 self.system.send(Method::PUT, "/v1/txn", Query::new(), body.into()).await?;
             if response.status == StatusCode::OK {
                 self.system.unwritten.update(|rows| rows.saturating_sub(ids.len()));
 
-                return Ok(Failures::new());
+                return Ok(RowFailures::new());
             }
         }
+
         self.send_all(ids.into_iter().map(|id| self.key(id)), 1).await
     }
 
+    /// Writes one key, or deletes it if the source does not have it.
     fn key(&self, id: &Id) -> Request {
         let path = path("/v1/kv/", key_of(id));
         let request = match self.source.rows.get(id) {
@@ -240,14 +261,14 @@ impl Writer<'_> {
 
     /// Removals are first, so that a renamed query gets its id again.
     fn queries(&self) -> impl Iterator<Item = Request> {
-        let at = |row: &Row| path("/v1/query/", &row.address);
+        let at = |row: &Row| path("/v1/query/", &row.context);
         let removals =
             self.removals().map(move |(id, row)| Request::new(id, Method::DELETE, at(row), None));
         removals.chain(self.writes().map(move |(id, row)| {
             match self.target.rows.get(id) {
                 Some(old) => Request::new(id, Method::PUT, at(old), Some(&row.body)),
                 None => Request::new(id, Method::POST, "/v1/query", Some(&row.body))
-                    .with("import-id", &row.address),
+                    .with("import-id", &row.context),
             }
         }))
     }
@@ -259,28 +280,30 @@ impl Writer<'_> {
         let mut removals = Vec::from_iter(self.removals());
         writes.sort_by_key(rank);
         removals.sort_by_key(rank);
+
         let removals = removals.into_iter().rev().map(|(id, row)| {
             // `mesh` is returned without its name.
             let name = row.body.get("Name").map_or(row.text("Kind"), text);
-            Request::new(
-                id,
-                Method::DELETE,
-                path(&format!("/v1/config/{}/", row.text("Kind")), name),
-                None,
-            )
+            let path = path(&format!("/v1/config/{}/", row.text("Kind")), name);
+            Request::new(id, Method::DELETE, path, None)
         });
+
         let writes = writes.into_iter().map(|(id, row)| {
             let put = |body: &Value| {
                 Request::new(id, Method::PUT, "/v1/config", Some(body))
                     .with("cas", self.index_of(id))
             };
-            let mut body = row.body.clone();
-            let with_ids = row.address.parse::<Value>();
-            let Some(sources) = with_ids.ok().filter(|_| self.system.name == "rutter") else {
-                return put(&body);
-            };
-            body["Sources"] = sources;
-            put(&body).with("import-ids", true)
+
+            // Only rutter can keep the ids of old intentions.
+            if self.system.product == Product::Rutter
+                && let Ok(sources_with_ids) = row.context.parse::<Value>()
+            {
+                let mut body = row.body.clone();
+                body["Sources"] = sources_with_ids;
+                put(&body).with("import-ids", true)
+            } else {
+                put(&row.body)
+            }
         });
         writes.chain(removals)
     }
@@ -289,7 +312,7 @@ impl Writer<'_> {
         &self,
         requests: impl Iterator<Item = Request>,
         at_once: usize,
-    ) -> Result<Failures, Error> {
+    ) -> Result<RowFailures, Error> {
         stream::iter(requests)
             .map(|request| self.send(request))
             .buffered(at_once)
@@ -297,7 +320,8 @@ impl Writer<'_> {
             .await
     }
 
-    async fn send(&self, request: Request) -> Result<Failures, Error> {
+    /// Returns the request's rows if they were not changed. An error ends the whole round.
+    async fn send(&self, request: Request) -> Result<RowFailures, Error> {
         let Request { ids, method, path, query, body } = request;
         let send = |body| self.system.send(method.clone(), &path, query.clone(), body);
         let mut response = send(body.clone()).await?;
@@ -305,33 +329,55 @@ impl Writer<'_> {
             response = send(older).await?;
         }
         self.system.unwritten.update(|rows| rows.saturating_sub(ids.len()));
+
         let failure = match response.status {
-            StatusCode::OK if is_false(&response) => Failure::Raced,
-            StatusCode::OK => return Ok(Failures::new()),
+            StatusCode::OK if is_false(&response) => RowFailure::Raced,
+            StatusCode::OK => return Ok(RowFailures::new()),
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-                return Err(self.system.rejected(
-                    method.as_str(),
-                    &path,
-                    &self.system.complaint(&response),
-                ));
+                let why = self.system.diagnostic(&response);
+                return Err(self.system.rejected(method.as_str(), &path, &why));
             }
             // Both systems refuse such a path without a word.
             StatusCode::BAD_REQUEST if ids.iter().any(is_unprintable_key) => {
-                Failure::Refused(format!(
+                RowFailure::refused(format!(
                     "the key has an unprintable character; rename it, or set disable_http_unprintable_char_filter in {}",
-                    self.system.name
+                    self.system.product
                 ))
             }
-            _ => Failure::Refused(self.system.complaint(&response)),
+            _ => RowFailure::Refused(Refusal {
+                reason: self.system.diagnostic(&response),
+                unknown_field: UnknownField::from_response(&self.system.error_text(&response)),
+            }),
         };
         Ok(ids.into_iter().map(|id| (id, failure.clone())).collect())
     }
 }
 
+fn acl_write(kind: &AclKind, id: &Id, row: &Row) -> Request {
+    let mut body = row.body.clone();
+    body["CreateTime"] = row.context.as_str().into();
+
+    Request::new(id, Method::PUT, format!("/v1/rutter/import/acl/{}", kind.name), Some(&body))
+}
+
+fn acl_removal(kind: &AclKind, id: &Id, row: &Row) -> Request {
+    let path = path(&format!("/v1/acl/{}/", kind.name), row.text(kind.id));
+
+    // The anonymous token cannot be deleted, so it only loses its permissions.
+    if acl::is_built_in(row.text(kind.id)) {
+        let body = json!({ "Description": row.text("Description") });
+        return Request::new(id, Method::PUT, path, Some(&body));
+    }
+    Request::new(id, Method::DELETE, path, None)
+}
+
 /// A registration without the newer fields of its checks, if the response rejects one of them.
 fn for_older_consul(response: &Response, body: &[u8]) -> Option<Vec<u8>> {
-    let complaint = String::from_utf8_lossy(&response.body);
-    NEWER_FIELDS.iter().find(|name| complaint.contains(&format!("unknown field \"{name}\"")))?;
+    let error = String::from_utf8_lossy(&response.body);
+    if !NEWER_FIELDS.iter().any(|name| error.contains(&format!("unknown field \"{name}\""))) {
+        return None;
+    }
+
     let mut body: Value = serde_json::from_slice(body).ok()?;
     for check in body.get_mut("Checks")?.as_array_mut()? {
         check.as_object_mut()?.retain(|name, _| !NEWER_FIELDS.contains(&name.as_str()));
@@ -368,9 +414,10 @@ fn registration(rows: &[(&Id, &Row)]) -> Request {
             _ => checks.push(row.body.clone()),
         }
         if body.get("Node").is_none() {
-            body["Node"] = row.address.as_str().into();
+            body["Node"] = row.node_name().into();
         }
     }
+
     body["Checks"] = checks.into();
     let ids = rows.iter().map(|(id, _)| (*id).clone()).collect();
     let method = Method::PUT;
@@ -378,13 +425,17 @@ fn registration(rows: &[(&Id, &Row)]) -> Request {
     Request { ids, method, path, query: Query::new(), body: body.to_string().into() }
 }
 
-fn deregistration((id, row): (&Id, &Row)) -> Request {
+fn deregistration(id: &Id, row: &Row) -> Request {
+    // An `Id` is in lower case, so the spelling in the row is preferred.
+    let spelled =
+        |field: &str, name: &str| row.body.get(field).cloned().unwrap_or_else(|| name.into());
+
     let body = match id {
         Id::Instance(_, name) => {
-            json!({ "Node": row.address, "ServiceID": row.body.get("ID").unwrap_or(&json!(name)) })
+            json!({ "Node": row.node_name(), "ServiceID": spelled("ID", name) })
         }
         Id::Check(_, name) => {
-            json!({ "Node": row.address, "CheckID": row.body.get("CheckID").unwrap_or(&json!(name)) })
+            json!({ "Node": row.node_name(), "CheckID": spelled("CheckID", name) })
         }
         _ => json!({ "Node": row.text("Node") }),
     };

@@ -45,7 +45,9 @@ fn inventory(words: &str) -> Inventory {
 fn marks(words: &str) -> Marks {
     let mark = |word: &str| {
         let (id, Row { digest, .. }) = row(word.trim_start_matches(['~', '^', '>']));
-        let (agreed, pending) = if word.starts_with('>') { (0, digest) } else { (digest, 0) };
+        let is_pending = word.starts_with('>');
+        let agreed = if is_pending { 0 } else { digest };
+        let pending = if is_pending { digest } else { 0 };
         let is_brought = !word.starts_with('~');
         let is_held = word.starts_with('^');
         (id.digest(), Mark { is_brought, is_held, consul: agreed, rutter: agreed, pending })

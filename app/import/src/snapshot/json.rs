@@ -1,5 +1,6 @@
 //! Converts the records of a snapshot to the JSON that Consul's API has for them.
 
+use super::record_type::RecordType;
 use crate::row::{is_empty, is_user_map};
 use base64::Engine;
 use rmpv::Value as Packed;
@@ -7,6 +8,7 @@ use serde_json::{Map, Value};
 use std::io::{self, Read};
 
 const MAX_DEPTH: usize = 128;
+
 /// Fields that are nanoseconds in a snapshot and text in JSON.
 const DURATIONS: [&str; 5] = [
     "DeregisterCriticalServiceAfter",
@@ -15,15 +17,19 @@ const DURATIONS: [&str; 5] = [
     "RequestTimeout",
     "IdleTimeout",
 ];
+
 /// Structures whose durations are nanoseconds in JSON too.
 const WITH_NANOSECONDS: [&str; 2] = ["JWKSCluster", "TimeoutFilter"];
+
 /// Structures in which a number that is 0 differs from a missing one.
 const WITH_ZEROS: [&str; 2] = ["Weights", "Limits"];
 /// Other fields of that kind.
 const ZEROS: [&str; 4] =
     ["BaseEjectionTime", "EnforcingConsecutive5xx", "MaxEjectionPercent", "MaxRequestHeadersKB"];
+
 /// Fields that the API does not show.
 const INTERNAL: [&str; 2] = ["Hash", "LocallyRegisteredAsSidecar"];
+
 /// The seconds from Go's year 1 to 1970.
 const UNIX_EPOCH: i64 = 62_135_596_800;
 
@@ -31,12 +37,14 @@ pub fn decode(mut source: impl Read) -> io::Result<Packed> {
     Ok(rmpv::decode::read_value_with_max_depth(&mut source, MAX_DEPTH)?)
 }
 
-/// The object of a record of this type.
-pub fn record(kind: u8, record: Packed) -> io::Result<Value> {
+/// Converts a record. `code` is that of its [`RecordType`].
+pub fn record(code: u8, record: Packed) -> io::Result<Value> {
+    let kind = RecordType::of(code);
+
     let mut object = Map::new();
     let record = match (kind, record.as_slice()) {
         // A config entry is bytes, with its kind and then a request.
-        (22, Some(mut bytes)) => {
+        (RecordType::ConfigEntry, Some(mut bytes)) => {
             object.insert("Kind".into(), value(&decode(&mut bytes)?, "", false));
             let entry = &decode(bytes)?["Entry"];
             // `proxy-defaults` is bytes once more.
@@ -44,21 +52,28 @@ pub fn record(kind: u8, record: Packed) -> io::Result<Value> {
         }
         _ => record,
     };
+
     let Value::Object(fields) = value(&record, "", false) else {
-        return Err(io::Error::other(format!("a record of type {kind} has no fields")));
+        return Err(io::Error::other(format!("a record of type {code} has no fields")));
     };
     object.extend(fields);
-    if kind == 22 && object.get("Kind").is_some_and(|it| it == "proxy-defaults") {
+
+    if kind == RecordType::ConfigEntry
+        && object.get("Kind").is_some_and(|it| it == "proxy-defaults")
+    {
         // It repeats a value of `Config`, and the API does not have it.
         object.shift_remove("Protocol");
     }
-    if let Some(bytes) = record["Value"].as_slice().filter(|_| kind == 2) {
+    if kind == RecordType::Key
+        && let Some(bytes) = record["Value"].as_slice()
+    {
         object.insert("Value".into(), base64::prelude::BASE64_STANDARD.encode(bytes).into());
     }
     Ok(Value::Object(object))
 }
 
-fn value(packed: &Packed, name: &str, is_users: bool) -> Value {
+/// Converts the value of the field `name`. Within a user's map, no member is dropped or reinterpreted.
+fn value(packed: &Packed, name: &str, in_user_map: bool) -> Value {
     match packed {
         Packed::Nil | Packed::Ext(..) => Value::Null,
         Packed::Boolean(it) => (*it).into(),
@@ -69,8 +84,8 @@ fn value(packed: &Packed, name: &str, is_users: bool) -> Value {
             _ => packed.to_string().parse().unwrap_or_default(),
         },
         Packed::String(_) | Packed::Binary(_) => string(packed).into(),
-        Packed::Array(items) => items.iter().map(|it| value(it, name, is_users)).collect(),
-        Packed::Map(members) if is_users || is_user_map(name) => {
+        Packed::Array(items) => items.iter().map(|it| value(it, name, in_user_map)).collect(),
+        Packed::Map(members) if in_user_map || is_user_map(name) => {
             members.iter().map(|(key, it)| (string(key), value(it, "", true))).collect()
         }
         Packed::Map(fields) => {
@@ -81,17 +96,26 @@ fn value(packed: &Packed, name: &str, is_users: bool) -> Value {
     }
 }
 
+/// Converts a field of the structure `parent`; `None` if the API does not show it.
+///
 /// A snapshot has all fields, also the empty ones that the API omits and may reject.
 fn field(parent: &str, name: String, packed: &Packed) -> Option<(String, Value)> {
-    let is_duration = DURATIONS.contains(&&*name) && !WITH_NANOSECONDS.contains(&parent)
-        || parent == "Definition" && matches!(&*name, "Interval" | "Timeout");
-    let value = match packed.as_i64() {
-        Some(nanos @ 1..) if is_duration => gocompat::duration::format(nanos).into(),
-        _ => match time(packed).filter(|_| name.ends_with("Time") || name.ends_with("At")) {
-            Some(time) => (time.as_second() > 0).then(|| time.to_string())?.into(),
-            None => value(packed, &name, false),
-        },
+    let is_duration = (DURATIONS.contains(&&*name) && !WITH_NANOSECONDS.contains(&parent))
+        || (parent == "Definition" && matches!(&*name, "Interval" | "Timeout"));
+    let is_time = name.ends_with("Time") || name.ends_with("At");
+
+    let value = if is_duration && let Some(nanos @ 1..) = packed.as_i64() {
+        gocompat::duration::format(nanos).into()
+    } else if is_time && let Some(time) = time(packed) {
+        // A time that is not set is in the year 1.
+        if time.as_second() <= 0 {
+            return None;
+        }
+        time.to_string().into()
+    } else {
+        value(packed, &name, false)
     };
+
     let is_given = value.is_number() && (WITH_ZEROS.contains(&parent) || ZEROS.contains(&&*name));
     let is_kept = value.is_object() || value.is_array() || is_given || !is_empty(&value);
     (is_kept && !INTERNAL.contains(&&*name)).then_some((name, value))
@@ -101,11 +125,10 @@ fn field(parent: &str, name: String, packed: &Packed) -> Option<(String, Value)>
 fn time(packed: &Packed) -> Option<jiff::Timestamp> {
     let [1 | 2, rest @ ..] = packed.as_slice()? else { return None };
     let (seconds, rest) = rest.split_first_chunk()?;
-    jiff::Timestamp::new(
-        i64::from_be_bytes(*seconds).checked_sub(UNIX_EPOCH)?,
-        i32::from_be_bytes(*rest.first_chunk()?),
-    )
-    .ok()
+
+    let seconds = i64::from_be_bytes(*seconds).checked_sub(UNIX_EPOCH)?;
+    let nanos = i32::from_be_bytes(*rest.first_chunk()?);
+    jiff::Timestamp::new(seconds, nanos).ok()
 }
 
 fn string(packed: &Packed) -> String {

@@ -21,7 +21,7 @@ const MAX_EXCLUSIONS: usize = 10_000;
 /// The body of a `PUT`; what is absent stays as it is.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
-struct Wanted {
+struct Requested {
     trust: Option<bool>,
     require_tokens: Option<bool>,
 }
@@ -37,12 +37,12 @@ pub async fn rules(call: Call) -> Result<Answer, Problem> {
 /// `PUT agents`. Nothing is written with `?dry-run`, or without `?force` if agents would be affected.
 pub async fn set_rules(mut call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
-    let wanted: Wanted = serde_json::from_slice(&call.body().await?)
+    let requested: Requested = serde_json::from_slice(&call.body().await?)
         .map_err(|it| Problem::Decode(it.to_string()))?;
     let (view, old) = current(&call).await?;
     let new = AgentRules {
-        are_trusted: wanted.trust.unwrap_or(old.are_trusted),
-        need_tokens: wanted.require_tokens.unwrap_or(old.need_tokens),
+        are_trusted: requested.trust.unwrap_or(old.are_trusted),
+        need_tokens: requested.require_tokens.unwrap_or(old.need_tokens),
     };
     if new.are_trusted && new.need_tokens {
         return Err(Problem::bad(
@@ -136,11 +136,10 @@ async fn current(call: &Call) -> Result<(Arc<View>, AgentRules), Problem> {
 async fn affected(call: &Call, view: &View, old: AgentRules, new: AgentRules) -> Vec<Condition> {
     let ends_trust = old.are_trusted && !new.are_trusted;
     let needs_tokens = new.need_tokens && !old.need_tokens;
-    let Some(membership) =
-        call.membership().filter(|_| (ends_trust || needs_tokens) && view.acl_settings().is_some())
-    else {
+    if !(ends_trust || needs_tokens) || view.acl_settings().is_none() {
         return Vec::new();
-    };
+    }
+    let Some(membership) = call.membership() else { return Vec::new() };
     let mut found = membership.conditions(call.credential()).await;
     found.retain(|it| match it.kind {
         ConditionKind::AgentTrusted => ends_trust && !it.node.is_empty(),

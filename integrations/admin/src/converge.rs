@@ -88,7 +88,7 @@ pub async fn converge(call: Call) -> Result<Answer, Problem> {
         name,
         index: position.index(newest).map(|index| index.0),
         behind_seconds: position.behind().map(seconds),
-        complaints: by_cause(complaints_of(&reports, name)),
+        complaints: by_cause(diagnostics_of(&reports, name)),
     });
     let clients = behind_clients(&call, index);
     let others = elsewhere.iter().chain(&clients).map(|it| Missing {
@@ -127,7 +127,7 @@ async fn behind_elsewhere(call: &Call, index: Index) -> Vec<Lagging> {
 }
 
 fn behind_clients(call: &Call, index: Index) -> Vec<Lagging> {
-    let complaint =
+    let diagnostic =
         |it: &Subscriber| Diagnostic { cause: "client is behind", detail: it.to_string() };
 
     let mut lagging = Vec::new();
@@ -141,14 +141,14 @@ fn behind_clients(call: &Call, index: Index) -> Vec<Lagging> {
             name: protocol.protocol().to_owned(),
             index: clients.iter().map(|it| it.version).min().flatten(),
             behind: None,
-            complaints: clients.iter().map(complaint).collect(),
+            complaints: clients.iter().map(diagnostic).collect(),
         });
     }
 
     lagging
 }
 
-fn complaints_of<'r>(reports: &'r [SinkReport], name: &str) -> &'r [Diagnostic] {
+fn diagnostics_of<'r>(reports: &'r [SinkReport], name: &str) -> &'r [Diagnostic] {
     let is_it = |report: &&SinkReport| name.split_once('/') == Some((report.kind, &report.name));
     reports.iter().find(is_it).map_or(&[], |report| &report.complaints)
 }

@@ -34,17 +34,18 @@ const SRV: u16 = 33;
 pub async fn doctor(call: Call) -> Result<Answer, Problem> {
     let reader = &*call.requested_datacenter()?.reader;
     let mut options = params::read_options(&call)?;
-    let rights = call.authorizer();
+    let permissions = call.authorizer();
     // The members and names of another datacenter are known only there.
     let is_own = call.site.is_none();
     // It contacts all members, so it is for operators.
-    let pool = call.context.pool.as_ref().filter(|_| is_own && rights.operator_read());
+    let pool =
+        if is_own && permissions.operator_read() { call.context.pool.as_ref() } else { None };
     let of_members = async {
         let viewer = Viewer::of(&call);
         let (of_clocks, report) = tokio::join!(pool?.clocks(), findings::report(&viewer));
 
         let mut findings = clocks(of_clocks);
-        findings.retain(|it| rights.node_read(&it.node));
+        findings.retain(|it| permissions.node_read(&it.node));
         findings.extend(report.findings.into_iter().filter_map(of_cluster));
         Some(findings)
     };
@@ -56,23 +57,23 @@ pub async fn doctor(call: Call) -> Result<Answer, Problem> {
         }
         (Err(error), _) => return Err(error.into()),
     };
-    let rights = view.authorizer(&call.token);
-    let names = call.context.names.as_deref().filter(|_| is_own);
+    let permissions = view.authorizer(&call.token);
+    let names = if is_own { call.context.names.as_deref() } else { None };
     let mut of_sources = super::sources::findings(&call);
     of_sources.extend(super::leases::findings(&call).await);
     let report = |view: &View| -> Result<ReadOutput, Stop> {
-        let mut findings = examine(view, &rights, reader.now())?;
+        let mut findings = examine(view, &permissions, reader.now())?;
         findings.extend(
-            names.map(|names| of_dns(names, view, &rights)).transpose()?.into_iter().flatten(),
+            names.map(|names| of_dns(names, view, &permissions)).transpose()?.into_iter().flatten(),
         );
-        for service in view.service_keys(rights.tenant())? {
-            findings.extend(super::subscribers::findings(&call, view, &rights, service));
+        for service in view.service_keys(permissions.tenant())? {
+            findings.extend(super::subscribers::findings(&call, view, &permissions, service));
         }
         findings.extend(of_members.iter().flatten().chain(&of_sources).cloned());
         let skipped = [
             ("dns", names.is_none()),
             ("clocks", of_members.is_none()),
-            ("hidden", !rights.reads_registry()),
+            ("hidden", !permissions.reads_registry()),
         ];
         let skipped =
             skipped.into_iter().filter_map(|(name, is_skipped)| is_skipped.then_some(name));
@@ -103,20 +104,22 @@ fn shape(mut findings: Vec<Finding>, skipped: &[&str]) -> Value {
             "Advice": it.advice,
         })
     });
-    let (shapes, notes): (Value, _) = (shapes.collect(), findings.len() - problems);
+    let shapes: Value = shapes.collect();
+    let notes = findings.len() - problems;
     json!({ "Problems": problems, "Notes": notes, "Skipped": skipped, "Findings": shapes })
 }
 
-fn of_dns(names: &dyn Names, view: &View, rights: &Authorizer) -> Held<Vec<Finding>> {
+fn of_dns(names: &dyn Names, view: &View, permissions: &Authorizer) -> Held<Vec<Finding>> {
     let mut findings = Vec::from_iter(resolvers::of_port(names));
-    for key in view.service_keys(rights.tenant())? {
+    for key in view.service_keys(permissions.tenant())? {
         let offers = view.service(key)?;
-        let Some(first) = offers.iter().find(|offer| rights.instance_read(offer.instance)) else {
+        let Some(first) = offers.iter().find(|offer| permissions.instance_read(offer.instance))
+        else {
             continue;
         };
         let service = first.instance.service.as_str();
         let name = names.of_service(service, None);
-        let of_size = name.as_ref().filter(|_| offers.len() >= FEWEST_TOO_LARGE);
+        let of_size = if offers.len() >= FEWEST_TOO_LARGE { name.as_ref() } else { None };
         let found = [
             // Instances of Mesos and Cloud Map have other names too.
             of_name(service, name.is_some()).map(|it| {
@@ -128,12 +131,15 @@ fn of_dns(names: &dyn Names, view: &View, rights: &Authorizer) -> Held<Vec<Findi
         let about = |it| Finding { service: service.to_owned(), ..it };
         findings.extend(found.into_iter().flatten().map(about));
 
-        let readable = offers.iter().filter(|offer| rights.instance_read(offer.instance));
+        let readable = offers.iter().filter(|offer| permissions.instance_read(offer.instance));
         findings.extend(readable.filter_map(|offer| resolvers::of_host_name(names, offer)));
     }
-    for node in view.nodes(rights.tenant())?.value {
+    for node in view.nodes(permissions.tenant())?.value {
         let name = node.name.as_str();
-        let found = of_name(name, names.of_node(name).is_some()).filter(|_| rights.node_read(name));
+        if !permissions.node_read(name) {
+            continue;
+        }
+        let found = of_name(name, names.of_node(name).is_some());
         findings.extend(found.map(|it| Finding { node: name.to_owned(), ..it }));
     }
     Ok(findings)
@@ -159,7 +165,11 @@ fn size(names: &dyn Names, view: &View, name: &str) -> Option<Finding> {
     };
     let by_udp = query(false)?;
     let served = by_udp.instances.iter().filter(|(.., causes)| causes.is_empty()).count();
-    let reason = by_udp.reason.filter(|_| by_udp.records < served)?;
+    if by_udp.records >= served {
+        return None;
+    }
+
+    let reason = by_udp.reason?;
     let by_tcp = query(true)?.records;
     let text = format!(
         "the DNS response is too large: of {served} instances, SRV has {} over UDP and {by_tcp} over TCP ({reason})",

@@ -324,11 +324,11 @@ fn subject<'v>(call: &Call, view: &'v View) -> Result<Subject<'v>, Problem> {
     on_node.retain(|row| authorizer.service_read(row.service.as_str()));
     let is_served =
         |row: &&&Arc<Row<Instance>>| view.served_instead(Tenant::DEFAULT, row).is_none();
-    let wanted = Folded::new(service);
-    let of_service = on_node.iter().filter(|row| row.service.fold() == wanted);
+    let requested = Folded::new(service);
+    let of_service = on_node.iter().filter(|row| row.service.fold() == requested);
     let mut rows: Vec<_> = of_service.filter(is_served).copied().collect();
     if rows.is_empty() || call.query.has("by-id") {
-        rows = on_node.iter().filter(|row| row.id.fold() == wanted).copied().collect();
+        rows = on_node.iter().filter(|row| row.id.fold() == requested).copied().collect();
     }
     if rows.is_empty() {
         let names = on_node.iter().flat_map(|row| [row.service.as_str(), row.id.as_str()]);

@@ -26,13 +26,17 @@ pub(super) struct Viewer<'v> {
     pub context: &'v Context,
     /// With which a client agent requests what the servers know.
     pub credential: Credential,
-    pub rights: Authorizer,
+    pub permissions: Authorizer,
 }
 
 impl Viewer<'_> {
     /// The caller of a request.
     pub fn of(call: &Call) -> Viewer<'_> {
-        Viewer { context: &call.context, credential: call.credential(), rights: call.authorizer() }
+        Viewer {
+            context: &call.context,
+            credential: call.credential(),
+            permissions: call.authorizer(),
+        }
     }
 }
 
@@ -63,7 +67,7 @@ pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
     findings.extend(leases.iter().filter_map(leases::condition));
     findings.extend(context.datacenters.wan().iter().flat_map(|wan| wan.problems()));
 
-    hide_nodes(&mut findings, &servers, &viewer.rights);
+    hide_nodes(&mut findings, &servers, &viewer.permissions);
     findings.sort();
     findings.dedup();
 
@@ -91,10 +95,10 @@ async fn seen_by_nodes(viewer: &Viewer<'_>) -> Vec<Condition> {
 }
 
 /// `operator:read` includes the names of servers, but not those of other nodes.
-fn hide_nodes(findings: &mut [Condition], servers: &[Server], rights: &Authorizer) {
+fn hide_nodes(findings: &mut [Condition], servers: &[Server], permissions: &Authorizer) {
     for finding in findings {
         let is_server = servers.iter().any(|server| name(server) == finding.node);
-        if finding.node.is_empty() || is_server || rights.node_read(&finding.node) {
+        if finding.node.is_empty() || is_server || permissions.node_read(&finding.node) {
             continue;
         }
 

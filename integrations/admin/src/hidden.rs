@@ -30,15 +30,17 @@ pub fn notice(call: &Call) -> Option<Box<(HeaderName, HeaderValue)>> {
     let path = call.endpoint.pattern.trim_start_matches("/v1/").trim_end_matches('/');
     let is_history = matches!(path, "rutter/history" | "rutter/diff" | "rutter/blame");
     let scopes = if is_history { of_history(call) } else { of_endpoint(call, path) };
-    let rights = call.authorizer();
+    let permissions = call.authorizer();
     let lacking = scopes.iter().filter_map(|scope| {
         let (resource, is_shown) = match scope {
-            Scope::One(resource, name) => (resource, rights.allows(*resource, name, Access::Read)),
-            Scope::Below(Key, prefix) if !rights.key_list(prefix) => {
+            Scope::One(resource, name) => {
+                (resource, permissions.allows(*resource, name, Access::Read))
+            }
+            Scope::Below(Key, prefix) if !permissions.key_list(prefix) => {
                 return Some("key:list".to_owned());
             }
             Scope::Below(resource, prefix) => {
-                (resource, rights.allows_all(*resource, prefix, Access::Read))
+                (resource, permissions.allows_all(*resource, prefix, Access::Read))
             }
         };
         (!is_shown).then(|| format!("{}:read", resource.as_str()))

@@ -26,8 +26,8 @@ pub(super) async fn reports_for(viewer: &Viewer<'_>) -> Vec<LeaseReport> {
         if has_leader { access.leases.reports(viewer.credential.clone()).await.ok() } else { None };
     let reports = reports.unwrap_or_else(|| without_leader(&access.reader.view()));
 
-    let rights = &viewer.rights;
-    let may_read_agent = |node: &str| rights.agent_read(node) || rights.operator_read();
+    let permissions = &viewer.permissions;
+    let may_read_agent = |node: &str| permissions.agent_read(node) || permissions.operator_read();
     reports.into_iter().filter_map(|report| report.as_seen_by(may_read_agent)).collect()
 }
 

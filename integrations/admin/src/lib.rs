@@ -99,7 +99,7 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/rows", Bulk, &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))]).with_dc(),
     Route::new("/v1/rutter/secure", Bulk, &[(Get, act!(secure::progress))]),
     Route::new("/v1/rutter/secure/files/", Write, &[(Post, act!(secure::files))]),
-    Route::new("/v1/rutter/secure/step/", Write, &[(Put, act!(secure::take))]),
+    Route::new("/v1/rutter/secure/step/", Write, &[(Put, act!(secure::run_step))]),
     Route::new("/v1/rutter/service-metrics", Bulk, &[(Get, wait!(service_metrics::service_metrics))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/service-ports/", Bulk, &[(Get, act!(service_ports::list)), (Put, wait!(service_ports::reserve)), (Delete, act!(service_ports::release))]).showing(&[Services]),
     Route::new("/v1/rutter/session-keys/", Read, &[(Get, act!(session_keys::session_keys))]).showing(&[Keys]),

@@ -1,7 +1,7 @@
 //! `GET /v1/rutter/overview/services` and `…/nodes`: the lists of the web page, whole or the rows changed after `index`.
 //!
 //! With `follow`, changed rows are sent as a line whenever a second begins. So all open pages have the same index, and
-//! those with the same rights get the same bytes, which are made once. Decision 0032.
+//! those with the same permissions get the same bytes, which are made once. Decision 0032.
 
 use crate::overviews::{List, Overviews, Request};
 use bytes::Bytes;
@@ -52,10 +52,10 @@ pub async fn overview(mut call: Call) -> Result<Answer, Problem> {
     if !reader.is_complete() {
         reader.current(Consistency::Default).await?;
     }
-    let rights = call.authorizer();
-    call.must_be_known(&rights)?;
-    let site = call.site.as_ref().map(|site| site.name.to_string());
-    let request = Request { site, list, since, rights, gzip };
+    let permissions = call.authorizer();
+    call.must_be_known(&permissions)?;
+    let datacenter = call.site.as_ref().map(|datacenter| datacenter.name.to_string());
+    let request = Request { datacenter, list, since, permissions, gzip };
     if !follows {
         let (bytes, index) = response(&call, &request).await?;
         let answer = Answer::new(StatusCode::OK, Content::Encoded(bytes, gzip));
@@ -70,7 +70,8 @@ async fn response(call: &Call, request: &Request) -> Result<(Bytes, Index), Prob
     let reader = &*call.here().reader;
     let find_made = || call.state(Overviews::default).find(request);
     let make = |view: &View| {
-        make(view, request, reader.contact())
+        let (has_leader, age) = reader.contact();
+        make(view, request, has_leader, age)
             .inspect(|it| call.state(Overviews::default).keep(request, it))
     };
 
@@ -84,7 +85,7 @@ async fn response(call: &Call, request: &Request) -> Result<(Bytes, Index), Prob
     Ok((bytes, found.index))
 }
 
-/// A line for each second with changes. They end with any error and when the token's rights change; the page then
+/// A line for each second with changes. They end with any error and when the token's permissions change; the page then
 /// requests the whole list.
 struct Lines {
     call: Call,
@@ -102,7 +103,7 @@ impl PieceSource for Lines {
                 () = &mut self.end => return None,
             }
             self.call.check_token().transpose().ok()?;
-            if self.call.authorizer() != self.request.rights {
+            if self.call.authorizer() != self.request.permissions {
                 return None;
             }
             let (line, index) = response(&self.call, &self.request).await.ok()?;
@@ -121,7 +122,7 @@ impl PieceSource for Lines {
 async fn next_change(call: &Call, request: &Request) {
     let reader = &call.here().reader;
     let since = request.since;
-    let registry = Subject::Registry(request.rights.tenant());
+    let registry = Subject::Registry(request.permissions.tenant());
     let has_changed = || {
         let view = reader.view();
         since > view.index() || view.last_change(&registry).map_or(true, |last| last > since)
@@ -141,11 +142,12 @@ async fn next_change(call: &Call, request: &Request) {
 fn make(
     view: &View,
     request: &Request,
-    (has_leader, age): (bool, Duration),
+    has_leader: bool,
+    age: Duration,
 ) -> Result<ReadOutput, Stop> {
-    let rights = &request.rights;
+    let permissions = &request.permissions;
     let since = request.since;
-    let tenant = request.rights.tenant();
+    let tenant = request.permissions.tenant();
     view.require(Interest::Registry(tenant))?;
     // Without a server, a client agent cannot obtain the history.
     let is_whole = since.0 == 0 || !has_leader && view.require(Interest::History).is_err() || {
@@ -165,8 +167,10 @@ fn make(
     let mut rows = Vec::with_capacity(names.len());
     for name in names {
         let row = match request.list {
-            List::Services if rights.service_read(name.as_str()) => service(view, rights, &name)?,
-            List::Nodes if rights.node_read(name.as_str()) => node(view, rights, &name)?,
+            List::Services if permissions.service_read(name.as_str()) => {
+                service(view, permissions, &name)?
+            }
+            List::Nodes if permissions.node_read(name.as_str()) => node(view, permissions, &name)?,
             _ => continue,
         };
         rows.extend(row.or_else(|| (!is_whole).then(|| json!([name.as_str()]))));
@@ -185,7 +189,7 @@ fn make(
 
 /// The names of the rows that may have changed.
 fn changed(view: &View, request: &Request) -> Held<BTreeSet<Folded>> {
-    let tenant = request.rights.tenant();
+    let tenant = request.permissions.tenant();
     let mut services = BTreeSet::new();
     let mut nodes = BTreeSet::new();
     let mut whole_nodes = BTreeSet::new();
@@ -215,8 +219,8 @@ fn changed(view: &View, request: &Request) -> Held<BTreeSet<Folded>> {
 }
 
 /// `[folded name, passing, warning, critical]`, and the name as it is spelled if that differs.
-fn service(view: &View, rights: &Authorizer, name: &Folded) -> Held<Option<Value>> {
-    let counts = health_counts(view, rights, name)?;
+fn service(view: &View, permissions: &Authorizer, name: &Folded) -> Held<Option<Value>> {
+    let counts = health_counts(view, permissions, name)?;
 
     Ok(counts.map(|counts| row(name, counts.by_health.map(Value::from), counts.name)))
 }
@@ -238,16 +242,16 @@ impl HealthCounts<'_> {
 /// Counts the instances of a service that a token may read; `None` if there is none.
 fn health_counts<'v>(
     view: &'v View,
-    rights: &Authorizer,
+    permissions: &Authorizer,
     name: &Folded,
 ) -> Held<Option<HealthCounts<'v>>> {
-    let tenant = rights.tenant();
+    let tenant = permissions.tenant();
     let offers = view.service(&ServiceKey { tenant, service: name.clone() })?;
 
     let mut counts = [0; 3];
     let mut spelled = None;
     for row in offers.iter().map(|offer| offer.instance) {
-        if rights.instance_read(row) && view.served_instead(tenant, row).is_none() {
+        if permissions.instance_read(row) && view.served_instead(tenant, row).is_none() {
             counts[view.health(tenant, row) as usize] += 1;
             spelled.get_or_insert(row.service.as_str());
         }
@@ -257,10 +261,11 @@ fn health_counts<'v>(
 }
 
 /// `[folded name, address, instances, health of its own checks from 0 to 2]`, and the name as for a service.
-fn node(view: &View, rights: &Authorizer, name: &Folded) -> Held<Option<Value>> {
-    let key = NodeKey { tenant: rights.tenant(), node: name.clone() };
+fn node(view: &View, permissions: &Authorizer, name: &Folded) -> Held<Option<Value>> {
+    let key = NodeKey { tenant: permissions.tenant(), node: name.clone() };
     let Some(node) = view.node(&key)?.value else { return Ok(None) };
-    let instances = view.instances_on(&key)?.iter().filter(|row| rights.instance_read(row)).count();
+    let instances =
+        view.instances_on(&key)?.iter().filter(|row| permissions.instance_read(row)).count();
     let health = Health::worst(view.node_checks(&key)) as u8;
     Ok(Some(row(
         name,

@@ -30,13 +30,13 @@ struct Second {
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Request {
     /// The name of another datacenter.
-    pub site: Option<String>,
+    pub datacenter: Option<String>,
     /// The list.
     pub list: List,
     /// The index that the page has; 0 for the whole list.
     pub since: Index,
-    /// The rights of its token.
-    pub rights: Authorizer,
+    /// The permissions of its token.
+    pub permissions: Authorizer,
     /// Whether the response is compressed.
     pub gzip: bool,
 }

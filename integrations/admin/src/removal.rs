@@ -64,10 +64,10 @@ fn kind_and_name(path: &str) -> Result<(&str, &str), Problem> {
 
 /// A source can have rows of any service on any node, so its removal needs the right to write all of them.
 fn must_be_operator(call: &Call) -> Result<(), Problem> {
-    let rights = call.authorizer();
-    let writes_all = |resource| rights.require_all(resource, "", Access::Write).is_ok();
+    let permissions = call.authorizer();
+    let writes_all = |resource| permissions.require_all(resource, "", Access::Write).is_ok();
 
-    Problem::unless(rights.operator_write(), "operator:write", "")?;
+    Problem::unless(permissions.operator_write(), "operator:write", "")?;
     Problem::unless(writes_all(Resource::Service), "service:write", "")?;
     Problem::unless(writes_all(Resource::Node), "node:write", "")
 }

@@ -9,9 +9,9 @@ use rutter_http::read::time_text;
 
 /// Writes the entry, whose time the leader fills in, and returns the new time.
 pub async fn reset_time(call: Call) -> Result<Answer, Problem> {
-    let rights = call.authorizer();
-    Problem::unless(rights.operator_write(), "operator:write", "")?;
+    let permissions = call.authorizer();
+    Problem::unless(permissions.operator_write(), "operator:write", "")?;
     let catalog = call.requested_datacenter()?;
-    call.write(catalog, &rights, vec![Command::SetTime(Timestamp(0))], "").await?;
+    call.write(catalog, &permissions, vec![Command::SetTime(Timestamp(0))], "").await?;
     Ok(Answer::json(&serde_json::json!({ "Time": time_text(catalog.reader.view().time()) })))
 }

@@ -20,8 +20,8 @@ const FETCH_LIMIT: Duration = Duration::from_secs(10);
 /// Returns the rows of the interests, all at one index. With `identity` it returns only the headers, and needs no leader.
 pub async fn rows(call: Call) -> Result<Answer, Problem> {
     call.requested_datacenter()?;
-    let rights = call.authorizer();
-    let reads = |resource| rights.allows_any(resource, Access::Read);
+    let permissions = call.authorizer();
+    let reads = |resource| permissions.allows_any(resource, Access::Read);
     Problem::unless(
         reads(Resource::Service) || reads(Resource::Node) || reads(Resource::Key),
         "service:read",
@@ -33,7 +33,7 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
 
     let wanted = wanted(&call)?;
     for one in &wanted {
-        must_read(&call, &rights, one)?;
+        must_read(&call, &permissions, one)?;
     }
     let reader = &call.here().reader;
     let mut view = reader.current(Consistency::Default).await.map_err(Problem::Read)?;
@@ -48,7 +48,12 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
         return Err(Problem::Read(rutter_core::ReadError::NotHeld(one)));
     }
     let changes = move || {
-        view.visible_to(&rights).changes(Position::default(), None, &Interests::default(), &wanted)
+        view.visible_to(&permissions).changes(
+            Position::default(),
+            None,
+            &Interests::default(),
+            &wanted,
+        )
     };
     let bytes = tokio::task::spawn_blocking(move || encode_changes(&changes())).await;
     let bytes = bytes.map_err(|_| Problem::Read(rutter_core::ReadError::Stopped))?;
@@ -75,7 +80,7 @@ fn with_identity(call: &Call, mut answer: Answer) -> Answer {
 }
 
 /// Applies the guards of the rows' own endpoints.
-fn must_read(call: &Call, rights: &Authorizer, interest: &Interest) -> Result<(), Problem> {
+fn must_read(call: &Call, permissions: &Authorizer, interest: &Interest) -> Result<(), Problem> {
     let blocked = |data| call.context.settings.blocked(data);
     reject_if(match interest {
         Interest::Key(row) => blocked(Data::Keys).has(row.key.as_bytes()),
@@ -86,7 +91,9 @@ fn must_read(call: &Call, rights: &Authorizer, interest: &Interest) -> Result<()
         Interest::Coordinates(_) => call.context.settings.blocks(b"/v1/coordinate/nodes"),
         _ => blocked(Data::Services).has_below("") || blocked(Data::Nodes).has_below(""),
     })?;
-    rights.lacks_for(interest).map_or(Ok(()), |(right, name)| Problem::unless(false, right, &name))
+    permissions
+        .lacks_for(interest)
+        .map_or(Ok(()), |(right, name)| Problem::unless(false, right, &name))
 }
 
 /// The interests of a request.

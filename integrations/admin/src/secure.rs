@@ -16,9 +16,9 @@ fn securing(call: &Call) -> Result<Arc<dyn Securing>, Problem> {
 
 /// A step can lock everyone else out, and the files let a node join.
 fn must_manage(call: &Call) -> Result<(), Problem> {
-    let rights = call.authorizer();
-    Problem::unless(rights.acl_write(), "acl:write", "")?;
-    Problem::unless(rights.operator_write(), "operator:write", "")
+    let permissions = call.authorizer();
+    Problem::unless(permissions.acl_write(), "acl:write", "")?;
+    Problem::unless(permissions.operator_write(), "operator:write", "")
 }
 
 /// `GET`: the steps of each member, and the next one.
@@ -30,7 +30,7 @@ pub async fn progress(call: Call) -> Result<Answer, Problem> {
 }
 
 /// `PUT step/:name`.
-pub async fn take(call: Call) -> Result<Answer, Problem> {
+pub async fn run_step(call: Call) -> Result<Answer, Problem> {
     must_manage(&call)?;
     if !call.context.datacenters.sites().is_empty() {
         let why = "other datacenters are joined, and would be cut off; give all of them certificates in files, and the same key";

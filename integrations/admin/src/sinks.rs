@@ -122,7 +122,7 @@ pub async fn page(call: Call) -> Result<Answer, Problem> {
     match sink.page(page).await {
         Some(Ok(Page::Text(text))) => Ok(Answer::text(StatusCode::OK, text)),
         Some(Ok(Page::Json(text))) => Ok(Answer::new(StatusCode::OK, Content::Json(text.into()))),
-        Some(Err(complaint)) => Err(failure(complaint)),
+        Some(Err(diagnostic)) => Err(failure(diagnostic)),
         None => Err(Problem::Absent(format!("sink {kind}/{name} has no page {page:?}"))),
     }
 }

@@ -98,7 +98,9 @@ impl Source {
         shape.holder = lease.holder.as_ref().map(|holder| holder.as_str());
         shape.holder_state = Some(leases::state_word(lease));
 
-        if let (None, Some(scope)) = (&self.own, lease.owner.as_source()) {
+        if self.own.is_none()
+            && let Some(scope) = lease.owner.as_source()
+        {
             shape.kind = scope.kind.to_string();
             shape.name = scope.name.to_string();
             shape.owner = lease.owner.as_str();
@@ -164,11 +166,11 @@ fn state(age: Option<Duration>, is_failing: bool, is_stale: bool) -> &'static st
 /// What only the sources of this agent know: the names and addresses that they could not use, and that they are not current.
 pub(super) fn findings(call: &Call) -> Vec<Finding> {
     const ADVICE: &str = "see `rutter sources`";
-    let sources = call
-        .context
-        .sources
-        .as_ref()
-        .filter(|_| call.site.is_none() && call.must_read_agent().is_ok());
+    if call.site.is_some() || call.must_read_agent().is_err() {
+        return Vec::new();
+    }
+
+    let sources = call.context.sources.as_ref();
     let mut findings = Vec::new();
     let node = call.context.identity.node_name.as_str();
     for report in sources.map(|sources| sources.reports()).unwrap_or_default() {
@@ -196,9 +198,10 @@ mod tests {
 
     #[test]
     fn complaints_are_counted_by_cause() {
-        let complaint = |cause, n| Diagnostic { cause, detail: format!("{n}") };
-        let mut complaints: Vec<_> = (0..12).map(|n| complaint("line cannot be read", n)).collect();
-        complaints.push(complaint("file is no text", 12));
+        let diagnostic = |cause, n| Diagnostic { cause, detail: format!("{n}") };
+        let mut complaints: Vec<_> =
+            (0..12).map(|n| diagnostic("line cannot be read", n)).collect();
+        complaints.push(diagnostic("file is no text", 12));
         let report = SourceReport {
             is_stale: false,
             parts: Vec::new(),

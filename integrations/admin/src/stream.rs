@@ -167,7 +167,7 @@ enum Step {
 }
 
 impl Events {
-    async fn piece(&mut self) -> Option<Bytes> {
+    async fn chunk(&mut self) -> Option<Bytes> {
         Some(match std::mem::replace(&mut self.step, Step::Wait) {
             Step::First(found) => {
                 let status = format!("retry: 1000\n\n{}", self.status());
@@ -180,9 +180,9 @@ impl Events {
                 data
             }
             Step::Pieces(list) => match list.next().await {
-                Some((piece, rest)) => {
+                Some((chunk, rest)) => {
                     self.step = Step::Pieces(rest);
-                    piece
+                    chunk
                 }
                 None => Bytes::from_static(b"\n\n"),
             },
@@ -252,7 +252,7 @@ impl Events {
 
 impl PieceSource for Events {
     fn next(mut self: Box<Self>) -> NextPiece {
-        Box::pin(async move { Some((self.piece().await?, self as Box<dyn PieceSource>)) })
+        Box::pin(async move { Some((self.chunk().await?, self as Box<dyn PieceSource>)) })
     }
 
     fn waits(&self) -> bool {

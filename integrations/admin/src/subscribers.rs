@@ -53,12 +53,15 @@ pub fn named(call: &Call, clients: &[Subscriber]) -> String {
 
 /// The clients of a service, those that are not current first, and how many more there are.
 pub fn of_service(call: &Call, service: &ServiceKey) -> (Vec<ClientShape>, usize) {
-    let site = call.site.as_ref().map(|site| site.name.as_str());
-    let protocols = call.context.subscribers.iter().filter(|_| call.must_read_agent().is_ok());
-    let mut all = Vec::from_iter(
-        protocols
-            .flat_map(|of| of.of_service(service, site).into_iter().map(|it| (it, of.protocol()))),
-    );
+    if call.must_read_agent().is_err() {
+        return (Vec::new(), 0);
+    }
+
+    let datacenter = call.site.as_ref().map(|datacenter| datacenter.name.as_str());
+    let protocols = call.context.subscribers.iter();
+    let mut all = Vec::from_iter(protocols.flat_map(|of| {
+        of.of_service(service, datacenter).into_iter().map(|it| (it, of.protocol()))
+    }));
     all.sort();
     let more = all.len().saturating_sub(MAX_LISTED);
     let shapes = all.into_iter().take(MAX_LISTED).map(|(it, protocol)| ClientShape {
@@ -80,16 +83,20 @@ pub fn of_service(call: &Call, service: &ServiceKey) -> (Vec<ClientShape>, usize
 pub fn findings(
     call: &Call,
     view: &View,
-    rights: &Authorizer,
+    permissions: &Authorizer,
     service: &ServiceKey,
 ) -> Vec<Finding> {
     const ADVICE: &str =
         "register it with a plain service name, an IP address, a port and a weight above 0";
-    let protocols = call.context.subscribers.iter().filter(|_| call.site.is_none());
+    if call.site.is_some() {
+        return Vec::new();
+    }
+
+    let protocols = call.context.subscribers.iter();
     let left_out = protocols
         .flat_map(|of| of.left_out(view, service).into_iter().map(|it| (of.protocol(), it)));
     let findings = left_out.filter_map(|(protocol, (key, why))| {
-        let row = view.instance(&key).ok()?.filter(|row| rights.instance_read(row))?;
+        let row = view.instance(&key).ok()?.filter(|row| permissions.instance_read(row))?;
         let finding =
             Finding::new(protocol, format!("clients of {protocol} do not get it: {why}"), ADVICE)
                 .note_if(true);

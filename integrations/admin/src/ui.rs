@@ -1,6 +1,6 @@
 //! The files of the web page, which are in `ui/` and compiled into the program as they are.
 //!
-//! The page has no rights of its own: it calls the API with the token that its user enters. Its content security policy
+//! The page has no permissions of its own: it calls the API with the token that its user enters. Its content security policy
 //! is in `index.html`, so that a policy in `http_config.response_headers` applies as well. Decision 0032.
 
 use bytes::Bytes;

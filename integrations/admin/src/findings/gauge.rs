@@ -34,8 +34,9 @@ pub(crate) fn count_for_ever(shared: Arc<Shared>) -> BoxFuture<'static, ()> {
         loop {
             sleep(period).await;
 
-            let rights = context.datacenters.here().reader.view().authorizer(&token);
-            let report = report(&Viewer { context, credential: Credential::OWN, rights }).await;
+            let permissions = context.datacenters.here().reader.view().authorizer(&token);
+            let report =
+                report(&Viewer { context, credential: Credential::OWN, permissions }).await;
             context.metrics.set_findings(&report.findings);
 
             let members = u32::try_from(report.members.len()).unwrap_or(u32::MAX);

@@ -22,8 +22,8 @@ pub async fn get(call: Call) -> Result<Answer, Problem> {
 
 /// `PUT` with `entries`, `bytes` or `age`; the others keep their values.
 pub async fn put(call: Call) -> Result<Answer, Problem> {
-    let rights = call.authorizer();
-    Problem::unless(rights.operator_write(), "operator:write", "")?;
+    let permissions = call.authorizer();
+    Problem::unless(permissions.operator_write(), "operator:write", "")?;
     let old = present(&call).await?;
     let value = |name, old, parse: fn(&str) -> Option<u64>, range: RangeInclusive<u64>, allowed| {
         let Some(text) = call.query.given(name) else { return Ok(old) };
@@ -37,7 +37,7 @@ pub async fn put(call: Call) -> Result<Answer, Problem> {
         bytes: value("bytes", old.bytes, number, BYTES, "from 1048576 to 268435456")?,
         age_ms: value("age", old.age_ms, millis, AGE_MS, "a duration from 1m to 8784h")?,
     };
-    call.write(call.here(), &rights, vec![Command::SetHistoryLimits(limits)], "").await?;
+    call.write(call.here(), &permissions, vec![Command::SetHistoryLimits(limits)], "").await?;
     Ok(answer(limits))
 }
 

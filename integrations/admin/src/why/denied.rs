@@ -1,4 +1,4 @@
-//! The rights whose lack withholds instances of a service: from the caller over HTTP, and from everybody over DNS.
+//! The permissions whose lack withholds instances of a service: from the caller over HTTP, and from everybody over DNS.
 
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Held, ServiceKey};
@@ -7,7 +7,7 @@ use rutter_http::read::ReadInput;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// The most rights that are listed for one protocol.
+/// The most permissions that are listed for one protocol.
 const MOST: usize = 10;
 
 /// A right that a token lacks.
@@ -22,12 +22,14 @@ pub struct DeniedShape {
     reason: String,
 }
 
-/// The rights that are lacking for a service which the caller may read. Without the right to read ACLs, it does not
+/// The permissions that are lacking for a service which the caller may read. Without the right to read ACLs, it does not
 /// learn of nodes that are hidden from it.
 pub fn of(input: &ReadInput, key: &ServiceKey) -> Held<Vec<DeniedShape>> {
-    let Some(caller) = input.call.caller.as_deref().filter(|_| input.auth.is_enforced()) else {
+    if !input.auth.is_enforced() {
         return Ok(Vec::new());
-    };
+    }
+    let Some(caller) = input.call.caller.as_deref() else { return Ok(Vec::new()) };
+
     let may_inspect = caller.may_inspect(input.view);
     let offers = input.view.service(key)?;
     let nodes = offers.iter().map(|offer| offer.node.name.as_str());
@@ -36,14 +38,15 @@ pub fn of(input: &ReadInput, key: &ServiceKey) -> Held<Vec<DeniedShape>> {
         .map(|node| (Resource::Node, node))
         .chain([(Resource::Service, key.service.as_str())])
         .collect();
-    let lacking = |protocol, rights: &Authorizer| {
-        let denied =
-            needed.iter().filter(|(resource, name)| !rights.allows(*resource, name, Access::Read));
+    let lacking = |protocol, permissions: &Authorizer| {
+        let denied = needed
+            .iter()
+            .filter(|(resource, name)| !permissions.allows(*resource, name, Access::Read));
         let shapes = denied.map(|(resource, name)| DeniedShape {
             protocol,
             right: format!("{}:read", resource.as_str()),
             reason: if may_inspect {
-                rights.reason(*resource, name, Access::Read)
+                permissions.reason(*resource, name, Access::Read)
             } else {
                 String::new()
             },

@@ -22,15 +22,20 @@ pub fn of(
     input: &ReadInput,
     instances: &BTreeSet<InstanceKey>,
 ) -> BTreeMap<InstanceKey, Vec<EdgeShape>> {
-    let (call, mut found) = (input.call, BTreeMap::<_, Vec<_>>::new());
-    let Some(sinks) = call.context.sinks.as_ref().filter(|_| !input.view.is_past()) else {
+    let call = input.call;
+    let mut found = BTreeMap::<_, Vec<_>>::new();
+    if input.view.is_past() {
         return found;
-    };
-    let site = call.site.as_ref().map(|site| site.name.as_str());
+    }
+    let Some(sinks) = &call.context.sinks else { return found };
+
+    let datacenter = call.site.as_ref().map(|datacenter| datacenter.name.as_str());
     let may_read = call.must_read_agent().is_ok();
     for report in sinks.reports() {
-        for (key, edge) in
-            sinks.find(report.kind, &report.name).iter().flat_map(|it| it.explain(instances, site))
+        for (key, edge) in sinks
+            .find(report.kind, &report.name)
+            .iter()
+            .flat_map(|it| it.explain(instances, datacenter))
         {
             found.entry(key).or_default().push(EdgeShape {
                 sink: format!("{}/{}", report.kind, report.name),

@@ -136,8 +136,8 @@ fn of_dns(
             }
             let service = service.clone();
             let folded = tag.to_lowercase();
-            let wanted = Meaning::Service { service, tag: folded, datacenter };
-            (tag.to_owned(), tagged(names, options, tag, &wanted)?)
+            let requested = Meaning::Service { service, tag: folded, datacenter };
+            (tag.to_owned(), tagged(names, options, tag, &requested)?)
         }
         _ => (own, options.name.clone()),
     };
@@ -150,9 +150,9 @@ fn tagged(
     names: &dyn Names,
     options: &Options,
     tag: &str,
-    wanted: &Meaning,
+    requested: &Meaning,
 ) -> Result<String, Problem> {
-    let short = match wanted {
+    let short = match requested {
         Meaning::Service { service, .. } => names.of_service(service, Some(tag)),
         _ => None,
     };
@@ -160,7 +160,7 @@ fn tagged(
     let qtype = options.qtype("SRV").1;
     let mut forms = forms.into_iter().flatten();
     forms
-        .find(|name| names.meaning(name, qtype).as_ref() == Some(wanted))
+        .find(|name| names.meaning(name, qtype).as_ref() == Some(requested))
         .ok_or_else(|| Problem::bad("Invalid tag: this form of DNS name cannot contain a tag"))
 }
 

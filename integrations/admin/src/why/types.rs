@@ -65,7 +65,7 @@ pub struct Explanation {
     /// For a node: its own checks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<CheckShape>,
-    /// The rights that tokens lack for its instances.
+    /// The permissions that tokens lack for its instances.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub denied: Vec<super::denied::DeniedShape>,
     /// What is wrong with the names and addresses that sources have given to its instances.

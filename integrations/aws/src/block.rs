@@ -61,9 +61,11 @@ fn with_lists(member: Member) -> Member {
         key.form == gocompat::settings::Form::TextsByName
             && key.name.eq_ignore_ascii_case(&member.key)
     };
-    let Some(inner) = members(member.tree.clone()).filter(|_| KEYS.iter().any(is_of_lists)) else {
+    if !KEYS.iter().any(is_of_lists) {
         return member;
-    };
+    }
+    let Some(inner) = members(member.tree.clone()) else { return member };
+
     let as_list = |one: Member| match one.tree.value {
         Value::Text(_) => Member {
             tree: Tree { place: one.tree.place, value: Value::List(vec![one.tree]) },

@@ -59,14 +59,19 @@ impl CloudMap {
     /// enable the API.
     pub fn dialects(settings: Option<SharedSettings>) -> Vec<Arc<dyn Dialect>> {
         let api = settings.map(|settings| {
-            let (discover_rate, revision_rate) = Default::default();
-            Arc::new(Api { settings, prepared: Default::default(), discover_rate, revision_rate })
+            Arc::new(Api {
+                settings,
+                prepared: discover::Cache::default(),
+                discover_rate: rate::Bucket::default(),
+                revision_rate: rate::Bucket::default(),
+            })
         });
         let dialect =
             |protocol| Arc::new(CloudMap { protocol, api: api.clone() }) as Arc<dyn Dialect>;
         vec![dialect(Protocol::Cbor), dialect(Protocol::Json)]
     }
 
+    /// Finds the operation that a request names.
     fn find(&self, context: &Context, request: &Request) -> Result<Matched, Error> {
         if self.api.is_none() {
             let text = "Cloud Map is not enabled on this server; add the block `cloud_map {}` to its configuration";
@@ -75,6 +80,7 @@ impl CloudMap {
         if context.settings.blocks(request.head.uri.path().as_bytes()) {
             return Err((&Problem::Blocked).into());
         }
+
         let name = self.protocol.operation(&request.head);
         let endpoint = name.and_then(|name| ROUTES.named(name));
         let matched = endpoint.and_then(|found| Matched::new(found, request.head.method.as_str()));
@@ -86,6 +92,7 @@ impl CloudMap {
             );
             Error::new(Code::UnknownOperationException, text)
         })?;
+
         // The SDKs of AWS do not all decompress what they accept.
         Ok(Matched { hints: Hints { uncompressed: true, ..Hints::default() }, ..matched })
     }
@@ -97,7 +104,9 @@ impl CloudMap {
     }
 }
 
-/// An operation: its name, and the function that evaluates it.
+/// The route of an operation, from its kind, its name, and the function that evaluates it.
+///
+/// `discovery` is a read that is also answered without a leader, so that clients still find instances during an outage.
 macro_rules! operation {
     (read $name:literal $evaluate:path) => {
         operation!(Query Read Current $name $evaluate)
@@ -158,11 +167,14 @@ impl Dialect for CloudMap {
     }
 
     fn route(&self, context: &Context, request: &Request) -> Routing {
-        let refused = |error| {
-            let id = HeaderValue::from_str(&Uuid::new_v4().to_string()).expect("a UUID is ASCII");
-            Routing::Refused(self.add_headers(self.error(&error), &id))
-        };
-        self.find(context, request).map_or_else(refused, Routing::Endpoint)
+        match self.find(context, request) {
+            Ok(matched) => Routing::Endpoint(matched),
+            Err(error) => {
+                let id =
+                    HeaderValue::from_str(&Uuid::new_v4().to_string()).expect("a UUID is ASCII");
+                Routing::Refused(self.add_headers(self.error(&error), &id))
+            }
+        }
     }
 
     fn refuse(&self, problem: &Problem) -> Answer {
@@ -173,7 +185,7 @@ impl Dialect for CloudMap {
         answer.with(crate::REQUEST_ID, crate::request_id(id))
     }
 
-    /// The token is that of the key, which is known when the signature has been verified.
+    /// The router cannot check the ACL token: it belongs to the access key, whose signature `serve` verifies later.
     fn is_open(&self, _: rutter_http::routes::Endpoint) -> bool {
         true
     }
@@ -188,6 +200,7 @@ impl Dialect for CloudMap {
 pub fn fuzz(bytes: &[u8]) {
     let Some((number, body)) = bytes.split_first() else { return };
     let Some(route) = ROUTES.iter().nth(usize::from(*number)) else { return };
+
     for input in [Protocol::Json, Protocol::Cbor].into_iter().flat_map(|one| one.decode(body)) {
         drop(shapes::validate(route.pattern, &input));
     }

@@ -1,6 +1,6 @@
 //! Serves the APIs and the names, and probes instances, as the block says.
 
-use crate::block::dns::wanted;
+use crate::block::dns::desired;
 use crate::block::{BLOCK, CloudMap, keys};
 use crate::probes::CloudMapHealth;
 use crate::{CloudMapDns, Settings, SharedSettings};
@@ -39,7 +39,7 @@ struct Aws {
 fn new(setup: &Setup) -> Box<dyn Extension> {
     let block = setup.blocks.get().cloned().or_else(|| setup.dev.then(CloudMap::default));
     let api = block.map(|block| api_settings(&block, setup).shared());
-    Box::new(Aws { api, names: ArcSwap::from_pointee(wanted(setup, None)) })
+    Box::new(Aws { api, names: ArcSwap::from_pointee(desired(setup, None)) })
 }
 
 fn api_settings(block: &CloudMap, setup: &Setup) -> Settings {
@@ -65,7 +65,7 @@ impl Extension for Aws {
     }
 
     fn add_names(&self, setup: &Setup, dns: &mut dns::Config) -> Result<(), dns::BadDomain> {
-        let names = wanted(setup, Option::clone(&self.names.load()));
+        let names = desired(setup, Option::clone(&self.names.load()));
         dns.schemes.extend(names.map(CloudMapDns::schemes).transpose()?.into_iter().flatten());
         Ok(())
     }
@@ -79,7 +79,7 @@ impl Extension for Aws {
     }
 
     fn reconfigure(&self, setup: &Setup) {
-        self.names.rcu(|before| wanted(setup, Option::clone(before)));
+        self.names.rcu(|before| desired(setup, Option::clone(before)));
         // Without the block the old settings stay, so that its removal opens no API.
         if let Some((api, block)) = self.api.as_ref().zip(setup.blocks.get()) {
             api.store(Arc::new(api_settings(block, setup)));

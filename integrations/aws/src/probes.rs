@@ -70,7 +70,7 @@ impl CloudMapHealth {
             let due = directory.and_then(|all| all.pending_health().map(|(_, due)| due).min());
             let wait = due.map(|due| Duration::from_millis(due.0.saturating_sub(reader.now().0)));
             let has_work = watched.len() > 1 || wait.is_some();
-            let leading = directory.filter(|_| has_work && reader.leadership().is_leader);
+            let leading = if has_work && reader.leadership().is_leader { directory } else { None };
             let targets = leading.map_or(Vec::new(), |all| targets(&view, all, self.interval));
             if was_probing || !targets.is_empty() {
                 was_probing = !targets.is_empty();

@@ -48,14 +48,19 @@ struct Authorization<'h> {
     day: &'h str,
     region: &'h str,
     service: &'h str,
+    /// The names of the signed headers, separated by `;`.
     headers: &'h str,
     signature: &'h str,
 }
 
-/// The token of the key that has signed a request which [`verify`] has accepted.
+/// The ACL token of the access key that signed a request. Call it only after [`verify`] has accepted the request.
 pub fn token_of<'s>(settings: &'s Settings, head: &Parts) -> Option<&'s catalog::Token> {
-    let given =
-        Authorization::of(head).ok().filter(|_| settings.signatures == Signatures::Strict)?;
+    // In the other modes the signature is not verified, so anybody could name the key.
+    if settings.signatures != Signatures::Strict {
+        return None;
+    }
+
+    let given = Authorization::of(head).ok()?;
     settings.access_keys.get(given.key)?.acl_token.as_ref()
 }
 
@@ -72,21 +77,24 @@ pub fn verify<'h>(
         Signatures::Lenient => return Ok(Authorization::of(head).ok().map(|given| given.region)),
         Signatures::Strict => Authorization::of(head)?,
     };
+
     let key = settings.access_keys.get(given.key).ok_or(SignatureError::UnknownKey)?;
     let token = header(head, "x-amz-security-token").unwrap_or_default();
-    if key.token.as_ref().is_some_and(|known| !same(known, token)) {
+    if key.token.as_ref().is_some_and(|known| !equal_in_constant_time(known, token)) {
         return Err(SignatureError::UnknownKey);
     }
     if key.expires.is_some_and(|expires| expires <= now) {
         return Err(SignatureError::Expired);
     }
+
     let signed_at = given.time(head, now)?;
     if given.service != service {
         let text = format!("Credential should be scoped to correct service: '{service}'.");
         return Err(SignatureError::Invalid(text));
     }
+
     match given.expected(key, head, body, signed_at) {
-        Some(expected) if same(&expected, given.signature) => Ok(Some(given.region)),
+        Some(expected) if equal_in_constant_time(&expected, given.signature) => Ok(Some(given.region)),
         _ => Err(SignatureError::Invalid(
             "The request signature we calculated does not match the signature you provided. Check your AWS Secret \
              Access Key and signing method."
@@ -96,12 +104,14 @@ pub fn verify<'h>(
 }
 
 impl<'h> Authorization<'h> {
+    /// Parses `AWS4-HMAC-SHA256 Credential=…, SignedHeaders=…, Signature=…`.
     fn of(head: &'h Parts) -> Result<Authorization<'h>, SignatureError> {
         use SignatureError::Incomplete;
         let value = head.headers.get(AUTHORIZATION).ok_or(SignatureError::Missing)?;
         let parts = value.to_str().ok().and_then(|text| text.strip_prefix("AWS4-HMAC-SHA256 "));
         let parts = parts
             .ok_or(Incomplete("Authorization header requires the algorithm AWS4-HMAC-SHA256."))?;
+
         let part = |name, missing| {
             let mut all = parts.split(',').map(str::trim);
             all.find_map(|part| part.strip_prefix(name)).ok_or(Incomplete(missing))
@@ -111,8 +121,10 @@ impl<'h> Authorization<'h> {
         let headers =
             part("SignedHeaders=", "Authorization header requires 'SignedHeaders' parameter.")?;
         let signature = part("Signature=", "Authorization header requires 'Signature' parameter.")?;
-        let mut scope = credential.rsplitn(5, '/');
-        let scope = [(); 5].map(|()| scope.next().unwrap_or_default());
+
+        // Split from the right, so that the key may contain slashes.
+        let mut segments = credential.rsplitn(5, '/');
+        let scope: [&str; 5] = std::array::from_fn(|_| segments.next().unwrap_or_default());
         let is_region = |text: &str| {
             let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
             (1..=REGION_MAX).contains(&text.len()) && text.bytes().all(is_allowed)
@@ -136,6 +148,7 @@ impl<'h> Authorization<'h> {
                 "Authorization header requires an 'X-Amz-Date' header in ISO 8601 basic format.",
             )
         })?;
+
         let show = |time: Timestamp| time.strftime(DATE).to_string();
         let wrong = match now.duration_since(time) {
             age if age > SKEW_MAX => format!(
@@ -172,20 +185,25 @@ impl<'h> Authorization<'h> {
                 headers.push((name, str::from_utf8(value.as_bytes()).ok()?));
             }
         }
+
         // With HTTP/2 the host is in the target, where the signer finds it.
         let has_host = headers.iter().any(|(name, _)| *name == "host");
         if !has_host && head.uri.authority().is_none() {
             return None;
         }
+
         let mut settings = SigningSettings::default();
+        // By default the signer skips headers such as `User-Agent`, but the client may have signed them.
         settings.excluded_headers = None;
         let identity = Credentials::new(self.key, &key.secret, None, None, "configuration").into();
         let params = SigningParams::builder().identity(&identity).settings(settings);
         let params = params.region(self.region).name(self.service).time(at.into()).build().ok()?;
+
         let method = head.method.as_str();
         let body = SignableBody::Bytes(body);
         let request = SignableRequest::new(method, head.uri.to_string(), headers.into_iter(), body);
-        Some(sign(request.ok()?, &params.into()).ok()?.into_parts().1)
+        let (_instructions, signature) = sign(request.ok()?, &params.into()).ok()?.into_parts();
+        Some(signature)
     }
 }
 
@@ -194,7 +212,7 @@ fn header<'h>(head: &'h Parts, name: &str) -> Option<&'h str> {
 }
 
 /// Compares in a time that does not depend on where the texts differ.
-fn same(one: &str, other: &str) -> bool {
+fn equal_in_constant_time(one: &str, other: &str) -> bool {
     one.as_bytes().ct_eq(other.as_bytes()).into()
 }
 

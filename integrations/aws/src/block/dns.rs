@@ -70,7 +70,7 @@ pub fn resolve(settings: &Settings, errors: &mut Errors) -> CloudMapDns {
 /// The settings with which an agent serves Cloud Map's names; `None` if it does not.
 ///
 /// `before` are those until a reload. They stay if the block was removed, so that no private zone is opened.
-pub fn wanted(config: &Setup, before: Option<CloudMapDns>) -> Option<CloudMapDns> {
+pub fn desired(config: &Setup, before: Option<CloudMapDns>) -> Option<CloudMapDns> {
     let block = config.blocks.get::<super::CloudMap>();
     if block.is_none() && before.is_some() {
         return before;
@@ -185,19 +185,19 @@ mod tests {
         let loaded =
             config::Inputs { dev: true, ..Default::default() }.load().expect("it is valid");
         let mut config = loaded.own.setup(&loaded.config);
-        assert!(wanted(&config, None).is_some());
+        assert!(desired(&config, None).is_some());
         config.dev = false;
         for factory in integration::each(|it| it.sources) {
             let name = "main".to_owned();
             let settings = Settings::default();
             config.sources = vec![sources::Configured { factory, name, settings }];
-            assert_eq!(wanted(&config, None).is_some(), factory.kind == "ecs", "{}", factory.kind);
+            assert_eq!(desired(&config, None).is_some(), factory.kind == "ecs", "{}", factory.kind);
         }
         config.sources.clear();
         config.blocks.insert(super::super::CloudMap::default());
         config.http = vec![IpAddr::from([0, 0, 0, 0])];
         config.advertise = IpAddr::from([10, 0, 0, 9]);
-        let names = wanted(&config, None).expect("there is a block");
+        let names = desired(&config, None).expect("there is a block");
         assert_eq!(names.api_hosts, ["localhost", "127.0.0.1", "10.0.0.9"]);
     }
 }

@@ -1,7 +1,7 @@
 //! `DiscoverInstances`, which clients call all the time, and its revision.
 //!
 //! The instances of a service are encoded at the first request after a change. Each response is a random selection of
-//! these pieces.
+//! these chunks.
 
 use super::error::{Code, Error};
 use super::instances::status_name;
@@ -26,7 +26,7 @@ const CACHE_BYTES: usize = 32 << 20;
 #[derive(Default)]
 pub struct Cache(Mutex<Cached>);
 
-/// The rights count only in Consul's namespace, where they may hide nodes.
+/// The permissions count only in Consul's namespace, where they may hide nodes.
 type Key = (Tenant, Text, Text, Protocol, Option<catalog::Authorizer>);
 
 #[derive(Default)]
@@ -52,7 +52,7 @@ struct Encoded {
 
 pub fn instances(scope: &Scope<'_>) -> Result<Step, Error> {
     let rate = scope.settings.discover_rate;
-    admit(scope.api.discover_rate.take(rate, rate.saturating_mul(2), Instant::now()))?;
+    admit(scope.api.discover_rate.try_acquire(rate, rate.saturating_mul(2), Instant::now()))?;
     let input = scope.input;
     let (namespace, service) = find(scope)?;
     let prepared = prepared(scope, &namespace, &service);
@@ -61,7 +61,9 @@ pub fn instances(scope: &Scope<'_>) -> Result<Step, Error> {
         prepared.instances.iter().filter(|one| one.has(&required)).collect();
     let is_healthy = |one: &Encoded| one.health != HealthStatus::Unhealthy;
     // Without a health check the filter is ignored, and only instances that an operator drains are unhealthy.
-    match input.optional("HealthStatus").filter(|_| service.health != HealthConfig::None) {
+    let has_check = service.health != HealthConfig::None;
+    let health_filter = if has_check { input.optional("HealthStatus") } else { None };
+    match health_filter {
         Some("ALL") => {}
         Some("UNHEALTHY") => selected.retain(|one| !is_healthy(one)),
         Some("HEALTHY_OR_ELSE_ALL") => prefer(&mut selected, is_healthy),
@@ -71,13 +73,13 @@ pub fn instances(scope: &Scope<'_>) -> Result<Step, Error> {
     prefer(&mut selected, |one| one.has(&optional));
     fastrand::shuffle(&mut selected);
     let limit = input.number("MaxResults").unwrap_or(DEFAULT_RESULTS) as usize;
-    let pieces: Vec<&Bytes> = selected.iter().take(limit).map(|one| &one.bytes).collect();
-    Ok(Step::Encoded(scope.protocol.join(&pieces, scope.revision(&service).number)))
+    let chunks: Vec<&Bytes> = selected.iter().take(limit).map(|one| &one.bytes).collect();
+    Ok(Step::Encoded(scope.protocol.join(&chunks, scope.revision(&service).number)))
 }
 
 pub fn revision(scope: &Scope<'_>) -> Result<Step, Error> {
     let rate = scope.settings.revision_rate;
-    admit(scope.api.revision_rate.take(rate, rate, Instant::now()))?;
+    admit(scope.api.revision_rate.try_acquire(rate, rate, Instant::now()))?;
     let (_, service) = find(scope)?;
     Ok(Step::Respond(json!({ "InstancesRevision": scope.revision(&service).number })))
 }
@@ -108,8 +110,10 @@ fn prefer(selected: &mut Vec<&Encoded>, is_preferred: impl Fn(&Encoded) -> bool)
 }
 
 impl Encoded {
-    fn has(&self, wanted: &[(&str, &str)]) -> bool {
-        wanted.iter().all(|(key, value)| self.attributes.get(key).is_some_and(|own| own == *value))
+    fn has(&self, requested: &[(&str, &str)]) -> bool {
+        requested
+            .iter()
+            .all(|(key, value)| self.attributes.get(key).is_some_and(|own| own == *value))
     }
 }
 
@@ -117,9 +121,14 @@ impl Encoded {
 fn prepared(scope: &Scope<'_>, namespace: &NamespaceRow, service: &ServiceRow) -> Arc<Prepared> {
     let mark = scope.view.service_mark(&ServiceKey::new(scope.tenant, &service.consul_name));
     let valid_for = (service.modified, mark.map_or(scope.view.index(), |mark| mark.health));
-    let rights = super::consul_namespace::has(service).then(|| scope.rights.clone());
-    let key =
-        (scope.tenant, namespace.http_name.clone(), service.id.clone(), scope.protocol, rights);
+    let permissions = super::consul_namespace::has(service).then(|| scope.permissions.clone());
+    let key = (
+        scope.tenant,
+        namespace.http_name.clone(),
+        service.id.clone(),
+        scope.protocol,
+        permissions,
+    );
     let cache = || scope.api.prepared.0.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(known) = cache().services.get(&key).filter(|known| known.valid_for == valid_for) {
         return Arc::clone(known);

@@ -10,11 +10,13 @@ use model::cloud_map::{HealthStatus, RecordType};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
+/// `RegisterInstance`: creates an instance, or replaces the instance with the same id.
 pub fn register(scope: &Scope<'_>) -> Result<Step, Error> {
     let (namespace, service) = scope.service(scope.input.text("ServiceId"))?;
     let id = scope.input.text("InstanceId");
     let attributes =
         attributes::checked(scope.settings, &namespace, &service, scope.input.map("Attributes"))?;
+
     if service.has_record(RecordType::Srv) {
         let target = format!("{id}.{}", service.domain(&namespace));
         let text = format!(
@@ -22,10 +24,12 @@ pub fn register(scope: &Scope<'_>) -> Result<Step, Error> {
         );
         Error::invalid_if(!is_domain(&target), &text)?;
     }
+
     let instance = service.instance(&namespace, id, attributes);
     scope.write(&namespace, id, Change::Register(Box::new(instance)), Response::Operation)
 }
 
+/// `DeregisterInstance`.
 pub fn deregister(scope: &Scope<'_>) -> Result<Step, Error> {
     let (namespace, service) = scope.service(scope.input.text("ServiceId"))?;
     let id = scope.input.text("InstanceId");
@@ -33,6 +37,7 @@ pub fn deregister(scope: &Scope<'_>) -> Result<Step, Error> {
     scope.write(&namespace, id, change, Response::Operation)
 }
 
+/// `UpdateInstanceCustomHealthStatus`.
 pub fn set_health(scope: &Scope<'_>) -> Result<Step, Error> {
     let (namespace, service) = scope.service(scope.input.text("ServiceId"))?;
     let id = scope.input.text("InstanceId");
@@ -41,9 +46,11 @@ pub fn set_health(scope: &Scope<'_>) -> Result<Step, Error> {
     scope.write(&namespace, id, change, Response::Empty)
 }
 
+/// `GetInstance`.
 pub fn get(scope: &Scope<'_>) -> Result<Step, Error> {
     let (_, service) = scope.service(scope.input.text("ServiceId"))?;
     let instance = scope.instance(&service, scope.input.text("InstanceId"))?;
+
     let account = &scope.settings.account;
     Ok(Step::Respond(json!({ "ResourceOwner": account, "Instance": {
         "Id": instance.id,
@@ -53,33 +60,45 @@ pub fn get(scope: &Scope<'_>) -> Result<Step, Error> {
     }})))
 }
 
+/// `ListInstances`.
 pub fn list(scope: &Scope<'_>) -> Result<Step, Error> {
     let (_, service) = scope.service(scope.input.text("ServiceId"))?;
     let (instances, next) = page(scope, scope.instances(&service))?;
+
     let account = &scope.settings.account;
-    let summary = |one: &Listed| json!({ "Id": one.id, "Attributes": object(&one.attributes), "CreatedByAccount": account });
+    let summary = |instance: &Listed| {
+        json!({
+            "Id": instance.id,
+            "Attributes": object(&instance.attributes),
+            "CreatedByAccount": account,
+        })
+    };
     let instances: Value = instances.iter().map(summary).collect();
     Ok(Step::Respond(
         json!({ "ResourceOwner": account, "Instances": instances, "NextToken": next }),
     ))
 }
 
+/// `GetInstancesHealthStatus`: for the instances that the request names, or for all if it names none.
 pub fn health(scope: &Scope<'_>) -> Result<Step, Error> {
     let (_, service) = scope.service(scope.input.text("ServiceId"))?;
     let mut instances = scope.instances(&service);
-    let mut wanted: BTreeSet<&str> = scope.input.texts("Instances").collect();
-    if !wanted.is_empty() {
-        instances.retain(|one| wanted.remove(one.id.as_str()));
+
+    let mut unmatched_ids: BTreeSet<&str> = scope.input.texts("Instances").collect();
+    if !unmatched_ids.is_empty() {
+        instances.retain(|instance| unmatched_ids.remove(instance.id.as_str()));
     }
-    if let Some(unknown) = wanted.first() {
+    if let Some(unknown) = unmatched_ids.first() {
         return Err(Error::no_instance(unknown));
     }
+
     let (instances, next) = page(scope, instances)?;
     let status: Value =
         instances.iter().map(|one| (one.id.as_str(), status_name(one.health))).collect();
     Ok(Step::Respond(json!({ "Status": status, "NextToken": next })))
 }
 
+/// The requested page of instances in the order of their creation, and the token for the next page.
 fn page(scope: &Scope<'_>, instances: Vec<Listed>) -> Result<(Vec<Listed>, Option<String>), Error> {
     Ok(Page::of(scope.input)?.select(instances, |one| (one.created, one.id.clone())))
 }

@@ -97,7 +97,7 @@ fn update(scope: &Scope<'_>, kind: NamespaceKind) -> Result<Step, Error> {
         let expected = type_name(kind);
         return Err(Error::invalid(format!("Namespace {id} has the type {is}, not {expected}")));
     }
-    let soa_ttl = soa_ttl(new).filter(|_| kind != NamespaceKind::Http);
+    let soa_ttl = if kind == NamespaceKind::Http { None } else { soa_ttl(new) };
     let change = Change::UpdateNamespace { id, description: new.description(), soa_ttl };
     scope.write(&namespace, &namespace.name, change, Response::Operation)
 }

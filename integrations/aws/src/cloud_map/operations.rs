@@ -24,7 +24,7 @@ pub fn get(scope: &Scope<'_>) -> Result<Step, Error> {
         Error::new(Code::OperationNotFound, format!("No operation exists with id {id}"))
     })?;
     let (status, since) = status(operation, scope.now);
-    let conflict = operation.conflict.as_ref().filter(|_| status == "FAIL");
+    let conflict = if status == "FAIL" { operation.conflict.as_ref() } else { None };
     Ok(Step::Respond(json!({ "Operation": {
         "Id": operation.id,
         "OwnerAccount": scope.input.optional("OwnerAccount"),

@@ -48,7 +48,7 @@ impl Page {
             items.truncate(self.size);
         }
         items.sort_unstable_by_key(&position);
-        let next = items.last().filter(|_| has_more).map(|last| token(&position(last)));
+        let next = if has_more { items.last().map(|last| token(&position(last))) } else { None };
         (items, next)
     }
 }

@@ -9,7 +9,7 @@ pub struct Bucket(Mutex<Option<(f64, Instant)>>);
 
 impl Bucket {
     /// Takes a token if there is one. `rate` of them are added each second, up to `capacity`; 0 means no limit.
-    pub fn take(&self, rate: u32, capacity: u32, now: Instant) -> bool {
+    pub fn try_acquire(&self, rate: u32, capacity: u32, now: Instant) -> bool {
         if rate == 0 {
             return true;
         }
@@ -33,9 +33,11 @@ mod tests {
         let bucket = Bucket::default();
         let start = Instant::now();
         let taken = |ms| {
-            (0..100).filter(|_| bucket.take(10, 20, start + Duration::from_millis(ms))).count()
+            (0..100)
+                .filter(|_| bucket.try_acquire(10, 20, start + Duration::from_millis(ms)))
+                .count()
         };
         assert_eq!([0, 0, 500, 60_000].map(taken), [20, 0, 5, 20]);
-        assert!(bucket.take(0, 0, start));
+        assert!(bucket.try_acquire(0, 0, start));
     }
 }

@@ -27,8 +27,8 @@ pub struct Scope<'s> {
     pub settings: &'s Settings,
     pub view: &'s View,
     pub directory: Directory<'s>,
-    /// The caller's rights. A service that it may not read does not exist for it.
-    pub rights: &'s catalog::Authorizer,
+    /// The caller's permissions. A service that it may not read does not exist for it.
+    pub permissions: &'s catalog::Authorizer,
     pub tenant: Tenant,
     /// The region of the signature.
     pub region: Option<&'s str>,
@@ -82,7 +82,7 @@ pub struct Listed {
 impl Scope<'_> {
     /// Whether the caller may read a service and its instances.
     pub fn may_read(&self, service: &Service) -> bool {
-        self.rights.service_read(service.consul_name.as_str())
+        self.permissions.service_read(service.consul_name.as_str())
     }
 
     /// The region in which namespaces are created.
@@ -155,7 +155,7 @@ impl Scope<'_> {
     pub fn service_count(&self, namespace: &Namespace) -> usize {
         match consul_namespace::is_it(namespace) {
             true => consul_namespace::services(self, namespace).count(),
-            false if self.rights.is_enforced() => self.services_in(namespace).len(),
+            false if self.permissions.is_enforced() => self.services_in(namespace).len(),
             false => self.directory.service_ids(&namespace.id).count(),
         }
     }

@@ -23,27 +23,29 @@ use std::time::Duration;
 /// Which view an operation needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Freshness {
-    /// One with all acknowledged writes.
+    /// A view with all acknowledged writes.
     Current,
-    /// The same while there is a leader, and otherwise the last one, whose age the response states.
+    /// A current view while there is a leader. Otherwise the last known view, whose age the response states.
     LastKnown,
 }
 
-/// Why a request fails: for a reason that any API has, which is counted, or for one of Cloud Map's.
-enum Failure {
+/// Why a request fails.
+enum RequestError {
+    /// A cause that all APIs share. It is passed up, so that the HTTP layer counts it.
     Common(Problem),
+    /// An error of Cloud Map's own, which is encoded here.
     Own(Error),
 }
 
-impl From<Problem> for Failure {
-    fn from(problem: Problem) -> Failure {
-        Failure::Common(problem)
+impl From<Problem> for RequestError {
+    fn from(problem: Problem) -> RequestError {
+        RequestError::Common(problem)
     }
 }
 
-impl From<Error> for Failure {
-    fn from(error: Error) -> Failure {
-        Failure::Own(error)
+impl From<Error> for RequestError {
+    fn from(error: Error) -> RequestError {
+        RequestError::Own(error)
     }
 }
 
@@ -55,35 +57,42 @@ pub async fn serve(
 ) -> Result<Answer, Problem> {
     let body = call.request.body(crate::BODY_MAX).await?;
     let api = call.dialect_as::<CloudMap>().api.clone().expect("a disabled API routes nothing");
+
     match respond(&mut call, &api, &body, freshness, evaluate).await {
         Ok(answer) => Ok(answer),
-        Err(Failure::Own(error)) => Ok(call.dialect_as::<CloudMap>().error(&error)),
-        Err(Failure::Common(problem)) => Err(problem),
+        Err(RequestError::Own(error)) => Ok(call.dialect_as::<CloudMap>().error(&error)),
+        Err(RequestError::Common(problem)) => Err(problem),
     }
 }
 
+/// Authenticates and validates a request, evaluates its operation, and proposes the change if there is one.
 async fn respond(
     call: &mut Call,
     api: &Api,
     body: &[u8],
     freshness: Freshness,
     evaluate: Evaluate,
-) -> Result<Answer, Failure> {
+) -> Result<Answer, RequestError> {
     let protocol = call.dialect_as::<CloudMap>().protocol;
     let settings = api.settings.load_full();
+
     let now = Timestamp::now();
     let region = crate::verify(&settings, "servicediscovery", &call.request.head, body, now);
     let region = region.map_err(Error::from)?.map(Text::new);
     call.act_as(crate::token_of(&settings, &call.request.head)).await?;
     let call = &*call;
     let region = region.as_deref();
+
     let authorizer = call.authorizer();
-    let has_any =
+    // A token that may read nothing is rejected early. The permissions for single services are checked later.
+    let may_read_any =
         authorizer.allows_any(Resource::Service, Access::Read) || authorizer.operator_read();
-    Problem::unless(has_any, "service:read", "")?;
+    Problem::unless(may_read_any, "service:read", "")?;
+
     let input = protocol.decode(body)?;
     shapes::validate(call.endpoint.pattern, &input)?;
     let input = Input(&input);
+
     let (view, age) = view(&*call.here().reader, freshness).await.map_err(Problem::from)?;
     let now = call.here().reader.now().max(view.time());
     let tenant = authorizer.tenant();
@@ -94,18 +103,20 @@ async fn respond(
         settings,
         view: &view,
         directory,
-        rights: &authorizer,
+        permissions: &authorizer,
         tenant,
         region,
         now,
         protocol,
         input,
     };
+
     let body = match evaluate(&scope)? {
         Step::Respond(value) => protocol.encode(value),
         Step::Encoded(body) => body,
         Step::Write(write) => protocol.encode(propose(call, settings, input, *write).await?),
     };
+
     let answer = protocol.answer(StatusCode::OK, body);
     Ok(match age {
         Some(age) => answer.with(AGE, HeaderValue::from(age.as_secs())),
@@ -121,15 +132,21 @@ async fn view(
     if let Some(view) = reader.leased() {
         return Ok((view, None));
     }
+
     let may_be_old = freshness == Freshness::LastKnown && reader.is_complete();
-    let current = match may_be_old && !reader.contact().0 {
-        true => Err(ReadError::NoLeader),
-        false => reader.current(Consistency::Default).await,
-    };
-    match current {
-        Err(ReadError::NoLeader) if may_be_old => Ok((reader.view(), Some(reader.contact().1))),
-        current => Ok((current?, None)),
+    let has_leader = || reader.contact().0;
+    // Do not wait for an election if the last known view will do.
+    if !may_be_old || has_leader() {
+        match reader.current(Consistency::Default).await {
+            Ok(view) => return Ok((view, None)),
+            Err(ReadError::NoLeader) if may_be_old => {}
+            Err(error) => return Err(error),
+        }
     }
+
+    let view = reader.view();
+    let (_, age) = reader.contact();
+    Ok((view, Some(age)))
 }
 
 /// Proposes a change, and returns the body of the response.
@@ -138,32 +155,40 @@ async fn propose(
     settings: &Settings,
     input: Input<'_>,
     write: Write,
-) -> Result<serde_json::Value, Failure> {
+) -> Result<serde_json::Value, RequestError> {
     let Write { change, namespace, resource, delay_ms, response } = write;
+    // This is the client's idempotency token. The digest tells a repeated request from another with the same token.
     let token = input.token();
     let quotas = settings.quotas;
     let digest = if token.is_empty() { 0 } else { input.digest(call.endpoint.pattern) };
-    let own_token = match &change {
+
+    // Some clients use one token for all their services. `CreateService` is then retried with a token for that service.
+    let retry = match &change {
         Change::CreateService(service) => {
             Some((super::services::own_token(&token, &service.name), change.clone()))
         }
         _ => None,
     };
+
     let owner = Owner::cloud_map(&namespace.name);
     let authorizer = call.authorizer();
     let submit = |change, token| {
         let command = Request { change, token, digest, delay_ms, quotas }.into();
         call.propose_as(owner.clone(), call.here(), &authorizer, vec![command])
     };
+
     let mut result = crate::id_of(submit(change, token).await?)?;
-    let is_needed = |own: &Text| match &result {
+    let needs_retry = |own: &Text| match &result {
         Err(CloudMapError::TokenUsedForService(_)) => true,
         Err(CloudMapError::ServiceExists(_, token)) => token == own,
         _ => false,
     };
-    if let Some((token, change)) = own_token.filter(|(own, _)| is_needed(own)) {
+    if let Some((token, change)) = retry
+        && needs_retry(&token)
+    {
         result = crate::id_of(submit(change, token).await?)?;
     }
+
     let id = result.map_err(|rejection| {
         Error::of(&rejection, &resource, |id| settings.service_arn(&namespace, id))
     })?;

@@ -40,10 +40,11 @@ fn resource(scope: &Scope<'_>) -> Result<(NamespaceRow, Option<ServiceRow>), Err
         true => scope.service(arn).ok().map(|(namespace, service)| (namespace, Some(service))),
         false => scope.namespace(arn).ok().map(|namespace| (namespace, None)),
     };
-    found.filter(|_| arn.starts_with("arn:")).ok_or_else(|| {
-        Error::new(
+    match found {
+        Some(resource) if arn.starts_with("arn:") => Ok(resource),
+        _ => Err(Error::new(
             Code::ResourceNotFoundException,
             format!("No namespace or service has the ARN {arn}"),
-        )
-    })
+        )),
+    }
 }

@@ -108,9 +108,9 @@ pub fn refuse(input: &Input) -> Output {
 
 /// A check by its id.
 pub fn find<'v>(input: &'v Input, id: &str) -> Result<HealthCheck<'v>, Problem> {
-    let wanted = Uuid::try_parse(id).map_err(|_| no_such_check(id))?;
-    let first = from(input, wanted, 1)?.into_iter().next();
-    first.filter(|check| check.id == wanted).ok_or_else(|| no_such_check(id))
+    let requested = Uuid::try_parse(id).map_err(|_| no_such_check(id))?;
+    let first = from(input, requested, 1)?.into_iter().next();
+    first.filter(|check| check.id == requested).ok_or_else(|| no_such_check(id))
 }
 
 /// The checks from an id on, in order: all, or at least `enough`.

@@ -28,7 +28,11 @@ pub fn parse(text: &str) -> Result<String, BadName> {
     let mut name = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let (digits, rest) = part.split_at_checked(3).ok_or(BadName::Form)?;
-        let byte = u8::from_str_radix(digits, 8).ok().filter(|_| !digits.starts_with('+'));
+        // `from_str_radix` would accept a sign.
+        if digits.starts_with('+') {
+            return Err(BadName::Form);
+        }
+        let byte = u8::from_str_radix(digits, 8).ok();
         name.push(char::from(byte.filter(u8::is_ascii).ok_or(BadName::Form)?));
         name.push_str(rest);
     }

@@ -57,7 +57,8 @@ pub async fn replication(call: Call) -> Result<Answer, Problem> {
     }
     let datacenters = &call.context.datacenters;
     let primary = &call.context.identity.primary_datacenter;
-    let wan = datacenters.wan().filter(|_| !primary.eq_ignore_ascii_case(datacenters.own()));
+    let is_primary = primary.eq_ignore_ascii_case(datacenters.own());
+    let wan = if is_primary { None } else { datacenters.wan() };
     let state = match wan {
         Some(wan) => wan.replication().await?,
         None => rutter_core::Replication::default(),

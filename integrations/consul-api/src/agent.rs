@@ -26,17 +26,25 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     let sidecar = sidecar
         .map(|given| sidecar::complete(*given, &registration.instance, &registrar.instances()));
     let registrations = [Some(registration), sidecar.transpose()?];
+
     registrations.iter().flatten().try_for_each(check_registration)?;
     let authorizer = call.authorizer();
     for registration in registrations.iter().flatten() {
         permissions::allow_with_agent(&call, &authorizer, registration)?;
     }
+
     let node = &call.context.identity.node_name;
-    let counted =
-        authorizer.quotas().next().into_iter().flat_map(|_| registrations.iter().flatten());
-    let counted = counted.map(|given| Instance { node: node.clone(), ..given.instance.clone() });
-    let counted: Vec<_> = counted.map(|it| catalog::Command::PutInstance(Box::new(it))).collect();
-    let _reserved = call.reserve(call.here(), &authorizer, &counted).await?;
+    let mut quota_commands = Vec::new();
+    // The instances are copied only for a token that has a quota to count them against.
+    if authorizer.quotas().next().is_some() {
+        for registration in registrations.iter().flatten() {
+            let instance = Instance { node: node.clone(), ..registration.instance.clone() };
+            quota_commands.push(catalog::Command::PutInstance(Box::new(instance)));
+        }
+    }
+    // Held until the writes are done, so that concurrent requests cannot exceed the quota together.
+    let _reservation = call.reserve(call.here(), &authorizer, &quota_commands).await?;
+
     let existing = match call.query.first("replace-existing-checks") {
         Some("" | "true") => ExistingChecks::Replace,
         _ => ExistingChecks::Keep,
@@ -63,6 +71,7 @@ pub async fn deregister(call: Call) -> Result<Answer, Problem> {
             "Unknown service ID {id}: it belongs to {owner}. Remove it there, or use maintenance mode"
         )));
     }
+
     let registrar = &call.context.registrar;
     let sidecar = sidecar::registered(&**registrar, &instance.id);
     registrar.deregister(instance.id, call.author()).await?;
@@ -81,23 +90,17 @@ pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
     let body = call.json().await?;
     let definition = Definition::read(&body, DefinedIn::CheckRequest, &FieldPath::alias())?;
     definition.validate_request()?;
+
     let instance = match definition.instance.as_str() {
         "" => None,
-        id => {
-            let absent =
-                || Problem::Absent(format!("ServiceID {} does not exist", gocompat::quote(id)));
-            match call.context.registrar.instance(&id.into()) {
-                None => Some(
-                    call.context.registrar.guest(GuestId::Instance(id)).await.ok_or_else(absent)?,
-                ),
-                own => own,
-            }
-        }
+        id => Some(instance_for_check(&call, id).await?),
     };
-    allow_check(&call, instance.as_ref().map(|is| is.service.as_str()))?;
+    allow_check(&call, instance.as_ref().map(|instance| instance.service.as_str()))?;
+
     let mut check = definition.into_check_of_request();
     check_check(&check)?;
     permissions::allow_replacing(&call, &call.authorizer(), &check)?;
+
     check.node = call.context.identity.node_name.clone();
     if let Some(instance) = instance {
         check.instance = instance.id;
@@ -108,6 +111,19 @@ pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
     Ok(Answer::empty())
 }
 
+/// The instance that a new check names with `ServiceID`: one of this agent's own, or else a guest.
+async fn instance_for_check(call: &Call, id: &str) -> Result<Instance, Problem> {
+    let registrar = &call.context.registrar;
+    if let Some(own) = registrar.instance(&id.into()) {
+        return Ok(own);
+    }
+
+    let guest = registrar.guest(GuestId::Instance(id)).await;
+    guest
+        .ok_or_else(|| Problem::Absent(format!("ServiceID {} does not exist", gocompat::quote(id))))
+}
+
+/// Requires the permission to write a check of this service or, without a service, of this node.
 fn allow_check(call: &Call, service: Option<&str>) -> Result<(), Problem> {
     let node = call.context.identity.node_name.as_str();
     Ok(call.authorizer().require_for_check(node, service.unwrap_or_default())?)
@@ -153,6 +169,7 @@ pub async fn fail(call: Call) -> Result<Answer, Problem> {
     observe(call, Status::Critical).await
 }
 
+/// Reports a status for the check in the path, with `?note` as its output.
 async fn observe(call: Call, status: Status) -> Result<Answer, Problem> {
     let id = known_check(&call).await?;
     let note = call.query.first("note").unwrap_or_default().to_owned();
@@ -174,12 +191,14 @@ pub async fn update(mut call: Call) -> Result<Answer, Problem> {
         }
         Ok(true)
     })?;
+
     let status = match Status::parse(&status) {
         Status::Other(text) => {
             return Err(Problem::Bad(format!("Invalid check status: '{text}'")));
         }
         status => status,
     };
+
     let id = known_check(&call).await?;
     call.context.registrar.observe(id, status, output.into()).await?;
     Ok(Answer::empty())
@@ -189,16 +208,18 @@ pub async fn update(mut call: Call) -> Result<Answer, Problem> {
 pub async fn services(call: Call) -> Result<Answer, Problem> {
     let search = filter::of(&call, &filter::INSTANCE)?;
     let authorizer = call.authorizer();
+
     let mut instances = local_rows::instances(&call, None);
     instances.retain(|instance| authorizer.service_read(instance.service.as_str()));
-    filter::retain(&mut instances, search.as_ref(), |search, is| {
-        search.keeps(&InstanceRow::new(is))
+    filter::retain(&mut instances, search.as_ref(), |search, instance| {
+        search.keeps(&InstanceRow::new(instance))
     })?;
     instances.sort_by(|a, b| a.id.as_str().cmp(b.id.as_str()));
+
     let datacenter = call.context.identity.datacenter.clone();
-    let render = move |is: &Instance, out: &mut Vec<u8>| {
-        let shown = AgentService { instance: is, datacenter: &datacenter, hash: None };
-        member(out, is.id.as_str(), &shown);
+    let render = move |instance: &Instance, out: &mut Vec<u8>| {
+        let shown = AgentService { instance, datacenter: &datacenter, hash: None };
+        member(out, instance.id.as_str(), &shown);
     };
     Ok(Answer::list(streaming::body(&call, Rows::object(instances, render))))
 }
@@ -208,14 +229,16 @@ pub async fn checks(call: Call) -> Result<Answer, Problem> {
     let authorizer = call.authorizer();
     let node = call.context.identity.node_name.as_str();
     let mut checks = local_rows::checks(&call);
-    let seen = |check: &Check| match check.service.as_str() {
+
+    let is_readable = |check: &Check| match check.service.as_str() {
         "" => authorizer.node_read(node),
         service => authorizer.service_read(service),
     };
-    let search = filter::of_first_row(&call, &filter::CHECK, checks.iter().any(seen))?;
-    checks.retain(seen);
+    let search = filter::of_first_row(&call, &filter::CHECK, checks.iter().any(is_readable))?;
+    checks.retain(is_readable);
     filter::retain(&mut checks, search.as_ref(), |search, check| search.keeps(&CheckRow(check)))?;
     checks.sort_by(|a, b| a.id.as_str().cmp(b.id.as_str()));
+
     let render = |check: &Check, out: &mut Vec<u8>| {
         let shown = CheckShape { check, indexes: (0, 0), definition: false };
         member(out, check.id.as_str(), &shown);

@@ -30,17 +30,17 @@ pub fn datacenter<'c>(input: &'c ReadInput) -> &'c str {
 
 /// The name of the datacenter in `?dc`, in its own spelling.
 pub fn datacenter_name(call: &Call) -> &str {
-    call.site.as_ref().map_or(call.context.datacenters.own(), |site| &site.name)
+    call.site.as_ref().map_or(call.context.datacenters.own(), |remote| &remote.name)
 }
 
 /// `GET nodes`.
 pub fn nodes(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let search = filter::of(input.call, &filter::NODE)?;
-    let wanted = params::node_meta(&input.call.query);
+    let requested = params::node_meta(&input.call.query);
     let found = input.view.nodes(input.tenant())?;
     let matching = found.value.into_iter();
     let matching: Vec<_> =
-        matching.filter(|row| params::has_meta(row.meta.as_ref(), &wanted)).collect();
+        matching.filter(|row| params::has_meta(row.meta.as_ref(), &requested)).collect();
     let count = matching.len();
     let readable = matching.into_iter().filter(|row| input.auth.node_read(row.name.as_str()));
     let mut rows: Vec<_> = readable.cloned().collect();
@@ -87,7 +87,9 @@ pub fn services(input: &ReadInput) -> Result<ReadOutput, Stop> {
                 continue;
             }
             // A hidden row is removed below, whether or not the filter matches it.
-            if let Some(search) = search.as_ref().filter(|_| may_read(row.service.as_str())) {
+            if let Some(search) = &search
+                && may_read(row.service.as_str())
+            {
                 let Some(node) = on.get(&row.node.fold()) else { continue };
                 let node = NodeShape(node, datacenter(input));
                 if !search.keeps(&InstanceOnNode { node, instance: InstanceRow::new(row) })? {
@@ -123,13 +125,13 @@ pub fn matching_nodes(
     input: &ReadInput,
     watches: &mut Vec<Watch>,
 ) -> Result<Option<BTreeSet<Folded>>, Stop> {
-    let wanted = params::node_meta(&input.call.query);
-    if wanted.is_empty() {
+    let requested = params::node_meta(&input.call.query);
+    if requested.is_empty() {
         return Ok(None);
     }
     watches.push(Watch::Nodes(input.tenant()));
     let nodes = input.view.nodes(input.tenant())?.value.into_iter();
-    let matching = nodes.filter(|row| params::has_meta(row.meta.as_ref(), &wanted));
+    let matching = nodes.filter(|row| params::has_meta(row.meta.as_ref(), &requested));
     Ok(Some(matching.map(|row| row.name.fold()).collect()))
 }
 
@@ -188,9 +190,9 @@ fn instances(
     found: ServiceInstances,
 ) -> Result<ReadOutput, Stop> {
     let ServiceInstances { offers, watches, index } = found;
-    let wanted = InstanceFilter::of(input, false);
+    let requested = InstanceFilter::of(input, false);
     let matching: Vec<_> =
-        offers.into_iter().filter(|offer| wanted.matches(input, offer)).collect();
+        offers.into_iter().filter(|offer| requested.matches(input, offer)).collect();
     let mut readable: Vec<_> = matching.iter().filter(|offer| may_read(input, offer)).collect();
     let filtered = readable.len() < matching.len();
     filter::retain(&mut readable, search, |search, offer| {

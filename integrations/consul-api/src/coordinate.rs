@@ -26,11 +26,11 @@ fn enabled(call: &Call) -> Result<(), Problem> {
 pub async fn datacenters(call: Call) -> Result<Answer, Problem> {
     enabled(&call)?;
     let members = super::members::of_wan(&call.context).await?;
-    let rights = call.authorizer();
+    let permissions = call.authorizer();
     let of_datacenter = |name: &String| {
         let members = members.iter().filter(|(member, _)| member.tags.get("dc") == Some(name));
         let rows = members.filter_map(|(member, coordinate)| {
-            let node = Some(super::members::node_of(member)).filter(|node| rights.node_read(node))?;
+            let node = Some(super::members::node_of(member)).filter(|node| permissions.node_read(node))?;
             Some(json!({ "Node": node, "Segment": "", "Coord": coordinate_shape(coordinate.as_ref()?) }))
         });
         json!({ "Datacenter": name, "AreaID": "wan", "Coordinates": rows.collect::<Vec<_>>() })
@@ -130,8 +130,8 @@ impl Update {
                 "segment" => path.text("Segment", value, &mut update.segment)?,
                 "token" => path.text("Token", value, &mut Text::default())?,
                 "coord" => {
-                    let wanted = "coordinate.Coordinate";
-                    let coordinate = path.object("Coord", value, wanted)?.unwrap_or_default();
+                    let go_type = "coordinate.Coordinate";
+                    let coordinate = path.object("Coord", value, go_type)?.unwrap_or_default();
                     update
                         .coordinate(&path.inside("Coord", "CoordinateUpdateRequest"), coordinate)?;
                 }

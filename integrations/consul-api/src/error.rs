@@ -86,7 +86,12 @@ fn status_and_text(problem: &Problem) -> (StatusCode, String) {
         }
         Problem::Write(error) => (FAILED, error.to_string()),
         Problem::Refused { prefix, refusal } => {
-            (FAILED, format!("{prefix}{}", refusal_text(refusal)))
+            // Consul leaves this out in the errors of a transaction.
+            let step = match **refusal {
+                Rejection::NodeNameReserved { .. } => "failed inserting node: ",
+                _ => "",
+            };
+            (FAILED, format!("{prefix}{step}{}", refusal_text(refusal)))
         }
         Problem::Register(error) => register_error(error),
     }
@@ -223,7 +228,7 @@ pub fn refusal_text(refusal: &Rejection) -> String {
             let renamed = renames.as_ref().map(|to| format!(" ({to})")).unwrap_or_default();
             let holder = holder.map(|id| id.to_string()).unwrap_or_default();
             format!(
-                "failed inserting node: Error while renaming Node ID: \"{id}\"{renamed}: Node name \
+                "Error while renaming Node ID: \"{id}\"{renamed}: Node name \
                  {name} is reserved by node {holder} with name {holder_name} ({address})"
             )
         }

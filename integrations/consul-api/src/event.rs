@@ -44,8 +44,8 @@ pub async fn fire(mut call: Call) -> Result<Answer, Problem> {
     let authorizer = call.authorizer();
     Problem::unless(authorizer.event_write(&event.name), "event:write", &event.name)?;
     check_size(&event)?;
-    if let Some(site) = &call.site {
-        site.gossip.fire(event.encode().ok_or_else(|| too_large("after"))?).await?;
+    if let Some(remote) = &call.site {
+        remote.gossip.fire(event.encode().ok_or_else(|| too_large("after"))?).await?;
         return Ok(Answer::json(&shape(&event)));
     }
     let node = call.context.identity.node_name.as_str();

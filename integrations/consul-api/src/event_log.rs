@@ -101,7 +101,7 @@ impl Events {
             Some(pool) => event.encode().and_then(|content| pool.fire(content)),
             None => Some(ring.tick()),
         };
-        if let Some(time) = time.filter(|_| is_for_this_node) {
+        if is_for_this_node && let Some(time) = time {
             self.keep(ring, Event { time, ..event });
         }
         time.is_some()

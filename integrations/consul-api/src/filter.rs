@@ -334,7 +334,7 @@ impl Fields for InstanceRow<'_> {
             _ => return 0,
         };
         let is_parsed = cell.get().is_some();
-        opaque.as_ref().filter(|_| !is_parsed).map_or(0, |opaque| opaque.0.len())
+        if is_parsed { 0 } else { opaque.as_ref().map_or(0, |opaque| opaque.0.len()) }
     }
 }
 

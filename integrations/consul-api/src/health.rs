@@ -29,9 +29,11 @@ pub fn service(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let passing = params::passing(&input.call.query)?;
     let key = service_key(input)?;
     let search = filter::of(input.call, &filter::INSTANCE_WITH_CHECKS)?;
+    // There is no cluster peering, so a peer has no instances.
     if input.call.query.given("peer").is_some() {
         return Ok(empty_list(Index(1), Vec::new()));
     }
+
     let offers = input.view.service(&key)?;
     let index = input.view.service_mark(&key)?.health;
     let found = ServiceInstances { offers, watches: vec![Watch::Service(key)], index };
@@ -51,20 +53,26 @@ fn instances(
     found: ServiceInstances,
 ) -> Result<ReadOutput, Stop> {
     let ServiceInstances { offers, watches, index } = found;
-    let wanted = InstanceFilter::of(input, passing);
+    let selection = InstanceFilter::of(input, passing);
     let tenant = input.tenant();
+
     let matching: Vec<_> =
-        offers.into_iter().filter(|offer| wanted.matches(input, offer)).collect();
+        offers.into_iter().filter(|offer| selection.matches(input, offer)).collect();
     let mut readable: Vec<_> = matching.iter().filter(|offer| may_read(input, offer)).collect();
+    // The response says whether ACLs hid an instance. That is decided before `?filter` is applied, so that a filter
+    // cannot probe the hidden instances.
     let filtered = readable.len() < matching.len();
+
     filter::retain(&mut readable, search, |search, offer| {
         let checks = ChecksOf { view: input.view, tenant, instance: offer.instance };
         let node = NodeShape(offer.node, datacenter(input));
         let instance = InstanceRow::new(offer.instance);
         search.keeps(&InstanceWithChecks { node, instance, checks })
     })?;
+
     near::sort_instances(input, &mut readable)?;
-    let rows = readable.into_iter().map(|of| (Arc::clone(of.node), Arc::clone(of.instance)));
+    let rows =
+        readable.into_iter().map(|offer| (Arc::clone(offer.node), Arc::clone(offer.instance)));
     let body = rendered(input, rows.collect());
     Ok(ReadOutput { filtered, body, index, watches })
 }
@@ -74,45 +82,55 @@ fn rendered(input: &ReadInput, rows: Vec<Located>) -> Body {
     let view = Arc::clone(input.view);
     let tenant = input.tenant();
     let shared = Arc::clone(&input.call.shared);
-    let name = datacenter(input).to_owned();
+    let datacenter = datacenter(input).to_owned();
+
     let render = move |(node, instance): &Located, out: &mut Vec<u8>| {
-        let put = |out: &mut Vec<u8>, row| put(&shared, &name, out, row);
+        let put = |out: &mut Vec<u8>, row| append_cached(&shared, &datacenter, out, row);
         out.extend_from_slice(b"{\"Node\":");
         put(out, AnyRow::Node(Arc::clone(node)));
         out.extend_from_slice(b",\"Service\":");
         put(out, AnyRow::Instance(Arc::clone(instance)));
-        let mut before: &[u8] = b",\"Checks\":[";
-        for check in view.checks_for(tenant, instance) {
-            out.extend_from_slice(before);
-            match check.instance.is_empty() || check.instance == instance.id {
-                true => put(out, AnyRow::Check(Arc::clone(check))),
-                false => append(out, &CheckShape::of(&adopted(check, instance))),
+
+        out.extend_from_slice(b",\"Checks\":[");
+        for (position, check) in view.checks_for(tenant, instance).enumerate() {
+            if position > 0 {
+                out.push(b',');
             }
-            before = b",";
+            if check.instance.is_empty() || check.instance == instance.id {
+                put(out, AnyRow::Check(Arc::clone(check)));
+            } else {
+                append(out, &CheckShape::of(&adopted(check, instance)));
+            }
         }
-        out.extend_from_slice(if before == b"," { b"]}" } else { b",\"Checks\":[]}" });
+        out.extend_from_slice(b"]}");
     };
     streaming::body(input.call, Rows::list(rows, render))
 }
 
-/// A check of another row for the same task, as a check of this one: clients find a check's instance by its id.
+/// A copy of a check that names `instance` as its own.
+///
+/// If a task is registered twice, the checks of one instance also apply to the other. Clients match a check with its
+/// instance by the id, and would overlook the original.
 pub fn adopted(check: &Row<Check>, instance: &Instance) -> Row<Check> {
     let mut check = check.clone();
     check.claim.instance = instance.id.clone();
     check
 }
 
-/// Appends a row. Cached nodes contain the datacenter's name in its own spelling, so others are rendered
-/// anew.
-fn put(shared: &Shared, datacenter: &str, out: &mut Vec<u8>, row: AnyRow) {
+/// Appends the JSON of a row, from the cache if possible.
+///
+/// A cached node contains this datacenter's name, so the cache is not used for any other name or spelling.
+fn append_cached(shared: &Shared, datacenter: &str, out: &mut Vec<u8>, row: AnyRow) {
     let render = |out: &mut Vec<u8>| match &row {
         AnyRow::Node(node) => append(out, &NodeShape(node, datacenter)),
         AnyRow::Instance(instance) => append(out, &NodeService(instance)),
         AnyRow::Check(check) => append(out, &CheckShape::of(check)),
     };
-    match datacenter == shared.context.datacenters.own() {
-        true => shared.cache.append_row(out, &row, render),
-        false => render(out),
+
+    if datacenter == shared.context.datacenters.own() {
+        shared.cache.append_row(out, &row, render);
+    } else {
+        render(out);
     }
 }
 
@@ -127,6 +145,7 @@ pub fn connect(input: &ReadInput) -> Result<ReadOutput, Stop> {
 
 /// `GET ingress/:service`: empty, because the services of a gateway cannot be configured.
 pub fn ingress(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    // A missing name or a malformed filter is still an error.
     service_key(input)?;
     filter::of(input.call, &filter::INSTANCE_WITH_CHECKS)?;
     Ok(empty_list(Index(1), Vec::new()))
@@ -138,6 +157,7 @@ type Checks<'v> = Vec<&'v Arc<Row<Check>>>;
 fn answer(input: &ReadInput, checks: Checks, mut watches: Vec<Watch>) -> Result<ReadOutput, Stop> {
     let search = filter::of(input.call, &filter::CHECK)?;
     let nodes = matching_nodes(input, &mut watches)?;
+
     let mut rows = Vec::new();
     let mut filtered = false;
     for row in checks {
@@ -147,13 +167,16 @@ fn answer(input: &ReadInput, checks: Checks, mut watches: Vec<Watch>) -> Result<
         let of_service = row.service.as_str();
         let readable = input.auth.node_read(row.node.as_str())
             && (of_service.is_empty() || input.auth.service_read(of_service));
-        match readable {
-            true => rows.push(Arc::clone(row)),
-            false => filtered = true,
+        if readable {
+            rows.push(Arc::clone(row));
+        } else {
+            filtered = true;
         }
     }
+
     filter::retain(&mut rows, search.as_ref(), |search, row| search.keeps(&CheckRow(row)))?;
     near::sort(input, &mut rows, |row| &row.node)?;
+
     let index = input.view.tables().checks.max(Index(1));
     let render = |row: &Arc<Row<Check>>, out: &mut Vec<u8>| append(out, &CheckShape::of(row));
     let body = streaming::body(input.call, Rows::list(rows, render));
@@ -181,6 +204,7 @@ pub fn checks(input: &ReadInput) -> Result<ReadOutput, Stop> {
         let node = NodeKey::new(input.tenant(), &offer.node.name);
         checks.extend(input.view.instance_checks(&node.instance(&offer.instance.id)));
     }
+
     checks.sort_by_cached_key(|row| (row.node.fold(), row.id.fold()));
     answer(input, checks, vec![Watch::Service(key)])
 }

@@ -232,7 +232,7 @@ pub async fn check(call: Call) -> Result<Answer, Problem> {
     let name = destination.name;
     Problem::unless(call.authorizer().service_read(name), "service:read", name)?;
     let view = params::read_options(&call)?.view(&*call.requested_datacenter()?.reader).await?;
-    let first = deciding(&call, view, (source.peer, source.name), name).await?;
+    let first = deciding(&call, view, source.peer, source.name, name).await?;
     let guards = mesh_guards::of(&call);
     let is_allowed = !guards.lacks_intentions
         && first
@@ -244,7 +244,8 @@ pub async fn check(call: Call) -> Result<Answer, Problem> {
 pub(super) async fn deciding(
     call: &Call,
     view: Arc<View>,
-    (peer, name): (&str, &str),
+    peer: &str,
+    name: &str,
     destination: &str,
 ) -> Result<Option<Value>, Problem> {
     let tenant = call.authorizer().tenant();

@@ -23,10 +23,10 @@ pub fn parse(body: &[u8]) -> Result<Json, Problem> {
     gocompat::json::parse(body).map_err(|error| Problem::Decode(error.to_string()))
 }
 
-/// The error for a whole value that does not have the type that Go calls `wanted`.
-pub fn wrong_type(value: &Json, wanted: &str) -> Problem {
+/// The error for a whole value that does not have the type that Go calls `expected`.
+pub fn wrong_type(value: &Json, expected: &str) -> Problem {
     let kind = value.kind();
-    Problem::Decode(format!("json: cannot unmarshal {kind} into Go value of type {wanted}"))
+    Problem::Decode(format!("json: cannot unmarshal {kind} into Go value of type {expected}"))
 }
 
 /// Calls `each` for the members of an object; `null` has none.
@@ -93,9 +93,9 @@ impl FieldPath {
         FieldPath { object, path: format!("{}{name}.", self.path) }
     }
 
-    fn wrong(&self, name: &str, value: &Json, wanted: &str) -> Problem {
+    fn wrong(&self, name: &str, value: &Json, expected: &str) -> Problem {
         let kind = match value {
-            Json::Number(text) if matches!(wanted, "int" | "uint64" | "float64") => {
+            Json::Number(text) if matches!(expected, "int" | "uint64" | "float64") => {
                 format!("number {text}")
             }
             other => other.kind().to_owned(),
@@ -103,7 +103,7 @@ impl FieldPath {
         let FieldPath { object, path } = self;
         Problem::Decode(format!(
             "json: cannot unmarshal {kind} into Go struct field {object}.{path}{name} of type \
-             {wanted}"
+             {expected}"
         ))
     }
 
@@ -112,12 +112,12 @@ impl FieldPath {
         self.word(name, value, "string", out)
     }
 
-    /// A text whose type in Go is `wanted`.
-    pub fn word(&self, name: &str, value: &Json, wanted: &str, out: &mut Text) -> Done {
+    /// A text whose type in Go is `expected`.
+    pub fn word(&self, name: &str, value: &Json, expected: &str, out: &mut Text) -> Done {
         match value {
             Json::String(text) => *out = Text::new(text),
             Json::Null => {}
-            other => return Err(self.wrong(name, other, wanted)),
+            other => return Err(self.wrong(name, other, expected)),
         }
         Ok(())
     }
@@ -199,26 +199,26 @@ impl FieldPath {
         &self,
         name: &str,
         value: &'j Json,
-        wanted: &str,
+        expected: &str,
     ) -> Result<Option<&'j [Json]>, Problem> {
         match value {
             Json::Array(items) => Ok(Some(items)),
             Json::Null => Ok(None),
-            other => Err(self.wrong(name, other, wanted)),
+            other => Err(self.wrong(name, other, expected)),
         }
     }
 
-    /// The members of an object whose type in Go is `wanted`; `None` for `null`.
+    /// The members of an object whose type in Go is `expected`; `None` for `null`.
     pub fn object<'j>(
         &self,
         name: &str,
         value: &'j Json,
-        wanted: &str,
+        expected: &str,
     ) -> Result<Option<&'j [(String, Json)]>, Problem> {
         match value {
             Json::Object(members) => Ok(Some(members)),
             Json::Null => Ok(None),
-            other => Err(self.wrong(name, other, wanted)),
+            other => Err(self.wrong(name, other, expected)),
         }
     }
 

@@ -60,20 +60,20 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
         report.ok_or_else(|| in_both("key size must be 16, 24 or 32 bytes"))
     };
     let own = here(action)?;
-    let sites = if is_local_only { Default::default() } else { call.context.datacenters.sites() };
-    let mut reports = of_sites(&call, &sites, None, "nothing was changed").await?;
+    let remotes = if is_local_only { Default::default() } else { call.context.datacenters.sites() };
+    let mut reports = of_remote_datacenters(&call, &remotes, None, "nothing was changed").await?;
     if let Some(action) = action {
         // Each datacenter checks its own members again, but by then another may have made the change.
-        if !sites.is_empty() {
+        if !remotes.is_empty() {
             reports.push((dc.clone(), here(None)?.await));
         }
         reports
             .iter()
             .try_for_each(|(dc, report)| check(&refusals(report, action, &key), dc, false))?;
         check(&own.await, dc, false)?;
-        of_sites(
+        of_remote_datacenters(
             &call,
-            &sites,
+            &remotes,
             Some((action, key.clone())),
             "others have made the change, so repeat it",
         )
@@ -92,23 +92,23 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
 }
 
 /// Lists or changes the keys in the other datacenters, which must all succeed. `outcome` is what holds otherwise.
-async fn of_sites(
+async fn of_remote_datacenters(
     call: &Call,
-    sites: &[std::sync::Arc<rutter_core::Site>],
+    remotes: &[std::sync::Arc<rutter_core::Site>],
     change: Option<(KeyAction, Vec<u8>)>,
     outcome: &str,
 ) -> Result<Vec<(String, KeyReport)>, Problem> {
     let mut reports = Vec::new();
-    for site in sites {
+    for remote in remotes {
         let failed = |error| {
             Problem::Invalid(format_errors(&[format!(
                 "{} (LAN) error: {error}; {outcome}",
-                site.name
+                remote.name
             )]))
         };
-        let report = site.gossip.keys(call.credential(), change.clone()).await.map_err(failed)?;
-        check(&report, &site.name, change.is_none())?;
-        reports.push((site.name.clone(), report));
+        let report = remote.gossip.keys(call.credential(), change.clone()).await.map_err(failed)?;
+        check(&report, &remote.name, change.is_none())?;
+        reports.push((remote.name.clone(), report));
     }
     Ok(reports)
 }
@@ -188,10 +188,12 @@ fn shape(call: &Call, dc: &str, report: &KeyReport, is_wan: bool) -> Value {
         "PrimaryKeys": counted(1),
         "NumNodes": keyrings.len(),
     });
-    let failed =
-        of_datacenter(&call.context).into_iter().filter(|_| dc == call.context.identity.datacenter);
-    for member in failed.filter(|one| one.status == MemberStatus::Failed && is_in_pool(one)) {
-        shape["Messages"][member.name] = "has failed; its keys are not known".into();
+    if dc == call.context.identity.datacenter {
+        for member in of_datacenter(&call.context) {
+            if member.status == MemberStatus::Failed && is_in_pool(&member) {
+                shape["Messages"][member.name] = "has failed; its keys are not known".into();
+            }
+        }
     }
     shape
 }

@@ -128,7 +128,7 @@ pub async fn put(mut call: Call) -> Result<Answer, Problem> {
         None => 0,
         Some(text) => unsigned(text)?,
     };
-    let wanted = condition(&call.query)?;
+    let requested = condition(&call.query)?;
     let limit = call.context.settings.kv_max_value_size;
     let value = call.request.body(limit).await.map_err(|error| match error {
         BodyError::TooLarge(size) => {
@@ -139,7 +139,7 @@ pub async fn put(mut call: Call) -> Result<Answer, Problem> {
     let authorizer = access.reader.view().authorizer(&call.token);
     let name = to_text(&call.rest);
     Problem::unless(authorizer.key_write(&name), "key:write", &name)?;
-    let RequestedWrite::Put(condition) = wanted else { return Ok(Answer::json(&false)) };
+    let RequestedWrite::Put(condition) = requested else { return Ok(Answer::json(&false)) };
     let write =
         KvWrite { key: KvKey::new(&call.rest), value: Arc::from(&*value), flags, condition };
     let done = call.write(&access, &authorizer, vec![Command::KvPut(write)], PREFIX).await?;

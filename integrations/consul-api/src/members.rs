@@ -127,7 +127,7 @@ pub fn servers(context: &Context) -> Vec<LogServer> {
 
 /// The same for the datacenter that a request is for.
 pub fn servers_for(call: &Call) -> Vec<LogServer> {
-    call.site.as_ref().map_or_else(|| servers(&call.context), |site| site.membership.servers())
+    call.site.as_ref().map_or_else(|| servers(&call.context), |remote| remote.membership.servers())
 }
 
 /// The servers of all datacenters with their coordinates; without a pool for them only this node.
@@ -265,7 +265,9 @@ fn stats(call: &Call, members: &[Member], wan: &[Member]) -> Value {
         "serf_lan": serf_stats(members, is.encrypted, pool.unwrap_or_default()),
         "serf_wan": serf_stats(wan, is.encrypted, PoolStats::default()),
     });
-    if let (false, Value::Object(stats)) = (is.server, &mut stats) {
+    if !is.server
+        && let Value::Object(stats) = &mut stats
+    {
         // A client agent has no log and is not in the pool between datacenters.
         let known = members.iter().filter(|it| it.status == MemberStatus::Alive && is_server(it));
         let known = known.count().to_string();

@@ -29,8 +29,8 @@ pub fn sort_instances(input: &ReadInput, offers: &mut [&Offer<'_>]) -> Held<()> 
     }
     let agent = Node { meta: Some(context.node_meta()), ..Node::default() };
     // In another datacenter, a zone of the same name is not near.
-    let own = agent.availability_zone().filter(|_| datacenter(input) == context.datacenters.own());
-    if own.is_some() {
+    let own = agent.availability_zone();
+    if own.is_some() && datacenter(input) == context.datacenters.own() {
         offers.sort_by_cached_key(|offer| offer.instance.availability_zone(offer.node) != own);
     }
     Ok(())

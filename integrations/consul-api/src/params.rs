@@ -234,8 +234,8 @@ pub fn node_meta(query: &Query) -> TextMap {
 }
 
 /// Whether a node has all of these pairs.
-pub fn has_meta(meta: Option<&TextMap>, wanted: &TextMap) -> bool {
-    wanted.iter().all(|(key, value)| meta.and_then(|meta| meta.get(key)) == Some(value))
+pub fn has_meta(meta: Option<&TextMap>, requested: &TextMap) -> bool {
+    requested.iter().all(|(key, value)| meta.and_then(|meta| meta.get(key)) == Some(value))
 }
 
 /// The values of `tag` in lower case. All of them must match, and an empty one matches nothing.

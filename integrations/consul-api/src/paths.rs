@@ -27,33 +27,36 @@ pub fn with_acl_policy(answer: Answer) -> Answer {
     answer.with(POLICY, ALLOW_ALL)
 }
 
-/// Corrects that header, if a response has it, for an agent that has ACLs.
+/// Changes that header to `deny`, if the response has it and the ACLs deny by default.
 pub fn correct_acl_policy(answer: &mut Answer, context: &Context) {
     let settings = context.datacenters.here().reader.view().acl_settings();
     if settings.is_some_and(|settings| !settings.default_allows) {
-        let policy = answer.headers.iter_mut().filter(|(name, _)| *name == POLICY);
-        policy.for_each(|(_, value)| *value = HeaderValue::from_static("deny"));
+        for (name, value) in answer.headers.iter_mut() {
+            if *name == POLICY {
+                *value = HeaderValue::from_static("deny");
+            }
+        }
     }
 }
 
 /// Finds the endpoint of a request.
-pub fn route(
-    Consul { routes, web_page, .. }: &Consul,
-    context: &Context,
-    request: &Request,
-) -> Routing {
+pub fn route(consul: &Consul, context: &Context, request: &Request) -> Routing {
+    let routes = &consul.routes;
     let settings = &context.settings;
     let method = &request.head.method;
     let path = request.head.uri.path();
     let query = request.head.uri.query().unwrap_or_default();
+
     let Some(decoded) = decoded(path) else {
         let text = "400 Bad Request: malformed escape in the path";
         return Routing::Bare(Answer::text(StatusCode::BAD_REQUEST, text));
     };
-    let is_plain = || decoded.iter().all(u8::is_ascii_graphic);
-    let is_shown = || is_plain() || is_printable(&String::from_utf8_lossy(&decoded));
-    let is_rejected = settings.printable_paths && !is_shown();
-    if is_rejected && !is_removal(method, path) && !names_stored_object(routes, context, path) {
+
+    if settings.printable_paths
+        && !is_printable_path(&decoded)
+        && !is_removal(method, path)
+        && !names_stored_object(routes, context, path)
+    {
         return Routing::Bare(Answer::new(StatusCode::BAD_REQUEST, Content::Nothing));
     }
     if *method == Method::OPTIONS && path == "*" {
@@ -62,28 +65,12 @@ pub fn route(
     if !is_clean(path) {
         return Routing::Bare(redirect(method, &clean(path), query));
     }
+
     match routes.find(path) {
         PathMatch::MissingSlash => Routing::Bare(redirect(method, &format!("{path}/"), query)),
-        PathMatch::None => match settings.ui_path.as_deref() {
-            Some(page) if page.strip_suffix('/') == Some(path) => {
-                Routing::Bare(redirect(method, page, query))
-            }
-            Some(page) if path == "/" && page != "/" => {
-                Routing::Refused(redirect_with(StatusCode::MOVED_PERMANENTLY, method, page, ""))
-            }
-            Some(page) if path.starts_with(page) && !path.starts_with("/v1/") => {
-                Routing::Refused(match settings.blocks(&decoded) {
-                    true => error::answer(&Problem::Blocked),
-                    false => web_page.map_or_else(
-                        || not_found(path, method),
-                        |it| (it.file)(page, &request.head),
-                    ),
-                })
-            }
-            _ => Routing::Refused(not_found(path, method)),
-        },
+        PathMatch::None => route_outside_api(consul, settings, request, &decoded),
         PathMatch::Endpoint(endpoint, rest) => {
-            // An agent applies its own list to what it passes on.
+            // A forwarded request was already checked against the blocked paths of the agent that received it.
             let is_blocked = request.forwarded_for.is_none()
                 && (settings.blocks(&decoded) || settings.blocks_any(endpoint.shows));
             let matched = parse_query(query, is_blocked)
@@ -96,6 +83,43 @@ pub fn route(
     }
 }
 
+/// Responds to a path that is no endpoint: with a file of the web page, a redirect to the page, or "not found".
+fn route_outside_api(
+    consul: &Consul,
+    settings: &Settings,
+    request: &Request,
+    decoded_path: &[u8],
+) -> Routing {
+    let method = &request.head.method;
+    let path = request.head.uri.path();
+    let Some(ui_path) = settings.ui_path.as_deref() else {
+        return Routing::Refused(not_found(path, method));
+    };
+
+    if ui_path.strip_suffix('/') == Some(path) {
+        let query = request.head.uri.query().unwrap_or_default();
+        return Routing::Bare(redirect(method, ui_path, query));
+    }
+
+    // The page may be served at `/`, where it must not hide a mistyped path of the API.
+    let is_in_page = path.starts_with(ui_path) && !path.starts_with("/v1/");
+    let answer = if path == "/" && ui_path != "/" {
+        redirect_with(StatusCode::MOVED_PERMANENTLY, method, ui_path, "")
+    } else if is_in_page && settings.blocks(decoded_path) {
+        error::answer(&Problem::Blocked)
+    } else if is_in_page && let Some(page) = consul.web_page {
+        (page.file)(ui_path, &request.head)
+    } else {
+        not_found(path, method)
+    };
+    Routing::Refused(answer)
+}
+
+fn is_printable_path(path: &[u8]) -> bool {
+    // Nearly all paths are ASCII, which needs no decoding.
+    path.iter().all(u8::is_ascii_graphic) || is_printable(&String::from_utf8_lossy(path))
+}
+
 /// Whether the request removes something. Such requests may have any path, so that names which were stored in
 /// another way can be removed.
 fn is_removal(method: &Method, path: &str) -> bool {
@@ -105,24 +129,27 @@ fn is_removal(method: &Method, path: &str) -> bool {
 
 /// The decoded path, without a copy if nothing is encoded.
 fn decoded(path: &str) -> Option<Cow<'_, [u8]>> {
-    match path.contains('%') {
-        true => decode(path, false).map(Cow::Owned),
-        false => Some(Cow::Borrowed(path.as_bytes())),
+    if path.contains('%') {
+        decode(path, false).map(Cow::Owned)
+    } else {
+        Some(Cow::Borrowed(path.as_bytes()))
     }
 }
 
-/// Parses the query string and checks that the path is not blocked. Otherwise returns the response.
+/// Parses the query string. The error is the response to a malformed query or, after that, to a blocked path.
 fn parse_query(query: &str, is_blocked: bool) -> Result<Query, Answer> {
     let Some(query) = Query::parse(query) else {
         return Err(Answer::text(StatusCode::INTERNAL_SERVER_ERROR, ""));
     };
-    match is_blocked {
-        true => Err(error::answer(&Problem::Blocked)),
-        false => Ok(query),
+    if is_blocked {
+        return Err(error::answer(&Problem::Blocked));
     }
+    Ok(query)
 }
 
-/// Validates a request for an endpoint. Otherwise returns the response.
+/// Selects the endpoint's handler for a request. `rest` is the path after the endpoint's pattern.
+///
+/// The error is the response if the method, the client's address or a parameter is not allowed.
 fn match_endpoint(
     settings: &Settings,
     endpoint: Endpoint,
@@ -134,11 +161,13 @@ fn match_endpoint(
     let headers = &request.head.headers;
     let handler = endpoint.handler(method.as_str()).or_else(|| tolerated(&endpoint, method));
     let Some((verb, handler)) = handler else { return Err(not_allowed(&endpoint, method)) };
-    let reads = matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS);
-    if !reads && !settings.may_write_for(request) {
+
+    let is_read = matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS);
+    if !is_read && !settings.may_write_for(request) {
         return Err(error::answer(&Problem::Restricted));
     }
     (endpoint.guard)(&query, headers).map_err(|problem| error::answer(&problem))?;
+
     let hints = Hints {
         pretty: query.has("pretty"),
         could_wait: query.has("index") || query.has("hash"),
@@ -151,27 +180,37 @@ fn match_endpoint(
     Ok(Matched { endpoint, verb, handler, rest, query, token, hints })
 }
 
-/// Methods that Consul rejects but some clients send: (pattern, method, the method that it is treated as).
-/// `Allow` does not list them.
-const TOLERATED: &[(&str, Method, Method)] = &[
+/// A method that Consul rejects but some clients send. `Allow` does not list it.
+struct ToleratedMethod {
+    pattern: &'static str,
+    sent: Method,
+    treated_as: Method,
+}
+
+const TOLERATED: &[ToleratedMethod] = &[
     // Spring Cloud Consul fires events with POST.
-    ("/v1/event/fire/", Method::POST, Method::PUT),
+    ToleratedMethod { pattern: "/v1/event/fire/", sent: Method::POST, treated_as: Method::PUT },
     // Consul's documentation used PUT in the past.
-    ("/v1/operator/raft/transfer-leader", Method::PUT, Method::POST),
+    ToleratedMethod {
+        pattern: "/v1/operator/raft/transfer-leader",
+        sent: Method::PUT,
+        treated_as: Method::POST,
+    },
 ];
 
 fn tolerated(route: &Route, method: &Method) -> Option<(Verb, Handler)> {
-    let mut rows = TOLERATED.iter();
-    let row = rows.find(|(pattern, sent, _)| *pattern == route.pattern && sent == method)?;
-    route.handler(row.2.as_str())
+    let row = TOLERATED.iter().find(|row| row.pattern == route.pattern && row.sent == *method)?;
+    route.handler(row.treated_as.as_str())
 }
 
+/// The response to a method without a handler. It lists the allowed methods, which is all that `OPTIONS` asks for.
 fn not_allowed(route: &Route, method: &Method) -> Answer {
     let allow =
         HeaderValue::from_str(&route.allowed()).expect("method names are valid in a header");
-    let answer = match *method == Method::OPTIONS {
-        true => Answer::empty(),
-        false => error::answer(&Problem::WrongMethod(method.to_string())),
+    let answer = if *method == Method::OPTIONS {
+        Answer::empty()
+    } else {
+        error::answer(&Problem::WrongMethod(method.to_string()))
     };
     answer.with(ALLOW, allow)
 }
@@ -189,18 +228,18 @@ fn redirect_with(status: StatusCode, method: &Method, path: &str, query: &str) -
     let Ok(location) = HeaderValue::from_str(&target) else {
         return Answer::new(StatusCode::BAD_REQUEST, Content::Nothing);
     };
+
     let reason = status.canonical_reason().unwrap_or_default();
-    let answer = match *method == Method::GET {
-        true => {
-            let page = format!("<a href=\"{}\">{reason}</a>.\n\n", escaped(&target));
-            Answer::new(status, Content::Typed("text/html; charset=utf-8", page.into()))
-        }
-        false => Answer::new(status, Content::Nothing),
+    let answer = if *method == Method::GET {
+        let page = format!("<a href=\"{}\">{reason}</a>.\n\n", escape_html(&target));
+        Answer::new(status, Content::Typed("text/html; charset=utf-8", page.into()))
+    } else {
+        Answer::new(status, Content::Nothing)
     };
     answer.with(LOCATION, location)
 }
 
-fn escaped(text: &str) -> String {
+fn escape_html(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&#34;")
 }
 

@@ -1,4 +1,4 @@
-//! The rights that the endpoints of this agent's own registrations need.
+//! The permissions that the endpoints of this agent's own registrations need.
 
 use super::local_rows;
 use catalog::{Authorizer, NodeKey, View};
@@ -37,62 +37,69 @@ pub async fn instance_to_write(call: &Call, id: &str) -> Result<Instance, Proble
     Ok(instance)
 }
 
-fn must_write_service(rights: &Authorizer, name: &str) -> Result<(), Problem> {
-    Problem::unless(rights.service_write(name), "service:write", name)
+fn must_write_service(permissions: &Authorizer, name: &str) -> Result<(), Problem> {
+    Problem::unless(permissions.service_write(name), "service:write", name)
 }
 
 /// Rejects a registration with this agent that the token may not make.
 pub fn allow_with_agent(
     call: &Call,
-    rights: &Authorizer,
+    permissions: &Authorizer,
     given: &Registration,
 ) -> Result<(), Problem> {
-    if !rights.is_enforced() {
+    if !permissions.is_enforced() {
         return Ok(());
     }
-    rights.require_for_instance(&given.instance)?;
+    permissions.require_for_instance(&given.instance)?;
     if let Some(old) = call.context.registrar.instance(&given.instance.id) {
-        must_write_service(rights, old.service.as_str())?;
+        must_write_service(permissions, old.service.as_str())?;
     }
-    let (view, node) = own_rows(call, rights);
+    let (view, node) = own_rows(call, permissions);
     if let Ok(Some(old)) = view.instance(&node.instance(&given.instance.id)) {
-        must_write_service(rights, old.service.as_str())?;
+        must_write_service(permissions, old.service.as_str())?;
     }
-    given.checks.iter().try_for_each(|check| allow_replacing(call, rights, check))
+    given.checks.iter().try_for_each(|check| allow_replacing(call, permissions, check))
 }
 
 /// Where the rows are that a registration would replace. An agent that lacks them decides when it writes its own.
-fn own_rows(call: &Call, rights: &Authorizer) -> (Arc<View>, NodeKey) {
-    (call.here().reader.view(), NodeKey::new(rights.tenant(), &call.context.identity.node_name))
+fn own_rows(call: &Call, permissions: &Authorizer) -> (Arc<View>, NodeKey) {
+    (
+        call.here().reader.view(),
+        NodeKey::new(permissions.tenant(), &call.context.identity.node_name),
+    )
 }
 
 /// Rejects a check for this agent that replaces one that the token may not write, or that copies the output of checks
 /// that it may not read.
-pub fn allow_replacing(call: &Call, rights: &Authorizer, check: &Check) -> Result<(), Problem> {
+pub fn allow_replacing(
+    call: &Call,
+    permissions: &Authorizer,
+    check: &Check,
+) -> Result<(), Problem> {
     let own = &call.context.identity.node_name;
     let registrar = &call.context.registrar;
     if let Some(old) = registrar.check(&check.id) {
-        rights.require_for_check(own.as_str(), old.service.as_str())?;
+        permissions.require_for_check(own.as_str(), old.service.as_str())?;
     }
-    let (view, key) = own_rows(call, rights);
+    let (view, key) = own_rows(call, permissions);
     if let Ok(Some(old)) = view.check(&key.check(&check.id)) {
-        rights.require_for_check(own.as_str(), old.service.as_str())?;
+        permissions.require_for_check(own.as_str(), old.service.as_str())?;
     }
     let Some(run) = check.definition.as_deref() else { return Ok(()) };
     let node = run.alias_node.as_str();
     let id = run.alias_service.as_str();
-    Problem::unless(node.is_empty() || rights.node_read(node), "node:read", node)?;
+    Problem::unless(node.is_empty() || permissions.node_read(node), "node:read", node)?;
     if id.is_empty() {
         return Ok(());
     }
 
-    let key = NodeKey::new(rights.tenant(), &node.into()).instance(&id.into());
+    let key = NodeKey::new(permissions.tenant(), &node.into()).instance(&id.into());
     let service = match node {
         "" => registrar.instance(&id.into()).map(|instance| instance.service),
         _ => view.instance(&key).ok().flatten().map(|row| row.service.clone()),
     };
     Problem::unless(
-        rights.service_read(service.as_ref().map_or(id, |it| it.as_str())),
+        permissions.service_read(service.as_ref().map_or(id, |it| it.as_str())),
         "service:read",
         id,
     )

@@ -74,9 +74,10 @@ impl ReadFormat for Format {
         &self,
         call: &'c Call,
     ) -> Option<rutter_core::BoxFuture<'c, Option<ReadOutput>>> {
-        let sites = Some(call.context.datacenters.sites()).filter(|sites| !sites.is_empty())?;
+        let remotes =
+            Some(call.context.datacenters.sites()).filter(|remotes| !remotes.is_empty())?;
         let (Action::Execute, name) = action(call) else { return None };
-        Some(Box::pin(execute::fail_over(call, name, sites)))
+        Some(Box::pin(execute::fail_over(call, name, remotes)))
     }
 
     fn found(

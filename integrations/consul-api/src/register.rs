@@ -22,18 +22,20 @@ use rutter_http::problem::Problem;
 #[derive(Default)]
 struct Registration {
     datacenter: Text,
+    /// The node's id as it was sent; [`validate`] parses it into `node`.
     id: Text,
     node: Node,
     service: Option<Instance>,
     /// The error in the service, which is reported after errors in the node.
     service_error: Option<Problem>,
     checks: Vec<ParsedCheck>,
+    /// `SkipNodeUpdate`: a node that exists is left as it is.
     skip_node: bool,
 }
 
 /// A parsed check.
 struct ParsedCheck {
-    /// The node in the check; empty for that of the registration.
+    /// The node that the check names. If it is empty, the check belongs to the registration's node.
     node: Text,
     /// The check, without its node.
     check: Check,
@@ -42,11 +44,13 @@ struct ParsedCheck {
 /// `PUT register`.
 pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     // The JSON is freed before the write, while its memory is still in the processor's cache.
-    let mut given = read(&call.json().await?)?;
+    let mut given = parse_registration(&call.json().await?)?;
     call.move_to(&given.datacenter).await?;
     let access = call.access()?;
+
     validate(&mut given)?;
     check_names(&given)?;
+
     // The view is dropped here. If it were kept during the write, it would keep replaced rows in memory.
     let authorizer = access.reader.view().authorizer(&call.token);
     let commands = commands(given);
@@ -56,12 +60,13 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
 
 /// The commands that a body results in.
 pub(super) fn commands_of(json: &Json) -> Result<Vec<Command>, Problem> {
-    let mut given = read(json)?;
+    let mut given = parse_registration(json)?;
     validate(&mut given)?;
     Ok(commands(given))
 }
 
-fn read(json: &Json) -> Result<Registration, Problem> {
+/// Parses the body of a registration. The names of Go's types and fields are given because Consul's errors quote them.
+fn parse_registration(json: &Json) -> Result<Registration, Problem> {
     let path = FieldPath::root("RegisterRequest");
     let mut given = Registration::default();
     members(json, "structs.RegisterRequest", true, &mut |key, value| {
@@ -83,19 +88,19 @@ fn read(json: &Json) -> Result<Registration, Problem> {
                 Err(validation_error @ Problem::Invalid(_)) => {
                     given.service_error = Some(validation_error)
                 }
-                read => given.service = read?,
+                parsed => given.service = parsed?,
             },
             "check" => {
                 if *value != Json::Null {
                     let inside = path.inside("Check", "HealthCheck");
-                    given.checks.push(check(value, &inside)?);
+                    given.checks.push(parse_check(value, &inside)?);
                 }
             }
             "checks" => {
                 let inside = path.inside("Checks", "HealthCheck");
-                for item in path.items("Checks", value, "structs.HealthChecks")?.unwrap_or_default()
-                {
-                    given.checks.push(check(item, &inside)?);
+                let items = path.items("Checks", value, "structs.HealthChecks")?;
+                for item in items.unwrap_or_default() {
+                    given.checks.push(parse_check(item, &inside)?);
                 }
             }
             "skipnodeupdate" => path.boolean("SkipNodeUpdate", value, &mut given.skip_node)?,
@@ -107,13 +112,14 @@ fn read(json: &Json) -> Result<Registration, Problem> {
     Ok(given)
 }
 
-/// Parses a check of the catalog.
-fn check(json: &Json, path: &FieldPath) -> Result<ParsedCheck, Problem> {
+/// Parses a check. By default its id is its name, its status is critical, and its type follows from its definition.
+fn parse_check(json: &Json, path: &FieldPath) -> Result<ParsedCheck, Problem> {
     let mut node = Text::default();
     let mut check = Check::default();
     let mut id = Text::default();
     let mut instance = Text::default();
     let mut status = Text::default();
+
     members(json, "structs.HealthCheck", true, &mut |key, value| {
         match key {
             "node" => path.text("Node", value, &mut node)?,
@@ -127,28 +133,36 @@ fn check(json: &Json, path: &FieldPath) -> Result<ParsedCheck, Problem> {
             "interval" => path.text("Interval", value, &mut check.interval)?,
             "timeout" => path.text("Timeout", value, &mut check.timeout)?,
             "exposedport" => path.number("ExposedPort", value, &mut check.exposed_port)?,
-            "definition" => check.definition = definition(path, value)?,
+            "definition" => check.definition = parse_definition(path, value)?,
             // Derived from the service.
             "servicename" | "servicetags" | "peername" | "createindex" => {}
+            // The value is not used, but one of the wrong type is an error.
             "modifyindex" => path.unsigned("ModifyIndex", value, &mut 0)?,
             _ => return Ok(false),
         }
         Ok(true)
     })?;
+
     check.id = CheckId::new(if id.is_empty() { check.name.clone() } else { id });
     check.instance = InstanceId::new(instance);
     check.status = Status::parse(if status.is_empty() { "critical" } else { &status });
-    if let Some(run) = check.definition.as_deref().filter(|_| check.kind.is_empty()) {
-        check.kind = Text::new(kind(run));
+    if check.kind.is_empty()
+        && let Some(definition) = &check.definition
+    {
+        check.kind = Text::new(kind(definition));
     }
     Ok(ParsedCheck { node, check })
 }
 
 /// How a check in the catalog is run. Unknown members are ignored, as in Consul.
-fn definition(path: &FieldPath, json: &Json) -> Result<Option<Box<CheckDefinition>>, Problem> {
+fn parse_definition(
+    path: &FieldPath,
+    json: &Json,
+) -> Result<Option<Box<CheckDefinition>>, Problem> {
     let Some(given) = path.object("Definition", json, "structs.HealthCheckDefinition")? else {
         return Ok(None);
     };
+
     let inside = path.inside("Definition", "HealthCheckDefinition");
     let mut run = CheckDefinition::default();
     each_member(given, false, &mut |key, value| {
@@ -163,6 +177,8 @@ fn definition(path: &FieldPath, json: &Json) -> Result<Option<Box<CheckDefinitio
     Ok((run != CheckDefinition::default()).then(|| Box::new(run)))
 }
 
+/// Reports the first error of the node, the service or the checks. Also completes the registration: the node gets
+/// its id, and the service and the checks get the node's name.
 fn validate(given: &mut Registration) -> Result<(), Problem> {
     if given.node.name.is_empty() {
         return Err(Problem::invalid("Must provide node"));
@@ -177,6 +193,7 @@ fn validate(given: &mut Registration) -> Result<(), Problem> {
     if let Some(validation_error) = given.service_error.take() {
         return Err(validation_error);
     }
+
     let node = &given.node.name;
     for ParsedCheck { node: named, check } in &mut given.checks {
         if !named.is_empty() && NodeName::new(named.clone()).fold() != node.fold() {
@@ -193,6 +210,7 @@ fn validate(given: &mut Registration) -> Result<(), Problem> {
         }
         check.node = node.clone();
     }
+
     if let Some(service) = &mut given.service {
         service.node = node.clone();
     }
@@ -205,7 +223,7 @@ fn check_names(given: &Registration) -> Result<(), Problem> {
     given.checks.iter().try_for_each(|given| check_check(&given.check))
 }
 
-/// Parses a node id.
+/// Parses a node id. The error is Consul's text.
 pub(super) fn node_id(text: &str) -> Result<NodeId, &'static str> {
     if text.len() != 36 {
         return Err("uuid string is wrong length");
@@ -214,15 +232,17 @@ pub(super) fn node_id(text: &str) -> Result<NodeId, &'static str> {
 }
 
 fn commands(given: Registration) -> Vec<Command> {
-    let node = match given.skip_node {
-        true => Command::EnsureNode(given.node.name),
-        false => Command::PutNode(given.node),
+    let node = if given.skip_node {
+        Command::EnsureNode(given.node.name)
+    } else {
+        Command::PutNode(given.node)
     };
     let service = given.service.map(|service| Command::PutInstance(Box::new(service)));
     let checks = given.checks.into_iter().map(|given| Command::PutCheck(Box::new(given.check)));
     std::iter::once(node).chain(service).chain(checks).collect()
 }
 
+/// The Go type that Consul names in errors about the body of a deregistration.
 const DEREGISTER: &str = "struct { Address string; *structs.Alias }";
 
 /// `PUT deregister`: a service, otherwise a check, otherwise the whole node. Returns true also if it does not
@@ -234,6 +254,7 @@ pub async fn deregister(mut call: Call) -> Result<Answer, Problem> {
     let mut node = Text::default();
     let mut service = Text::default();
     let mut check = Text::default();
+
     members(&json, DEREGISTER, true, &mut |key, value| {
         match key {
             "datacenter" => path.text("Datacenter", value, &mut datacenter)?,
@@ -245,11 +266,13 @@ pub async fn deregister(mut call: Call) -> Result<Answer, Problem> {
         }
         Ok(true)
     })?;
+
     call.move_to(&datacenter).await?;
     let access = call.access()?;
     if node.is_empty() {
         return Err(Problem::invalid("Must provide node"));
     }
+
     let node = NodeName::new(node);
     let command = if !service.is_empty() {
         Command::RemoveInstance(node, InstanceId::new(service))
@@ -258,8 +281,9 @@ pub async fn deregister(mut call: Call) -> Result<Answer, Problem> {
     } else {
         Command::RemoveNode(node)
     };
+
     let authorizer = access.reader.view().authorizer(&call.token);
-    // First, because it checks the token.
+    // The catalog comes first, because this write checks the token and the removal from the agent does not.
     call.write(&access, &authorizer, vec![command.clone()], "").await?;
     remove_from_agent(&call, &command).await?;
     Ok(Answer::json(&true))
@@ -272,6 +296,7 @@ async fn remove_from_agent(call: &Call, command: &Command) -> Result<(), Problem
     let registrar = &call.context.registrar;
     let is_too_long =
         |id: &str| matches!(check_in_path(id.as_bytes()), Err(PathError::TooLong { .. }));
+
     let removed = match command {
         Command::RemoveInstance(node, id)
             if node.fold() == own.fold() && is_too_long(id.as_str()) =>
@@ -283,6 +308,7 @@ async fn remove_from_agent(call: &Call, command: &Command) -> Result<(), Problem
         }
         _ => Ok(()),
     };
+
     match removed {
         Err(RegisterError::UnknownInstance(_) | RegisterError::UnknownCheck(_)) => Ok(()),
         removed => Ok(removed?),

@@ -166,8 +166,8 @@ fn service_checks(
     json: &Json,
     out: &mut Option<Vec<ServiceCheck>>,
 ) -> Result<(), Problem> {
-    let wanted = "[]structs.ServiceCheck";
-    let Some(items) = path.items("ServiceChecks", json, wanted)? else { return Ok(()) };
+    let go_type = "[]structs.ServiceCheck";
+    let Some(items) = path.items("ServiceChecks", json, go_type)? else { return Ok(()) };
     let inside = path.inside("ServiceChecks", "ServiceCheck");
     let mut checks = Vec::new();
     for item in items {
@@ -204,14 +204,14 @@ fn ttl(text: &str, shortest: Nanos) -> Result<Nanos, Problem> {
     Ok(Nanos(nanos))
 }
 
-/// The caller's rights, if it may write the sessions of a node.
+/// The caller's permissions, if it may write the sessions of a node.
 fn must_write(call: &Call, node: &NodeName) -> Result<Authorizer, Problem> {
-    let rights = call.authorizer();
+    let permissions = call.authorizer();
     let node = node.as_str();
-    Problem::unless(rights.session_write(node), "session:write", node).map(|()| rights)
+    Problem::unless(permissions.session_write(node), "session:write", node).map(|()| permissions)
 }
 
-/// The node of a session. Data that this node does not have is obtained first, because the rights depend on the
+/// The node of a session. Data that this node does not have is obtained first, because the permissions depend on the
 /// session's node.
 async fn node_of(call: &Call, id: SessionId) -> Result<Option<NodeName>, Problem> {
     let tenant = call.authorizer().tenant();

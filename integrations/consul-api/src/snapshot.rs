@@ -120,6 +120,6 @@ fn secret(call: &Call) -> Result<Option<Secret>, Problem> {
 fn backups(call: &Call) -> Result<Arc<dyn Backups>, Problem> {
     call.requested_datacenter()?;
     Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
-    let theirs = call.site.as_ref().map(|site| &site.backups);
+    let theirs = call.site.as_ref().map(|remote| &remote.backups);
     theirs.or(call.context.backups.as_ref()).cloned().ok_or(Problem::Disabled("Snapshot"))
 }

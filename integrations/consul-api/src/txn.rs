@@ -204,7 +204,8 @@ async fn read_only(call: &Call, mut ops: Vec<Op>, fingerprint: u64) -> Result<An
         return Ok(meta.headers(Report::failed(errors, Some(&meta)).answer()));
     }
     let operations = operations(&ops, &auth);
-    let meta = Meta::of(options.contact(&*access.reader));
+    let (known_leader, last_contact) = options.contact(&*access.reader);
+    let meta = Meta::of(known_leader, last_contact);
     let datacenter = datacenter_name(call);
     let renderer = Renderer { ops: &ops, auth: &auth, datacenter, meta: Some(&meta) };
     let limit = call.context.settings.hold_limit;
@@ -359,7 +360,7 @@ struct Meta {
 
 impl Meta {
     /// Transactions do not block, so the index is always 1.
-    fn of((known_leader, last_contact): (bool, Duration)) -> Meta {
+    fn of(known_leader: bool, last_contact: Duration) -> Meta {
         Meta {
             index: 1,
             last_contact: last_contact.as_nanos().try_into().unwrap_or(u64::MAX),

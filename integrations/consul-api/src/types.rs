@@ -287,7 +287,7 @@ impl CheckShape<'_> {
         map.serialize_entry("Interval", check.interval.as_str())?;
         map.serialize_entry("Timeout", check.timeout.as_str())?;
         map.serialize_entry("ExposedPort", &check.exposed_port)?;
-        let definition = check.definition.as_deref().filter(|_| self.definition);
+        let definition = if self.definition { check.definition.as_deref() } else { None };
         map.serialize_entry("Definition", &Definition(definition))?;
         map.serialize_entry("CreateIndex", &self.indexes.0)?;
         map.serialize_entry("ModifyIndex", &self.indexes.1)?;

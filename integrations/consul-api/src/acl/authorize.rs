@@ -1,4 +1,4 @@
-//! `POST /v1/internal/acl/authorize`: whether the caller's own token has some rights.
+//! `POST /v1/internal/acl/authorize`: whether the caller's own token has some permissions.
 
 use super::super::json::{self, FieldPath};
 use super::body::{self, Need};
@@ -12,8 +12,8 @@ use rutter_http::call::Call;
 use rutter_http::problem::Problem;
 use serde_json::{Value, json};
 
-/// The most rights in one request.
-const MAX_RIGHTS: usize = 64;
+/// The most permissions in one request.
+const MAX_PERMISSIONS: usize = 64;
 
 #[derive(Default)]
 struct Right {
@@ -44,17 +44,17 @@ fn decode(json: &Json) -> Result<Vec<Right>, Problem> {
 
 /// The handler.
 pub async fn authorize(mut call: Call) -> Result<Answer, Problem> {
-    let rights =
+    let permissions =
         body::read(&mut call, "Failed to decode request body", Need::Required, decode).await?;
-    if rights.len() > MAX_RIGHTS {
+    if permissions.len() > MAX_PERMISSIONS {
         return Err(Problem::Bad(format!(
-            "Refusing to process more than {MAX_RIGHTS} authorizations at once"
+            "Refusing to process more than {MAX_PERMISSIONS} authorizations at once"
         )));
     }
     call.requested_datacenter()?;
     let auth = call.authorizer();
     let decided: Result<Vec<Value>, Problem> =
-        rights.iter().map(|right| decide(&auth, right)).collect();
+        permissions.iter().map(|right| decide(&auth, right)).collect();
     Ok(Answer::json(&decided?))
 }
 

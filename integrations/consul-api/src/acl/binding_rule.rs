@@ -136,7 +136,8 @@ fn variable(name: &str) -> String {
 /// The links that the rules of an auth method give to a login with these claims, in this datacenter.
 pub(super) fn bind(
     scope: &Scope,
-    (method, config): (&AuthMethod, &Config),
+    method: &AuthMethod,
+    config: &Config,
     claims: &Claims,
     datacenter: &str,
 ) -> Result<Links, String> {

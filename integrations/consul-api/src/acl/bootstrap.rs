@@ -42,7 +42,8 @@ pub async fn bootstrap(mut call: Call) -> Result<Answer, Problem> {
     };
     let change = scope::commit(&call, |scope| plan(scope, &secret, specified)).await?;
     tracing::info!(is_reset = specified.is_some(), "management token created by a bootstrap");
-    if let Some(file) = file.filter(|_| specified.is_some())
+    if specified.is_some()
+        && let Some(file) = file
         && let Err(error) = tokio::fs::remove_file(&file).await
     {
         tracing::warn!(file = %file.display(), %error, "cannot remove the used reset file");

@@ -84,12 +84,8 @@ pub async fn login(mut call: Call) -> Result<Answer, Problem> {
             )
             .into());
         }
-        let links = binding_rule::bind(
-            scope,
-            (&method, &config),
-            &claims,
-            &call.context.identity.datacenter,
-        );
+        let links =
+            binding_rule::bind(scope, &method, &config, &claims, &call.context.identity.datacenter);
         let links = links.map_err(Problem::Invalid)?;
         if links == Links::default() {
             return Err(forbidden("Permission denied").into());

@@ -106,7 +106,7 @@ fn list(input: &ReadInput, kind: Kind) -> Result<ReadOutput, Stop> {
     let view = Arc::clone(input.view);
     let tenant = input.tenant();
     let render = move |row: &Stored, out: &mut Vec<u8>| {
-        let token = row.token().filter(|_| shows_secrets);
+        let token = if shows_secrets { row.token() } else { None };
         let secret = token.and_then(|token| view.secret_of(tenant, token.accessor).ok().flatten());
         append(out, &shape::listed(view.acl(tenant), row, secret));
     };
@@ -117,8 +117,9 @@ fn list(input: &ReadInput, kind: Kind) -> Result<ReadOutput, Stop> {
 fn is_selected(call: &Call, object: &Object) -> bool {
     let matches =
         |parameter: &str, test: &dyn Fn(&str) -> bool| call.query.given(parameter).is_none_or(test);
-    let has = |ids: &[Uuid], wanted: &str| wanted.parse().is_ok_and(|id| ids.contains(&id));
-    let of_method = |name: &str| matches("authmethod", &|wanted| name.eq_ignore_ascii_case(wanted));
+    let has = |ids: &[Uuid], requested: &str| requested.parse().is_ok_and(|id| ids.contains(&id));
+    let of_method =
+        |name: &str| matches("authmethod", &|requested| name.eq_ignore_ascii_case(requested));
     match object {
         Object::Token(Token { links, auth_method, .. }) => {
             matches("policy", &|id| has(&links.policies, id))

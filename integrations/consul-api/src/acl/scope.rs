@@ -4,8 +4,8 @@ use super::super::error::invalid_uuid;
 use super::{admit, shape};
 use catalog::acl::{Change, Directory, Stored};
 use catalog::{Authorizer, View};
+use model::Timestamp;
 use model::acl::{Key, Kind, Object, Secret};
-use model::{Index, Timestamp};
 use rutter_core::Consistency;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
@@ -207,10 +207,11 @@ pub async fn respond(
     let reader = &call.requested_datacenter()?.reader;
     let view = reader.current(Consistency::Default).await.unwrap_or_else(|_| reader.view());
     let objects = Scope::of(&view, call).objects;
-    let indexes = |row: &Stored| (row.created, row.modified);
-    let indexes: (Index, Index) =
-        objects.get(object.key()).map_or((view.index(), view.index()), indexes);
-    let mut shape = shape::object(objects, &object, indexes, secret.as_ref());
+    let (created, modified) = match objects.get(object.key()) {
+        Some(row) => (row.created, row.modified),
+        None => (view.index(), view.index()),
+    };
+    let mut shape = shape::object(objects, &object, created, modified, secret.as_ref());
     if is_bootstrap {
         shape["ID"] = shape["SecretID"].clone();
     }

@@ -16,7 +16,7 @@ const HIDDEN: &str = "<hidden>";
 
 /// A stored object. The secret of a token is hidden unless it is given.
 pub fn row(objects: Directory, row: &Stored, secret: Option<&Secret>) -> Value {
-    object(objects, row, (row.created, row.modified), secret)
+    object(objects, row, row.created, row.modified, secret)
 }
 
 /// The same within a list, which omits the rules of policies and the configuration of auth methods.
@@ -35,7 +35,8 @@ pub fn listed(objects: Directory, stored: &Stored, secret: Option<&Secret>) -> V
 pub fn object(
     objects: Directory,
     object: &Object,
-    (created, modified): (Index, Index),
+    created: Index,
+    modified: Index,
     secret: Option<&Secret>,
 ) -> Value {
     let mut shape = match object {
@@ -76,7 +77,7 @@ pub fn synthetic(
         rules: rules.into(),
         datacenters: datacenters.to_vec(),
     };
-    object(objects, &Object::Policy(policy), (Index(0), Index(0)), None)
+    object(objects, &Object::Policy(policy), Index(0), Index(0), None)
 }
 
 fn token(objects: Directory, token: &Token) -> Value {

@@ -38,7 +38,7 @@ pub async fn authorize(mut call: Call) -> Result<Answer, Problem> {
         source.ok_or_else(|| Problem::bad("ClientCertURI not a valid Connect identifier"))?;
     Problem::unless(call.authorizer().service_write(target), "service:write", target)?;
     built_in(&call)?.authority().await?;
-    let deciding = intentions::deciding(&call, call.here().reader.view(), ("", &source), target);
+    let deciding = intentions::deciding(&call, call.here().reader.view(), "", &source, target);
     let guards = mesh_guards::of(&call);
     let (is_allowed, reason) = match deciding.await? {
         _ if guards.lacks_intentions => {

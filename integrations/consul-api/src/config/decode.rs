@@ -180,14 +180,14 @@ fn real(number: Option<f64>) -> Value {
 }
 
 fn scalar(json: &Json, of: Type, path: &str) -> Result<Value, String> {
-    let wanted = match of {
+    let expected = match of {
         Type::Text => "string",
         Type::Bool => "bool",
         Type::Uint | Type::Uint32 => "uint",
         Type::Percent => "float",
         _ => "int",
     };
-    let wrong = |why: &dyn std::fmt::Display| format!("cannot parse '{path}' as {wanted}: {why}");
+    let wrong = |why: &dyn std::fmt::Display| format!("cannot parse '{path}' as {expected}: {why}");
     let text = match json {
         Json::Null => "",
         Json::Bool(is) => ["0", "1"][usize::from(*is)],
@@ -196,7 +196,7 @@ fn scalar(json: &Json, of: Type, path: &str) -> Result<Value, String> {
             let got =
                 if go_kind(other) == "map" { "map[string]interface {}" } else { "[]interface {}" };
             return Err(format!(
-                "'{path}' expected type '{wanted}', got unconvertible type '{got}'"
+                "'{path}' expected type '{expected}', got unconvertible type '{got}'"
             ));
         }
     };

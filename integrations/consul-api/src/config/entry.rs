@@ -144,9 +144,10 @@ fn complete_intentions(fields: &mut Value, has_ids: bool) {
     for source in sources.iter_mut() {
         default(source, "Type", "consul");
         source["Precedence"] = (highest - i32::from(source["Name"] == "*")).into();
-        for key in ["LegacyID", "LegacyCreateTime", "LegacyUpdateTime"].iter().filter(|_| !has_ids)
-        {
-            source[key] = Value::Null;
+        if !has_ids {
+            for key in ["LegacyID", "LegacyCreateTime", "LegacyUpdateTime"] {
+                source[key] = Value::Null;
+            }
         }
     }
     sources.sort_by_key(|source| source["Name"] == "*");

@@ -70,12 +70,16 @@ pub fn entry(kind: &str, fields: &Value, has_ids: bool) -> Checked {
     match kind {
         "service-defaults" => service_defaults(fields),
         "proxy-defaults" => mutual_tls(fields),
-        "service-router" => (0..).zip(items(&fields["Routes"])).try_for_each(route),
+        "service-router" => {
+            (0..).zip(items(&fields["Routes"])).try_for_each(|(at, item)| route(at, item))
+        }
         "service-splitter" => splitter(fields),
         "service-resolver" => resolver(fields),
         "ingress-gateway" => ingress(fields),
         "terminating-gateway" => terminating(fields),
-        "exported-services" => (0..).zip(items(&fields["Services"])).try_for_each(export),
+        "exported-services" => {
+            (0..).zip(items(&fields["Services"])).try_for_each(|(at, item)| export(at, item))
+        }
         "api-gateway" => api_gateway(fields),
         "http-route" | "tcp-route" => gateway_route(fields),
         "jwt-provider" => jwt_provider(fields),
@@ -159,7 +163,7 @@ fn mutual_tls(fields: &Value) -> Checked {
     Ok(())
 }
 
-fn route((at, route): (usize, &Value)) -> Checked {
+fn route(at: usize, route: &Value) -> Checked {
     let http = &route["Match"]["HTTP"];
     http_match(http, &format!("Route[{at}] "))?;
     for (field, ways, named) in [
@@ -325,7 +329,7 @@ fn terminating(fields: &Value) -> Checked {
     Ok(())
 }
 
-fn export((at, service): (usize, &Value)) -> Checked {
+fn export(at: usize, service: &Value) -> Checked {
     ensure!(is_set(&service["Name"]), "Services[{at}]: service name cannot be empty");
     ensure!(is_set(&service["Consumers"]), "Services[{at}]: must have at least one consumer");
     Ok(())

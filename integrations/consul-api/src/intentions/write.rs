@@ -73,7 +73,11 @@ async fn change(
                 unchanged,
             }
         } else {
-            sources.iter_mut().filter(|_| !has_ids).for_each(|of| of["LegacyMeta"] = Value::Null);
+            if !has_ids {
+                for source in &mut sources {
+                    source["LegacyMeta"] = Value::Null;
+                }
+            }
             entry.fields["Sources"] = sources.into();
             Command::PutConfigEntry(Box::new(entry.finish(has_ids)?), unchanged)
         };

@@ -57,8 +57,10 @@ const NAMES: &[(&str, Kind, &str, &str)] = &[
 
 /// What the names of gauges have after the prefix: the name of the host and a dot, or nothing.
 pub(super) fn host(settings: &Telemetry) -> String {
-    let name = net::host::name().ok().filter(|_| !settings.omits_host);
-    name.map_or(String::new(), |name| name + ".")
+    if settings.omits_host {
+        return String::new();
+    }
+    net::host::name().map_or(String::new(), |name| name + ".")
 }
 
 /// The metrics with Consul's dotted names, in the format of `own`. Each gauge is there once for each of `hosts`.
@@ -119,7 +121,8 @@ fn single(name: &str, kind: &str, value: f64) -> String {
 
 fn timer<'t>(name: &str, samples: impl Iterator<Item = (&'t str, f64)>) -> String {
     // Positive numbers have the order of their bits.
-    let (mut sum, mut buckets) = (0.0, BTreeMap::<u64, f64>::new());
+    let mut buckets = BTreeMap::<u64, f64>::new();
+    let mut sum = 0.0;
     for (sample, value) in samples {
         if let Some(edge) = labels(sample, "").get("le") {
             *buckets.entry(edge.parse().unwrap_or(f64::INFINITY).to_bits()).or_default() += value;

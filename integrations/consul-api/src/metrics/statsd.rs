@@ -40,7 +40,8 @@ async fn push_to(metrics: &Exposition, address: Option<&str>, host: String, tags
         let sent = timeout(INTERVAL, send(address, &datagrams))
             .await
             .unwrap_or_else(|late| Err(late.into()));
-        if let (false, Err(error)) = (std::mem::replace(&mut has_failed, sent.is_err()), sent) {
+        let had_failed = std::mem::replace(&mut has_failed, sent.is_err());
+        if !had_failed && let Err(error) = sent {
             tracing::warn!(address, %error, "metrics not sent; check the block telemetry");
         }
         sleep(INTERVAL).await;

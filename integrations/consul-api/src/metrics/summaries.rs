@@ -25,10 +25,14 @@ pub(super) fn text(own: &str, metrics: &Exposition, is_open_metrics: bool) -> St
         text += &format!(
             "# HELP {name} The counterpart of this metric of Consul.\n# TYPE {name} {kind}\n"
         );
-        for share in [0.5, 0.9, 0.99].into_iter().filter(|_| kind == "summary") {
-            let value =
-                recent.iter().find(|it| it.name == family.name).and_then(|it| quantile(it, share));
-            text += &format!("{name}{{quantile=\"{share}\"}} {}\n", value.unwrap_or(f64::NAN));
+        if kind == "summary" {
+            for share in [0.5, 0.9, 0.99] {
+                let value = recent
+                    .iter()
+                    .find(|it| it.name == family.name)
+                    .and_then(|it| quantile(it, share));
+                text += &format!("{name}{{quantile=\"{share}\"}} {}\n", value.unwrap_or(f64::NAN));
+            }
         }
         for (sample, value) in family.samples.iter().filter(|(sample, _)| !sample.contains('{')) {
             text += &format!("{} {value}\n", valid(sample));

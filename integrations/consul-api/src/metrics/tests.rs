@@ -22,7 +22,8 @@ struct Rig {
 
 fn rig() -> Rig {
     let mut registry = Registry::with_prefix("rutter");
-    let (odd, open) = (Labelled::<Labels, Counter>::default(), Gauge::default());
+    let odd = Labelled::<Labels, Counter>::default();
+    let open = Gauge::default();
     let took = Histogram::new([1.0, 2.0, 4.0]);
     registry.register("odd_things", "Things that were odd", odd.clone());
     registry.register("open_things", "Things that are open", open.clone());

@@ -39,10 +39,10 @@ pub fn read(body: &Json) -> Result<Given, Problem> {
             "createindex" => path.unsigned("CreateIndex", value, &mut 0)?,
             "modifyindex" => path.unsigned("ModifyIndex", value, &mut 0)?,
             "template" => {
-                given.inside(&path, ("Template", "QueryTemplateOptions"), value, template)?
+                given.inside(&path, "Template", "QueryTemplateOptions", value, template)?
             }
-            "service" => given.inside(&path, ("Service", "ServiceQuery"), value, service)?,
-            "dns" => given.inside(&path, ("DNS", "QueryDNSOptions"), value, dns)?,
+            "service" => given.inside(&path, "Service", "ServiceQuery", value, service)?,
+            "dns" => given.inside(&path, "DNS", "QueryDNSOptions", value, dns)?,
             _ => return Ok(false),
         }
         Ok(true)
@@ -75,7 +75,7 @@ fn service(given: &mut Given, path: &FieldPath, key: &str, value: &Json) -> Know
     match key {
         "service" => path.text("Service", value, &mut of.service)?,
         "samenessgroup" => path.text("SamenessGroup", value, &mut of.sameness_group)?,
-        "failover" => given.inside(path, ("Failover", "QueryFailoverOptions"), value, failover)?,
+        "failover" => given.inside(path, "Failover", "QueryFailoverOptions", value, failover)?,
         "onlypassing" => path.boolean("OnlyPassing", value, &mut of.only_passing)?,
         "ignorecheckids" => {
             let items = path.items("IgnoreCheckIDs", value, "[]types.CheckID")?;
@@ -134,7 +134,8 @@ impl Given {
     fn inside(
         &mut self,
         path: &FieldPath,
-        (name, object): (&str, &'static str),
+        name: &str,
+        object: &'static str,
         value: &Json,
         read: fn(&mut Given, &FieldPath, &str, &Json) -> Known,
     ) -> Result<(), Problem> {

@@ -66,7 +66,7 @@ fn output(body: Bytes, filtered: bool) -> ReadOutput {
 pub fn execute(input: &ReadInput, name: &str) -> Result<ReadOutput, Stop> {
     let found = resolve(input, name)?;
     let result = found.execute(&caller(input.call)?)?;
-    Ok(shown(input.view, (datacenter(input), result.failovers.len()), &found, &result))
+    Ok(shown(input.view, datacenter(input), result.failovers.len(), &found, &result))
 }
 
 fn caller(call: &Call) -> Result<Caller<'_>, Problem> {
@@ -86,14 +86,14 @@ fn caller(call: &Call) -> Result<Caller<'_>, Problem> {
 pub async fn fail_over(
     call: &Call,
     name: String,
-    sites: Arc<Vec<Arc<rutter_core::Site>>>,
+    remotes: Arc<Vec<Arc<rutter_core::Site>>>,
 ) -> Option<ReadOutput> {
     let view = call.here().reader.view();
     let datacenters = &call.context.datacenters;
     let found = query::resolve(&view, Tenant::DEFAULT, &name).ok()?.ok()?;
     let own = call.site.is_some().then(|| (datacenters.own(), &datacenters.here().reader));
     let others =
-        sites.iter().filter(|it| call.site.as_ref().is_none_or(|home| home.name != it.name));
+        remotes.iter().filter(|it| call.site.as_ref().is_none_or(|home| home.name != it.name));
     let others: Vec<_> =
         own.into_iter().chain(others.map(|it| (it.name.as_str(), &it.access.reader))).collect();
     let order = found.failover(&others.iter().map(|(name, _)| *name).collect::<Vec<_>>());
@@ -112,7 +112,8 @@ pub async fn fail_over(
         Ok((!result.served.is_empty()).then(|| {
             shown(
                 view,
-                (others[nth].0, tried),
+                others[nth].0,
+                tried,
                 &there,
                 &Execution { failovers: Vec::new(), ..result },
             )
@@ -120,13 +121,14 @@ pub async fn fail_over(
     };
     let at_once = |nth, view: Arc<View>| std::future::ready(execute(nth, &view));
     let (result, tried) = rutter_core::fail_over(&found, &others, at_once).await;
-    result.or_else(|| Some(shown(&view, (tried.last()?, tried.len()), &found, &nothing)))
+    result.or_else(|| Some(shown(&view, tried.last()?, tried.len(), &found, &nothing)))
 }
 
 /// The response for the result in a datacenter, after so many failovers.
 fn shown(
     view: &View,
-    (datacenter, failovers): (&str, usize),
+    datacenter: &str,
+    failovers: usize,
     found: &Resolved<'_>,
     result: &Execution<'_>,
 ) -> ReadOutput {

@@ -34,7 +34,9 @@ pub(super) fn read(path: &FieldPath, json: &Json) -> Result<Vec<NamedPort>, Prob
 
 /// Sets `Port` to the default port of `Ports` if it is missing.
 pub(super) fn set_default_port(instance: &mut Instance) {
-    if let (0, Ok(port)) = (instance.port, NamedPort::default_number(&instance.ports)) {
+    if instance.port == 0
+        && let Ok(port) = NamedPort::default_number(&instance.ports)
+    {
         instance.port = port;
     }
 }

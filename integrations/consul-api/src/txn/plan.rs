@@ -417,9 +417,6 @@ fn refused(refusal: &Rejection) -> String {
     match refusal {
         Rejection::MissingNode(_) => "Missing node registration".to_owned(),
         Rejection::MissingInstance { .. } => "Missing service registration".to_owned(),
-        other => {
-            let text = refusal_text(other);
-            text.strip_prefix("failed inserting node: ").map(str::to_owned).unwrap_or(text)
-        }
+        other => refusal_text(other),
     }
 }

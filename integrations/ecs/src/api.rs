@@ -43,7 +43,11 @@ fn secret(headers: &HeaderMap) -> Option<Vec<u8>> {
         return Some(secret.as_bytes().to_vec());
     }
     let (scheme, encoded) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-    let login = STANDARD.decode(encoded).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    if !scheme.eq_ignore_ascii_case("basic") {
+        return None;
+    }
+
+    let login = STANDARD.decode(encoded).ok()?;
     let colon = login.iter().position(|byte| *byte == b':')?;
     Some(login[colon + 1..].to_vec())
 }

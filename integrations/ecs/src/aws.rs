@@ -150,7 +150,9 @@ impl Aws {
 
     /// Makes the next call load credentials again if AWS has rejected these.
     fn noticed(&self, error: AwsError) -> AwsError {
-        if let Some(credentials) = self.credentials.as_ref().filter(|_| error.has_code(REJECTED)) {
+        if let Some(credentials) = &self.credentials
+            && error.has_code(REJECTED)
+        {
             credentials.reload();
         }
         error

@@ -249,8 +249,12 @@ impl Definition {
 impl Service {
     /// The deployment or task set that has started a task.
     pub fn deployment_of(&self, task: &Task) -> Option<&Deployment> {
+        if task.started_by.is_empty() {
+            return None;
+        }
+
         let is_its = |one: &&Deployment| [&one.id, &one.external_id].contains(&&task.started_by);
-        self.deployments.iter().find(is_its).filter(|_| !task.started_by.is_empty())
+        self.deployments.iter().find(is_its)
     }
 
     /// Whether the deployment that started a task is missing here. It is then over, or newer than this description.

@@ -44,7 +44,7 @@ pub struct Ecs {
 }
 
 /// What the loops and the receivers of events share.
-pub struct Shared {
+pub struct SourceState {
     state: Mutex<State>,
     /// Notified when the set may have changed.
     changed: Notify,
@@ -65,7 +65,7 @@ struct Poller {
     config: Config,
     catalog: Arc<dyn Reader>,
     aws: Aws,
-    shared: Arc<Shared>,
+    shared: Arc<SourceState>,
     mailbox: Arc<Mailbox>,
     publisher: Publisher,
 }
@@ -75,7 +75,7 @@ impl Source for Ecs {
         Box::pin(async move {
             let Ecs { config, catalog } = *self;
             let aws = open(&config, &publisher).await;
-            let shared = Arc::new(Shared::new(&config, aws.region.clone()));
+            let shared = Arc::new(SourceState::new(&config, aws.region.clone()));
             let mailbox =
                 Arc::new(Mailbox::new(Arc::clone(&shared), config.events_secret_file.clone()));
             shared.lock().secret_failure = mailbox.read_secret().await.err();
@@ -106,8 +106,8 @@ async fn open(config: &Config, publisher: &Publisher) -> Aws {
     }
 }
 
-impl Shared {
-    fn new(config: &Config, region: Text) -> Shared {
+impl SourceState {
+    fn new(config: &Config, region: Text) -> SourceState {
         let state = State {
             known: Known::new(config.rules.clone(), region),
             schedule: Schedule::new(config.intervals),
@@ -115,7 +115,7 @@ impl Shared {
             secret_failure: None,
             listed: None,
         };
-        Shared { state: Mutex::new(state), changed: Notify::new(), began: Instant::now() }
+        SourceState { state: Mutex::new(state), changed: Notify::new(), began: Instant::now() }
     }
 
     /// Applies an event.
@@ -182,7 +182,7 @@ impl Poller {
     async fn changes(&self) {
         let mut lookups = FuturesUnordered::new();
         let mut under_way = BTreeSet::new();
-        let mut patience = FIRST_TIMEOUT;
+        let mut timeout = FIRST_TIMEOUT;
         let mut patient_until = None;
         let mut rests_until = Instant::now();
         let mut due: Option<Instant> = None;
@@ -208,11 +208,11 @@ impl Poller {
                 .filter(|it| under_way.insert(it.clone()))
                 .collect();
             lookups.extend(read::batches(&new).map(|batch| self.look_up(batch.to_vec())));
-            due = Some(patient_until.unwrap_or(began + patience))
+            due = Some(patient_until.unwrap_or(began + timeout))
                 .filter(|until| began < *until && state.known.is_pending());
             patient_until = due;
             if due.is_none() && self.publish(&state, set) {
-                patience = TIMEOUT;
+                timeout = TIMEOUT;
             }
             rests_until = Instant::now() + began.elapsed() * REST;
         }

@@ -3,7 +3,7 @@
 //! An event can put any address behind any name, so none is accepted without the shared secret.
 
 use super::events;
-use super::follow::Shared;
+use super::follow::SourceState;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{Digest, SHA256, digest};
 use rutter_core::{Diagnostic, EventError, Inbox};
@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// The inbox of a source.
 pub struct Mailbox {
-    shared: Arc<Shared>,
+    shared: Arc<SourceState>,
     secret_file: Option<PathBuf>,
     /// The hash of the secret, so that a comparison does not reveal its length.
     secret: Mutex<Option<Digest>>,
@@ -20,7 +20,7 @@ pub struct Mailbox {
 
 impl Mailbox {
     /// An inbox that refuses all events until its secret was read.
-    pub fn new(shared: Arc<Shared>, secret_file: Option<PathBuf>) -> Mailbox {
+    pub fn new(shared: Arc<SourceState>, secret_file: Option<PathBuf>) -> Mailbox {
         Mailbox { shared, secret_file, secret: Mutex::default() }
     }
 

@@ -63,7 +63,8 @@ pub fn rows(
     let alias = task.service().and_then(|name| aliases.get(name));
     let mut rows = Vec::with_capacity(services.len());
     for mapped in services {
-        match alias.or(aliases.get("").filter(|_| !balancers.is_empty())) {
+        let default_alias = if balancers.is_empty() { None } else { aliases.get("") };
+        match alias.or(default_alias) {
             Some(alias) => rows.extend(of_balancer(mapper, of, mapped.service, alias, phase)?),
             None => rows.push(of_task(mapper, of, service, mapped, phase)),
         }
@@ -119,10 +120,10 @@ fn fails_at_balancer(
         let port = of.port(&balancer.container_name, balancer.container_port);
         let (Found::Targets(unhealthy), Some(port)) = (found, port) else { continue };
         let Addresses { v4, v6 } = of.addresses(mapper.rules);
-        let machine = of
-            .host
-            .filter(|_| of.definition.network != Network::Awsvpc)
-            .and_then(|host| host.ec2_id());
+        let machine = match of.definition.network {
+            Network::Awsvpc => None,
+            _ => of.host.and_then(|host| host.ec2_id()),
+        };
         let ids = [v4.map(shown), v6.map(shown), machine.cloned()];
         fails |= ids.into_iter().flatten().any(|id| unhealthy.contains(&(id, port)));
     }
@@ -179,7 +180,7 @@ fn of_task(
 /// a later one.
 fn sink_labels(mapper: &mut Mapper<'_, '_>, of: Described<'_>) -> Attributes {
     // In other modes, a task that an event has brought is registered before its tags are known.
-    let tags = Some(&of.task.tags).filter(|_| mapper.rules.modes.contains(&Mode::Label));
+    let tags = mapper.rules.modes.contains(&Mode::Label).then_some(&of.task.tags);
     let labels = of.definition.containers.iter().map(|container| &container.labels);
     let mut found = BTreeMap::new();
     for (key, value) in tags.into_iter().chain(labels).flatten() {
@@ -199,7 +200,9 @@ fn sink_labels(mapper: &mut Mapper<'_, '_>, of: Described<'_>) -> Attributes {
 
 /// Complains about a task that runs and cannot be reached.
 fn explain(mapper: &mut Mapper<'_, '_>, of: Described<'_>, addresses: Addresses, port: &Port) {
-    if let (false, Port::OfContainer(_, port)) = (addresses.is_empty(), port) {
+    if !addresses.is_empty()
+        && let Port::OfContainer(_, port) = port
+    {
         let why = format!("no port of the host leads to the container's port {port}");
         return mapper.complain(of, "task has no port", &why);
     }

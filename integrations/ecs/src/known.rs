@@ -88,7 +88,9 @@ impl Known {
 
     /// Notes an instance from before the start.
     pub fn had(&mut self, row: &Instance) {
-        if let Some(cluster) = cluster_of(row).filter(|_| !row.id.as_str().starts_with("lb-")) {
+        if let Some(cluster) = cluster_of(row)
+            && !row.id.as_str().starts_with("lb-")
+        {
             self.earlier.entry(cluster.clone()).or_default().push(row.id.as_str().into());
 
             let port = u16::try_from(row.port).ok().filter(|port| *port > 0);
@@ -211,7 +213,11 @@ impl Known {
     /// Applies the task of an event; returns false if it is old or belongs to no cluster of this source.
     pub fn apply_event(&mut self, task: Task, now: Duration) -> bool {
         let is_here = task.cluster_arn.split(':').nth(3) == Some(&self.region);
-        let known = self.clusters.get_mut(last_segment(&task.cluster_arn)).filter(|_| is_here);
+        if !is_here {
+            return false;
+        }
+
+        let known = self.clusters.get_mut(last_segment(&task.cluster_arn));
         known.is_some_and(|it| it.cluster.apply_event(task, now))
     }
 
@@ -238,7 +244,7 @@ impl Known {
             }
             std::mem::take(&mut it.cluster.changed)
                 .into_iter()
-                .for_each(|id| self.convert((name, it), id, is_local, now));
+                .for_each(|id| self.convert(name, it, id, is_local, now));
             let poll = it.cluster.read_at.unwrap_or_default();
             self.due.extend(
                 it.needed
@@ -283,7 +289,8 @@ impl Known {
     /// Makes the item of a task. While something that it needs is unknown, its rows stay.
     fn convert(
         &mut self,
-        (name, it): (&Text, &mut Followed),
+        name: &Text,
+        it: &mut Followed,
         id: Text,
         is_local: &dyn Fn(&str) -> bool,
         now: Duration,

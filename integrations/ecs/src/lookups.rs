@@ -140,9 +140,14 @@ impl Lookups {
         let entry = self.0.entry(lookup).or_default();
         entry.at = at;
         match result {
-            Ok(found) => (entry.found, entry.failure, entry.failures) = (Some(found), None, 0),
+            Ok(found) => {
+                entry.found = Some(found);
+                entry.failure = None;
+                entry.failures = 0;
+            }
             Err(failure) => {
-                (entry.failure, entry.failures) = (Some(failure), entry.failures.saturating_add(1))
+                entry.failure = Some(failure);
+                entry.failures = entry.failures.saturating_add(1);
             }
         }
         is_other

@@ -4,7 +4,7 @@
 
 use super::aws::{Aws, AwsError, Message};
 use super::events;
-use super::follow::Shared;
+use super::follow::SourceState;
 use rutter_core::Diagnostic;
 use sources::upstream::Backoff;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const MAX_RECEIVES: u32 = 3;
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Applies the events of a queue; never returns.
-pub async fn follow(aws: &Aws, queue: &Url, shared: &Shared) {
+pub async fn follow(aws: &Aws, queue: &Url, shared: &SourceState) {
     let mut backoff = Backoff::default();
     loop {
         let began = Instant::now();
@@ -41,7 +41,7 @@ pub async fn follow(aws: &Aws, queue: &Url, shared: &Shared) {
 }
 
 /// Receives, applies and deletes messages; returns how many it has deleted.
-async fn exchange(aws: &Aws, queue: &Url, shared: &Shared) -> Result<usize, AwsError> {
+async fn exchange(aws: &Aws, queue: &Url, shared: &SourceState) -> Result<usize, AwsError> {
     let mut messages = aws.receive(queue).await?;
     messages.retain(|message| is_done(message, shared));
     if !messages.is_empty() {
@@ -50,7 +50,7 @@ async fn exchange(aws: &Aws, queue: &Url, shared: &Shared) -> Result<usize, AwsE
     Ok(messages.len())
 }
 
-fn is_done(message: &Message, shared: &Shared) -> bool {
+fn is_done(message: &Message, shared: &SourceState) -> bool {
     let Err(error) = events::parse(message.body.as_bytes()).map(|event| shared.apply(event)) else {
         return true;
     };

@@ -14,7 +14,7 @@ use metadata::Metadata;
 use registry::{Registry, RegistryError, Service};
 use serde_json::json;
 use std::time::Duration;
-use task::{Instance, Wanted};
+use task::{Instance, Requested};
 use tokio::time::{sleep, timeout};
 use url::Url;
 
@@ -131,11 +131,14 @@ impl RegisterEcsTask {
         registry: &Registry,
         progress: &mut Progress,
     ) -> Failure {
-        let wanted =
-            Wanted { container: self.container.as_deref(), port: self.port, more: &self.attribute };
+        let requested = Requested {
+            container: self.container.as_deref(),
+            port: self.port,
+            more: &self.attribute,
+        };
         loop {
             let reported = match metadata.read().await {
-                Ok(documents) => match task::instance(&documents, &wanted) {
+                Ok(documents) => match task::instance(&documents, &requested) {
                     Ok(instance) => self.report_once(registry, instance, progress).await,
                     Err(why) => Err(RegistryError::temporary(why)),
                 },

@@ -125,7 +125,11 @@ fn host_port(binding: &Binding, port: u16) -> Option<u16> {
     }
     let (first, last) = port_range(&binding.container_port_range)?;
     let (host_first, host_last) = port_range(&binding.host_port_range)?;
-    let offset = port.checked_sub(first).filter(|_| port <= last)?;
+    if !(first..=last).contains(&port) {
+        return None;
+    }
+
+    let offset = port - first;
     host_first.checked_add(offset).filter(|found| (1..=host_last).contains(found))
 }
 

@@ -333,12 +333,12 @@ fn an_alias_of_service_connect_is_served_within_its_namespace() {
         };
         case.service.deployments =
             vec![Deployment { connect: Some(connect), ..Deployment::default() }];
-        let complaint =
+        let diagnostic =
             if alias.ends_with(".com") { "; name of Service Connect differs" } else { "" };
         check(
             "map = [] service_connect = true",
             case,
-            &format!("{expected} [A, Srv] 10.0.0.1:80 Running{complaint}"),
+            &format!("{expected} [A, Srv] 10.0.0.1:80 Running{diagnostic}"),
         );
     }
 }

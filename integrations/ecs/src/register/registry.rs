@@ -88,9 +88,9 @@ impl Registry {
     async fn named(&self, given: &str, region: &str) -> Result<Value, RegistryError> {
         let name =
             |resource: &Value| resource["Name"].as_str().unwrap_or_default().to_ascii_lowercase();
-        let wanted = given.trim_end_matches('.').to_ascii_lowercase();
+        let requested = given.trim_end_matches('.').to_ascii_lowercase();
         for namespace in self.list("Namespaces", region, json!({})).await? {
-            let Some(service) = wanted.strip_suffix(&format!(".{}", name(&namespace))) else {
+            let Some(service) = requested.strip_suffix(&format!(".{}", name(&namespace))) else {
                 continue;
             };
             let filter =

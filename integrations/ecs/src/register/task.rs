@@ -19,7 +19,7 @@ pub struct Documents {
 }
 
 /// What the flags select.
-pub struct Wanted<'w> {
+pub struct Requested<'w> {
     pub container: Option<&'w str>,
     pub port: Option<u16>,
     /// Further attributes.
@@ -59,18 +59,18 @@ impl Documents {
 }
 
 /// The instance, or why there is none yet.
-pub fn instance(documents: &Documents, wanted: &Wanted<'_>) -> Result<Instance, String> {
+pub fn instance(documents: &Documents, requested: &Requested<'_>) -> Result<Instance, String> {
     let task = &documents.task;
     let arn = task["TaskARN"].as_str().ok_or("The metadata has no TaskARN")?;
     let region = arn.split(':').nth(3).unwrap_or_default();
     let serving: Vec<&Value> = documents
         .others()
-        .filter(|one| wanted.container.is_none_or(|name| one["Name"] == name))
+        .filter(|one| requested.container.is_none_or(|name| one["Name"] == name))
         .collect();
-    if let (Some(name), []) = (wanted.container, &serving[..]) {
+    if let (Some(name), []) = (requested.container, &serving[..]) {
         return Err(format!("The task has no other container {name}; correct -container"));
     }
-    let port = port(documents, &serving, wanted.port)?.map(|port| port.to_string());
+    let port = port(documents, &serving, requested.port)?.map(|port| port.to_string());
     let network = documents.network();
     let host =
         documents.host.map(|host| (if host.is_ipv4() { IPV4 } else { IPV6 }, host.to_string()));
@@ -94,8 +94,8 @@ pub fn instance(documents: &Documents, wanted: &Wanted<'_>) -> Result<Instance, 
     Ok(Instance {
         id: last_segment(arn).to_owned(),
         region: region.to_owned(),
-        attributes: attributes.chain(wanted.more.iter().cloned()).collect(),
-        is_healthy: is_healthy(&serving, wanted.port),
+        attributes: attributes.chain(requested.more.iter().cloned()).collect(),
+        is_healthy: is_healthy(&serving, requested.port),
         is_stopping: task["DesiredStatus"] == "STOPPED",
     })
 }
@@ -125,19 +125,19 @@ fn is_healthy(containers: &[&Value], port: Option<u16>) -> bool {
 fn port(
     documents: &Documents,
     serving: &[&Value],
-    wanted: Option<u16>,
+    requested: Option<u16>,
 ) -> Result<Option<u64>, String> {
     let is_bridged = documents.network()["NetworkMode"] == "bridge";
-    if wanted.is_some() && !is_bridged {
-        return Ok(wanted.map(u64::from));
+    if requested.is_some() && !is_bridged {
+        return Ok(requested.map(u64::from));
     }
     let of_containers = serving.iter().flat_map(|container| items(&container["Ports"]));
     let mappings: Vec<&Value> =
         of_containers.chain(items(&documents.file["PortMappings"])).collect();
     let inner: BTreeSet<u64> =
         mappings.iter().filter_map(|mapping| mapping["ContainerPort"].as_u64()).collect();
-    let inner = match (wanted, inner.first()) {
-        (Some(wanted), _) => u64::from(wanted),
+    let inner = match (requested, inner.first()) {
+        (Some(requested), _) => u64::from(requested),
         (None, None) => return Ok(None),
         (None, Some(only)) if inner.len() == 1 => *only,
         (None, Some(_)) => {
@@ -175,7 +175,7 @@ mod tests {
         let host = (mode != "awsvpc").then(|| [10, 0, 0, 1].into());
         instance(
             &Documents { task, own, file: Value::Null, host },
-            &Wanted { container: None, port, more: &[] },
+            &Requested { container: None, port, more: &[] },
         )
     }
 

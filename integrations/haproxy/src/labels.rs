@@ -128,9 +128,9 @@ pub fn read(labels: &TextMap, ports: usize) -> AppLabels {
 /// The index and the rest of `{n}_REST`.
 fn indexed(rest: &str) -> Option<(usize, &str)> {
     let (index, key) = rest.split_once('_')?;
-    let is_number = index.bytes().all(|byte| byte.is_ascii_digit());
+    let is_number = !index.is_empty() && index.bytes().all(|byte| byte.is_ascii_digit());
     // A number that is too large is no port of any app.
-    is_number.then(|| (index.parse().unwrap_or(usize::MAX), key)).filter(|_| !index.is_empty())
+    is_number.then(|| (index.parse().unwrap_or(usize::MAX), key))
 }
 
 /// Reads the label `HAPROXY_{n}_KEY`; returns whether there is one.

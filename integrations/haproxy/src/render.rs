@@ -22,7 +22,7 @@ use super::templates::Templates;
 use model::Text;
 use port::Port;
 use rutter_core::Diagnostic;
-use shared::Shared;
+use shared::SharedFrontends;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
     let (templates, mut complaints) = Templates::of(options);
     let mut refused = Vec::new();
     let mut unused = Vec::new();
-    let mut shared = Shared::new(options, &templates);
+    let mut shared = SharedFrontends::new(options, &templates);
     let mut users = String::new();
     let mut frontends = Vec::with_capacity(2 * routes.len());
     let mut backends = Vec::with_capacity(routes.len());

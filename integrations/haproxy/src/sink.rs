@@ -83,7 +83,7 @@ impl Sink for HaproxySink {
         Box::pin(async move {
             let started = match self.edge() {
                 Ok(edge) => edge.start_last().await,
-                Err(complaint) => Err(complaint),
+                Err(diagnostic) => Err(diagnostic),
             };
             started.err().into_iter().collect()
         })
@@ -93,7 +93,7 @@ impl Sink for HaproxySink {
         Box::pin(async move {
             match self.edge() {
                 Ok(edge) => edge.apply(view).await,
-                Err(complaint) => Applied { is_complete: false, complaints: vec![complaint] },
+                Err(diagnostic) => Applied { is_complete: false, complaints: vec![diagnostic] },
             }
         })
     }

@@ -160,7 +160,7 @@ fn check_sections(template: &Template, text: &str) -> Result<(), String> {
     }
     let begins_none =
         lines().next().map_or(template.name == "BACKEND_HEAD", |line| section(line).is_none());
-    if let Some(expected) = expected.filter(|_| begins_none) {
+    if begins_none && let Some(expected) = expected {
         return Err(format!("its first line must be `{expected}`"));
     }
     // A placeholder could complete the name of a section.

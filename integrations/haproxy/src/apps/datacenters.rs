@@ -46,7 +46,10 @@ impl Datacenters {
             self.names.iter().filter_map(|name| Some((name.clone(), Arc::clone(view(name)?)))),
         );
         places.sort_by_key(|(name, _)| known(name).is_some_and(|it| it.error.is_some()));
-        self.complaints().pop().filter(|_| places.is_empty()).map_or(Ok(places), Err)
+        match self.complaints().pop() {
+            Some(diagnostic) if places.is_empty() => Err(diagnostic),
+            _ => Ok(places),
+        }
     }
 
     /// Why some are missing or old.

@@ -1,6 +1,6 @@
 //! The HTTP servers of a command that keeps running: Marathon-LB's paths behind port 9090, and servicerouter's callback.
 
-use super::updates::{Request, Shared};
+use super::updates::{Request, UpdateState};
 use crate::standalone::processes;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderValue};
@@ -20,11 +20,11 @@ const MAX_EVENT: usize = 1 << 20;
 /// The paths of port 9090 that HAProxy passes on.
 pub struct Admin {
     pub config: PathBuf,
-    pub shared: Arc<Shared>,
+    pub shared: Arc<UpdateState>,
 }
 
 /// Receives the events that Marathon posts.
-pub struct Callback(pub Arc<Shared>);
+pub struct Callback(pub Arc<UpdateState>);
 
 /// Opens the port for [`Admin`]: the one in the present file if it is free, so that a restart needs no reload.
 pub fn admin_port(config: &Path) -> std::io::Result<TcpListener> {

@@ -45,7 +45,7 @@ pub enum Request {
 
 /// What the loop shares with those who make requests.
 #[derive(Default)]
-pub struct Shared {
+pub struct UpdateState {
     requests: Mutex<BTreeSet<Request>>,
     requested: Notify,
     complaints: Mutex<BTreeSet<Diagnostic>>,
@@ -54,7 +54,7 @@ pub struct Shared {
 /// Marathon, and the router that follows it.
 pub struct Updates {
     pub marathon: MarathonClient,
-    pub shared: Arc<Shared>,
+    pub shared: Arc<UpdateState>,
     configured: AppsConfigured,
     router: Arc<Mutex<Router>>,
 }
@@ -76,7 +76,7 @@ pub fn unread(why: String) -> String {
     format!("Marathon cannot be read, so the configuration is unchanged: {why}")
 }
 
-impl Shared {
+impl UpdateState {
     /// Makes the loop do something soon.
     pub fn request(&self, request: Request) {
         lock(&self.requests).insert(request);

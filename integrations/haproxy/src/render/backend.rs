@@ -33,7 +33,9 @@ fn http_rules(port: &Port<'_>, values: &Values<'_>, text: &mut String) -> Result
         port.write("BACKEND_HSTS_OPTIONS", values, text)?;
     }
     port.write("BACKEND_HTTP_OPTIONS", values, text)?;
-    if let Some(auth) = route.auth.as_ref().filter(|_| port.options.auth_on_all) {
+    if port.options.auth_on_all
+        && let Some(auth) = &route.auth
+    {
         text.push_str("  http-request auth realm ");
         quote::push(text, &auth.realm, quote::Quotes::None);
         text.push_str(" unless { http_auth(user_");
@@ -77,10 +79,11 @@ fn allowed_networks(port: &Port<'_>, values: &Values<'_>, text: &mut String) -> 
 
 /// The redirect of `/` is last: HAProxy evaluates it after all `http-request` rules.
 fn redirect_root(port: &Port<'_>, values: &Values<'_>, text: &mut String) -> Result<(), String> {
-    let Some(path) = port.route.redirect_path.as_ref().filter(|_| !port.route.hosts.is_empty())
-    else {
+    let Some(path) = &port.route.redirect_path else { return Ok(()) };
+    if port.route.hosts.is_empty() {
         return Ok(());
-    };
+    }
+
     let hosts =
         Words { flags: Vec::new(), values: port.route.host_names().map(str::to_owned).collect() };
     let mut values = values.clone();

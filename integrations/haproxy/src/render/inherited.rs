@@ -56,7 +56,8 @@ impl Inherited {
         let (first, others) = lines::first_word(rest);
         match name {
             "backend" | "listen" => {
-                (self.name, self.is_static) = (lines::unquoted(first), !others.is_empty())
+                self.name = lines::unquoted(first);
+                self.is_static = !others.is_empty();
             }
             "server" => self.servers.push(lines::unquoted(first)),
             "server-template" | "use-server" => self.is_static = true,

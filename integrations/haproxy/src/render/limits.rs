@@ -10,7 +10,7 @@ const RESERVE: usize = 250;
 /// With fewer connections than this there is no point in starting.
 const LEAST: usize = 10;
 
-/// The most connections for which the open files suffice, and a complaint if it is fewer than configured.
+/// The most connections for which the open files suffice, and a diagnostic if it is fewer than configured.
 pub fn maxconn(
     options: &Options,
     ports: usize,
@@ -58,8 +58,8 @@ mod tests {
         let server_words = "check inter 2s".to_owned();
         let backend = Backend { server_words, slots: 50, ..Backend::default() };
         let section = Section { text: String::new(), backend: Some(backend) };
-        let (fits, complaint) = super::maxconn(&options, 10, &[section.into()]);
-        assert_eq!((fits, complaint.is_some()), (expected, is_reported));
+        let (fits, diagnostic) = super::maxconn(&options, 10, &[section.into()]);
+        assert_eq!((fits, diagnostic.is_some()), (expected, is_reported));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::backend;
 use super::checks::Check;
 use super::head;
 use super::hosts;
-use super::shared::Shared;
+use super::shared::SharedFrontends;
 use crate::configuration::Section;
 use crate::route::{Auth, Route, cleaned};
 use crate::settings::{Dialect, Options};
@@ -90,7 +90,7 @@ impl<'a> Port<'a> {
     }
 
     /// Renders it. On an error the shared frontends are unchanged.
-    pub fn render(&self, shared: &mut Shared<'_>) -> Result<PortText, String> {
+    pub fn render(&self, shared: &mut SharedFrontends<'_>) -> Result<PortText, String> {
         let values = self.values();
         let mut users = String::new();
         if self.route.auth.is_some() {
@@ -195,7 +195,7 @@ impl<'a> Port<'a> {
 
     /// The authentication that the shared frontends require.
     pub fn frontend_auth(&self) -> Option<&Auth> {
-        self.route.auth.as_ref().filter(|_| !self.options.auth_on_all)
+        if self.options.auth_on_all { None } else { self.route.auth.as_ref() }
     }
 
     /// The values of all placeholders that are the same in all templates.

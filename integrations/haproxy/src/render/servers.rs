@@ -146,10 +146,10 @@ impl Servers<'_> {
             let text = self.text(server)?;
             let is_ordered = text.lines().any(|it| section(it).is_some())
                 || lines::has(&text, &[".if", "default-server"]);
-            let ([found], false) = (
-                &Vec::from_iter(lines::arguments(&text, "server"))[..],
-                is_ordered || text.contains('$'),
-            ) else {
+            if is_ordered || text.contains('$') {
+                return Ok(None);
+            }
+            let [found] = &Vec::from_iter(lines::arguments(&text, "server"))[..] else {
                 return Ok(None);
             };
             let words = quote::words(found).unwrap_or_default();

@@ -10,7 +10,7 @@ use crate::templates::{Placeholder, Templates, Value, Values, modernised, quote}
 use model::Text;
 
 /// The rules of all ports.
-pub struct Shared<'a> {
+pub struct SharedFrontends<'a> {
     options: &'a Options,
     templates: &'a Templates,
     /// The app whose port came last, if it was an HTTP port.
@@ -22,10 +22,10 @@ pub struct Shared<'a> {
     apps: Vec<(String, String)>,
 }
 
-impl<'a> Shared<'a> {
+impl<'a> SharedFrontends<'a> {
     /// Without rules.
-    pub fn new(options: &'a Options, templates: &'a Templates) -> Shared<'a> {
-        Shared {
+    pub fn new(options: &'a Options, templates: &'a Templates) -> SharedFrontends<'a> {
+        SharedFrontends {
             options,
             templates,
             last_app: None,

@@ -3,7 +3,7 @@
 use super::port::Port;
 use rutter_core::Diagnostic;
 
-/// A complaint for each, once the port is rendered.
+/// A diagnostic for each, once the port is rendered.
 pub fn labels(port: &Port<'_>) -> Vec<Diagnostic> {
     let route = port.route;
     let written = port.written.borrow();
@@ -12,7 +12,8 @@ pub fn labels(port: &Port<'_>) -> Vec<Diagnostic> {
     let is_open = has_no_host
         && !port.options.auth_on_all
         && !route.templates.values().any(|it| it.contains("http_auth"));
-    let (mode, host) = ("it needs the mode http", "it needs the mode http and a host");
+    let mode = "it needs the mode http";
+    let host = "it needs the mode http and a host";
     let values = [
         ("USE_HSTS", route.uses_hsts && is_tcp, mode),
         ("STICKY", route.is_sticky && is_tcp && !port.has_own_backend(), mode),
@@ -42,9 +43,9 @@ pub fn labels(port: &Port<'_>) -> Vec<Diagnostic> {
             Some((*name, why))
         },
     );
-    let complaint = |(name, why)| Diagnostic {
+    let diagnostic = |(name, why)| Diagnostic {
         cause: "label has no effect",
         detail: format!("app {}: label {}: {why}", route.app.escape_debug(), route.label(name)),
     };
-    values.chain(templates).map(complaint).collect()
+    values.chain(templates).map(diagnostic).collect()
 }

@@ -77,9 +77,13 @@ pub fn claims_of(plan: &Plan<'_>, options: &Options) -> Vec<(Claim, usize)> {
     claims
 }
 
-/// The end of a complaint about a port that a template may have opened.
+/// The end of a diagnostic about a port that a template may have opened.
 pub fn label_with_bind(plan: &Plan<'_>, conflict: &Diagnostic) -> Option<String> {
-    plan.ports.iter().filter(|_| conflict.cause == PORT_TAKEN).find_map(|port| {
+    if conflict.cause != PORT_TAKEN {
+        return None;
+    }
+
+    plan.ports.iter().find_map(|port| {
         let (name, _) = port
             .route
             .templates
@@ -115,9 +119,9 @@ impl Holders {
             may_share: options.is_standalone(),
         };
         let shared = [&options.http_bind, &options.https_bind];
-        let shared = shared.into_iter().filter(|_| options.bind_http_https);
+        let shared = if options.bind_http_https { &shared[..] } else { &[] };
         let own = [&options.appid_bind, &options.admin_bind];
-        for bind in shared.chain(own).flat_map(|binds| binds.split(',')) {
+        for bind in shared.iter().chain(&own).flat_map(|binds| binds.split(',')) {
             let Some((address, port)) = bind.trim().rsplit_once(':') else { continue };
             let Ok(port) = port.parse() else { continue };
             let holder = Holder::Reserved("the shared ports of the router");
@@ -160,19 +164,23 @@ impl Holders {
         }
     }
 
-    /// The first of the claims that someone else has, as a complaint.
+    /// The first of the claims that someone else has, as a diagnostic.
     pub fn conflict(&self, app: &Text, claims: &[(Claim, usize)]) -> Option<Diagnostic> {
         claims.iter().find_map(|(claim, index)| {
             let holder = self.other_holder(app, claim)?;
-            (!self.is_shared(claim, &holder)).then(|| complaint(claim, *index, &holder))
+            (!self.is_shared(claim, &holder)).then(|| diagnostic(claim, *index, &holder))
         })
     }
 
-    /// The first of the claims that the app gets although another one has it too, as a complaint.
+    /// The first of the claims that the app gets although another one has it too, as a diagnostic.
     pub fn shared(&self, app: &Text, claims: &[(Claim, usize)]) -> Option<Diagnostic> {
-        claims.iter().filter(|_| self.may_share).find_map(|(claim, index)| {
+        if !self.may_share {
+            return None;
+        }
+
+        claims.iter().find_map(|(claim, index)| {
             let Diagnostic { cause, detail } =
-                complaint(claim, *index, &self.other_holder(app, claim)?);
+                diagnostic(claim, *index, &self.other_holder(app, claim)?);
             let result = match claim {
                 Claim::Port(..) => "each connection goes to one of them at random",
                 _ => "the one with the higher weight gets all requests, else the first by id",
@@ -204,7 +212,7 @@ fn overlaps(one: &str, other: &str) -> bool {
     one == other || is_any(one) || is_any(other)
 }
 
-fn complaint(claim: &Claim, index: usize, holder: &Holder) -> Diagnostic {
+fn diagnostic(claim: &Claim, index: usize, holder: &Holder) -> Diagnostic {
     let holder = match holder {
         Holder::App(app) => format!("app {}", app.escape_debug()),
         Holder::Reserved(what) => (*what).to_owned(),

@@ -129,7 +129,9 @@ impl Plan<'_> {
             route.is_http = is_http == Some(true) || !route.hosts.is_empty();
         }
         route.check = own_check;
-        if let (None, Some(other)) = (&route.check, check_index) {
+        if route.check.is_none()
+            && let Some(other) = check_index
+        {
             route.check = check_of(&self.definition, other);
             route.is_http |= route.check.as_ref().is_some_and(is_http_check);
         }

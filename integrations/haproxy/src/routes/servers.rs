@@ -34,7 +34,7 @@ pub fn servers(app: &App, route: &Route, options: &Options) -> Vec<BackendServer
                 Dialect::Sink | Dialect::MarathonLb => name(&task.host, address),
             },
             address,
-            check_port: check_port.filter(|_| check.is_some()),
+            check_port: if check.is_some() { check_port } else { None },
             host: task.host.clone(),
             instance: task.instance.clone(),
             condition: task.condition,

@@ -71,7 +71,7 @@ fn backends(routed: &Routed) -> Vec<&str> {
 }
 
 fn details(routed: &Routed) -> Vec<&str> {
-    routed.complaints.iter().map(|complaint| complaint.detail.as_str()).collect()
+    routed.complaints.iter().map(|diagnostic| diagnostic.detail.as_str()).collect()
 }
 
 /// Checks the names of the backends, and the complaints.
@@ -265,9 +265,9 @@ fn an_app_keeps_its_new_host_once_another_has_moved_to_its_old_one() {
     let known = memory(&generation([NONE, &[host, path], &[port]]));
     let routed = routes(&generation([&[port, host], &[host], &[host, path]]), &options(), &known);
     assert_eq!(routed.left_out, [].into());
-    let complaint = "app a: label HAPROXY_0_VHOST: x.example belongs to app b; use another host or \
+    let diagnostic = "app a: label HAPROXY_0_VHOST: x.example belongs to app b; use another host or \
                      path; until this is fixed, its last good definition is used";
-    assert_eq!(details(&routed), [complaint]);
+    assert_eq!(details(&routed), [diagnostic]);
 }
 
 #[test]

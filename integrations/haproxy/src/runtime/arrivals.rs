@@ -49,11 +49,11 @@ impl Arrivals {
     /// Waits for these servers instead of others. With `only`, others in other backends stay.
     pub fn expect(&mut self, arrivals: Vec<Arrival>, only: Option<&BTreeSet<String>>) {
         let now = Instant::now();
-        let wanted: BTreeSet<Arrival> = arrivals.into_iter().collect();
+        let desired: BTreeSet<Arrival> = arrivals.into_iter().collect();
         self.waiting.retain(|arrival, _| {
-            wanted.contains(arrival) || only.is_some_and(|only| !only.contains(&arrival.backend))
+            desired.contains(arrival) || only.is_some_and(|only| !only.contains(&arrival.backend))
         });
-        for arrival in wanted {
+        for arrival in desired {
             self.waiting.entry(arrival).or_insert_with(|| Attempts {
                 since: now,
                 state: State::Due(now),
@@ -120,7 +120,7 @@ impl Arrivals {
                 State::Due(due) => Some(due),
                 _ => None,
             });
-            let next = due.min().filter(|_| self.connecting.len() < MAX_CONNECTING);
+            let next = if self.connecting.len() < MAX_CONNECTING { due.min() } else { None };
             tokio::select! {
                 Some(ended) = self.connecting.join_next() => {
                     if let Ok((arrival, result)) = ended {

@@ -21,8 +21,14 @@ const MAX_STEPS: usize = 12;
 /// How long new servers may take to accept a connection before the rest goes on without them.
 const ARRIVAL_LIMIT: Duration = Duration::from_millis(20);
 
-/// How often the process is looked at, and how often its whole state.
-const LOOKS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+/// How often HAProxy is asked whether it is still the same process.
+const IDENTITY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often all servers and maps are read, to notice what others have changed through the socket.
+const FULL_READ_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How much of HAProxy's reply to a rejected command is quoted.
+const MAX_REPLY_CHARS: usize = 200;
 
 /// How often HAProxy may reject a command before a reload is the way out.
 const MAX_REJECTIONS: u32 = 2;
@@ -35,18 +41,24 @@ pub struct Live {
     running: Option<Running>,
     /// What HAProxy has loaded, as far as it is known.
     loaded: Option<Arc<Configuration>>,
-    /// The words of the servers that were added since, by backend and name.
+    /// The options of the servers that were added since, by backend and name. HAProxy does not report them.
     added: BTreeMap<(String, String), String>,
     /// What HAProxy matched last, except for servers that arrive or wait for their deletion; `None` if in doubt.
     matched: Option<Arc<Configuration>>,
     arrivals: Arrivals,
     removals: Removals,
-    /// The commands that HAProxy has rejected, how often, and its last reply.
-    rejected: BTreeMap<Command, (u32, String)>,
-    /// Whether there was more to do than one call does.
-    goes_on: bool,
-    next_look: Instant,
+    rejected: BTreeMap<Command, Rejections>,
+    /// Whether [`Live::follow`] stopped before it ran out of commands, and must be called again at once.
+    has_more_steps: bool,
+    next_identity_check: Instant,
     next_read: Instant,
+}
+
+/// How HAProxy has rejected one command since the last reload.
+#[derive(Default)]
+struct Rejections {
+    count: u32,
+    last_reply: String,
 }
 
 /// The result of following a configuration.
@@ -67,8 +79,8 @@ pub struct Followed {
 }
 
 impl Live {
-    /// Does not connect yet. Connections to removed servers are closed after `patience`.
-    pub fn new(socket: Socket, runtime: Runtime, patience: Duration) -> Live {
+    /// Does not connect yet. Connections to removed servers are closed after `drain_timeout`.
+    pub fn new(socket: Socket, runtime: Runtime, drain_timeout: Duration) -> Live {
         let now = Instant::now();
         Live {
             socket,
@@ -78,11 +90,11 @@ impl Live {
             matched: None,
             added: BTreeMap::new(),
             arrivals: Arrivals::default(),
-            removals: Removals::new(patience),
+            removals: Removals::new(drain_timeout),
             rejected: BTreeMap::new(),
-            goes_on: false,
-            next_look: now + LOOKS.0,
-            next_read: now + LOOKS.1,
+            has_more_steps: false,
+            next_identity_check: now + IDENTITY_INTERVAL,
+            next_read: now + FULL_READ_INTERVAL,
         }
     }
 
@@ -109,41 +121,49 @@ impl Live {
         self.added.clear();
     }
 
-    /// Changes the servers and maps of HAProxy as in the configuration.
-    pub async fn follow(&mut self, wanted: &Arc<Configuration>) -> Followed {
+    /// Changes the servers and maps of HAProxy to match the configuration.
+    ///
+    /// Plans and executes in turns, because a step such as removing a server depends on the success of the one before.
+    pub async fn follow(&mut self, desired: &Arc<Configuration>) -> Followed {
         let mut followed = Followed::default();
         let before = self.matched.take();
-        let mut only = before.and_then(|before| self.changed_backends(&before, wanted));
-        self.goes_on = true;
+        let mut only = before.and_then(|before| self.changed_backends(&before, desired));
+        self.has_more_steps = true;
+
         for _ in 0..MAX_STEPS {
             if self.running.is_none() {
                 only = None;
-                if let Err(error) = self.read(wanted).await {
+                if let Err(error) = self.read(desired).await {
                     followed.error = Some(error.to_string());
-                    self.goes_on = false;
+                    self.has_more_steps = false;
                     return followed;
                 }
             }
+
             let Some(running) = &self.running else { break };
             let Plan { commands, arrivals, reload } =
-                plan(running, wanted, self.runtime, only.as_ref());
+                plan(running, desired, self.runtime, only.as_ref());
             followed.reload = followed.reload.or(reload);
             self.arrivals.expect(arrivals, only.as_ref());
             self.removals.retain(&commands, only.as_ref());
+
             let mut commands = self.possible(commands, &mut followed);
             if commands.is_empty() {
                 let arrived = self.arrivals.accepted(ARRIVAL_LIMIT).await;
                 commands.extend(arrived.into_iter().map(put_into_use));
             }
             if commands.is_empty() {
-                self.goes_on = false;
+                self.has_more_steps = false;
                 followed.is_done = !self.arrivals.are_expected();
-                self.matched = followed.reload.is_none().then(|| Arc::clone(wanted));
+                self.matched = followed.reload.is_none().then(|| Arc::clone(desired));
                 break;
             }
+
+            // Only the backends that these commands change can have a further step.
             only = Some(commands.iter().filter_map(Command::backend).map(str::to_owned).collect());
             self.execute(commands, &mut followed).await;
         }
+
         match &self.running {
             Some(running) => followed.structure = running.identity.structure.clone(),
             None => followed.error = Some("it does not respond to a change".to_owned()),
@@ -157,14 +177,16 @@ impl Live {
     fn changed_backends(
         &self,
         before: &Configuration,
-        wanted: &Configuration,
+        desired: &Configuration,
     ) -> Option<BTreeSet<String>> {
-        if before.maps != wanted.maps || before.sections.len() != wanted.sections.len() {
+        if before.maps != desired.maps || before.sections.len() != desired.sections.len() {
             return None;
         }
+
         let waiting = self.arrivals.backends().chain(self.removals.due_backends(Instant::now()));
         let mut changed: BTreeSet<String> = waiting.map(str::to_owned).collect();
-        for (old, new) in before.sections.iter().zip(&wanted.sections) {
+        for (old, new) in before.sections.iter().zip(&desired.sections) {
+            // An unchanged section is shared between the configurations.
             if !Arc::ptr_eq(old, new) {
                 let old = old.backend.as_ref()?;
                 let new = new.backend.as_ref()?;
@@ -183,13 +205,14 @@ impl Live {
         let mut possible = Vec::new();
         for command in commands {
             match self.rejected.get(&command) {
-                Some((count, reply)) if *count >= MAX_REJECTIONS => {
-                    let reason = || format!("HAProxy rejects `{}`: {reply}", command.text());
+                Some(Rejections { count, last_reply }) if *count >= MAX_REJECTIONS => {
+                    let reason = || format!("HAProxy rejects `{}`: {last_reply}", command.text());
                     followed.reload.get_or_insert_with(reason);
                 }
                 _ => possible.extend(self.removals.due(command, now)),
             }
         }
+
         if self.removals.len() > MAX_WAITING {
             let reason = || format!("more than {MAX_WAITING} servers are out of use");
             followed.reload.get_or_insert_with(reason);
@@ -197,6 +220,7 @@ impl Live {
         possible
     }
 
+    /// Sends the commands, and records their results. If HAProxy's state is then in doubt, it is read again later.
     async fn execute(&mut self, commands: Vec<Command>, followed: &mut Followed) {
         let texts: Vec<String> = commands.iter().map(Command::text).collect();
         let Ok(replies) = self.socket.execute(&texts).await else {
@@ -204,51 +228,69 @@ impl Live {
             self.running = None;
             return;
         };
+
+        let (succeeded, failed) = &mut followed.commands;
         let mut must_read = false;
         for (command, reply) in commands.into_iter().zip(replies) {
             let is_delete = matches!(command, Command::Delete { .. });
             if command.has_succeeded(&reply) {
-                followed.commands.0 += 1;
-                if let Some(running) = &mut self.running {
-                    running.apply(&command);
-                }
-                match command {
-                    Command::Add { backend, server, words, .. } => {
-                        self.added.insert((backend, server), words)
-                    }
-                    Command::Delete { backend, server } => self.added.remove(&(backend, server)),
-                    _ => None,
-                };
+                *succeeded += 1;
+                self.record_success(command);
             } else if is_delete && reply.starts_with("Server still has connections") {
                 // It is attempted again later.
             } else if !matches!(command, Command::Cut { .. }) {
-                followed.commands.1 += 1;
+                *failed += 1;
                 must_read = true;
-                let (count, last) = self.rejected.entry(command).or_default();
-                *count += 1;
-                *last = reply.lines().next().unwrap_or_default().chars().take(200).collect();
+                self.record_rejection(command, &reply);
             }
         }
+
         if must_read {
             self.running = None;
         }
     }
 
-    async fn read(&mut self, wanted: &Arc<Configuration>) -> io::Result<()> {
+    fn record_success(&mut self, command: Command) {
+        if let Some(running) = &mut self.running {
+            running.apply(&command);
+        }
+
+        match command {
+            Command::Add { backend, server, words, .. } => {
+                self.added.insert((backend, server), words);
+            }
+            Command::Delete { backend, server } => {
+                self.added.remove(&(backend, server));
+            }
+            _ => {}
+        }
+    }
+
+    fn record_rejection(&mut self, command: Command, reply: &str) {
+        let first_line = reply.lines().next().unwrap_or_default();
+        let rejections = self.rejected.entry(command).or_default();
+        rejections.count += 1;
+        rejections.last_reply = first_line.chars().take(MAX_REPLY_CHARS).collect();
+    }
+
+    /// Reads HAProxy's state, and adds the servers' options from what was loaded and added.
+    async fn read(&mut self, desired: &Arc<Configuration>) -> io::Result<()> {
         let mut running = self.fetch().await?;
         running.learn_added(&self.added);
-        running.learn_words(self.loaded.get_or_insert_with(|| Arc::clone(wanted)));
+        running.learn_words(self.loaded.get_or_insert_with(|| Arc::clone(desired)));
         self.running = Some(running);
-        self.next_read = Instant::now() + LOOKS.1;
+        self.next_read = Instant::now() + FULL_READ_INTERVAL;
         Ok(())
     }
 
     async fn fetch(&self) -> io::Result<Running> {
         let queries = ["show info", "show backend", "show servers state", "show map"];
         let replies = self.socket.execute(&queries.map(str::to_owned)).await?;
+
         let unexpected = || io::Error::new(io::ErrorKind::InvalidData, "unexpected response");
         let identity = Identity::parse(&replies[0]).ok_or_else(unexpected)?;
         let backends = state::backends(&replies[1], &replies[2]).ok_or_else(unexpected)?;
+
         let paths = state::map_paths(&replies[3]);
         let queries: Vec<String> = paths.iter().map(|path| format!("show map {path}")).collect();
         let entries = self.socket.execute(&queries).await?;
@@ -258,14 +300,15 @@ impl Live {
 
     /// Resolves when [`Live::follow`] has something to do, or HAProxy is not as it was. Can be dropped at any time.
     pub async fn changed(&mut self) {
-        while !self.goes_on {
+        while !self.has_more_steps {
             let removal = self.removals.next();
             tokio::select! {
                 () = self.arrivals.changed() => return,
                 () = sleep_until(removal.unwrap_or_else(Instant::now)), if removal.is_some() => return,
-                () = sleep_until(self.next_look) => {}
+                () = sleep_until(self.next_identity_check) => {}
             }
-            self.next_look = Instant::now() + LOOKS.0;
+
+            self.next_identity_check = Instant::now() + IDENTITY_INTERVAL;
             if !self.is_as_before().await {
                 self.running = None;
                 return;
@@ -273,10 +316,12 @@ impl Live {
         }
     }
 
-    /// Looks at the process, and at longer intervals at all servers and maps. If this is cancelled, the state is read again:
-    /// HAProxy may hang.
+    /// Checks that the process is the same and, at longer intervals, that its servers and maps are.
+    ///
+    /// The known state is taken out meanwhile. If HAProxy hangs and this call is cancelled, the state is thus read again.
     async fn is_as_before(&mut self) -> bool {
         let Some(before) = self.running.take() else { return false };
+
         if Instant::now() < self.next_read {
             let info = self.socket.execute(&["show info".to_owned()]).await;
             let identity = info.ok().and_then(|replies| Identity::parse(&replies[0]));
@@ -284,10 +329,11 @@ impl Live {
             self.running = is_same.then_some(before);
             return is_same;
         }
+
         let Ok(mut now) = self.fetch().await else { return false };
         now.take_words(&before);
         let is_same = now == before;
-        self.next_read = Instant::now() + LOOKS.1;
+        self.next_read = Instant::now() + FULL_READ_INTERVAL;
         self.running = Some(now);
         is_same
     }

@@ -6,14 +6,14 @@
 //!
 //! | server | HAProxy has | next |
 //! |---|---|---|
-//! | wanted | nothing | add it; it begins in maintenance |
-//! | wanted | maintenance | put it into use, once it accepts a connection |
-//! | wanted | draining | put it into use |
+//! | desired | nothing | add it; it begins in maintenance |
+//! | desired | maintenance | put it into use, once it accepts a connection |
+//! | desired | draining | put it into use |
 //! | draining | in use | drain it |
 //! | leaving | in use | drain it while another server is in use |
 //! | leaving | maintenance, draining | nothing |
-//! | not wanted | in use, draining | maintenance, while another server is in use |
-//! | not wanted | maintenance | delete it |
+//! | not desired | in use, draining | maintenance, while another server is in use |
+//! | not desired | maintenance | delete it |
 
 use super::command::Command;
 use super::state::{Mode, Running, Server, Servers};
@@ -51,21 +51,21 @@ pub struct Arrival {
 /// `only` limits the plan to backends that the previous one has changed.
 pub fn plan(
     running: &Running,
-    wanted: &Configuration,
+    desired: &Configuration,
     runtime: Runtime,
     only: Option<&BTreeSet<String>>,
 ) -> Plan {
     let mut plan = Plan::default();
-    for backend in
-        wanted.backends().filter(|backend| only.is_none_or(|only| only.contains(&backend.name)))
-    {
-        if let Some(servers) = running.backends.get(&backend.name) {
-            plan.backend(servers, backend, runtime);
+    for backend in desired.backends() {
+        let is_selected = only.is_none_or(|only| only.contains(&backend.name));
+        if is_selected && let Some(servers) = running.backends.get(&backend.name) {
+            plan.sync_backend(servers, backend, runtime);
         }
     }
+
     if runtime != Runtime::None && only.is_none() {
-        for map in wanted.maps.iter() {
-            plan.map(running, map);
+        for map in desired.maps.iter() {
+            plan.sync_map(running, map);
         }
     }
     plan
@@ -84,31 +84,42 @@ impl Pair<'_> {
 }
 
 impl Plan {
-    fn backend(&mut self, servers: &Servers, wanted: &Backend, runtime: Runtime) {
+    fn sync_backend(&mut self, servers: &Servers, desired: &Backend, runtime: Runtime) {
+        if desired.is_static {
+            return;
+        }
+
+        // Servers that a template declares itself stand for no instance, and must not be removed as obsolete.
         let mut servers = Cow::Borrowed(servers);
-        for name in &wanted.own_servers {
+        for name in &desired.own_servers {
             servers.to_mut().remove(name);
         }
         let servers = &*servers;
+
         match runtime {
-            _ if wanted.is_static => {}
-            Runtime::None => self.needs_reload(static_change(servers, wanted)),
+            Runtime::None => {
+                if servers_differ(servers, desired) {
+                    self.needs_reload(format!("other servers in backend {}", desired.name));
+                }
+            }
             Runtime::Dynamic => {
                 let find = |line: &ServerLine| servers.get_key_value(&line.name);
-                self.members(servers, wanted, &pairs(wanted, find), runtime);
+                self.sync_servers(servers, desired, &pairs(desired, find), runtime);
             }
             Runtime::Slots => {
+                // A slot keeps its name when it is given to another instance, so only its address identifies it.
                 let names = by_address(servers);
                 let find = |line: &ServerLine| servers.get_key_value(*names.get(&line.address)?);
-                self.members(servers, wanted, &pairs(wanted, find), runtime);
+                self.sync_servers(servers, desired, &pairs(desired, find), runtime);
             }
         }
     }
 
-    fn members(
+    /// Plans the next step for each server of a backend, by the table at the top of this file.
+    fn sync_servers(
         &mut self,
         servers: &Servers,
-        wanted: &Backend,
+        desired: &Backend,
         pairs: &[Pair<'_>],
         runtime: Runtime,
     ) {
@@ -119,7 +130,8 @@ impl Plan {
             .any(|pair| pair.running.is_some_and(|(_, server)| server.is_serving()));
         let known: BTreeSet<&String> =
             pairs.iter().filter_map(|pair| Some(pair.running?.0)).collect();
-        let mut free = Free::new(servers, &known, wanted, runtime);
+        let mut vacancies = Vacancies::new(servers, &known, desired, runtime);
+
         for pair in pairs {
             let mode = match pair.line.condition {
                 Condition::Ready => Mode::Ready,
@@ -130,16 +142,20 @@ impl Plan {
                 Condition::Leaving => Mode::Ready,
             };
             match pair.running {
-                Some((name, server)) => self.member(wanted, pair.line, (name, server), mode),
-                None if pair.line.condition == Condition::Ready => match free.take(pair.line) {
-                    Ok(command) => self.push_new(command, pair.line),
-                    Err(why) => self.needs_reload(Some(why)),
-                },
+                Some((name, server)) => self.update_server(desired, pair.line, name, server, mode),
+                None if pair.line.condition == Condition::Ready => {
+                    match vacancies.allocate(pair.line) {
+                        Ok(command) => self.push_new(command, pair.line),
+                        Err(why) => self.needs_reload(why),
+                    }
+                }
                 None => {}
             }
         }
+
+        // The remaining servers are obsolete. HAProxy deletes a server only in maintenance; a slot stays there as a spare.
         for (name, server) in servers.iter().filter(|(name, _)| !known.contains(name)) {
-            let backend = wanted.name.clone();
+            let backend = desired.name.clone();
             let server_name = name.clone();
             if server.mode != Mode::Maintenance {
                 if has_successor || pairs.is_empty() {
@@ -152,32 +168,35 @@ impl Plan {
         }
     }
 
-    /// A server that HAProxy has.
-    fn member(
+    /// Moves a server that HAProxy already has towards `mode`.
+    fn update_server(
         &mut self,
-        wanted: &Backend,
+        desired: &Backend,
         line: &ServerLine,
-        (name, running): (&String, &Server),
+        name: &str,
+        running: &Server,
         mode: Mode,
     ) {
-        let name_of = || (wanted.name.clone(), name.clone());
         if running.lacks_checks {
-            let (backend, server) = name_of();
+            let backend = desired.name.clone();
+            let server = name.to_owned();
             self.commands.push(Command::StartChecks { backend, server });
         }
-        if !running.is_like(line.address, &wanted.words_of(line)) {
-            let what = format!("server {} of backend {} has other options", name, wanted.name);
-            self.needs_reload(Some(what));
+        if !running.is_like(line.address, &desired.words_of(line)) {
+            let what = format!("server {} of backend {} has other options", name, desired.name);
+            self.needs_reload(what);
         }
-        let (backend, server) = name_of();
+
+        let backend = desired.name.clone();
+        let server = name.to_owned();
         match (running.mode, mode) {
             (Mode::Maintenance, Mode::Ready) => {
                 self.arrivals.push(Arrival { backend, server, address: line.address });
             }
             // Its process ends, so nobody must be sent to it again.
             (Mode::Maintenance, Mode::Draining) if line.condition == Condition::Leaving => {}
-            (now, then) if now != then => {
-                self.commands.push(Command::Set { backend, server, mode: then });
+            _ if running.mode != mode => {
+                self.commands.push(Command::Set { backend, server, mode });
             }
             _ => {}
         }
@@ -186,23 +205,25 @@ impl Plan {
     fn push_new(&mut self, command: Command, line: &ServerLine) {
         if !command.is_plain() {
             let what = format!("server {} has options that cannot be set at run time", line.name);
-            return self.needs_reload(Some(what));
+            return self.needs_reload(what);
         }
         self.commands.push(command);
     }
 
-    fn map(&mut self, running: &Running, wanted: &Map) {
-        let is_it = |path: &str| path.rsplit('/').next() == Some(wanted.name);
-        let Some((path, entries)) = running.maps.iter().find(|(path, _)| is_it(path)) else {
+    fn sync_map(&mut self, running: &Running, desired: &Map) {
+        let has_name = |path: &str| path.rsplit('/').next() == Some(desired.name);
+        let Some((path, entries)) = running.maps.iter().find(|(path, _)| has_name(path)) else {
             return;
         };
+
         let mut new: BTreeMap<&str, &str> = BTreeMap::new();
-        for (key, value) in &wanted.entries {
+        for (key, value) in &desired.entries {
             // Until HAProxy has the backend, a request for it would fail.
             if running.backends.contains_key(value) {
                 new.entry(key).or_insert(value);
             }
         }
+
         for (key, value) in &new {
             let old = entries.get(*key);
             if old.map(String::as_str) != Some(*value) {
@@ -212,104 +233,106 @@ impl Plan {
                     value: (*value).to_owned(),
                     is_new: old.is_none(),
                 };
-                self.push_entry(command, wanted);
+                self.push_entry(command, desired);
             }
         }
+
         for key in entries.keys().filter(|key| !new.contains_key(key.as_str())) {
-            self.push_entry(Command::DeleteEntry { map: path.clone(), key: key.clone() }, wanted);
+            self.push_entry(Command::DeleteEntry { map: path.clone(), key: key.clone() }, desired);
         }
     }
 
-    fn push_entry(&mut self, command: Command, wanted: &Map) {
+    fn push_entry(&mut self, command: Command, desired: &Map) {
         if command.is_plain() {
             self.commands.push(command);
         } else {
-            self.needs_reload(Some(format!("{} has other entries", wanted.name)));
+            self.needs_reload(format!("{} has other entries", desired.name));
         }
     }
 
-    fn needs_reload(&mut self, reason: Option<String>) {
-        if self.reload.is_none() {
-            self.reload = reason;
-        }
+    /// Only the first reason is reported.
+    fn needs_reload(&mut self, reason: String) {
+        self.reload.get_or_insert(reason);
     }
 }
 
 fn pairs<'a>(
-    wanted: &'a Backend,
+    desired: &'a Backend,
     find: impl Fn(&ServerLine) -> Option<(&'a String, &'a Server)>,
 ) -> Vec<Pair<'a>> {
-    wanted.servers.iter().map(|line| Pair { line, running: find(line) }).collect()
+    desired.servers.iter().map(|line| Pair { line, running: find(line) }).collect()
 }
 
-/// The server for each address; one that is in use before others.
+/// The name of the server at each address. If several share an address, one that is in use is preferred.
 fn by_address(servers: &Servers) -> BTreeMap<SocketAddr, &String> {
     let mut found: BTreeMap<SocketAddr, (&String, Mode)> = BTreeMap::new();
     for (name, server) in servers {
         let Some(address) = server.address else { continue };
-        let entry = found.entry(address).or_insert((name, server.mode));
-        if server.mode < entry.1 {
-            *entry = (name, server.mode);
+        let (best_name, best_mode) = found.entry(address).or_insert((name, server.mode));
+        if server.mode < *best_mode {
+            *best_name = name;
+            *best_mode = server.mode;
         }
     }
     found.into_iter().map(|(address, (name, _))| (address, name)).collect()
 }
 
 /// Where new servers of a backend come from.
-enum Free<'a> {
+enum Vacancies<'a> {
     /// They are added, with a number that no other has.
-    Added { wanted: &'a Backend, used: BTreeSet<u32> },
+    Added { desired: &'a Backend, used: BTreeSet<u32> },
     /// They take the place of a spare one.
-    Slots { wanted: &'a Backend, spare: Vec<(&'a String, &'a Server)> },
+    Slots { desired: &'a Backend, spare: Vec<(&'a String, &'a Server)> },
 }
 
-impl<'a> Free<'a> {
+impl<'a> Vacancies<'a> {
     fn new(
         servers: &'a Servers,
         known: &BTreeSet<&String>,
-        wanted: &'a Backend,
+        desired: &'a Backend,
         runtime: Runtime,
-    ) -> Free<'a> {
+    ) -> Vacancies<'a> {
         if runtime == Runtime::Slots {
             let is_spare = |(name, server): &(&'a String, &Server)| {
                 server.mode == Mode::Maintenance && !known.contains(name)
             };
-            Free::Slots { wanted, spare: servers.iter().filter(is_spare).collect() }
+            Vacancies::Slots { desired, spare: servers.iter().filter(is_spare).collect() }
         } else {
-            Free::Added { wanted, used: servers.values().map(|server| server.id).collect() }
+            Vacancies::Added { desired, used: servers.values().map(|server| server.id).collect() }
         }
     }
 
-    /// The command for a server, or why it needs a reload.
-    fn take(&mut self, line: &ServerLine) -> Result<Command, String> {
+    /// Reserves an id or a slot for a new server, and returns the command that uses it, or why a reload is needed.
+    fn allocate(&mut self, line: &ServerLine) -> Result<Command, String> {
         match self {
-            Free::Added { wanted, .. } if !wanted.accepts_servers => Err(format!(
+            Vacancies::Added { desired, .. } if !desired.accepts_servers => Err(format!(
                 "new server {} in backend {}, whose cookies or balance allow none at run time",
-                line.name, wanted.name
+                line.name, desired.name
             )),
-            Free::Added { wanted, used } => {
-                // Those of the backend's own servers come first.
-                let first = u32::try_from(wanted.own_servers.len() + 1).unwrap_or(1);
+            Vacancies::Added { desired, used } => {
+                // The lowest ids belong to the servers that a template declares.
+                let first = u32::try_from(desired.own_servers.len() + 1).unwrap_or(1);
                 let id = (first..).find(|id| !used.contains(id)).unwrap_or(u32::MAX);
                 used.insert(id);
                 Ok(Command::Add {
-                    backend: wanted.name.clone(),
+                    backend: desired.name.clone(),
                     server: line.name.clone(),
                     id,
                     address: line.address,
-                    words: wanted.words_of(line).into_owned(),
+                    words: desired.words_of(line).into_owned(),
                 })
             }
-            Free::Slots { wanted, spare } => {
+            Vacancies::Slots { desired, spare } => {
                 // Only the address of a server can be changed.
-                let words = wanted.words_of(line);
-                let fits = |it: &Server| {
-                    it.words.as_ref().map_or(line.words == wanted.server_words, |own| *own == words)
+                let words = desired.words_of(line);
+                let fits = |slot: &Server| match &slot.words {
+                    Some(slot_words) => *slot_words == words,
+                    None => line.words == desired.server_words,
                 };
-                let at = spare.iter().position(|(_, it)| fits(it)).ok_or_else(|| {
-                    format!("no spare server in backend {} for {}", wanted.name, line.name)
+                let at = spare.iter().position(|(_, slot)| fits(slot)).ok_or_else(|| {
+                    format!("no spare server in backend {} for {}", desired.name, line.name)
                 })?;
-                let backend = wanted.name.clone();
+                let backend = desired.name.clone();
                 let server = spare.remove(at).0.clone();
                 Ok(Command::Move { backend, server, address: line.address })
             }
@@ -317,9 +340,9 @@ impl<'a> Free<'a> {
     }
 }
 
-/// Why a backend whose servers only change with the file needs a reload.
-fn static_change(servers: &Servers, wanted: &Backend) -> Option<String> {
-    let lines: BTreeMap<&String, bool> = wanted
+/// Whether HAProxy's servers differ from the configuration in their names, readiness, addresses or options.
+fn servers_differ(servers: &Servers, desired: &Backend) -> bool {
+    let lines: BTreeMap<&String, bool> = desired
         .servers
         .iter()
         .filter(|line| line.condition != Condition::Leaving)
@@ -327,10 +350,9 @@ fn static_change(servers: &Servers, wanted: &Backend) -> Option<String> {
         .collect();
     let running = servers.iter().map(|(name, server)| (name, server.mode == Mode::Ready)).collect();
     let differs = |line: &ServerLine| {
-        servers.get(&line.name).is_some_and(|it| !it.is_like(line.address, &wanted.words_of(line)))
+        servers.get(&line.name).is_some_and(|it| !it.is_like(line.address, &desired.words_of(line)))
     };
-    (lines != running || wanted.servers.iter().any(differs))
-        .then(|| format!("other servers in backend {}", wanted.name))
+    lines != running || desired.servers.iter().any(differs)
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub const MAX_WAITING: usize = 5_000;
 #[derive(Debug)]
 pub struct Removals {
     /// How long connections may live on.
-    patience: Duration,
+    drain_timeout: Duration,
     waiting: BTreeMap<Command, Removal>,
 }
 
@@ -34,19 +34,19 @@ struct Removal {
 }
 
 impl Removals {
-    /// Connections are closed after `patience`.
-    pub fn new(patience: Duration) -> Removals {
-        Removals { patience, waiting: BTreeMap::new() }
+    /// Connections are closed after `drain_timeout`.
+    pub fn new(drain_timeout: Duration) -> Removals {
+        Removals { drain_timeout, waiting: BTreeMap::new() }
     }
 
     /// What to execute now instead of a deletion, if anything.
     pub fn due(&mut self, delete: Command, now: Instant) -> Option<Command> {
         let Command::Delete { backend, server } = &delete else { return Some(delete) };
-        let patience = self.patience;
-        let removal = self
-            .waiting
-            .entry(delete.clone())
-            .or_insert_with(|| Removal { cut: Some(now + patience.max(QUIET)), next: now + QUIET });
+        let drain_timeout = self.drain_timeout;
+        let removal = self.waiting.entry(delete.clone()).or_insert_with(|| Removal {
+            cut: Some(now + drain_timeout.max(QUIET)),
+            next: now + QUIET,
+        });
         if removal.next > now {
             return None;
         }

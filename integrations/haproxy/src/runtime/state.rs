@@ -76,7 +76,7 @@ impl Identity {
             |name| info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
         let description = value("description").unwrap_or_default();
         let is_ours = description.starts_with("rutter ");
-        let structure = description.rsplit(' ').next().filter(|_| is_ours);
+        let structure = if is_ours { description.rsplit(' ').next() } else { None };
         Some(Identity {
             pid: value("Pid")?.trim().parse().ok()?,
             structure: structure.unwrap_or_default().to_owned(),
@@ -145,7 +145,9 @@ pub fn map_paths(list: &str) -> Vec<String> {
 pub fn map_entries(entries: &str) -> BTreeMap<String, String> {
     let entry = |line: &str| {
         let mut words = line.split(' ');
-        let (_, key, value) = (words.next()?, words.next()?, words.next()?);
+        let _entry_id = words.next()?;
+        let key = words.next()?;
+        let value = words.next()?;
         Some((key.to_owned(), value.to_owned()))
     };
     let mut found = BTreeMap::new();

@@ -158,10 +158,10 @@ impl Options {
         lines.any(|line| line.split_whitespace().eq(["mode", "tcp"]))
     }
 
-    /// Whether a complaint only says that this machine lacks what a default needs: a certificate, or open files. Then no
+    /// Whether a diagnostic only says that this machine lacks what a default needs: a certificate, or open files. Then no
     /// one has to act, unless an app redirects its clients to port 443.
-    pub fn has_expected(&self, complaint: &Diagnostic, redirects_to_https: bool) -> bool {
-        let Diagnostic { cause, detail } = complaint;
+    pub fn has_expected(&self, diagnostic: &Diagnostic, redirects_to_https: bool) -> bool {
+        let Diagnostic { cause, detail } = diagnostic;
         match *cause {
             LIMIT_TOO_LOW => !self.is_maxconn_set,
             "port not opened" => {
@@ -223,27 +223,30 @@ mod tests {
 
     #[test]
     fn what_a_default_lacks_is_no_complaint() {
-        let complaint = |cause, detail: &str| Diagnostic { cause, detail: detail.to_owned() };
+        let diagnostic = |cause, detail: &str| Diagnostic { cause, detail: detail.to_owned() };
         let port = "shared port *:443: it has no certificate: /etc/ssl/cert.pem cannot be used";
         let cases = [
-            (complaint(LIMIT_TOO_LOW, "maxconn = 50000 needs …"), true),
-            (complaint("port not opened", port), true),
-            (complaint("port not opened", "shared port *:80: it is in use"), false),
+            (diagnostic(LIMIT_TOO_LOW, "maxconn = 50000 needs …"), true),
+            (diagnostic("port not opened", port), true),
+            (diagnostic("port not opened", "shared port *:80: it is in use"), false),
             (
-                complaint("certificate cannot be used", "/etc/ssl/cert.pem: it does not exist; …"),
+                diagnostic("certificate cannot be used", "/etc/ssl/cert.pem: it does not exist; …"),
                 true,
             ),
-            (complaint("certificate cannot be used", "/etc/ssl/cert.pem: it has no key; …"), false),
-            (complaint("certificate cannot be used", "/a.pem: it does not exist; …"), false),
+            (
+                diagnostic("certificate cannot be used", "/etc/ssl/cert.pem: it has no key; …"),
+                false,
+            ),
+            (diagnostic("certificate cannot be used", "/a.pem: it does not exist; …"), false),
         ];
         let own =
             Options { is_maxconn_set: true, has_own_certificates: true, ..Options::default() };
-        for (complaint, is_expected) in cases {
+        for (diagnostic, is_expected) in cases {
             let default = Options::default();
-            assert_eq!(default.has_expected(&complaint, false), is_expected, "{complaint:?}");
-            assert!(!own.has_expected(&complaint, false), "{complaint:?}");
-            let is_port = complaint.cause == "port not opened";
-            assert_eq!(default.has_expected(&complaint, true), is_expected && !is_port);
+            assert_eq!(default.has_expected(&diagnostic, false), is_expected, "{diagnostic:?}");
+            assert!(!own.has_expected(&diagnostic, false), "{diagnostic:?}");
+            let is_port = diagnostic.cause == "port not opened";
+            assert_eq!(default.has_expected(&diagnostic, true), is_expected && !is_port);
         }
     }
 }

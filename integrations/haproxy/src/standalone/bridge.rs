@@ -82,8 +82,9 @@ pub fn sections(tasks: &str) -> Result<(String, Vec<Diagnostic>), String> {
     if !has_fields || first.starts_with(['<', '{', '[']) {
         return Err("it is no list of apps, ports and tasks".to_owned());
     }
-    let complaint = |detail| Diagnostic { cause: "left out because HAProxy cannot use it", detail };
-    Ok((text, left_out.into_iter().map(complaint).collect()))
+    let diagnostic =
+        |detail| Diagnostic { cause: "left out because HAProxy cannot use it", detail };
+    Ok((text, left_out.into_iter().map(diagnostic).collect()))
 }
 
 /// The sections, in which HAProxy disables a server whose host name does not resolve instead of rejecting the file. The text
@@ -120,14 +121,14 @@ pub fn install(
     destination: &mut Destination,
 ) -> Result<(Outcome, Vec<Diagnostic>), UpdateError> {
     let sections = sections.split("\nlisten ").skip(1).collect();
-    let mut proxies = Proxies { sections, complaints: Vec::new() };
-    Ok((Attempts::new(destination, false).deploy(&mut proxies)?, proxies.complaints))
+    let mut proxies = Proxies { sections, diagnostics: Vec::new() };
+    Ok((Attempts::new(destination, false).deploy(&mut proxies)?, proxies.diagnostics))
 }
 
 /// The sections, each from its name on.
 struct Proxies<'t> {
     sections: Vec<&'t str>,
-    complaints: Vec<Diagnostic>,
+    diagnostics: Vec<Diagnostic>,
 }
 
 impl Subject for Proxies<'_> {
@@ -151,7 +152,7 @@ impl Subject for Proxies<'_> {
 
     fn refuse(&mut self, app: &Text, reason: &str) {
         self.sections.retain(|text| text.lines().next() != Some(app));
-        self.complaints
+        self.diagnostics
             .push(Diagnostic { cause: "app is refused", detail: format!("{app}: {reason}") });
     }
 }
@@ -174,15 +175,15 @@ fn is_port(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// The lines that name proxies and servers, and the number of complaints.
+    /// The lines that name proxies and servers, and the number of diagnostics.
     #[track_caller]
     fn check(tasks: &str, expected: Option<(&[&str], usize)>) {
         let found = sections(tasks).ok();
-        let found = found.as_ref().map(|(text, complaints)| {
+        let found = found.as_ref().map(|(text, diagnostics)| {
             let is_named = |line: &&str| line.starts_with("listen") || line.starts_with("server");
-            (text.lines().map(str::trim).filter(is_named).collect::<Vec<_>>(), complaints.len())
+            (text.lines().map(str::trim).filter(is_named).collect::<Vec<_>>(), diagnostics.len())
         });
-        assert_eq!(found, expected.map(|(lines, complaints)| (lines.to_vec(), complaints)));
+        assert_eq!(found, expected.map(|(lines, diagnostics)| (lines.to_vec(), diagnostics)));
     }
 
     #[test]

@@ -110,8 +110,10 @@ impl Destination {
         if let Err(rejection) = check(file.path())? {
             return Ok(Err(rejection));
         }
-        let loaded =
-            self.text().filter(|_| !processes(&self.config).is_empty()).unwrap_or_default();
+        let loaded = match self.text() {
+            Some(text) if !processes(&self.config).is_empty() => text,
+            _ => String::new(),
+        };
         trials.run((&program()?, Path::new(".")), file.path(), &loaded, &std::env::temp_dir())
     }
 
@@ -153,12 +155,12 @@ impl Destination {
         // A service that is stopped cannot be reloaded, and is started with the new file.
         let is_stopped =
             || matches!(self.reload, Reload::Service(..)) && processes(&self.config).is_empty();
-        let result = reloaded.map_err(|why| {
-            match last.filter(|_| !is_stopped()).map(|last| self.write(&last)) {
-                Some(Ok(())) => UpdateError::Restored(why),
-                Some(Err(error)) => UpdateError::NotReloaded(format!("{why}; {error}")),
-                None => UpdateError::NotReloaded(why),
-            }
+        let result = reloaded.map_err(|why| match last {
+            Some(last) if !is_stopped() => match self.write(&last) {
+                Ok(()) => UpdateError::Restored(why),
+                Err(error) => UpdateError::NotReloaded(format!("{why}; {error}")),
+            },
+            _ => UpdateError::NotReloaded(why),
         });
         if !matches!(result, Err(UpdateError::Restored(_))) {
             self.owes_reload = result.is_err();

@@ -37,13 +37,13 @@ pub struct Pattern {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Line {
-    pieces: Vec<Piece>,
+    segments: Vec<Segment>,
     /// Whether it may be repeated to hold more values.
     is_acl: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Piece {
+enum Segment {
     Text(String),
     Value(Placeholder, Quotes),
 }
@@ -57,8 +57,8 @@ impl Pattern {
 
     /// The first placeholder without a value, whose line is not written.
     pub fn missing(&self, values: &Values<'_>) -> Option<Placeholder> {
-        self.lines.iter().flat_map(|line| &line.pieces).find_map(|piece| match piece {
-            Piece::Value(name, _) if values.get(*name) == Value::Missing => Some(*name),
+        self.lines.iter().flat_map(|line| &line.segments).find_map(|segment| match segment {
+            Segment::Value(name, _) if values.get(*name) == Value::Missing => Some(*name),
             _ => None,
         })
     }
@@ -84,9 +84,9 @@ impl Line {
     fn parse(line: &str, known: &[Placeholder]) -> Result<Line, String> {
         let is_acl = line.trim_start().starts_with("acl ");
         if known.is_empty() {
-            return Ok(Line { pieces: vec![Piece::Text(line.to_owned())], is_acl });
+            return Ok(Line { segments: vec![Segment::Text(line.to_owned())], is_acl });
         }
-        let mut pieces = Vec::new();
+        let mut segments = Vec::new();
         let mut text = String::new();
         let mut quotes = Quotes::None;
         let mut chars = line.chars().peekable();
@@ -99,8 +99,8 @@ impl Line {
                     let name: String = chars.by_ref().take_while(|char| *char != '}').collect();
                     let placeholder = find(&name, known)?;
 
-                    pieces.push(Piece::Text(std::mem::take(&mut text)));
-                    pieces.push(Piece::Value(placeholder, quotes));
+                    segments.push(Segment::Text(std::mem::take(&mut text)));
+                    segments.push(Segment::Value(placeholder, quotes));
                     continue;
                 }
                 ('}', _) => return Err("it has a single }; write }} for a brace".to_owned()),
@@ -113,9 +113,9 @@ impl Line {
             }
             text.push(char);
         }
-        pieces.push(Piece::Text(text));
-        pieces.retain(|piece| !matches!(piece, Piece::Text(text) if text.is_empty()));
-        Ok(Line { pieces, is_acl })
+        segments.push(Segment::Text(text));
+        segments.retain(|segment| !matches!(segment, Segment::Text(text) if text.is_empty()));
+        Ok(Line { segments, is_acl })
     }
 
     fn write(&self, out: &mut String, values: &Values<'_>) -> Result<(), String> {
@@ -134,12 +134,12 @@ impl Line {
     }
 
     fn words<'a>(&'a self, values: &'a Values<'_>) -> impl Iterator<Item = &'a Words> {
-        self.pieces.iter().filter_map(|piece| match piece {
-            Piece::Value(placeholder, _) => match values.get(*placeholder) {
+        self.segments.iter().filter_map(|segment| match segment {
+            Segment::Value(placeholder, _) => match values.get(*placeholder) {
                 Value::Words(words) => Some(words),
                 _ => None,
             },
-            Piece::Text(_) => None,
+            Segment::Text(_) => None,
         })
     }
 
@@ -150,10 +150,10 @@ impl Line {
         values: &Values<'_>,
         part: std::ops::Range<usize>,
     ) -> bool {
-        for piece in &self.pieces {
-            match piece {
-                Piece::Text(text) => out.push_str(text),
-                Piece::Value(placeholder, quotes) => match values.get(*placeholder) {
+        for segment in &self.segments {
+            match segment {
+                Segment::Text(text) => out.push_str(text),
+                Segment::Value(placeholder, quotes) => match values.get(*placeholder) {
                     Value::Missing => return false,
                     Value::Word(text) => quote::push(out, text, *quotes),
                     Value::Text(text) => out.push_str(text),

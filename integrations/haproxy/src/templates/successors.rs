@@ -53,8 +53,11 @@ fn successor(words: &[&str]) -> Option<(usize, String)> {
         ("reqrep" | "reqirep" | "rsprep" | "rspirep", [pattern, new, condition @ ..]) => {
             let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
             let new = new.replace('%', "%%");
-            let (action, pattern, new) = of_header(pattern, &new)
-                .or_else(|| of_path(pattern, &new).filter(|_| name.starts_with("req")))?;
+            let (action, pattern, new) = match of_header(pattern, &new) {
+                Some(replacement) => replacement,
+                None if name.starts_with("req") => of_path(pattern, &new)?,
+                None => return None,
+            };
             let pattern = format!("{}^{pattern}", if name.contains('i') { "(?i)" } else { "" });
             (1, line(&[&[rule], &action, &[&pattern, new], condition]))
         }
@@ -78,7 +81,9 @@ type Replacement<'t> = (Vec<&'t str>, String, &'t str);
 fn of_header<'t>(pattern: &'t str, new: &'t str) -> Option<Replacement<'t>> {
     let (name, value) = pattern.split_once(':')?;
     let value = value.trim_start();
-    if let Some(name) = name.strip_prefix('(').filter(|_| new.starts_with(r"\1")) {
+    if let Some(name) = name.strip_prefix('(')
+        && new.starts_with(r"\1")
+    {
         return Some((
             vec!["replace-header", header_name(name)?],
             format!("({value}").replacen("() ", "()", 1),
@@ -109,7 +114,9 @@ fn check(method: &str, path: &str, version: &str) -> Option<String> {
         let (name, value) = header.split_once(':')?;
         send.extend(["hdr", name, value.trim()]);
     }
-    send.extend(["body", body].into_iter().filter(|_| !body.is_empty()));
+    if !body.is_empty() {
+        send.extend(["body", body]);
+    }
     Some(line(&[&["option", "httpchk", method, path, version]]) + &line(&[&send]))
 }
 

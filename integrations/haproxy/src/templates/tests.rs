@@ -46,7 +46,8 @@ fn a_global_template_that_cannot_be_used_is_reported_and_the_built_in_one_stays(
         ("HTTPS_FRONTEND_HEAD", "frontend x\n  bind *:443 ssl {certs}\n"),
         ("FRONTEND_BACKEND_GLUE", "  default_backend {backend}\n"),
     ]));
-    let details: Vec<&str> = complaints.iter().map(|complaint| complaint.detail.as_str()).collect();
+    let details: Vec<&str> =
+        complaints.iter().map(|diagnostic| diagnostic.detail.as_str()).collect();
     assert_eq!(
         details,
         [

@@ -29,8 +29,8 @@ fn a_label_that_cannot_be_used_leaves_out_only_its_port() {
         let other = Route { app: "/other".into(), port: 1, backend: "other_1".into(), ..nginx2() };
         let Rendered { configuration, refused, complaints, .. } =
             render(&[with_label(name, text), other.clone()], &options());
-        let [(app, complaint)] = &refused[..] else { panic!("{refused:?}") };
-        assert_eq!((app.as_str(), complaint.detail.as_str()), ("/nginx2", expected));
+        let [(app, diagnostic)] = &refused[..] else { panic!("{refused:?}") };
+        assert_eq!((app.as_str(), diagnostic.detail.as_str()), ("/nginx2", expected));
         assert_eq!(complaints, []);
         assert_eq!(configuration, render(&[other], &options()).configuration);
     };

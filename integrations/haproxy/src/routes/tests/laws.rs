@@ -67,7 +67,7 @@ proptest! {
         assert_unique(&routed);
         apps.reverse();
         prop_assert_eq!(&routes(&apps, &options(), &memory), &routed);
-        // Every app is published, or a complaint says why not.
+        // Every app is published, or a diagnostic says why not.
         for app in &apps {
             let is_published = routed.routes.iter().any(|route| route.app == app.id);
             let name = format!("app {}: ", app.id);

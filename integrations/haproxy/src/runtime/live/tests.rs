@@ -8,11 +8,11 @@ use crate::runtime::testing::{Load, Origin};
 use edge::Edge;
 
 /// Follows until everything is done, except for the deletion of old servers.
-async fn settle(live: &mut Live, wanted: Configuration) -> Followed {
-    let wanted = Arc::new(wanted);
+async fn settle(live: &mut Live, desired: Configuration) -> Followed {
+    let desired = Arc::new(desired);
     let until = Instant::now() + Duration::from_secs(30);
     loop {
-        let followed = live.follow(&wanted).await;
+        let followed = live.follow(&desired).await;
         if followed.is_done {
             return followed;
         }
@@ -31,11 +31,11 @@ async fn no_request_fails_while_servers_change() {
     for round in 0..20 {
         // The only old server that stays is drained meanwhile.
         let new = Origin::start().await;
-        let wanted = edge.configuration(&[(&origins[1], Draining), (&new, Ready)]);
-        let followed = settle(&mut live, wanted).await;
+        let desired = edge.configuration(&[(&origins[1], Draining), (&new, Ready)]);
+        let followed = settle(&mut live, desired).await;
         assert_eq!((&followed.reload, &followed.complaints[..]), (&None, &[][..]), "{round}");
-        let wanted = edge.configuration(&[(&origins[1], Ready), (&new, Ready)]);
-        settle(&mut live, wanted).await;
+        let desired = edge.configuration(&[(&origins[1], Ready), (&new, Ready)]);
+        settle(&mut live, desired).await;
         load.wait_for(200).await;
         origins.remove(0);
         origins.push(new);
@@ -76,8 +76,8 @@ async fn a_server_gets_no_traffic_before_it_accepts_connections() {
     let mut live = edge.live(Runtime::Dynamic);
     let load = Load::start(edge.port, 8);
     let new = Origin::reserve().await;
-    let wanted = Arc::new(edge.configuration(&[(&new, Ready)]));
-    let followed = live.follow(&wanted).await;
+    let desired = Arc::new(edge.configuration(&[(&new, Ready)]));
+    let followed = live.follow(&desired).await;
     assert!(!followed.is_done);
     assert_eq!(live.running().unwrap().backends["b"][&old.name()].mode, Mode::Ready);
     load.wait_for(200).await;
@@ -95,12 +95,12 @@ async fn a_change_by_somebody_else_is_noticed_and_repaired() {
     let origin = Origin::start().await;
     let edge = Edge::start(&[(&origin, Ready)]).await;
     let mut live = edge.live(Runtime::Dynamic);
-    let wanted = edge.configuration(&[(&origin, Ready)]);
-    settle(&mut live, wanted.clone()).await;
+    let desired = edge.configuration(&[(&origin, Ready)]);
+    settle(&mut live, desired.clone()).await;
     let command = format!("set server b/{} state maint", origin.name());
     assert_eq!(edge.socket().execute(&[command]).await.unwrap(), [""]);
     live.changed().await;
-    settle(&mut live, wanted).await;
+    settle(&mut live, desired).await;
     assert_eq!(live.running().unwrap().backends["b"][&origin.name()].mode, Mode::Ready);
 }
 
@@ -111,10 +111,10 @@ async fn a_rejected_command_leads_to_a_reload_with_the_reason() {
     let new = Origin::start().await;
     let edge = Edge::start(&[(&old, Ready)]).await;
     let mut live = edge.live(Runtime::Dynamic);
-    let mut wanted = edge.configuration(&[(&old, Ready), (&new, Ready)]);
-    let section = Arc::make_mut(wanted.sections.last_mut().unwrap());
+    let mut desired = edge.configuration(&[(&old, Ready), (&new, Ready)]);
+    let section = Arc::make_mut(desired.sections.last_mut().unwrap());
     section.backend.as_mut().unwrap().servers[1].words = "nonsense".to_owned();
-    let followed = live.follow(&Arc::new(wanted)).await;
+    let followed = live.follow(&Arc::new(desired)).await;
     let reason = followed.reload.unwrap();
     assert!(reason.starts_with("HAProxy rejects `add server b/"), "{reason}");
     assert_eq!(followed.commands, (0, 2));
@@ -126,9 +126,9 @@ async fn a_haproxy_that_has_ended_is_noticed() {
     let origin = Origin::start().await;
     let edge = Edge::start(&[(&origin, Ready)]).await;
     let mut live = edge.live(Runtime::Dynamic);
-    let wanted = edge.configuration(&[(&origin, Ready)]);
-    settle(&mut live, wanted.clone()).await;
+    let desired = edge.configuration(&[(&origin, Ready)]);
+    settle(&mut live, desired.clone()).await;
     edge.kill();
     live.changed().await;
-    assert!(live.follow(&Arc::new(wanted)).await.error.is_some());
+    assert!(live.follow(&Arc::new(desired)).await.error.is_some());
 }

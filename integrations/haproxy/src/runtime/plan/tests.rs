@@ -53,11 +53,11 @@ fn text(plan: &Plan) -> Vec<String> {
 fn check(
     runtime: Runtime,
     present: &[(&str, u8, Mode)],
-    wanted: &[(u8, Condition)],
+    desired: &[(u8, Condition)],
     expected: &[&str],
 ) {
-    let plan = plan(&running(present), &configuration(true, wanted), runtime, None);
-    assert_eq!(text(&plan), expected, "{present:?} {wanted:?}");
+    let plan = plan(&running(present), &configuration(true, desired), runtime, None);
+    assert_eq!(text(&plan), expected, "{present:?} {desired:?}");
 }
 
 use Condition::{Draining as Drained, Leaving, Ready as In};
@@ -65,8 +65,8 @@ use Mode::{Draining, Maintenance, Ready};
 
 #[test]
 fn dynamic_servers_are_added_drained_and_deleted() {
-    let check = |present: &[_], wanted: &[_], expected: &[&str]| {
-        check(Runtime::Dynamic, present, wanted, expected);
+    let check = |present: &[_], desired: &[_], expected: &[&str]| {
+        check(Runtime::Dynamic, present, desired, expected);
     };
     check(&[("s1", 1, Ready)], &[(1, In)], &[]);
     // A replacement: the new server first, then the old one goes.
@@ -89,8 +89,8 @@ fn dynamic_servers_are_added_drained_and_deleted() {
 
 #[test]
 fn a_server_is_drained_without_being_deleted() {
-    let check = |present: &[_], wanted: &[_], expected: &[&str]| {
-        check(Runtime::Dynamic, present, wanted, expected);
+    let check = |present: &[_], desired: &[_], expected: &[&str]| {
+        check(Runtime::Dynamic, present, desired, expected);
     };
     let two = [("s1", 1, Ready), ("s2", 2, Ready)];
     check(&two, &[(1, Drained), (2, In)], &["set server b/s1 state drain"]);
@@ -113,9 +113,9 @@ fn a_server_is_drained_without_being_deleted() {
 
 #[test]
 fn a_backend_without_dynamic_servers_reloads_only_for_new_ones() {
-    let check = |present: &[_], wanted: &[_], expected: &[&str]| {
-        let plan = plan(&running(present), &configuration(false, wanted), Runtime::Dynamic, None);
-        assert_eq!(text(&plan), expected, "{present:?} {wanted:?}");
+    let check = |present: &[_], desired: &[_], expected: &[&str]| {
+        let plan = plan(&running(present), &configuration(false, desired), Runtime::Dynamic, None);
+        assert_eq!(text(&plan), expected, "{present:?} {desired:?}");
     };
     let two = [("s1", 1, Ready), ("s2", 2, Ready)];
     check(&two, &[(1, In)], &["set server b/s2 state maint"]);
@@ -129,8 +129,8 @@ fn a_backend_without_dynamic_servers_reloads_only_for_new_ones() {
 
 #[test]
 fn spare_servers_take_the_place_of_new_ones() {
-    let check = |present: &[_], wanted: &[_], expected: &[&str]| {
-        check(Runtime::Slots, present, wanted, expected);
+    let check = |present: &[_], desired: &[_], expected: &[&str]| {
+        check(Runtime::Slots, present, desired, expected);
     };
     let present = [("s1", 1, Ready), ("slot1", 0, Maintenance)];
     check(&present, &[(1, In), (2, In)], &["set server b/slot1 addr 10.0.0.2 port 80"]);
@@ -150,8 +150,8 @@ fn spare_servers_take_the_place_of_new_ones() {
 
 #[test]
 fn without_runtime_changes_every_difference_is_a_reload() {
-    let check = |present: &[_], wanted: &[_], expected: &[&str]| {
-        check(Runtime::None, present, wanted, expected);
+    let check = |present: &[_], desired: &[_], expected: &[&str]| {
+        check(Runtime::None, present, desired, expected);
     };
     let present = [("s1", 1, Ready), ("s2", 2, Maintenance)];
     check(&present, &[(1, In), (2, Drained), (3, Leaving)], &[]);
@@ -177,10 +177,10 @@ fn other_options_of_a_server_need_a_reload() {
 
 #[test]
 fn options_that_only_the_file_can_have_need_a_reload() {
-    let mut wanted = configuration(true, &[(1, In)]);
-    let section = Arc::make_mut(&mut wanted.sections[0]);
+    let mut desired = configuration(true, &[(1, In)]);
+    let section = Arc::make_mut(&mut desired.sections[0]);
     section.backend.as_mut().unwrap().servers[0].words = "check; del server b/x".into();
-    let plan = plan(&running(&[]), &wanted, Runtime::Dynamic, None);
+    let plan = plan(&running(&[]), &desired, Runtime::Dynamic, None);
     assert_eq!(text(&plan), ["reload: server s1 has options that cannot be set at run time"]);
 }
 
@@ -192,16 +192,16 @@ fn maps_get_only_the_changed_entries() {
     let mut running = running(&[]);
     let old = entries(&[("same", "b"), ("other", "gone"), ("old", "b")]);
     running.maps.insert("/etc/haproxy/m.map".to_owned(), old.into_iter().collect());
-    let mut wanted = configuration(true, &[]);
+    let mut desired = configuration(true, &[]);
     let new =
         entries(&[("same", "b"), ("other", "b"), ("new", "b"), ("new", "x"), ("later", "unknown")]);
-    wanted.maps = vec![Map { name: "m.map", entries: new }].into();
+    desired.maps = vec![Map { name: "m.map", entries: new }].into();
     let expected = [
         "add map /etc/haproxy/m.map new b",
         "set map /etc/haproxy/m.map other b",
         "del map /etc/haproxy/m.map old",
     ];
-    assert_eq!(text(&plan(&running, &wanted, Runtime::Dynamic, None)), expected);
-    Arc::make_mut(&mut wanted.maps)[0].name = "not_loaded.map";
-    assert_eq!(plan(&running, &wanted, Runtime::Dynamic, None), Plan::default());
+    assert_eq!(text(&plan(&running, &desired, Runtime::Dynamic, None)), expected);
+    Arc::make_mut(&mut desired.maps)[0].name = "not_loaded.map";
+    assert_eq!(plan(&running, &desired, Runtime::Dynamic, None), Plan::default());
 }

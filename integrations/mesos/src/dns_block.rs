@@ -65,13 +65,13 @@ fn read(block: Tree) -> Result<(Settings, MesosDns), Vec<Diagnostic>> {
         let what = format!("{BLOCK}: {key} has no effect here: {}", keys::elsewhere(key)?);
         Some(Diagnostic { place: *place, what })
     });
-    let mut complaints: Vec<Diagnostic> = moved.collect();
+    let mut diagnostics: Vec<Diagnostic> = moved.collect();
     match block::read(BLOCK, (place, members), KEYS, resolve) {
-        Ok(read) if complaints.is_empty() => return Ok(read),
+        Ok(read) if diagnostics.is_empty() => return Ok(read),
         Ok(_) => {}
-        Err(wrong) => complaints.extend(wrong),
+        Err(wrong) => diagnostics.extend(wrong),
     }
-    Err(complaints)
+    Err(diagnostics)
 }
 
 /// `compat = "all"` is short for a list.

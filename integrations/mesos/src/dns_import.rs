@@ -71,7 +71,7 @@ fn convert(bytes: Vec<u8>, shown: &str) -> Result<String, String> {
     }
     let mut output = vec![format!("# Converted from {}.", quote(shown))];
     output.extend(dns_lines(&typed));
-    let mut complaints = Vec::new();
+    let mut diagnostics = Vec::new();
     let blocks = [
         ("source \"mesos\" \"main\"", source_lines(&typed)),
         (dns_block::BLOCK, dns_block::changed(block(mesos_dns_members(&typed)))),
@@ -85,12 +85,12 @@ fn convert(bytes: Vec<u8>, shown: &str) -> Result<String, String> {
                 output.extend(lines.into_iter().map(|line| format!("  {line}")));
                 output.push("}".to_owned());
             }
-            Err(wrong) => complaints.extend(wrong),
+            Err(wrong) => diagnostics.extend(wrong),
         }
     }
-    if !complaints.is_empty() {
+    if !diagnostics.is_empty() {
         let line = |one: &Diagnostic| format!("{shown}:{}: {}", one.place.line, one.what);
-        return Err(complaints.iter().map(line).collect::<Vec<_>>().join("\n"));
+        return Err(diagnostics.iter().map(line).collect::<Vec<_>>().join("\n"));
     }
     output.extend(notes(&typed));
     Ok(output.join("\n"))

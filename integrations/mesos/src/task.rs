@@ -32,13 +32,13 @@ pub struct ListedTask {
     pub id: InstanceId,
     /// The name or address of its agent.
     pub host: Text,
-    /// The facts behind its names.
+    /// The names, addresses and ports from which its DNS records are made.
     pub task: MesosTask,
     /// Whether it is in a network in which each task has an address.
     pub has_own_address: bool,
-    /// The phase.
+    /// Where it is in its life, from staging to being killed.
     pub phase: Phase,
-    /// Its labels.
+    /// Its labels, which become the instance's metadata.
     pub labels: TextMap,
     /// The results of its health checks.
     pub health: Vec<Health>,
@@ -60,6 +60,8 @@ impl ListedTask {
     pub fn listed(self) -> Option<Listed> {
         let ListedTask { id, host, task, has_own_address, phase, labels, health } = self;
         let service = service(&name_of_service(&task))?;
+
+        // An instance has one address, so the first port decides between the agent's and the task's own.
         let place = match task.ports.first() {
             Some(port) => task.place(port),
             None if has_own_address && task.host_ports.is_empty() => {
@@ -68,6 +70,7 @@ impl ListedTask {
             None => PortPlace::Agent,
         };
         let ports = ports(&task, place);
+
         let mut instance = Instance {
             service,
             tags: [task.framework.clone()].into(),
@@ -82,6 +85,7 @@ impl ListedTask {
         if phase != Phase::default() {
             instance.phase = phase;
         }
+
         let checks = checks(&id, phase, place, health);
         instance.mesos = Some(Arc::new(Mesos::Task(Box::new(task))));
         instance.id = id;
@@ -117,35 +121,40 @@ pub fn service(name: &str) -> Option<ServiceName> {
     (!label.is_empty()).then(|| ServiceName::from(label.as_str()))
 }
 
-/// The ports of a task at this place; the first one is the default. Of several, each has a name of its own.
-fn ports(task: &MesosTask, at: PortPlace) -> Vec<NamedPort> {
-    let port = |number: u16, name: &Text, protocol: &Text| NamedPort {
+/// The ports that are reached at `place`; the first is the default. If there are several, each gets a unique name.
+fn ports(task: &MesosTask, place: PortPlace) -> Vec<NamedPort> {
+    let named = |number: u16, name: &Text, protocol: &Text| NamedPort {
         name: name.clone(),
         number: number.into(),
         is_default: false,
         protocol: protocol.clone(),
     };
-    let announced =
-        task.ports.iter().filter(|port| at != PortPlace::Unknown && task.place(port) == at);
-    let mut ports: Vec<NamedPort> = match task.ports.is_empty() {
-        true => task.host_ports.iter().map(|at| port(*at, &Text::EMPTY, &Text::EMPTY)).collect(),
-        false => announced.map(|at| port(at.number, &at.name, &at.protocol)).collect(),
+
+    let mut ports: Vec<NamedPort> = if task.ports.is_empty() {
+        task.host_ports.iter().map(|number| named(*number, &Text::EMPTY, &Text::EMPTY)).collect()
+    } else if place == PortPlace::Unknown {
+        Vec::new()
+    } else {
+        let reachable = task.ports.iter().filter(|port| task.place(port) == place);
+        reachable.map(|port| named(port.number, &port.name, &port.protocol)).collect()
     };
+
     ports.retain(|port| port.number > 0);
     if ports.len() > 1 {
         ports = merged(ports);
     }
     ports.truncate(NAMED_PORTS_MAX);
     if ports.len() > 1 {
-        name(&mut ports);
+        make_names_unique(&mut ports);
     }
+
     if let Some(first) = ports.first_mut() {
         first.is_default = true;
     }
     ports
 }
 
-/// The ports, each number and name once: a port is announced for each of its protocols and networks.
+/// Merges ports with the same number and name. A task announces a port once for each protocol and network.
 fn merged(ports: Vec<NamedPort>) -> Vec<NamedPort> {
     let mut merged: Vec<NamedPort> = Vec::with_capacity(ports.len());
     let mut known: BTreeMap<(i64, Text), usize> = BTreeMap::new();
@@ -157,7 +166,7 @@ fn merged(ports: Vec<NamedPort>) -> Vec<NamedPort> {
             }
             Entry::Occupied(at) => {
                 let protocol = &mut merged[*at.get()].protocol;
-                // Without a protocol, it is for all.
+                // An empty protocol means all protocols.
                 if protocol.is_empty() || port.protocol.is_empty() {
                     *protocol = Text::EMPTY;
                 } else if !protocol.split(',').any(|known| known == port.protocol.as_str()) {
@@ -171,13 +180,14 @@ fn merged(ports: Vec<NamedPort>) -> Vec<NamedPort> {
 
 /// Gives each port a name that no port before it has: its own, else its number, with the protocol or a count if that
 /// is taken too.
-fn name(ports: &mut [NamedPort]) {
+fn make_names_unique(ports: &mut [NamedPort]) {
     let mut names = BTreeSet::new();
     for port in ports {
         let NamedPort { name, number, protocol, .. } = &*port;
         let others = [number.to_string(), format!("{number}-{protocol}")].map(Text::from);
         let counted = (1..).map(|count| Text::from(format!("{number}-{count}")));
         let mut candidates = [name.clone()].into_iter().chain(others).chain(counted);
+
         let is_free = |name: &Text| !name.trim().is_empty() && !names.contains(name);
         port.name = candidates.find(is_free).expect("some count is free");
         names.insert(port.name.clone());
@@ -205,6 +215,7 @@ fn checks(id: &InstanceId, phase: Phase, place: PortPlace, health: Vec<Health>) 
         output,
         ..Check::default()
     };
+
     let mut checks: Vec<Check> = Vec::with_capacity(health.len() + 1);
     for Health { name, is_healthy, output } in health {
         let (status, output) = match is_healthy {
@@ -214,6 +225,7 @@ fn checks(id: &InstanceId, phase: Phase, place: PortPlace, health: Vec<Health>) 
         };
         checks.push(check(&name, name.clone(), status, output));
     }
+
     let is_critical = checks.iter().any(|check| check.status == Status::Critical);
     let state = match phase {
         Phase::Running | Phase::Draining if place == PortPlace::Unknown => {

@@ -18,7 +18,7 @@ pub struct App {
     /// The current definition.
     pub definition: Arc<Definition>,
     /// With this many tasks, those that are missing have ended.
-    pub wanted: usize,
+    pub desired_tasks: usize,
     /// Whether it is scaled to zero tasks.
     pub is_suspended: bool,
     /// Its tasks.
@@ -26,7 +26,7 @@ pub struct App {
     /// Whether there are tasks that cannot be read.
     pub is_partial: bool,
     /// What is wrong with it.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// A task.
@@ -170,7 +170,7 @@ pub struct Apps {
     /// The apps that are not listed, and were not found when they were looked up.
     pub deleted: BTreeSet<Text>,
     /// What is wrong with them.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// The response to `/v2/apps`, with each app unparsed, so that one that cannot be read costs only itself.
@@ -203,7 +203,7 @@ pub fn many(body: &[u8]) -> Result<Apps, serde_json::Error> {
                 let why = failed.err().map_or("it has no id".to_owned(), |error| reason(&error));
                 let id = id_in(raw);
                 let detail = format!("app {}: {why}", id.escape_debug());
-                read.complaints.push(Diagnostic { cause: "app cannot be read", detail });
+                read.diagnostics.push(Diagnostic { cause: "app cannot be read", detail });
                 read.unread.insert(id);
             }
         }
@@ -228,7 +228,7 @@ pub fn one(app: &types::App) -> App {
     let mut read = App {
         id: Text::new(&app.id),
         definition: Arc::new(Definition::of(app, &mut wrong)),
-        wanted: usize::try_from(app.instances.unwrap_or(1)).unwrap_or(usize::MAX),
+        desired_tasks: usize::try_from(app.instances.unwrap_or(1)).unwrap_or(usize::MAX),
         is_suspended: app.instances == Some(0),
         ..App::default()
     };
@@ -262,11 +262,11 @@ pub fn one(app: &types::App) -> App {
             }
         }
     }
-    let complaint = |why| Diagnostic {
+    let diagnostic = |why| Diagnostic {
         cause: "part of an app cannot be read",
         detail: format!("app {}: {why}", app.id.escape_debug()),
     };
-    read.complaints = wrong.into_iter().map(complaint).collect();
+    read.diagnostics = wrong.into_iter().map(diagnostic).collect();
     read
 }
 

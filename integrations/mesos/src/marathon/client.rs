@@ -82,7 +82,7 @@ impl MarathonClient {
             }
         };
         let path = "/v2/apps?embed=apps.tasks";
-        let read = self.first(Method::GET, path, ("application/json", APPS), parse).await?;
+        let read = self.first(Method::GET, path, "application/json", APPS, parse).await?;
         self.look_up(&read).await;
         Ok(read.finish(&mut self.hosts, &mut self.healthy))
     }
@@ -93,14 +93,14 @@ impl MarathonClient {
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Result<T, String> {
         let parse = |body: &[u8]| parse(&String::from_utf8_lossy(body));
-        self.first(Method::GET, "/v2/tasks", ("text/plain", TASKS), parse).await
+        self.first(Method::GET, "/v2/tasks", "text/plain", TASKS, parse).await
     }
 
     /// Makes Marathon post its events to a URL, or stop doing so. Versions since 1.5 refuse it.
     pub async fn subscribe(&mut self, callback: &str, is_wanted: bool) -> Result<(), String> {
         let path = format!("/v2/eventSubscriptions?callbackUrl={}", query_escape(callback));
         let method = if is_wanted { Method::POST } else { Method::DELETE };
-        self.first(method, &path, ("application/json", TASKS), |_| Ok(())).await
+        self.first(method, &path, "application/json", TASKS, |_| Ok(())).await
     }
 
     /// A function that opens the stream of events, independently of this client.
@@ -119,7 +119,8 @@ impl MarathonClient {
         &mut self,
         method: Method,
         path: &str,
-        (accept, limits): (&'static str, Limits),
+        accept: &'static str,
+        limits: Limits,
         parse: impl Fn(&[u8]) -> Result<T, String>,
     ) -> Result<T, String> {
         let mut errors = Vec::new();

@@ -14,7 +14,7 @@
 //! | `scheduler_registered_event`, `scheduler_reregistered_event` | everything is read |
 //! | any other | none |
 //!
-//! `event_stream_attached` says that a stream was opened. When it is our own, everything is read already.
+//! `event_stream_attached` is ignored: opening our own stream already causes a full read.
 //!
 //! Source: Marathon, "Event Bus"; `Events.scala`.
 
@@ -24,7 +24,7 @@ use serde::Deserialize;
 /// What follows from an event.
 #[derive(Debug)]
 pub enum Action {
-    /// Nothing.
+    /// The event does not affect any instance.
     None,
     /// Read everything.
     ReadAll,
@@ -34,11 +34,11 @@ pub enum Action {
     ReadGroup(String),
     /// Read all pods.
     ReadPods,
-    /// Take over the new definition of an app, whose deployment begins.
+    /// Store the new definition of an app, whose deployment begins.
     Define(Box<types::App>),
     /// Remove an app with its tasks.
     RemoveApp(String),
-    /// Take over a task's state.
+    /// Store a task's new state.
     Status(Box<Status>),
     /// Set the health of a task.
     Health {
@@ -79,7 +79,7 @@ pub struct Status {
     pub version: Option<String>,
 }
 
-/// The fields of all other events.
+/// The fields that are used from events other than `status_update_event`. Each event has only a few of them.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Fields {
@@ -113,7 +113,7 @@ struct PlanAction {
     app: Option<String>,
 }
 
-/// What follows from an event of this type.
+/// Translates an event into an action. `data` is parsed only if the action depends on it.
 pub fn action(kind: &str, data: &str) -> Result<Action, serde_json::Error> {
     Ok(match kind {
         "status_update_event" => Action::Status(serde_json::from_str(data)?),
@@ -129,14 +129,16 @@ pub fn action(kind: &str, data: &str) -> Result<Action, serde_json::Error> {
         | "app_terminated_event"
         | "group_change_success"
         | "deployment_success"
-        | "deployment_failed" => about_objects(kind, serde_json::from_str(data)?),
+        | "deployment_failed" => action_from_fields(kind, serde_json::from_str(data)?),
         _ => Action::None,
     })
 }
 
-fn about_objects(kind: &str, fields: Fields) -> Action {
+fn action_from_fields(kind: &str, fields: Fields) -> Action {
+    // The names of these fields differ between events, and between versions of Marathon.
     let app = fields.run_spec_id.or(fields.app_id).unwrap_or_default();
     let id = fields.instance_id.or(fields.task_id).unwrap_or_default();
+
     match kind {
         "instance_changed_event" => Action::ReadApps(vec![app]),
         "instance_health_changed_event" => Action::Health { app, id, is_healthy: fields.healthy },
@@ -150,7 +152,8 @@ fn about_objects(kind: &str, fields: Fields) -> Action {
             let actions = steps.into_iter().flat_map(|step| step.actions.unwrap_or_default());
             Action::ReadApps(actions.filter_map(|action| action.app).collect())
         }
-        _ => Action::Kill { app, id },
+        "unhealthy_instance_kill_event" | "unhealthy_task_kill_event" => Action::Kill { app, id },
+        _ => Action::None,
     }
 }
 

@@ -5,7 +5,7 @@ use super::events::{self, Action};
 use super::known::{Known, LANES, Scope};
 use super::plan::Plan;
 use super::read::{DEFAULT_FRAMEWORK, Found, read};
-use super::stream::{self, News};
+use super::stream::{self, StreamUpdate};
 use crate::lookups::Lookups;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -20,29 +20,30 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-/// How much news is kept while other news is applied. Then the stream is no longer read, and Marathon drops events,
-/// which the next full read makes up for.
-const MAX_NEWS: usize = 1024;
+/// How many updates of the stream may wait to be applied. Beyond that the stream is no longer read, and Marathon drops
+/// events, which the next full read makes up for.
+const MAX_QUEUED_UPDATES: usize = 1024;
 
-/// After publishing, the next change waits so many times as long as that took: of many events in a row, several are
-/// published together.
-const REST: u32 = 4;
+/// The pause after publishing, as a multiple of the time that publishing took. It batches a burst of events.
+const PAUSE_FACTOR: u32 = 4;
 
 /// How long the first set waits for the addresses of hosts that are known by name.
-const TIMEOUT: Duration = Duration::from_secs(3);
+const FIRST_LOOKUPS_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// When an app is read again whose tasks wait for something that no event reports.
-const SOON: Duration = Duration::from_secs(1);
+/// How soon an app is read again if its tasks wait for something that no event reports.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The most host names that are looked up at once.
 const MAX_LOOKUPS: usize = 16;
 
 /// A read that has ended.
-struct Reading {
+struct FinishedRead {
     scope: Scope,
     began: Instant,
     result: Result<Found, Diagnostic>,
 }
 
+/// The state of the loop.
 struct Watcher {
     upstream: Upstream,
     publisher: Publisher,
@@ -52,48 +53,32 @@ struct Watcher {
     unread: BTreeSet<Scope>,
     /// Why the pods or the name cannot be read, although the apps were.
     failures: BTreeMap<Scope, Diagnostic>,
-    /// For each lane.
+    /// The time limit for the reads of each lane; see [`Scope::lane`].
     deadlines: [Deadline; LANES],
-    /// Why there are no events.
-    silence: Option<Diagnostic>,
+    /// Why the stream of events is closed.
+    stream_error: Option<Diagnostic>,
     lookups: Lookups,
     /// Whether there are changes that were not published.
     is_changed: bool,
-    /// Whether all apps were read since a read was published.
-    is_read: bool,
-    /// When they may be published.
-    rests_until: Instant,
+    /// Whether all apps were read since the last set was published.
+    has_full_read: bool,
+    /// The earliest time at which changes from events are published.
+    publish_at: Instant,
+    /// Whether the first set was published.
     is_published: bool,
     began: Instant,
 }
 
-/// Follows Marathon for ever.
+/// Follows Marathon until the future is dropped. Everything is read again at intervals of `resync`.
 pub async fn follow(upstream: Upstream, resync: Duration, publisher: Publisher) {
-    let (sender, mut news) = mpsc::channel(MAX_NEWS);
+    let (sender, mut updates) = mpsc::channel(MAX_QUEUED_UPDATES);
     let mut stream = pin!(stream::follow(upstream.clone(), sender));
-    let mut known = Known::default();
-    known.set_framework(DEFAULT_FRAMEWORK);
-    known.resume(publisher.take_earlier());
-    publisher.reads_every(resync);
-    let mut watcher = Watcher {
-        upstream,
-        publisher,
-        known,
-        plan: Plan::new(resync, Instant::now()),
-        unread: [Scope::Info, Scope::All, Scope::Pods].into(),
-        silence: None,
-        lookups: Lookups::new(MAX_LOOKUPS),
-        is_changed: false,
-        is_read: false,
-        failures: BTreeMap::new(),
-        deadlines: std::array::from_fn(|_| Deadline::new(resync)),
-        rests_until: Instant::now(),
-        is_published: false,
-        began: Instant::now(),
-    };
+    let mut watcher = Watcher::new(upstream, resync, publisher);
     let mut readings = FuturesUnordered::new();
     let mut batch = Vec::new();
+
     loop {
+        // Start all reads that are due. The plan then says when the next one will be.
         let idle_until = loop {
             match watcher.plan.next(Instant::now()) {
                 Ok(scope) => readings.push(watcher.begin(scope)),
@@ -101,10 +86,11 @@ pub async fn follow(upstream: Upstream, resync: Duration, publisher: Publisher) 
             }
         };
         watcher.look_up();
-        let publish_at = watcher.rests_until;
+
+        let publish_at = watcher.publish_at;
         tokio::select! {
-            () = &mut stream => unreachable!("the stream is followed while news are received"),
-            _ = news.recv_many(&mut batch, MAX_NEWS) => watcher.apply(batch.drain(..)),
+            () = &mut stream => unreachable!("the stream is followed while updates are received"),
+            _ = updates.recv_many(&mut batch, MAX_QUEUED_UPDATES) => watcher.apply(batch.drain(..)),
             Some(reading) = readings.next() => watcher.finish(reading),
             Some((name, addresses)) = watcher.lookups.next() => {
                 watcher.resolved(&name, addresses);
@@ -116,20 +102,47 @@ pub async fn follow(upstream: Upstream, resync: Duration, publisher: Publisher) 
 }
 
 impl Watcher {
-    fn begin(&mut self, scope: Scope) -> BoxFuture<'static, Reading> {
+    fn new(upstream: Upstream, resync: Duration, publisher: Publisher) -> Watcher {
+        let mut known = Known::default();
+        known.set_framework(DEFAULT_FRAMEWORK);
+        known.resume(publisher.take_earlier());
+        publisher.reads_every(resync);
+
+        Watcher {
+            upstream,
+            publisher,
+            known,
+            plan: Plan::new(resync, Instant::now()),
+            unread: [Scope::Info, Scope::All, Scope::Pods].into(),
+            stream_error: None,
+            lookups: Lookups::new(MAX_LOOKUPS),
+            is_changed: false,
+            has_full_read: false,
+            failures: BTreeMap::new(),
+            deadlines: std::array::from_fn(|_| Deadline::new(resync)),
+            publish_at: Instant::now(),
+            is_published: false,
+            began: Instant::now(),
+        }
+    }
+
+    /// Starts a read, which occupies its lane until [`Watcher::finish`] gets the result.
+    fn begin(&mut self, scope: Scope) -> BoxFuture<'static, FinishedRead> {
         self.known.begin_read(&scope);
         self.plan.is_busy[scope.lane()] = true;
+
         let began = Instant::now();
         let deadline = self.deadlines[scope.lane()].clone();
         let result =
             read(self.upstream.clone(), scope.clone(), self.known.expected(&scope), deadline);
-        Box::pin(async move { Reading { scope, began, result: result.await } })
+        Box::pin(async move { FinishedRead { scope, began, result: result.await } })
     }
 
-    /// Takes over the result of a read.
-    fn finish(&mut self, Reading { scope, began, result }: Reading) {
+    /// Applies the result of a read, and plans the reads that follow from it.
+    fn finish(&mut self, FinishedRead { scope, began, result }: FinishedRead) {
         self.plan.is_busy[scope.lane()] = false;
         let now = Instant::now();
+
         let apps = match result {
             Ok(Found::Apps(apps)) => apps,
             Ok(Found::Framework(name)) => {
@@ -137,57 +150,65 @@ impl Watcher {
                 Apps::default()
             }
             Ok(Found::NoApp) => {
-                self.plan.want(Scope::Pods, now);
+                // The id may be that of a pod.
+                self.plan.schedule(Scope::Pods, now);
                 Apps::default()
             }
-            Err(complaint) => {
-                if scope == Scope::All {
-                    self.publisher.fail(complaint);
-                } else if !scope.is_single() && !self.unread.contains(&Scope::All) {
-                    self.failures.insert(scope.clone(), complaint);
-                    self.is_changed = true;
-                }
-                self.plan.failed(scope, now);
-                return;
-            }
+            Err(diagnostic) => return self.on_failed_read(scope, diagnostic, now),
         };
+
         let ids: Vec<Text> = apps.apps.iter().map(|app| app.id.clone()).collect();
         let lost = self.known.replace(&scope, apps, now);
         self.plan.succeeded(&scope, began, now, lost);
-        for awaited in self.known.awaited(ids.iter(), self.silence.is_none()) {
-            self.plan.want(awaited, now + SOON);
+        for awaited in self.known.awaited(ids.iter(), self.stream_error.is_none()) {
+            self.plan.schedule(awaited, now + POLL_INTERVAL);
         }
+
         self.failures.remove(&scope);
         self.unread.remove(&scope);
         self.is_changed = true;
         if scope == Scope::All {
-            self.is_read = true;
+            self.has_full_read = true;
             self.known.forget(self.began, now);
             self.known.forget_hosts();
             self.publish();
         }
     }
 
-    /// Applies news.
-    fn apply(&mut self, batch: impl Iterator<Item = News>) {
+    /// Plans a retry. Only a failed read of all apps makes the whole source fail.
+    fn on_failed_read(&mut self, scope: Scope, diagnostic: Diagnostic, now: Instant) {
+        if scope == Scope::All {
+            self.publisher.fail(diagnostic);
+        } else if !scope.is_single() && !self.unread.contains(&Scope::All) {
+            self.failures.insert(scope.clone(), diagnostic);
+            self.is_changed = true;
+        }
+        self.plan.failed(scope, now);
+    }
+
+    /// Applies updates of the stream, and plans the reads that they call for.
+    fn apply(&mut self, batch: impl Iterator<Item = StreamUpdate>) {
         let now = Instant::now();
-        for news in batch {
-            let wanted = match news {
-                News::Opened => {
-                    self.silence = None;
+        for update in batch {
+            let reads = match update {
+                StreamUpdate::Opened => {
+                    // Marathon does not replay the events that were missed.
+                    self.stream_error = None;
                     vec![Scope::Info, Scope::All, Scope::Pods]
                 }
-                News::Closed(complaint) => {
-                    self.silence = Some(complaint);
+                StreamUpdate::Closed(diagnostic) => {
+                    self.stream_error = Some(diagnostic);
                     vec![Scope::All]
                 }
-                News::Event(event) => {
-                    // What cannot be read may have been about anything.
+                StreamUpdate::Event(event) => {
+                    // An event that cannot be parsed may have been about anything.
                     let action = events::action(&event.kind, &event.data);
                     self.known.apply(action.unwrap_or(Action::ReadAll), now)
                 }
             };
-            wanted.into_iter().for_each(|scope| self.plan.want(scope, now));
+            for scope in reads {
+                self.plan.schedule(scope, now);
+            }
         }
         self.is_changed = true;
     }
@@ -198,30 +219,34 @@ impl Watcher {
         if self.unread.iter().any(|scope| !self.failures.contains_key(scope)) {
             return;
         }
-        let began = Instant::now();
 
+        let began = Instant::now();
         let mut set = self.known.set();
-        let patient_until = self.began + TIMEOUT;
-        if !self.is_published && self.known.is_resolving() && began < patient_until {
+        let lookups_deadline = self.began + FIRST_LOOKUPS_TIMEOUT;
+        if !self.is_published && self.known.is_resolving() && began < lookups_deadline {
             self.is_changed = true;
-            self.rests_until = patient_until;
+            self.publish_at = lookups_deadline;
             return;
         }
-        set.notes.extend(self.silence.iter().chain(self.failures.values()).cloned());
+
+        set.notes.extend(self.stream_error.iter().chain(self.failures.values()).cloned());
         if let Some(failure) = self.failures.get(&Scope::Pods) {
+            // If the pods were never read, their absence from the set must not remove their rows from the catalog.
             let unread = self
                 .unread
                 .contains(&Scope::Pods)
                 .then(|| Unread::new([], |_, row| row.app().is_none()));
             set.parts.insert("pods".into(), Part { error: Some(failure.detail.clone()), unread });
         }
-        if std::mem::take(&mut self.is_read) {
+
+        if std::mem::take(&mut self.has_full_read) {
             self.publisher.publish(set);
         } else {
             self.publisher.change(set);
         }
+
         self.is_published = true;
-        self.rests_until = began + began.elapsed() * (REST + 1);
+        self.publish_at = began + began.elapsed() * (PAUSE_FACTOR + 1);
     }
 
     /// Looks up the host names that are due.
@@ -229,12 +254,12 @@ impl Watcher {
         self.lookups.add(self.known.hosts_due(self.began.elapsed()));
     }
 
-    /// Takes over the result of a lookup. The first set only waits for these.
+    /// Applies the result of a lookup. The first set may be waiting for it, and is then tried again at once.
     fn resolved(&mut self, name: &Text, found: Result<Vec<IpAddr>, String>) {
         if self.known.set_host(name, found, self.began.elapsed()) {
             self.is_changed = true;
             if !self.is_published {
-                self.rests_until = Instant::now();
+                self.publish_at = Instant::now();
             }
         }
     }

@@ -3,9 +3,9 @@
 //! An event changes at once what it proves. A read replaces everything that it covers, except what events changed
 //! while it was under way, because the response may be older than they are.
 //!
-//! A task that a read no longer lists is gone for a reason if its state was terminal, if its app was removed, or if its
-//! app has as many tasks as it should have. The loss guard does not hold those. Their ids are remembered for a while,
-//! also because Marathon may still list a task that has just ended.
+//! When many instances vanish at once, the loss guard keeps them in the catalog for a while. It must not keep a task
+//! that is *gone for a reason*: its state was terminal, its app was removed, or its app has enough tasks without it.
+//! The ids of such tasks are remembered for a while, also because Marathon may still list a task that has just ended.
 
 mod absent;
 mod earlier;
@@ -40,6 +40,7 @@ const MAX_ENDED: usize = 100_000;
 
 /// How long Marathon may still list a task that has ended.
 const LAG: Duration = Duration::from_secs(5);
+
 /// The number of reads that are independent of each other; see [`Scope::lane`].
 pub const LANES: usize = 3;
 
@@ -51,16 +52,16 @@ pub struct Known {
     ended: BTreeMap<Text, Ended>,
     hosts: Hosts,
     /// What the last read of all apps, and that of all pods, could not read.
-    complaints: BTreeMap<Scope, Vec<Diagnostic>>,
+    diagnostics: BTreeMap<Scope, Vec<Diagnostic>>,
     changed: Changed,
-    /// The tasks from before the start by app, until that is read.
+    /// The tasks that the catalog had when the source started, by app. An entry is removed when its app is read.
     earlier: BTreeMap<Text, BTreeSet<Text>>,
     /// The rows of the tasks from before the start, until Marathon names each task.
     resumed: BTreeMap<Text, Resumed>,
     absent: BTreeMap<Text, Absent>,
     /// The apps whose instances are made again for the next set.
     outdated: BTreeSet<Text>,
-    /// The apps with a service port of another; `None` if they must be found again.
+    /// The conflicts between apps that use the same service port; `None` if they must be computed again.
     shared_ports: Option<Vec<Diagnostic>>,
     /// The apps and pods that the last list had in a form that cannot be read, by its lane.
     unread: [BTreeSet<Text>; LANES],
@@ -70,14 +71,17 @@ pub struct Known {
 /// The apps and tasks that events changed since the read of each lane began.
 #[derive(Debug, Default)]
 struct Changed {
+    /// `None` for a lane until a read begins, and again once its response is applied.
     by_lane: [Option<BTreeSet<Text>>; LANES],
-    /// Those for the read that is being applied.
+    /// The ids that changed during the read whose response is being applied.
     applied: BTreeSet<Text>,
 }
 
 impl Changed {
     fn insert(&mut self, id: Text) {
-        self.by_lane.iter_mut().flatten().for_each(|ids| _ = ids.insert(id.clone()));
+        for ids in self.by_lane.iter_mut().flatten() {
+            ids.insert(id.clone());
+        }
     }
 
     fn contains(&self, id: &Text) -> bool {
@@ -93,9 +97,19 @@ struct KnownApp {
     /// Whether it has tasks that cannot be read.
     is_partial: bool,
     tasks: BTreeMap<Text, KnownTask>,
-    complaints: Vec<Diagnostic>,
+    diagnostics: Vec<Diagnostic>,
 }
 
+/// Whether a task that is gone can come back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    /// An event or a terminal state proves that it has ended.
+    Final,
+    /// It is only lost or no longer listed.
+    Presumed,
+}
+
+/// What is remembered of a task that is gone for a reason.
 #[derive(Debug)]
 struct Ended {
     at: Instant,
@@ -108,12 +122,19 @@ struct Ended {
 impl Ended {
     /// Whether a task that is listed under its id runs: it has come back, or was started again.
     fn admits(&self, task: &Task, now: Instant) -> bool {
-        let is_other = if self.started.is_empty() {
+        if !self.is_final {
+            return true;
+        }
+        if task.started.is_empty() {
+            return false;
+        }
+
+        if self.started.is_empty() {
+            // There is no start time to compare, so wait until the list can no longer be stale.
             self.at + LAG <= now
         } else {
             self.started != task.started
-        };
-        !self.is_final || is_other && !task.started.is_empty()
+        }
     }
 }
 
@@ -133,12 +154,12 @@ pub enum Scope {
 }
 
 impl Scope {
-    /// Which reads it must not overtake: those of apps, of pods, or of the name.
+    /// The queue of this read. Reads in one lane run one at a time, so that an older response never replaces a newer.
     pub fn lane(&self) -> usize {
         match self {
             Scope::Info => 0,
             Scope::Pods => 1,
-            _ => 2,
+            Scope::App(_) | Scope::Group(_) | Scope::All => 2,
         }
     }
 
@@ -173,12 +194,14 @@ impl Known {
         }
     }
 
-    /// Must be called before a read is requested.
+    /// Starts to record what events change, so that the response does not undo it. Call it before sending the request.
     pub fn begin_read(&mut self, scope: &Scope) {
         self.changed.by_lane[scope.lane()] = Some(BTreeSet::new());
     }
 
-    /// The reads that show the state which tasks of these apps wait for. With events, that is only their readiness.
+    /// The reads to repeat soon, because a task of these apps waits for a change that no event will report.
+    ///
+    /// Readiness never has an event. Without the stream, neither have a task's start and its first health results.
     pub fn awaited<'a>(
         &self,
         apps: impl Iterator<Item = &'a Text>,
@@ -192,23 +215,46 @@ impl Known {
             }
             state => !has_events && state == State::Staging && !task.host.is_empty(),
         };
+
         apps.filter(|id| self.apps.get(*id).is_some_and(|app| app.tasks.values().any(waits)))
             .map(|id| self.scope_of(id))
             .collect()
     }
 
-    /// Takes over a complete response, and returns how many tasks are missing from it without a reason.
+    /// Applies the response of a read, and returns how many tasks are missing from it without a reason.
     pub fn replace(&mut self, scope: &Scope, read: Apps, now: Instant) -> usize {
         let mut lost = 0;
         self.changed.applied = self.changed.by_lane[scope.lane()].take().unwrap_or_default();
         let mut listed: BTreeSet<Text> = read.unread.clone();
         for app in read.apps {
             listed.insert(app.id.clone());
-            // One that was removed while it was being read stays removed.
+            // An app that an event removed during the read stays removed.
             if self.apps.contains_key(&app.id) || !self.changed.contains(&app.id) {
                 lost += self.replace_app(app, *scope == Scope::Pods, now);
             }
         }
+
+        lost += self.remove_unlisted(scope, &listed, &read.deleted, now);
+        self.review_absent(scope, &Lacking { listed: &listed, deleted: &read.deleted }, now);
+
+        if matches!(scope, Scope::All | Scope::Pods) {
+            self.diagnostics.insert(scope.clone(), read.diagnostics);
+            let previously_unread = std::mem::replace(&mut self.unread[scope.lane()], read.unread);
+            self.outdated.extend(previously_unread);
+            self.outdated.extend(self.unread[scope.lane()].iter().cloned());
+            self.end_earlier(scope, &read.deleted);
+        }
+        lost
+    }
+
+    /// Removes the apps that a read covers but does not list. Returns how many tasks went without a reason.
+    fn remove_unlisted(
+        &mut self,
+        scope: &Scope,
+        listed: &BTreeSet<Text>,
+        deleted: &BTreeSet<Text>,
+        now: Instant,
+    ) -> usize {
         let is_gone = |id: &Text, app: &mut KnownApp| {
             // An empty id stands for any app.
             let is_listed = listed.contains(id) || listed.contains("");
@@ -220,32 +266,29 @@ impl Known {
             Scope::App(id) => self.apps.extract_if(id.clone()..=id.clone(), is_gone).collect(),
             _ => self.apps.extract_if(.., is_gone).collect(),
         };
+
+        let mut lost = 0;
         for (name, app) in gone {
-            let is_deleted = scope.is_single() || read.deleted.contains(&name);
+            // Absence from a full list proves no deletion: a server that has just become the leader may list nothing yet.
+            let is_deleted = scope.is_single() || deleted.contains(&name);
             if !is_deleted && let Some(defined) = app.defined() {
                 self.keep_absent(name.clone(), defined);
             }
             self.outdated.insert(name);
             self.shared_ports = None;
             for id in app.tasks.into_keys() {
-                // A server that has just become the leader may list nothing yet.
                 if is_deleted {
-                    self.end(id, false, now);
+                    self.end(id, Ending::Presumed, now);
                 } else {
                     lost += 1;
                 }
             }
         }
-        self.review_absent(scope, &Lacking { listed: &listed, deleted: &read.deleted }, now);
-        if matches!(scope, Scope::All | Scope::Pods) {
-            self.complaints.insert(scope.clone(), read.complaints);
-            self.outdated.extend(std::mem::replace(&mut self.unread[scope.lane()], read.unread));
-            self.outdated.extend(self.unread[scope.lane()].iter().cloned());
-            self.end_earlier(scope, &read.deleted);
-        }
+
         lost
     }
 
+    /// Applies one app of a response, and returns how many of its tasks are missing without a reason.
     fn replace_app(&mut self, read: App, is_pod: bool, now: Instant) -> usize {
         let read_id = read.id;
         let known = self.apps.entry(read_id.clone()).or_default();
@@ -253,11 +296,13 @@ impl Known {
         known.is_partial = read.is_partial;
         self.outdated.insert(read_id.clone());
         let earlier = self.earlier.remove(&read_id).unwrap_or_default();
+
         if !self.changed.contains(&read_id) {
-            known.define(read.definition, read.complaints, &mut self.shared_ports);
+            known.define(read.definition, read.diagnostics, &mut self.shared_ports);
             known.is_suspended = read.is_suspended;
             self.absent.remove(&read_id);
         }
+
         let mut before = std::mem::take(&mut known.tasks);
         let mut ended = Vec::new();
         for task in read.tasks {
@@ -274,7 +319,7 @@ impl Known {
                     previous.map(|previous| previous.redefined(&task, &known.definition));
                 known.tasks.extend(redefined.map(|next| (id, next)));
             } else if task.state == State::Ended {
-                ended.push((id, true));
+                ended.push((id, Ending::Final));
             } else if self.ended.get(&id).is_none_or(|ended| ended.admits(&task, now)) {
                 self.ended.remove(&id);
                 let previous = previous.or_else(|| resumed?.task());
@@ -282,34 +327,34 @@ impl Known {
                 known.tasks.insert(id, next);
             }
         }
-        let is_complete = known.tasks.len() >= read.wanted;
+
+        // If the app has all the tasks that it should have, the missing ones were replaced or scaled away.
+        let is_complete = known.tasks.len() >= read.desired_tasks;
         if is_complete && !read.is_partial {
-            self.set.ended.extend(
-                earlier
-                    .iter()
-                    .filter(|id| !known.tasks.contains_key(*id))
-                    .map(|id| instance_id(id)),
-            );
+            let missing = earlier.iter().filter(|id| !known.tasks.contains_key(*id));
+            self.set.ended.extend(missing.map(|id| instance_id(id)));
         }
+
+        // What is left in `before` is not in the response.
         let mut lost = 0;
         for (id, task) in before {
             if read.is_partial || self.changed.contains(&id) {
                 known.tasks.insert(id, task);
             } else if is_complete || self.ended.contains_key(&id) {
-                ended.push((id, false));
+                ended.push((id, Ending::Presumed));
             } else {
                 lost += 1;
             }
         }
-        for (id, is_final) in ended {
-            self.end(id, is_final, now);
+
+        for (id, ending) in ended {
+            self.end(id, ending, now);
         }
         lost
     }
 
-    /// Takes over what an event proves, and returns what must be read because of it.
+    /// Applies what an event proves, and returns what must be read to learn the rest.
     pub fn apply(&mut self, action: Action, now: Instant) -> Vec<Scope> {
-        let app = |id: &str| Scope::App(Text::new(id));
         match action {
             Action::None => Vec::new(),
             Action::ReadAll => vec![Scope::All, Scope::Pods],
@@ -317,26 +362,9 @@ impl Known {
             Action::ReadGroup(id) if id.trim_matches('/').is_empty() => vec![Scope::All],
             Action::ReadGroup(id) => vec![Scope::Group(Text::from(id))],
             Action::ReadPods => vec![Scope::Pods],
-            Action::Define(definition) => {
-                let read = one(&definition);
-                if read.id.is_empty() {
-                    return vec![Scope::All];
-                }
-                self.changed.insert(read.id.clone());
-                self.outdated.insert(read.id.clone());
-                let known = self.apps.entry(read.id).or_default();
-                known.define(read.definition, read.complaints, &mut self.shared_ports);
-                known.is_suspended = read.is_suspended;
-                self.absent.remove(definition.id.as_str());
-                vec![app(&definition.id)]
-            }
+            Action::Define(definition) => self.define_app(&definition),
             Action::RemoveApp(id) => {
-                let removed = self.apps.remove(id.as_str()).unwrap_or_default();
-                self.absent.remove(id.as_str());
-                removed.tasks.into_keys().for_each(|task| self.end(task, true, now));
-                self.outdated.insert(Text::new(&id));
-                self.shared_ports = None;
-                self.changed.insert(Text::from(id));
+                self.remove_app(id, now);
                 Vec::new()
             }
             Action::Status(status) => self.set_status(&status, now),
@@ -346,18 +374,53 @@ impl Known {
                 Vec::new()
             }
             Action::RemoveInstance { app, id } => {
-                self.outdated.insert(Text::new(&app));
-                let known = self.apps.get_mut(app.as_str());
-                let tasks = known.map(|known| &mut known.tasks);
-                let is_same = |task: &Text, _: &mut KnownTask| is_of_instance(task, &id);
-                let gone = tasks.map(|tasks| tasks.extract_if(.., is_same).map(|(id, _)| id));
-                let gone: Vec<Text> = gone.into_iter().flatten().collect();
-                gone.into_iter().for_each(|task| self.end(task, true, now));
+                self.remove_instance(&app, &id, now);
                 Vec::new()
             }
         }
     }
 
+    fn define_app(&mut self, definition: &super::types::App) -> Vec<Scope> {
+        let app = one(definition);
+        if app.id.is_empty() {
+            return vec![Scope::All];
+        }
+
+        self.changed.insert(app.id.clone());
+        self.outdated.insert(app.id.clone());
+        self.absent.remove(definition.id.as_str());
+
+        let known = self.apps.entry(app.id).or_default();
+        known.define(app.definition, app.diagnostics, &mut self.shared_ports);
+        known.is_suspended = app.is_suspended;
+        vec![Scope::App(Text::new(&definition.id))]
+    }
+
+    fn remove_app(&mut self, id: String, now: Instant) {
+        let removed = self.apps.remove(id.as_str()).unwrap_or_default();
+        for task in removed.tasks.into_keys() {
+            self.end(task, Ending::Final, now);
+        }
+
+        self.absent.remove(id.as_str());
+        self.outdated.insert(Text::new(&id));
+        self.shared_ports = None;
+        self.changed.insert(Text::from(id));
+    }
+
+    /// Removes all tasks of an instance; a pod's instance has one for each container.
+    fn remove_instance(&mut self, app: &str, instance: &str, now: Instant) {
+        self.outdated.insert(Text::new(app));
+        let Some(known) = self.apps.get_mut(app) else { return };
+
+        let removed = known.tasks.extract_if(.., |task, _| is_of_instance(task, instance));
+        let removed: Vec<Text> = removed.map(|(id, _)| id).collect();
+        for task in removed {
+            self.end(task, Ending::Final, now);
+        }
+    }
+
+    /// The smallest read that covers an app. Pods are only read all together.
     fn scope_of(&self, app: &str) -> Scope {
         let is_pod = self.apps.get(app).is_some_and(|known| known.is_pod);
         if is_pod { Scope::Pods } else { Scope::App(Text::new(app)) }
@@ -368,16 +431,19 @@ impl Known {
         if id.is_empty() || status.app_id.is_empty() {
             return vec![Scope::All];
         }
+
         let app = self.apps.get(status.app_id.as_str());
         let is_listed = app.is_some_and(|app| app.tasks.contains_key(&id));
         let state = State::parse(&status.task_status, is_listed);
         let is_pod = container(&id).is_some();
         let scope = if is_pod { Scope::Pods } else { Scope::App(Text::new(&status.app_id)) };
         self.outdated.insert(Text::new(&status.app_id));
+
         if state == State::Ended {
             let known =
                 self.apps.get_mut(status.app_id.as_str()).and_then(|app| app.tasks.remove(&id));
-            self.end(id.clone(), status.task_status != LOST, now);
+            let ending = if status.task_status == LOST { Ending::Presumed } else { Ending::Final };
+            self.end(id.clone(), ending, now);
             if let Some((ended, known)) = self.ended.get_mut(&id).zip(known) {
                 ended.started = known.task.started;
             }
@@ -387,21 +453,25 @@ impl Known {
             // The event is late, or the task was started again.
             return vec![scope];
         }
+
         self.changed.insert(id.clone());
         if status.task_status == LOST {
             // It may come back. If the read that follows no longer lists it, it is gone for a reason.
-            self.end(id.clone(), false, now);
+            self.end(id.clone(), Ending::Presumed, now);
         } else {
             self.ended.remove(&id);
         }
+
+        // The event may come before the app's first read, which then replaces this placeholder.
         let app = self.apps.entry(Text::new(&status.app_id)).or_insert_with(|| {
             let name = reversed(&status.app_id);
             let definition = Arc::new(Definition { name, ..Definition::default() });
             KnownApp { definition, is_pod, ..KnownApp::default() }
         });
-        // The checks of a pod's container, and of an app that was not read, are not known either.
+        // Without an app's definition (it was not read yet, or this is a pod), there may be readiness checks.
         let may_wait = app.definition.has_readiness || app.definition.app.is_none();
         let readiness = if may_wait { Readiness::Unknown } else { Readiness::Ready };
+
         let known = app.tasks.entry(id.clone()).or_insert_with(|| {
             self.resumed.get(&id).and_then(Resumed::task).unwrap_or_else(|| KnownTask {
                 task: Task { id, readiness, ..Task::default() },
@@ -414,7 +484,7 @@ impl Known {
     }
 
     fn set_health(&mut self, app: &str, id: &str, is_healthy: Option<bool>) -> Vec<Scope> {
-        let mut is_known = true;
+        let mut must_read = false;
         self.change(app, id, |known| {
             let task = &mut known.task;
             match (known.definition.checks, is_healthy) {
@@ -429,11 +499,12 @@ impl Known {
                 // One of several health checks; the event does not say which.
                 (_, Some(is_alive)) => {
                     task.is_reported_unhealthy |= !is_alive;
-                    is_known = false;
+                    must_read = true;
                 }
             }
         });
-        if is_known { Vec::new() } else { vec![self.scope_of(app)] }
+
+        if must_read { vec![self.scope_of(app)] } else { Vec::new() }
     }
 
     /// Changes the tasks of an instance.
@@ -448,10 +519,12 @@ impl Known {
     }
 
     /// Remembers a task that is gone for a reason.
-    fn end(&mut self, id: Text, is_final: bool, now: Instant) {
+    fn end(&mut self, id: Text, ending: Ending, now: Instant) {
         self.changed.insert(id.clone());
         self.resumed.remove(&id);
         self.set.ended.extend([instance_id(&id)]);
+
+        let is_final = ending == Ending::Final;
         let ended =
             self.ended.entry(id).or_insert(Ended { at: now, is_final, started: Text::EMPTY });
         ended.is_final |= is_final;
@@ -463,6 +536,7 @@ impl Known {
         if now - began >= MEMORY {
             self.resumed.clear();
         }
+
         self.ended.retain(|_, ended| now.duration_since(ended.at) < MEMORY);
         while self.ended.len() > MAX_ENDED {
             self.ended.pop_first();
@@ -471,22 +545,24 @@ impl Known {
 }
 
 impl KnownApp {
-    /// Takes over a definition. An equal one stays, so that all tasks share it.
+    /// Stores a definition. If it equals the present one, that is kept, so that all tasks go on sharing it.
     fn define(
         &mut self,
         definition: Arc<Definition>,
-        complaints: Vec<Diagnostic>,
+        diagnostics: Vec<Diagnostic>,
         shared_ports: &mut Option<Vec<Diagnostic>>,
     ) {
         if self.definition != definition {
-            shared_ports
-                .take_if(|shared| !shared.is_empty() || self.definition.ports != definition.ports);
+            let has_conflicts = shared_ports.as_ref().is_some_and(|shared| !shared.is_empty());
+            if has_conflicts || self.definition.ports != definition.ports {
+                *shared_ports = None;
+            }
             self.definition = definition;
         }
-        self.complaints = complaints;
+        self.diagnostics = diagnostics;
     }
 
-    /// Has the instances of all tasks made again.
+    /// Drops the cached instance of each task, so that the next set builds it again.
     fn list_again(&mut self) {
         self.tasks.values_mut().for_each(|task| task.listed = None);
     }

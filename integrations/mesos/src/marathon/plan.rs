@@ -52,7 +52,7 @@ impl Plan {
     }
 
     /// Has this read at this time, or as soon as it may be after that.
-    pub fn want(&mut self, scope: Scope, at: Instant) {
+    pub fn schedule(&mut self, scope: Scope, at: Instant) {
         let from = self.resting.get(&scope).map_or(at, |until| at.max(*until));
         let due = self.due.entry(scope).or_insert(from);
         *due = from.min(*due);
@@ -63,7 +63,7 @@ impl Plan {
         self.resting.retain(|_, until| *until > now);
         if self.due.keys().filter(|scope| scope.is_single()).count() > MAX_SINGLE {
             self.due.retain(|scope, _| !scope.is_single());
-            self.want(Scope::All, now);
+            self.schedule(Scope::All, now);
         }
         let next = self
             .due
@@ -91,10 +91,10 @@ impl Plan {
             let confirmation = CONFIRMATIONS.get(self.confirmations).copied();
             self.confirmations += usize::from(confirmation.is_some());
             let again = (now + confirmation.unwrap_or(self.resync)).min(began + self.resync);
-            self.want(Scope::All, again);
-            self.want(Scope::Pods, again);
+            self.schedule(Scope::All, again);
+            self.schedule(Scope::Pods, again);
         } else if *scope == Scope::Pods {
-            self.want(Scope::Pods, began + self.resync);
+            self.schedule(Scope::Pods, began + self.resync);
         }
     }
 
@@ -133,7 +133,7 @@ mod tests {
         assert_eq!(due(&mut plan, start), [Scope::Info]);
         assert_eq!(plan.next(start), Err(start + TIMEOUT));
         // The stream of events is open.
-        plan.want(Scope::All, start);
+        plan.schedule(Scope::All, start);
         assert_eq!(due(&mut plan, start), [Scope::All]);
         assert_eq!(due(&mut plan, start + TIMEOUT), [Scope::Pods]);
         let both = [Scope::All, Scope::Pods];
@@ -164,7 +164,7 @@ mod tests {
         plan.succeeded(&Scope::All, start, start + SECOND, 0);
         plan.succeeded(&app(1), start, start, 0);
         let now = start + SECOND;
-        [app(1), app(2), Scope::All].into_iter().for_each(|scope| plan.want(scope, start));
+        [app(1), app(2), Scope::All].into_iter().for_each(|scope| plan.schedule(scope, start));
         assert_eq!(due(&mut plan, start), [app(2)]);
         assert_eq!(due(&mut plan, now), [app(1)]);
         assert_eq!(due(&mut plan, start + SECOND * REST_FACTOR), [Scope::All]);
@@ -175,9 +175,9 @@ mod tests {
         let start = Instant::now();
         let mut plan = Plan::new(SECOND * 60, start);
         due(&mut plan, start + TIMEOUT);
-        (0..MAX_SINGLE).for_each(|number| plan.want(app(number), start));
+        (0..MAX_SINGLE).for_each(|number| plan.schedule(app(number), start));
         assert_eq!(due(&mut plan, start).len(), MAX_SINGLE);
-        (0..=MAX_SINGLE).for_each(|number| plan.want(app(number), start));
+        (0..=MAX_SINGLE).for_each(|number| plan.schedule(app(number), start));
         assert_eq!(due(&mut plan, start), [Scope::All]);
     }
 

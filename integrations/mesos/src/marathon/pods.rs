@@ -105,7 +105,7 @@ pub fn many(body: &[u8]) -> Result<Apps, serde_json::Error> {
             Ok(pod) if !pod.id.is_empty() => read.apps.push(one(&pod)),
             failed => {
                 let why = failed.err().unwrap_or_else(|| "it has no id".to_owned());
-                read.complaints.push(Diagnostic { cause: "pod cannot be read", detail: why });
+                read.diagnostics.push(Diagnostic { cause: "pod cannot be read", detail: why });
                 read.unread.insert(Text::EMPTY);
             }
         }
@@ -127,7 +127,7 @@ fn one(pod: &Pod) -> App {
             tasks.push(task(instance, status, found.map(|(_, definition)| definition)));
         }
     }
-    let complaint = |why| Diagnostic {
+    let diagnostic = |why| Diagnostic {
         cause: "part of a pod cannot be read",
         detail: format!("pod {}: {why}", pod.id.escape_debug()),
     };
@@ -140,11 +140,11 @@ fn one(pod: &Pod) -> App {
         id: Text::new(&pod.id),
         definition: Arc::new(definition),
         // This is its status, as it would be looked up.
-        wanted: 0,
+        desired_tasks: 0,
         is_suspended: false,
         tasks,
         is_partial: false,
-        complaints: wrong.into_iter().map(complaint).collect(),
+        diagnostics: wrong.into_iter().map(diagnostic).collect(),
     }
 }
 

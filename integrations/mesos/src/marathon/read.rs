@@ -96,7 +96,7 @@ async fn look_up(
     let listed: BTreeMap<&Text, &app::App> = list.apps.iter().map(|app| (&app.id, app)).collect();
     let lacks = |app: &app::App, tasks: &[Text]| {
         let has: BTreeSet<&Text> = app.tasks.iter().map(|task| &task.id).collect();
-        !app.is_partial && has.len() < app.wanted && tasks.iter().any(|id| !has.contains(id))
+        !app.is_partial && has.len() < app.desired_tasks && tasks.iter().any(|id| !has.contains(id))
     };
     let doubtful = expected.iter().filter(|(id, tasks)| {
         listed.get(id).map_or(!list.unread.contains(*id), |app| lacks(app, tasks))
@@ -111,12 +111,10 @@ async fn look_up(
         match found {
             Ok(Found::Apps(found)) => {
                 list.apps.retain(|app| app.id != id);
-                list.apps.extend(
-                    found.apps.into_iter().map(|app| app::App {
-                        wanted: if confirms { 0 } else { usize::MAX },
-                        ..app
-                    }),
-                );
+                list.apps.extend(found.apps.into_iter().map(|app| app::App {
+                    desired_tasks: if confirms { 0 } else { usize::MAX },
+                    ..app
+                }));
             }
             Ok(Found::NoApp) if confirms => drop(list.deleted.insert(id)),
             _ => {}
@@ -167,7 +165,7 @@ fn parse(scope: &Scope, body: &[u8]) -> Result<Found, serde_json::Error> {
             Found::Framework(name.unwrap_or_else(|| DEFAULT_FRAMEWORK.to_owned()))
         }
         Scope::App(_) => Found::Apps(Apps {
-            apps: vec![app::App { wanted: 0, ..app::single(body)? }],
+            apps: vec![app::App { desired_tasks: 0, ..app::single(body)? }],
             ..Apps::default()
         }),
         Scope::Group(group) => {

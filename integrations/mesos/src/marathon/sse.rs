@@ -62,7 +62,7 @@ impl Parser {
 
     fn end_line(&mut self, line: &[u8], found: &mut impl FnMut(Event)) {
         let is_first = !std::mem::replace(&mut self.has_begun, true);
-        let line = line.strip_prefix(b"\xef\xbb\xbf").filter(|_| is_first).unwrap_or(line);
+        let line = if is_first { line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line) } else { line };
         if line.is_empty() {
             let event = std::mem::take(&mut self.event);
             if std::mem::take(&mut self.has_data) {

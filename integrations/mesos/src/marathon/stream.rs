@@ -1,4 +1,4 @@
-//! The stream of events: opened again whenever it ends.
+//! Receives Marathon's stream of events, and opens it again whenever it ends.
 
 use super::sse::{Event, Parser};
 use http::header::{ACCEPT, HeaderValue};
@@ -9,34 +9,35 @@ use std::time::Duration;
 use tokio::sync::mpsc::Sender;
 use url::Url;
 
-/// Marathon sends a heartbeat every 10 seconds.
+/// A stream that is silent for so long counts as broken. Marathon sends a heartbeat every 10 seconds.
 const SILENCE: Duration = Duration::from_secs(30);
 
-/// Up to 1.6, each event of a deployment otherwise has the definitions of all apps twice.
+/// Without `plan-format=light`, Marathon up to 1.6 puts all app definitions twice into each deployment event.
 const PATH: &str = "/v2/events?plan-format=light";
 
 /// What happens on the stream.
 #[derive(Debug)]
-pub enum News {
+pub enum StreamUpdate {
     /// It is open: from now on, changes are reported.
     Opened,
-    /// An event.
+    /// Marathon has reported a change.
     Event(Event),
     /// It ended, or cannot be opened. It will be tried again.
     Closed(Diagnostic),
 }
 
-/// Follows the stream until nobody receives the news any more.
-pub async fn follow(upstream: Upstream, news: Sender<News>) {
+/// Follows the stream until the receiver of `updates` is dropped.
+pub async fn follow(upstream: Upstream, updates: Sender<StreamUpdate>) {
     let mut backoff = Backoff::default();
     loop {
         let limits = Limits { silence: SILENCE, total: None, ..Limits::default() };
         let why = match open(&upstream, PATH, limits).await {
-            Ok(response) => receive(response, &news, &mut backoff).await,
+            Ok(response) => receive(response, &updates, &mut backoff).await,
             Err(error) => Diagnostic::from(error).detail,
         };
-        let complaint = Diagnostic { cause: "events cannot be received", detail: why };
-        if news.send(News::Closed(complaint)).await.is_err() {
+
+        let diagnostic = Diagnostic { cause: "events cannot be received", detail: why };
+        if updates.send(StreamUpdate::Closed(diagnostic)).await.is_err() {
             return;
         }
         tokio::time::sleep(backoff.next_wait()).await;
@@ -45,8 +46,8 @@ pub async fn follow(upstream: Upstream, news: Sender<News>) {
 
 /// Opens the stream at the leader.
 ///
-/// Since 1.7, the other servers redirect to it. Before, they forward the stream and delay events in a buffer. A leader
-/// that is not configured gets no credentials.
+/// Since Marathon 1.7, the other servers redirect to the leader. Older servers proxy the stream, and their buffer
+/// delays events. A leader whose URL is not configured gets no credentials.
 pub async fn open(
     upstream: &Upstream,
     path: &str,
@@ -62,6 +63,8 @@ pub async fn open(
         },
         response => response?,
     };
+
+    // Only a proxied response has this header. If the leader is not known, delayed events are better than none.
     if !response.headers.contains_key("x-marathon-via") {
         return Ok(response);
     }
@@ -81,28 +84,35 @@ fn request(url: Url) -> Request {
     request
 }
 
-/// Passes on events until the stream ends, and returns why it did.
-async fn receive(mut response: Response, news: &Sender<News>, backoff: &mut Backoff) -> String {
+/// Passes on events until the stream ends, and returns the reason, which is empty if the receiver was dropped.
+async fn receive(
+    mut response: Response,
+    updates: &Sender<StreamUpdate>,
+    backoff: &mut Backoff,
+) -> String {
     let mut parser = Parser::default();
-    if news.send(News::Opened).await.is_err() {
+    if updates.send(StreamUpdate::Opened).await.is_err() {
         return String::new();
     }
+
     loop {
-        let part = match response.body.next().await {
-            Ok(Some(part)) => part,
+        let chunk = match response.body.next().await {
+            Ok(Some(chunk)) => chunk,
             Ok(None) => return format!("{}: the stream has ended", response.url),
             Err(error) => return error.to_string(),
         };
-        // A server that accepts the request and sends nothing is no reason to return soon.
+        // Reset only now: a server that accepts the request and then sends nothing must not be retried quickly.
         backoff.reset();
+
+        // The events before an error in the same chunk are still valid.
         let mut events = Vec::new();
-        let read = parser.read(&part, &mut |event| events.push(event));
+        let parsed = parser.read(&chunk, &mut |event| events.push(event));
         for event in events {
-            if news.send(News::Event(event)).await.is_err() {
+            if updates.send(StreamUpdate::Event(event)).await.is_err() {
                 return String::new();
             }
         }
-        if let Err(error) = read {
+        if let Err(error) = parsed {
             return format!("{}: {error}", response.url);
         }
     }

@@ -23,7 +23,7 @@ const MAX_LOOKUPS: usize = 8;
 
 /// A version of one of the apps in a response.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Wanted {
+struct MissingVersion {
     position: usize,
     app: Text,
     version: Text,
@@ -41,14 +41,20 @@ pub async fn look_up(
         let old = app.tasks.iter().filter(|task| task.is_older_than(&app.definition));
 
         for task in old.filter(|task| !settled.contains(&task.id)) {
-            wanted.insert(Wanted { position, app: app.id.clone(), version: task.version.clone() });
+            wanted.insert(MissingVersion {
+                position,
+                app: app.id.clone(),
+                version: task.version.clone(),
+            });
         }
     }
 
-    let one = |wanted: Wanted| async move { (request(upstream, &wanted, deadline).await, wanted) };
+    let one = |wanted: MissingVersion| async move {
+        (request(upstream, &wanted, deadline).await, wanted)
+    };
     let mut lookups = futures_util::stream::iter(wanted).map(one).buffer_unordered(MAX_LOOKUPS);
 
-    while let Some((result, Wanted { position, app: id, version })) = lookups.next().await {
+    while let Some((result, MissingVersion { position, app: id, version })) = lookups.next().await {
         let app = &mut list.apps[position];
 
         match result {
@@ -56,7 +62,7 @@ pub async fn look_up(
                 let tasks = app.tasks.iter_mut().filter(|task| task.version == version);
                 tasks.for_each(|task| task.old_version = found.clone());
             }
-            Err(why) => app.complaints.push(Diagnostic {
+            Err(why) => app.diagnostics.push(Diagnostic {
                 cause: "earlier version cannot be read",
                 detail: format!("app {}: {why}; the next read tries again", id.escape_debug()),
             }),
@@ -66,7 +72,7 @@ pub async fn look_up(
 
 async fn request(
     upstream: &Upstream,
-    wanted: &Wanted,
+    wanted: &MissingVersion,
     deadline: &Deadline,
 ) -> Result<OldVersion, String> {
     let app = path_escape(wanted.app.trim_start_matches('/'));

@@ -102,7 +102,8 @@ impl Cluster {
         );
         let waits_since =
             changed.iter().any(|task| task.is_waiting()).then_some(now).or(self.waits_since);
-        self.waits_since = waits_since.filter(|_| tasks.iter().any(|task| task.is_waiting()));
+        let still_waits = waits_since.is_some() && tasks.iter().any(|task| task.is_waiting());
+        self.waits_since = if still_waits { waits_since } else { None };
         let frameworks = snapshot.frameworks.into_iter().map(|framework| self.complete(framework));
         let mut frameworks: BTreeMap<Text, Arc<Framework>> =
             frameworks.map(|framework| (framework.id.clone(), Arc::new(framework))).collect();
@@ -152,7 +153,8 @@ impl Cluster {
         if missing.is_empty() && self.earlier.is_empty() {
             return false;
         }
-        let (completed, before): (BTreeSet<&Text>, _) = (ids.collect(), self.ended.len());
+        let completed: BTreeSet<&Text> = ids.collect();
+        let before = self.ended.len();
         self.ended.extend(
             missing
                 .extract_if(.., |task| completed.contains(&task.id))

@@ -142,10 +142,10 @@ impl Leaders {
         self.last.take_if(|_| before != self.first);
         // A certificate usually has the name of its master, and may have its address instead.
         let named = |at: &HostPort| {
-            names
-                .get(at)
-                .filter(|_| self.scheme == "https")
-                .map(|name| HostPort { host: name.clone(), port: at.port })
+            if self.scheme != "https" {
+                return None;
+            }
+            names.get(at).map(|name| HostPort { host: name.clone(), port: at.port })
         };
         let found = masters
             .iter()

@@ -244,7 +244,7 @@ fn unresolved(cluster: &Cluster, hosts: &Hosts) -> Vec<Diagnostic> {
         let agent = cluster.agents.values().find(|agent| agent.reached_at == *name)?;
         cluster.tasks.iter().find(|task| task.agent == agent.id)
     };
-    let complaint = |(name, error): (&Text, &str)| {
+    let diagnostic = |(name, error): (&Text, &str)| {
         let without = match task_on(name) {
             Some(task) => format!("its tasks, such as {}, have no addresses", task.id),
             None => "it has no addresses".to_owned(),
@@ -252,7 +252,7 @@ fn unresolved(cluster: &Cluster, hosts: &Hosts) -> Vec<Diagnostic> {
         let detail = format!("{name}: {error}; {without}");
         Diagnostic { cause: "host name cannot be resolved", detail }
     };
-    hosts.unresolved().take(MAX_NAMED).map(complaint).collect()
+    hosts.unresolved().take(MAX_NAMED).map(diagnostic).collect()
 }
 
 /// The host at which the scheduler of a framework is reached.

@@ -191,8 +191,8 @@ impl Following {
         if all.is_changed {
             tracker.changed();
         }
-        if let Some(complaint) = unreadable {
-            tracker.fail(complaint);
+        if let Some(diagnostic) = unreadable {
+            tracker.fail(diagnostic);
         }
         self.plan(all, tracker);
         Ok(())

@@ -218,9 +218,10 @@ impl Parts {
     fn add(&mut self, piece: Piece<'_, Kind>) {
         let Piece { kind, parent, json } = piece;
         if kind == Kind::CompletedTask {
-            return self
-                .completed
-                .extend(json.filter(|_| self.completed.len() < MAX_COMPLETED).and_then(id_of));
+            if self.completed.len() < MAX_COMPLETED {
+                self.completed.extend(json.and_then(id_of));
+            }
+            return;
         }
         let Some(json) = json else { return self.complain(kind, "it is too large", b"") };
         let text = || text(json);

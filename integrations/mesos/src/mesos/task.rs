@@ -193,7 +193,9 @@ fn port(port: &objects::Port<'_>, container: &objects::Mappings<'_>) -> Result<T
         _ => PortScope::Unknown,
     };
     let has_vip = labels.iter().any(|(key, _)| model::vip::is_port_label(key));
-    if let Some(from) = mapped_from(port, container).filter(|_| has_vip && scope != PortScope::Host)
+    if has_vip
+        && scope != PortScope::Host
+        && let Some(from) = mapped_from(port, container)
     {
         labels.insert(model::vip::MAPPED_FROM.into(), from.to_string().into());
     }

@@ -159,7 +159,7 @@ impl Tracker {
                 if self.hosts.found(&name, found, self.began.elapsed()) {
                     self.cluster.is_more_changed = true;
                     // The first set only waits for this.
-                    self.due = self.due.filter(|_| self.is_published);
+                    if !self.is_published { self.due = None; }
                     self.changed();
                 }
                 self.look_up();

@@ -226,8 +226,8 @@ impl Session {
     /// Returns the next message, or `None` at the deadline. Meanwhile the session is kept open.
     async fn message(&mut self, deadline: Instant) -> Result<Option<Vec<u8>>, SessionError> {
         loop {
-            let patience = if self.is_pinged { self.timeout * 2 / 3 } else { self.timeout / 3 };
-            let until = self.heard + patience;
+            let timeout = if self.is_pinged { self.timeout * 2 / 3 } else { self.timeout / 3 };
+            let until = self.heard + timeout;
             match timeout_at(deadline.min(until), self.receive()).await {
                 Ok(message) => {
                     let message = message?;

@@ -23,7 +23,7 @@ impl Known {
             self.set.parts.extend(self.part(&id).map(|part| (name, part)));
         }
         let shared = self.shared_ports.take().unwrap_or_else(|| self.shared_service_ports());
-        self.set.notes = self.complaints.values().flatten().chain(&shared).cloned().collect();
+        self.set.notes = self.diagnostics.values().flatten().chain(&shared).cloned().collect();
         self.shared_ports = Some(shared);
         self.set.clone()
     }
@@ -33,7 +33,7 @@ impl Known {
         let mut item = Item { app: self.defined_app(id), ..Item::default() };
         let Some(app) = self.apps.get_mut(id) else { return item };
 
-        item.complaints.clone_from(&app.complaints);
+        item.complaints.clone_from(&app.diagnostics);
         for KnownTask { task, definition, listed, .. } in app.tasks.values_mut() {
             let make = || list(task, definition, &self.framework, &mut self.hosts);
             item.instances.extend(listed.get_or_insert_with(make).clone());
@@ -151,7 +151,7 @@ pub(super) fn instance_id(task: &str) -> InstanceId {
 fn own_addresses(task: &Task, definition: &Definition) -> Vec<TaskAddress> {
     let of = |from| move |ip: &IpAddr| TaskAddress { ip: *ip, from };
     let network = task.addresses.iter().map(of(AddressSource::NetworkInfo));
-    let label = task.addresses.iter().filter(|_| definition.is_in_docker_network).take(1);
+    let label = if definition.is_in_docker_network { task.addresses.first() } else { None };
     network.chain(label.map(of(AddressSource::DockerLabel))).collect()
 }
 

@@ -9,7 +9,7 @@ use rutter_core::Diagnostic;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Known {
-    /// A complaint for each app with a service port that an older definition has too.
+    /// A diagnostic for each app with a service port that an older definition has too.
     pub(super) fn shared_service_ports(&self) -> Vec<Diagnostic> {
         let mut claims: BTreeMap<u16, BTreeSet<(&Text, &Text)>> = BTreeMap::new();
         for (id, app) in &self.apps {

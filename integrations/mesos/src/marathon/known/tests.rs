@@ -180,7 +180,8 @@ fn running_tasks_have_the_ports_of_the_text_form() {
     let mut compared = 0;
     for line in text.lines() {
         let fields: Vec<&str> = line.split('\t').filter(|field| !field.is_empty()).collect();
-        let (service_port, places): (u16, _) = (fields[1].parse().unwrap(), &fields[2..]);
+        let service_port: u16 = fields[1].parse().unwrap();
+        let places = &fields[2..];
         // Port 0 stands for tasks that have an address of their own.
         for place in places.iter().filter(|place| !place.ends_with(":0")) {
             let has_port = |listed: &&Listed| {
@@ -369,10 +370,10 @@ fn a_service_port_of_two_apps_is_reported_without_an_owner() {
         let port = |listed: &Listed| task_of(listed).ports[0].service_port;
         (set.instances().map(port).collect::<Vec<_>>(), set.complaints())
     };
-    let (given, complaints) = ports(&mut known);
+    let (given, diagnostics) = ports(&mut known);
     assert_eq!(given, [10000, 10000], "a load balancer decides who gets it");
     let conflict = "app /a: service port 10000 is also that of /old; give one of them another port";
-    assert_eq!(complaints[0].detail, conflict);
+    assert_eq!(diagnostics[0].detail, conflict);
     // The report depends only on the present definitions, so it is the same on each server.
     read(&mut known, json!({"apps": [app("/old", "5"), app("/a", "4")]}).to_string().as_bytes());
     assert!(
@@ -458,7 +459,7 @@ fn a_pod_that_cannot_be_read_is_reported_until_it_can() {
     let mut causes = |status: &[u8]| {
         known.replace(&Scope::Pods, pods::many(status).unwrap(), Instant::now());
         read(&mut known, &web(&["a"], json!({})));
-        known.set().complaints().iter().map(|complaint| complaint.cause).collect::<Vec<_>>()
+        known.set().complaints().iter().map(|diagnostic| diagnostic.cause).collect::<Vec<_>>()
     };
     assert_eq!(causes(br#"[{"id": "/pod", "instances": 1}]"#), ["pod cannot be read"]);
     assert_eq!(causes(br#"[{"id": "/pod", "instances": []}]"#), [""; 0]);

@@ -136,7 +136,7 @@ async fn page(call: &Call, name: &str) -> Result<String, Problem> {
     };
     let text = match page {
         Some(Ok(Page::Json(text) | Page::Text(text))) => return Ok(text),
-        Some(Err(complaint)) => format!("{}: {}", complaint.cause, complaint.detail),
+        Some(Err(diagnostic)) => format!("{}: {}", diagnostic.cause, diagnostic.detail),
         None => format!("the sink {sink:?} does not run; see `rutter sinks`"),
     };
     Err(Problem::Own { status: StatusCode::SERVICE_UNAVAILABLE, code: "", text })

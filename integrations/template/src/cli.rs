@@ -54,7 +54,7 @@ pub struct Template {
 impl integration::Run for Template {
     /// Renders, and prints the text or what was done.
     fn execute(self) -> Outcome {
-        let destination = self.destination.as_deref().filter(|_| !self.dry);
+        let destination = if self.dry { None } else { self.destination.as_deref() };
         let flags = [
             ("source", Some(&*self.source)),
             ("destination", Some(destination.unwrap_or("-"))),
@@ -124,14 +124,14 @@ async fn fetch(client: &Client, need: &Need, rows: &[Interest]) -> Result<Known,
 }
 
 /// A view with these rows.
-async fn view(client: &Client, datacenter: &str, wanted: &[Interest]) -> Result<View, String> {
+async fn view(client: &Client, datacenter: &str, interests: &[Interest]) -> Result<View, String> {
     // Every version of the agent returns the instances, which have the names.
     let as_rows = |interest: &Interest| match interest {
         Interest::ServiceNames(tenant) => Interest::Services(*tenant),
         other => other.clone(),
     };
-    let wanted = &Vec::from_iter(wanted.iter().map(as_rows));
-    let query = wanted.iter().fold(Query::new().with("dc", datacenter), |query, interest| {
+    let interests = &Vec::from_iter(interests.iter().map(as_rows));
+    let query = interests.iter().fold(Query::new().with("dc", datacenter), |query, interest| {
         let digits: String =
             encode_interest(interest).iter().map(|byte| format!("{byte:02x}")).collect();
         query.with("interest", digits)
@@ -146,6 +146,6 @@ async fn view(client: &Client, datacenter: &str, wanted: &[Interest]) -> Result<
         format!("The agent's rows cannot be read: {error}; use its version of rutter")
     })?;
     let mut replica = Replica::default();
-    replica.apply(changes, wanted);
-    Ok(replica.view(Acl::Off, wanted.iter().cloned().collect()))
+    replica.apply(changes, interests);
+    Ok(replica.view(Acl::Off, interests.iter().cloned().collect()))
 }

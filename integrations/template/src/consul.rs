@@ -92,7 +92,11 @@ pub fn call(reading: &Reading, name: &str, given: Arguments<'_>) -> Result<Value
         "key" | "keyExists" | "keyOrDefault" => {
             let key = KvRowKey::new(TENANT, query.name.as_bytes());
             let is_held = !text.is_empty() && reading.holds(Interest::Key(key.clone()));
-            let row = reading.view.kv(&key).ok().and_then(|found| found.value).filter(|_| is_held);
+            let row = if is_held {
+                reading.view.kv(&key).ok().and_then(|found| found.value)
+            } else {
+                None
+            };
             let value = Value::bytes(row.map_or(&[], |row| &row.value));
             if name == "key" && is_held && row.is_none() {
                 lock(&reading.reads)
@@ -111,8 +115,9 @@ pub fn call(reading: &Reading, name: &str, given: Arguments<'_>) -> Result<Value
 }
 
 fn query<'q>(text: &'q str, is_path: bool) -> Result<Query<'q>, String> {
-    let cut = |text: &'q str, sign, applies: bool| {
-        text.split_once::<char>(sign).filter(|_| applies).unwrap_or((text, ""))
+    let cut = |text: &'q str, sign, applies: bool| match text.split_once::<char>(sign) {
+        Some(parts) if applies => parts,
+        _ => (text, ""),
     };
     let (rest, filter) = cut(text, '|', !is_path);
     let (rest, near) = cut(rest, '~', !is_path);
@@ -125,7 +130,7 @@ fn query<'q>(text: &'q str, is_path: bool) -> Result<Query<'q>, String> {
         ));
     }
     Ok(Query {
-        name: name.strip_prefix('/').filter(|_| is_path).unwrap_or(name),
+        name: if is_path { name.strip_prefix('/').unwrap_or(name) } else { name },
         datacenter,
         near,
         filter,
@@ -325,14 +330,14 @@ fn node(reading: &Reading, name: &str) -> Value {
 fn pairs(reading: &Reading, function: &str, prefix: &str) -> Value {
     let below = KvRowKey::new(TENANT, prefix.as_bytes());
     let is_held = reading.holds(Interest::Kv(below.clone()));
-    let rows = reading.view.kv_below(&below, None).filter(|_| is_held).filter_map(|(path, row)| {
+    let rows = reading.view.kv_below(&below, None).filter_map(|(path, row)| {
         let path = path.to_string();
         let key = path.strip_prefix(prefix).unwrap_or(&path).trim_start_matches('/').to_owned();
         let is_nested = key.contains('/') && matches!(function, "ls" | "safeLs");
         (!key.is_empty() && !key.ends_with('/') && !is_nested)
             .then(|| pair(path, key, Arc::clone(row)))
     });
-    let all = Value::list(rows);
+    let all = if is_held { Value::list(rows) } else { Value::list(std::iter::empty::<Value>()) };
     if function.starts_with("safe") && is_held && !all.is_true() {
         lock(&reading.reads)
             .awaited

@@ -63,7 +63,7 @@ pub fn checks_in_place(options: &Options) -> bool {
     !options.check.is_empty() && !options.check.contains(PLACEHOLDER)
 }
 
-/// Validates the text, replaces the file and reloads. The complaint says which file is in place.
+/// Validates the text, replaces the file and reloads. The diagnostic says which file is in place.
 pub fn install(file: &Path, options: &Options, text: &[u8]) -> Result<(), Diagnostic> {
     let unwritten = |error: io::Error| Diagnostic {
         cause: NOT_WRITTEN,
@@ -75,7 +75,7 @@ pub fn install(file: &Path, options: &Options, text: &[u8]) -> Result<(), Diagno
     let _ = fs::remove_file(beside(file, "new"));
     let is_settled = match &done {
         Ok(Ok(())) => true,
-        Ok(Err(complaint)) => complaint.cause == REJECTED && !was_pending,
+        Ok(Err(diagnostic)) => diagnostic.cause == REJECTED && !was_pending,
         Err(_) => !was_pending && !beside(file, "old").exists(),
     };
     if is_settled {
@@ -98,7 +98,9 @@ fn begin(file: &Path, options: &Options) -> io::Result<(File, bool)> {
     if fs::metadata(file).is_ok_and(|found| !found.is_file()) {
         return Err(io::Error::other("it is not a regular file"));
     }
-    if let Some(directory) = file.parent().filter(|_| options.creates_directories) {
+    if options.creates_directories
+        && let Some(directory) = file.parent()
+    {
         fs::create_dir_all(directory)?;
     }
     let path = beside(file, "pending");

@@ -32,7 +32,7 @@ use api::ForTemplate;
 use integration::{Extension, Parts, Port, Setup};
 use once::Once;
 use settings::Api;
-use shared::{Agent, Identity, Shared};
+use shared::{Agent, Identity, SinkContext};
 use std::sync::Arc;
 
 use integration::{Command, Integration};
@@ -84,7 +84,7 @@ impl Extension for Templates {
     fn start(&self, setup: &Setup, parts: Parts) -> Option<rutter_core::BoxFuture<'static, ()>> {
         let node = parts.agent.node.to_string();
         let datacenter = setup.datacenter.clone();
-        parts.for_sinks.insert(Shared::new(Agent {
+        parts.for_sinks.insert(SinkContext::new(Agent {
             identity: Identity { node, datacenter },
             reader: Some(Arc::clone(&parts.access.reader)),
             sources: Some(Arc::clone(parts.sources)),

@@ -42,7 +42,8 @@ fn apps(reading: &Reading) -> Vec<App> {
     let view = &reading.view;
     let mut apps: BTreeMap<(Text, Owner), App> = BTreeMap::new();
     let is_held = reading.holds(Interest::Registry(tenant));
-    for row in view.services(tenant).into_iter().filter(|_| is_held).flat_map(|found| found.value) {
+    let services = if is_held { view.services(tenant).ok() } else { None };
+    for row in services.into_iter().flat_map(|found| found.value) {
         let Some(definition) = row.app().cloned() else { continue };
         let key = NodeKey::new(tenant, &row.node);
         let Ok(Some(node)) = view.node_row(&key) else { continue };

@@ -79,11 +79,11 @@ impl Once {
                         .collect(),
                 ));
             }
-            let wanted = reads.wanted(&reading.view);
+            let interests = reads.interests(&reading.view);
             let read = Vec::from_iter(reads.rows);
-            let known = match fetch(&own, &wanted).await {
+            let known = match fetch(&own, &interests).await {
                 // A token that may read many keys need not have the right to list all.
-                Err(_) if wanted != read => fetch(&own, &read).await?,
+                Err(_) if interests != read => fetch(&own, &read).await?,
                 fetched => fetched?,
             };
             reading.view = known.view.unwrap_or_else(reading::without_rows);
@@ -94,9 +94,9 @@ impl Once {
                     _ if rows.is_empty() && found.contains_key(&need) => {}
                     Need::Host(name) => drop(names.insert(name)),
                     _ => {
-                        let wanted =
-                            reading::Reads { rows, ..Default::default() }.wanted(&reading.view);
-                        let known = fetch(&need, &wanted)
+                        let interests =
+                            reading::Reads { rows, ..Default::default() }.interests(&reading.view);
+                        let known = fetch(&need, &interests)
                             .await
                             .unwrap_or_else(|why| Known { error: Some(why), ..Known::default() });
                         found.insert(need, known);

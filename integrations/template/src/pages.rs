@@ -12,7 +12,7 @@ use super::marathon::{bamboo, nixy};
 use super::reading::{self, Reading};
 use super::settings::{Options, Syntax};
 use super::source::{self, Rendered};
-use super::{Shared, sink};
+use super::{SinkContext, sink};
 use catalog::InstanceKey;
 use gocompat::template::{Dialect, JsonStyle, Value, time};
 use rutter_core::{BoxFuture, Diagnostic, Page, SinkAccess};
@@ -34,7 +34,7 @@ const BUCKETS: [f64; 10] = [0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6]
 
 pub struct Pages {
     options: Arc<Options>,
-    shared: Shared,
+    shared: SinkContext,
     pub rights: Rights,
     outside: Outside,
     /// Where its API is served.
@@ -62,7 +62,7 @@ pub struct Status {
 
 impl Status {
     pub fn rendered(&mut self, warnings: BTreeSet<(&'static str, String)>) {
-        self.renderings = self.renderings + 1;
+        self.renderings += 1;
         self.rendered_at = reading::now();
         warnings.iter().for_each(|(cause, _)| *self.warned.entry(cause).or_default() += 1);
         self.warnings = warnings.into_iter().take(MAX_WARNINGS).collect();
@@ -73,7 +73,7 @@ impl Status {
             self.failures += 1;
             return;
         }
-        self.installs = self.installs + 1;
+        self.installs += 1;
         self.installed_at = reading::now();
         self.seconds += took.as_secs_f64();
         for (count, bound) in self.buckets.iter_mut().zip(BUCKETS) {
@@ -108,8 +108,9 @@ impl Pages {
     pub fn new(
         name: &str,
         options: &Arc<Options>,
-        shared: &Shared,
-        (rights, outside): (Rights, Outside),
+        shared: &SinkContext,
+        rights: Rights,
+        outside: Outside,
     ) -> Pages {
         let mut apis = shared.agent.apis.iter();
         let api = apis.find(|(api, _)| {
@@ -129,9 +130,13 @@ impl Pages {
         }
     }
 
-    /// The complaint if its API was configured after the start.
+    /// The diagnostic if its API was configured after the start.
     pub fn unserved(&self) -> Option<Diagnostic> {
-        let (_, address) = self.options.listen.filter(|_| self.address.is_none())?;
+        if self.address.is_some() {
+            return None;
+        }
+
+        let (_, address) = self.options.listen?;
         Some(Diagnostic {
             cause: "API is not served",
             detail: format!("restart the agent to listen at {address}"),
@@ -155,7 +160,8 @@ impl Pages {
         };
         let sources = self.shared.agent.sources.iter().flat_map(|sources| sources.reports());
         let endpoints = sources.filter(|source| source.kind == "marathon").map(|source| {
-            let mut endpoint = part(source.complaints.first().filter(|_| source.is_failing));
+            let failure = if source.is_failing { source.complaints.first() } else { None };
+            let mut endpoint = part(failure);
             endpoint["Endpoint"] = format!("marathon/{}", source.name).into();
             endpoint
         });
@@ -180,7 +186,7 @@ impl Pages {
             Reading::new(view, &self.options, &self.shared.agent.identity, reading::now());
         let follows = &mut Follows::new(self.outside.clone());
         let rendered =
-            sink::with_rows((&self.shared, &self.rights), follows, reading, move |reading| {
+            sink::with_rows(&self.shared, &self.rights, follows, reading, move |reading| {
                 let text = gocompat::template::json(
                     &value(reading),
                     JsonStyle { is_pretty: false, escapes_html: true },

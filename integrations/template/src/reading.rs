@@ -66,7 +66,7 @@ pub struct Reads {
 
 impl Reads {
     /// What to fetch for the next rendering.
-    pub fn wanted(&self, view: &View) -> Vec<Interest> {
+    pub fn interests(&self, view: &View) -> Vec<Interest> {
         let is_full = matches!(view.holdings(), Holdings::Only(held) if held.len() > MAX_HELD);
         let is_key = |one: &Interest| matches!(one, Interest::Key(_) | Interest::Kv(_));
         let keys = self.rows.iter().filter(|one| is_key(one)).count();

@@ -39,7 +39,7 @@ pub struct Agent {
 
 /// The agent, and what limits or separates the work of its sinks. Clones share it.
 #[derive(Clone)]
-pub struct Shared {
+pub struct SinkContext {
     pub(super) agent: Arc<Agent>,
     pub(super) renderings: Arc<Semaphore>,
     pub(super) installs: Arc<Semaphore>,
@@ -48,10 +48,10 @@ pub struct Shared {
     writers: Arc<Mutex<BTreeMap<PathBuf, Weak<str>>>>,
 }
 
-impl Shared {
+impl SinkContext {
     /// For the sinks of this agent.
-    pub fn new(agent: Agent) -> Shared {
-        Shared {
+    pub fn new(agent: Agent) -> SinkContext {
+        SinkContext {
             agent: Arc::new(agent),
             renderings: Arc::new(Semaphore::new(MAX_RENDERINGS)),
             installs: Arc::new(Semaphore::new(MAX_INSTALLS)),
@@ -85,13 +85,13 @@ impl Shared {
     }
 }
 
-impl Default for Shared {
-    fn default() -> Shared {
-        Shared::new(Agent::default())
+impl Default for SinkContext {
+    fn default() -> SinkContext {
+        SinkContext::new(Agent::default())
     }
 }
 
-impl std::fmt::Debug for Shared {
+impl std::fmt::Debug for SinkContext {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.agent.identity.fmt(out)
     }

@@ -1,6 +1,6 @@
 //! Renders a template when something that it has read changes, and installs the text if it differs from the file.
 
-use super::Shared;
+use super::SinkContext;
 use super::install;
 use super::pages::Pages;
 use super::reading::{self, MAX_FETCHES, Reading, Reads, Stamp};
@@ -34,7 +34,7 @@ const RETRY: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(
 struct TemplateSink {
     name: Arc<str>,
     options: Arc<Options>,
-    shared: Shared,
+    shared: SinkContext,
     metrics: Metrics,
     pages: Arc<Pages>,
     /// `None` if it must be loaded.
@@ -58,14 +58,15 @@ struct TemplateSink {
 
 pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
     let options = Arc::new(Options::read(settings).expect("the settings were checked"));
-    let shared: Shared = tools.shared.get().cloned().unwrap_or_default();
+    let shared: SinkContext = tools.shared.get().cloned().unwrap_or_default();
     Box::new(TemplateSink {
         name: name.into(),
         pages: Arc::new(Pages::new(
             name,
             &options,
             &shared,
-            (tools.tokens.of_sink(settings), Outside::new(tools, settings)),
+            tools.tokens.of_sink(settings),
+            Outside::new(tools, settings),
         )),
         options,
         shared,
@@ -87,7 +88,8 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
 
 /// Evaluates a function of the catalog, and on a client agent again with the rows that it lacked.
 pub async fn with_rows(
-    (shared, rights): (&Shared, &Rights),
+    shared: &SinkContext,
+    rights: &Rights,
     follows: &mut Follows,
     mut reading: Reading,
     function: impl Fn(&Reading) -> Rendered + Clone + Send + 'static,
@@ -103,7 +105,9 @@ pub async fn with_rows(
             let denied = rights.of(&given.view, true).err();
             given.view = rights.visible(&given.view, &authorizer);
             let mut rendered = function(&given);
-            if let Some(denied) = denied.filter(|_| !rendered.reads.rows.is_empty()) {
+            if let Some(denied) = denied
+                && !rendered.reads.rows.is_empty()
+            {
                 rendered.text = Err(denied);
             } else if let Some((right, name)) =
                 rendered.reads.rows.iter().find_map(|it| authorizer.lacks_for(it))
@@ -121,7 +125,7 @@ pub async fn with_rows(
         reading.outside = follows.fetch(&rendered.reads.needs).await;
         fetches += 1;
         let fetched = match fetches < MAX_FETCHES {
-            true => fetch(shared, rendered.reads.wanted(&reading.view)).await,
+            true => fetch(shared, rendered.reads.interests(&reading.view)).await,
             false => Err(format!("it still reads other rows after {MAX_FETCHES} requests")),
         };
         match fetched {
@@ -134,9 +138,9 @@ pub async fn with_rows(
     }
 }
 
-async fn fetch(shared: &Shared, wanted: Vec<Interest>) -> Result<Arc<View>, String> {
+async fn fetch(shared: &SinkContext, interests: Vec<Interest>) -> Result<Arc<View>, String> {
     let reader = shared.agent.reader.as_ref().ok_or("there is no catalog")?;
-    outside::hold_all(reader, wanted.into_iter()).await
+    outside::hold_all(reader, interests.into_iter()).await
 }
 
 impl Sink for TemplateSink {
@@ -199,14 +203,14 @@ impl Sink for TemplateSink {
 }
 
 impl TemplateSink {
-    async fn stamps(shared: &Shared, paths: Vec<PathBuf>) -> BTreeMap<PathBuf, Stamp> {
+    async fn stamps(shared: &SinkContext, paths: Vec<PathBuf>) -> BTreeMap<PathBuf, Stamp> {
         let stamps =
             move || paths.into_iter().map(|path| (path.clone(), reading::stamp(&path))).collect();
         blocking(&shared.renderings, stamps).await
     }
 
     async fn file_changed(
-        shared: &Shared,
+        shared: &SinkContext,
         files: &BTreeMap<PathBuf, Stamp>,
         next_poll: &mut Instant,
     ) {
@@ -246,13 +250,16 @@ impl TemplateSink {
         let mut status = lock(&self.pages.status);
         match done {
             Ok(false) => return,
-            Ok(true) => (status.failure, self.retry) = (None, RETRY),
-            Err(complaint) => {
+            Ok(true) => {
+                status.failure = None;
+                self.retry = RETRY;
+            }
+            Err(diagnostic) => {
                 // Only a change of what it has read helps a template.
-                if ![source::FAILED, source::WAITS].contains(&complaint.cause) {
+                if ![source::FAILED, source::WAITS].contains(&diagnostic.cause) {
                     self.due = Some(Instant::now() + self.retry.step());
                 }
-                status.failure = Some(complaint);
+                status.failure = Some(diagnostic);
             }
         }
         self.since = None;
@@ -273,7 +280,8 @@ impl TemplateSink {
             self.shown_time,
         );
         let Rendered { text, reads } = with_rows(
-            (&self.shared, &self.pages.rights),
+            &self.shared,
+            &self.pages.rights,
             &mut self.follows,
             reading,
             move |reading| source.render(reading),
@@ -333,7 +341,7 @@ impl TemplateSink {
             (install::install(&file, &options, &text), guard).0
         })
         .await;
-        let cause = done.as_ref().err().map(|complaint| complaint.cause);
+        let cause = done.as_ref().err().map(|diagnostic| diagnostic.cause);
         match cause {
             None => {
                 self.metrics.reloaded(Reload::Done);

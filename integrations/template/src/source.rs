@@ -66,8 +66,8 @@ pub struct Rendered {
 
 /// The file of a template, if it has one.
 pub fn file(options: &Options) -> Option<&Path> {
-    Some(Path::new(&options.source))
-        .filter(|_| !options.source.is_empty() && !options.source.starts_with("builtin:"))
+    let is_file = !options.source.is_empty() && !options.source.starts_with("builtin:");
+    is_file.then(|| Path::new(&options.source))
 }
 
 /// The text of a template's file, without a byte order mark. Line ends stay as they are, as in the originals.
@@ -85,7 +85,7 @@ impl Source {
         let text = match (file(options), name.strip_prefix("builtin:")) {
             (Some(path), _) => read_file(path).map_err(|error| error.to_string()).and_then(decoded),
             (None, None) => Ok(options.contents.clone()),
-            (None, Some(wanted)) => match BUILT_IN.iter().find(|(name, _)| *name == wanted) {
+            (None, Some(requested)) => match BUILT_IN.iter().find(|(name, _)| *name == requested) {
                 Some((_, text)) => Ok((*text).to_owned()),
                 None => Err(format!(
                     "there are only {}",
@@ -155,14 +155,14 @@ impl Source {
             }
         };
         let reads = reading.finish();
-        let complaint = |cause, what: &str| Diagnostic {
+        let diagnostic = |cause, what: &str| Diagnostic {
             cause,
             detail: format!("{}: {what}; the file stays as it is", self.name),
         };
         let text = match (&reads.unavailable, &reads.awaited) {
-            (Some(why), _) => Err(complaint(why.cause, &why.detail)),
-            (_, Some(what)) => Err(complaint(WAITS, what)),
-            _ => text.map_err(|what| complaint(FAILED, &what)),
+            (Some(why), _) => Err(diagnostic(why.cause, &why.detail)),
+            (_, Some(what)) => Err(diagnostic(WAITS, what)),
+            _ => text.map_err(|what| diagnostic(FAILED, &what)),
         };
         Rendered { text, reads }
     }

@@ -71,7 +71,8 @@ pub fn services(reading: &Reading) -> Value {
     }
     let below = KvRowKey::new(Tenant::DEFAULT, PREFIX.as_bytes());
     let is_held = reading.holds(Interest::Kv(below.clone()));
-    let all = reading.view.kv_below(&below, None).filter(|_| is_held).filter_map(|(key, row)| {
+    let rows = is_held.then(|| reading.view.kv_below(&below, None));
+    let all = rows.into_iter().flatten().filter_map(|(key, row)| {
         let name = gocompat::url::query_unescape(
             key.to_string().strip_prefix(PREFIX).filter(|name| !name.is_empty())?,
         );
@@ -128,7 +129,9 @@ fn app(App { newest, tasks }: App) -> Value {
 
 /// The ports of a task with an address of its own.
 fn own_ports(task: &Task) -> impl Iterator<Item = &TaskPort> {
-    task.mesos().app_ports().into_iter().flatten().filter(|_| task.mesos().host_ports.is_empty())
+    let task = task.mesos();
+    let ports = if task.host_ports.is_empty() { task.app_ports() } else { Vec::new() };
+    ports.into_iter().flatten()
 }
 
 fn address(task: Task) -> Value {

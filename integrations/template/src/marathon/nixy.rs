@@ -151,9 +151,14 @@ fn app(apps: Vec<Named>, is_merged: bool) -> Value {
                 }),
             ),
             _ => {
-                let all = definitions.filter(|_| !is_merged).flat_map(ports);
-                let all: Arc<[TaskPort]> =
-                    all.filter(|port| port.scope != PortScope::Unknown).collect();
+                let all: Arc<[TaskPort]> = if is_merged {
+                    Arc::default()
+                } else {
+                    definitions
+                        .flat_map(ports)
+                        .filter(|port| port.scope != PortScope::Unknown)
+                        .collect()
+                };
                 Value::record(&CONTAINER, move |_| {
                     Value::appended(all.iter().map(|one| port(&MAPPING, one.clone())))
                 })

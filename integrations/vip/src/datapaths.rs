@@ -75,11 +75,13 @@ impl Datapaths {
     /// Makes the next call of [`Datapaths::apply`] read the routes again, and perhaps write the whole table.
     pub fn forget(&mut self, table: bool) {
         self.routes.iter_mut().for_each(Routes::forget);
-        self.kernel.iter_mut().flatten().filter(|_| table).for_each(Kernel::forget);
+        if table {
+            self.kernel.iter_mut().flatten().for_each(Kernel::forget);
+        }
     }
 
     /// Applies a plan. The error means that the kernel's part is as before; fronts that fail alone are in
-    /// [`Datapaths::complaints`].
+    /// [`Datapaths::diagnostics`].
     pub fn apply(&mut self, planned: Arc<Planned>) -> Result<(), Diagnostic> {
         self.planned = Arc::clone(&planned);
         self.errors.clear();
@@ -117,7 +119,7 @@ impl Datapaths {
     }
 
     /// What is wrong with single fronts, and whether connections were refused since the last call.
-    pub fn complaints(&mut self) -> Vec<Diagnostic> {
+    pub fn diagnostics(&mut self) -> Vec<Diagnostic> {
         let refused = self.proxy.as_ref().map_or(0, Proxy::refused);
         let detail = "connections were refused; raise max_connections".to_owned();
         let full = (std::mem::replace(&mut self.refused, refused) < refused)

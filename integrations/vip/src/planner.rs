@@ -38,7 +38,7 @@ pub struct Planned {
     pub leaving: BTreeMap<(Front, SocketAddr), (Endpoint, Instant)>,
     /// The virtual IPs that are not served, with the reason.
     pub refused: Vec<(Key, Diagnostic)>,
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// Follows views.
@@ -98,7 +98,7 @@ impl Planner {
                 planned.served.iter().map(|(at, it)| (*at, Arc::clone(&it.targets))).collect();
             self.add_leaving(&mut planned, now);
             let findings = self.table.findings();
-            planned.complaints.extend(
+            planned.diagnostics.extend(
                 findings.map(|it| Diagnostic { cause: it.cause, detail: it.detail.clone() }),
             );
             self.planned = Arc::new(planned);
@@ -187,7 +187,7 @@ impl Planner {
                 planned.served.insert(front, self.serve(front, None, &given.endpoints.into()));
             }
 
-            planned.complaints.extend(given.complaints);
+            planned.diagnostics.extend(given.diagnostics);
             self.owners.insert(port, given.owner);
         }
     }

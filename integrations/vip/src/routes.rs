@@ -48,20 +48,20 @@ impl Routes {
     }
 
     /// Adds and removes routes, also those of an earlier run. Returns the failures, which the next call retries.
-    pub fn sync(&mut self, wanted: &BTreeSet<IpAddr>) -> Vec<(IpAddr, io::Error)> {
+    pub fn sync(&mut self, desired: &BTreeSet<IpAddr>) -> Vec<(IpAddr, io::Error)> {
         let mut known = match self.known.take().map_or_else(|| self.read(), Ok) {
             Ok(known) => known,
             Err(error) => {
                 let copy = || io::Error::new(error.kind(), error.to_string());
-                return wanted.iter().map(|address| (*address, copy())).collect();
+                return desired.iter().map(|address| (*address, copy())).collect();
             }
         };
         let mut failures = Vec::new();
         known.retain(|&address, _| {
-            wanted.contains(&address)
+            desired.contains(&address)
                 || self.delete(address).map_err(|error| failures.push((address, error))).is_err()
         });
-        for &address in wanted {
+        for &address in desired {
             let flags = match known.get(&address) {
                 Some(true) => continue,
                 Some(false) => CREATE | REPLACE,

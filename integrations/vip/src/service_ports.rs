@@ -36,7 +36,7 @@ pub struct Given {
     /// The endpoints of that app and of its deployment group.
     pub endpoints: Vec<Endpoint>,
     /// One for each other app that has tasks for the port.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// An app that wants a port, for itself or for one of its tasks.
@@ -78,9 +78,10 @@ pub fn distribute(
 
         let refused = others.iter().filter(|claim| claim.endpoint.is_some());
         let refused: BTreeSet<&AppName> = refused.map(|claim| &claim.app).collect();
-        let complaints = refused.into_iter().map(|app| complaint(app, &first.app, port)).collect();
+        let diagnostics =
+            refused.into_iter().map(|app| diagnostic(app, &first.app, port)).collect();
 
-        given.insert(port, Given { owner: first.app.clone(), endpoints, complaints });
+        given.insert(port, Given { owner: first.app.clone(), endpoints, diagnostics });
     }
 
     given
@@ -120,7 +121,7 @@ fn claims<'v>(view: &'v View, table: &'v Table) -> BTreeMap<u16, Vec<Claim<'v>>>
     claims
 }
 
-fn complaint(app: &AppName, owner: &AppName, port: u16) -> Diagnostic {
+fn diagnostic(app: &AppName, owner: &AppName, port: u16) -> Diagnostic {
     let of_source =
         if app.source == owner.source { String::new() } else { format!(" of {}", owner.source) };
     let detail = format!(

@@ -265,7 +265,7 @@ impl Options {
                 .collect(),
             prefer: reader.word(PREFER, &distances),
             availability_zone: settings.text(&AVAILABILITY_ZONE).to_owned(),
-            service_ports: address.filter(|_| settings.truth(&SERVICE_PORTS)),
+            service_ports: if settings.truth(&SERVICE_PORTS) { address } else { None },
             drain_timeout: settings.duration(&DRAIN_TIMEOUT),
             removes_on_exit: reader.word(ON_EXIT, &[("keep", false), ("remove", true)]),
             user: reader.user(),

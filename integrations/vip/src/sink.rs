@@ -108,7 +108,9 @@ impl Sink for VipSink {
 
     fn changed(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async {
-            if let Some(monitor) = self.monitor.as_mut().filter(|_| !self.is_table_foreign) {
+            if !self.is_table_foreign
+                && let Some(monitor) = &mut self.monitor
+            {
                 if tokio::time::timeout_at(self.next.into(), monitor.changed()).await.is_err() {
                     return;
                 }
@@ -154,7 +156,7 @@ impl VipSink {
                 metrics.applied(Way::Runtime, now.elapsed());
                 count(&metrics, &datapaths.planned());
             }
-            (datapaths.planned(), result, datapaths.complaints())
+            (datapaths.planned(), result, datapaths.diagnostics())
         };
         // Each change of any instance comes here, and most change no virtual IP.
         let is_due = checks || now >= self.next || !Arc::ptr_eq(&self.last.0, &planned);
@@ -171,7 +173,7 @@ impl VipSink {
             self.next = planned.leaving.values().map(|(_, until)| *until).fold(next, Instant::min);
         }
         complaints
-            .extend(planned.refused.iter().map(|(_, it)| it).chain(&planned.complaints).cloned());
+            .extend(planned.refused.iter().map(|(_, it)| it).chain(&planned.diagnostics).cloned());
         if self.repaired.is_some_and(|at| now < at + CHECK) {
             let detail =
                 "another program changed the table `inet rutter`, and it was written again"
@@ -190,9 +192,12 @@ impl VipSink {
         let missing = self.options.ranges.iter().filter(is_missing);
         let commands: Vec<Command> =
             missing.map(|range| Command::PutVipRange(*range, hold)).collect();
-        let Some(writer) = self.tools.writer.as_ref().filter(|_| !commands.is_empty()) else {
-            self.has_set_hold = true;
-            return Ok(());
+        let writer = match &self.tools.writer {
+            Some(writer) if !commands.is_empty() => writer,
+            _ => {
+                self.has_set_hold = true;
+                return Ok(());
+            }
         };
         let actor = self.tools.node.text().clone();
         let proposal = Proposal {

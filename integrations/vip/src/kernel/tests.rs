@@ -289,8 +289,8 @@ fn routes_of_an_earlier_run_are_taken_over_and_foreign_ones_are_kept() {
         shell("ip address add 10.9.0.1/32 dev lo; ip route add local 11.0.0.1 dev lo table local");
         let ours =
             || shell("ip route show table local proto 114; ip -6 route show table local proto 114");
-        let sync = |routes: &mut Routes, wanted: &[&str]| {
-            let failures = routes.sync(&wanted.iter().map(|text| text.parse().unwrap()).collect());
+        let sync = |routes: &mut Routes, desired: &[&str]| {
+            let failures = routes.sync(&desired.iter().map(|text| text.parse().unwrap()).collect());
             assert!(failures.is_empty(), "{failures:?}");
             ours()
         };

@@ -17,8 +17,8 @@ use super::pipes::{PIPE_BYTES, Pipe, Pipes};
 const BUFFER_BYTES: usize = 64 << 10;
 /// A direction uses pipes after it has carried this much.
 const SPLICE_AFTER_BYTES: u64 = 256 << 10;
-/// After a smaller piece the next one is copied, which is cheaper for small messages.
-const LARGE_PIECE_BYTES: usize = 16 << 10;
+/// After a smaller chunk the next one is copied, which is cheaper for small messages.
+const LARGE_CHUNK_BYTES: usize = 16 << 10;
 const SPLICE_FLAGS: SpliceFFlags =
     SpliceFFlags::SPLICE_F_NONBLOCK.union(SpliceFFlags::SPLICE_F_MOVE);
 
@@ -76,7 +76,7 @@ impl<'a> Pump<'a> {
             }
             result => result?,
         };
-        self.is_bulk = pipe.filled >= LARGE_PIECE_BYTES;
+        self.is_bulk = pipe.filled >= LARGE_CHUNK_BYTES;
         self.held = Held::Piped(pipe);
         Ok(true)
     }
@@ -98,7 +98,7 @@ impl<'a> Pump<'a> {
         }
         let written = zero_if_blocked(to.try_write(bytes))?;
         self.sent += written as u64;
-        self.is_bulk = self.sent >= SPLICE_AFTER_BYTES && bytes.len() >= LARGE_PIECE_BYTES;
+        self.is_bulk = self.sent >= SPLICE_AFTER_BYTES && bytes.len() >= LARGE_CHUNK_BYTES;
         if written < bytes.len() {
             self.held = Held::Copied { bytes: bytes[written..].to_vec(), written: 0 };
         }

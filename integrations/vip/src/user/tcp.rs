@@ -186,12 +186,13 @@ impl Relay<'_> {
 
     /// Moves bytes both ways, and returns whether both sides have closed.
     fn advance(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
-        let sent = (self.request.sent, self.response.sent);
+        let request_bytes = self.request.sent;
+        let response_bytes = self.response.sent;
         let had_ended = self.request.has_ended || self.response.has_ended;
         // Both run before an error counts: a target may respond and then reset.
         let request = self.request.poll(cx, self.client, &self.upstream.stream);
         let response = self.response.poll(cx, &mut self.upstream.stream, self.client);
-        self.note_progress(sent);
+        self.note_progress(request_bytes, response_bytes);
         match (request?.is_ready(), response?.is_ready()) {
             (true, true) => return Ok(true),
             (true, false) if !had_ended => half_close(&self.upstream.stream)?,
@@ -202,8 +203,8 @@ impl Relay<'_> {
     }
 
     /// Compares the counts of bytes with earlier ones.
-    fn note_progress(&mut self, (request, response): (u64, u64)) {
-        if (request, response) == (self.request.sent, self.response.sent) {
+    fn note_progress(&mut self, request: u64, response: u64) {
+        if request == self.request.sent && response == self.response.sent {
             return;
         }
         self.active_at = Instant::now();

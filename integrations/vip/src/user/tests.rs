@@ -160,7 +160,7 @@ fn large_streams_arrive_whole_and_each_side_closes_on_its_own() {
     for (threads, has_pipes) in [(1, true), (2, true), (1, false)] {
         let (endpoint, address) = tcp_endpoint();
         let rig = Rig::start(Options { threads, ..options() }, Protocol::Tcp, &[address]);
-        let take = || rig.proxy.shared.pipes.take().filter(|_| !has_pipes);
+        let take = || if has_pipes { None } else { rig.proxy.shared.pipes.take() };
         let _taken: Vec<_> = std::iter::from_fn(take).collect();
         let (client, server) = rig.pair(&endpoint);
         let (first, second) = if threads == 1 { (client, server) } else { (server, client) };

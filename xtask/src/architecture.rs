@@ -49,7 +49,11 @@ impl Architecture {
     }
 
     fn in_header(header: &[u8]) -> Option<Architecture> {
-        let machine = header.get(18..20).filter(|_| header.starts_with(b"\x7fELF"))?;
+        if !header.starts_with(b"\x7fELF") {
+            return None;
+        }
+
+        let machine = header.get(18..20)?;
         ALL.into_iter().find(|it| it.machine.to_le_bytes() == machine)
     }
 

@@ -27,7 +27,7 @@ pub fn check() -> Result<()> {
     })
 }
 
-/// Fixes what programs can fix; tidy's complaints have to be fixed by hand.
+/// Fixes what programs can fix; tidy's diagnostics have to be fixed by hand.
 pub fn fix() -> Result<()> {
     run(cargo(&CLIPPY).args(["--fix", "--allow-dirty", "--allow-staged"]))?;
     run(&mut cargo(&["fmt", "--all"]))?;

@@ -1,16 +1,16 @@
 //! Exceptions from rules: `rule path reason`, one a line.
 
-use super::Complaint;
+use super::Diagnostic;
 
 /// The file with the exceptions.
 pub(super) const LIST: &str = "xtask/allow.txt";
 
-/// Removes complaints that have an exception. An exception without a reason or without a complaint is a complaint
+/// Removes diagnostics that have an exception. An exception without a reason or without a diagnostic is a diagnostic
 /// itself.
-pub(super) fn remove_exceptions(complaints: Vec<Complaint>, list: &str) -> Vec<Complaint> {
+pub(super) fn remove_exceptions(diagnostics: Vec<Diagnostic>, list: &str) -> Vec<Diagnostic> {
     let lines = list.lines().enumerate().map(|(index, line)| (index + 1, line.trim()));
     let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
-    let mut left = complaints;
+    let mut left = diagnostics;
     for (number, line) in lines {
         let mut words = line.splitn(3, ' ');
         let (Some(rule), Some(path), Some(_reason)) = (words.next(), words.next(), words.next())
@@ -19,7 +19,7 @@ pub(super) fn remove_exceptions(complaints: Vec<Complaint>, list: &str) -> Vec<C
             continue;
         };
         let before = left.len();
-        left.retain(|complaint| !(complaint.rule == rule && complaint.path == path));
+        left.retain(|diagnostic| !(diagnostic.rule == rule && diagnostic.path == path));
         if left.len() == before {
             left.push(of_the_list(number, "this exception is no longer needed; remove it"));
         }
@@ -27,8 +27,8 @@ pub(super) fn remove_exceptions(complaints: Vec<Complaint>, list: &str) -> Vec<C
     left
 }
 
-fn of_the_list(line: usize, message: &str) -> Complaint {
-    Complaint { path: LIST.into(), line, rule: "allow", message: message.into() }
+fn of_the_list(line: usize, message: &str) -> Diagnostic {
+    Diagnostic { path: LIST.into(), line, rule: "allow", message: message.into() }
 }
 
 #[cfg(test)]
@@ -37,11 +37,15 @@ mod tests {
 
     #[track_caller]
     fn check(list: &str, expected: &[&str]) {
-        let long_file =
-            Complaint { path: "a.rs".into(), line: 3, rule: "file-length", message: "long".into() };
+        let long_file = Diagnostic {
+            path: "a.rs".into(),
+            line: 3,
+            rule: "file-length",
+            message: "long".into(),
+        };
 
         let left = remove_exceptions(vec![long_file], list);
-        assert_eq!(left.iter().map(|complaint| complaint.rule).collect::<Vec<_>>(), expected);
+        assert_eq!(left.iter().map(|diagnostic| diagnostic.rule).collect::<Vec<_>>(), expected);
     }
 
     #[test]

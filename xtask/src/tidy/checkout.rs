@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use super::{Complaint, modules};
+use super::{Diagnostic, modules};
 use crate::metadata::{Dependency, Metadata, Package, short_name};
 use crate::shell;
 
@@ -46,18 +46,18 @@ pub(super) struct RustFile {
 }
 
 impl Checkout {
-    /// Reads the checkout. Files that cannot be parsed are complaints.
-    pub fn load() -> Result<(Self, Vec<Complaint>)> {
+    /// Reads the checkout. Files that cannot be parsed are diagnostics.
+    pub fn load() -> Result<(Self, Vec<Diagnostic>)> {
         let metadata = Metadata::load()?;
         let crates = metadata.packages.iter().map(|package| Crate::of(package, &metadata));
-        let (checkout, complaints) = Self::build(crates.collect(), committed_texts()?);
-        Ok((checkout, complaints))
+        let (checkout, diagnostics) = Self::build(crates.collect(), committed_texts()?);
+        Ok((checkout, diagnostics))
     }
 
     /// The same from given files, for tests of the rules.
-    pub fn build(crates: Vec<Crate>, texts: BTreeMap<String, String>) -> (Self, Vec<Complaint>) {
+    pub fn build(crates: Vec<Crate>, texts: BTreeMap<String, String>) -> (Self, Vec<Diagnostic>) {
         let mut checkout = Checkout { crates, texts, rust: Vec::new() };
-        let mut complaints = Vec::new();
+        let mut diagnostics = Vec::new();
         for (path, text) in checkout.texts.iter().filter(|(path, _)| path.ends_with(".rs")) {
             match syn::parse_file(text) {
                 Ok(syntax) => {
@@ -65,7 +65,7 @@ impl Checkout {
                     let text = text.clone();
                     checkout.rust.push(RustFile { path, text, syntax, is_test: false });
                 }
-                Err(error) => complaints.push(Complaint {
+                Err(error) => diagnostics.push(Diagnostic {
                     path: path.clone(),
                     line: error.span().start().line,
                     rule: "parse",
@@ -78,7 +78,7 @@ impl Checkout {
             let compiled_for_tests = reached.get(&file.path).copied();
             file.is_test = compiled_for_tests.unwrap_or(false) || is_test_path(&file.path);
         }
-        (checkout, complaints)
+        (checkout, diagnostics)
     }
 }
 
@@ -155,13 +155,13 @@ pub(super) fn checkout_of(name: &str, files: &[(&str, &str)]) -> Checkout {
     let root = (format!("{directory}/src/lib.rs"), false);
     let krate = Crate { name: name.into(), directory, roots: vec![root], ..Crate::default() };
     let texts = files.iter().map(|(path, text)| ((*path).to_owned(), (*text).to_owned()));
-    let (checkout, complaints) = Checkout::build(vec![krate], texts.collect());
-    assert_eq!(complaints, [], "the snippet parses");
+    let (checkout, diagnostics) = Checkout::build(vec![krate], texts.collect());
+    assert_eq!(diagnostics, [], "the snippet parses");
     checkout
 }
 
-/// The messages of complaints, as they are printed.
+/// The messages of diagnostics, as they are printed.
 #[cfg(test)]
-pub(super) fn messages(complaints: &[Complaint]) -> Vec<String> {
-    complaints.iter().map(ToString::to_string).collect()
+pub(super) fn messages(diagnostics: &[Diagnostic]) -> Vec<String> {
+    diagnostics.iter().map(ToString::to_string).collect()
 }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::checkout::{Checkout, Crate};
-use super::{Complaint, PURE_CRATES};
+use super::{Diagnostic, PURE_CRATES};
 
 const MAP: &str = "ARCHITECTURE.md";
 
@@ -41,18 +41,18 @@ enum MayUse {
 }
 
 /// Each crate must be in the table, and use only what the table allows.
-pub(super) fn edges_match_the_table(checkout: &Checkout) -> Vec<Complaint> {
+pub(super) fn edges_match_the_table(checkout: &Checkout) -> Vec<Diagnostic> {
     let Some(map) = checkout.texts.get(MAP) else {
-        return vec![complain(MAP, 1, "the file is missing, which lists the allowed edges")];
+        return vec![diagnostic_at(MAP, 1, "the file is missing, which lists the allowed edges")];
     };
     let table = table(map);
     let is_shipped = |it: &&Crate| !UNLISTED.iter().any(|top| it.directory.starts_with(top));
-    let mut complaints = Vec::new();
+    let mut diagnostics = Vec::new();
     for krate in checkout.crates.iter().filter(is_shipped) {
         let manifest = krate.manifest();
         let Some((line, may_use)) = table.get(&krate.name) else {
             let message = format!("crate {} has no row in {MAP}", krate.name);
-            complaints.push(complain(&manifest, 1, &message));
+            diagnostics.push(diagnostic_at(&manifest, 1, &message));
             continue;
         };
         let MayUse::Only(allowed) = may_use else { continue };
@@ -63,25 +63,27 @@ pub(super) fn edges_match_the_table(checkout: &Checkout) -> Vec<Complaint> {
                 "{} may not use {used} ({MAP}:{line}); a new edge needs a decision record",
                 krate.name
             );
-            complaints.push(complain(&manifest, 1, &message));
+            diagnostics.push(diagnostic_at(&manifest, 1, &message));
         }
     }
     for (name, (line, _)) in &table {
         if !checkout.crates.iter().any(|krate| krate.name == *name) {
-            complaints.push(complain(MAP, *line, &format!("there is no crate {name}")));
+            diagnostics.push(diagnostic_at(MAP, *line, &format!("there is no crate {name}")));
         }
     }
-    complaints
+    diagnostics
 }
 
 /// A pure crate must not depend on libraries with side effects.
-pub(super) fn no_runtime_in_pure_crates(checkout: &Checkout) -> Vec<Complaint> {
+pub(super) fn no_runtime_in_pure_crates(checkout: &Checkout) -> Vec<Diagnostic> {
     let pure = checkout.crates.iter().filter(|krate| PURE_CRATES.contains(&krate.name.as_str()));
     pure.flat_map(|krate| {
         let manifest = krate.manifest();
         let impure = krate.foreign.iter().filter(|name| RUNTIMES.contains(&name.as_str()));
         impure
-            .map(|name| complain(&manifest, 1, &format!("{} is pure: no {name} in it", krate.name)))
+            .map(|name| {
+                diagnostic_at(&manifest, 1, &format!("{} is pure: no {name} in it", krate.name))
+            })
             .collect::<Vec<_>>()
     })
     .collect()
@@ -91,32 +93,32 @@ pub(super) fn no_runtime_in_pure_crates(checkout: &Checkout) -> Vec<Complaint> {
 const FOR_TESTS: &str = "simulation";
 
 /// Only tests may enable the simulation.
-pub(super) fn no_simulation_in_the_program(checkout: &Checkout) -> Vec<Complaint> {
+pub(super) fn no_simulation_in_the_program(checkout: &Checkout) -> Vec<Diagnostic> {
     let enables = |krate: &&Crate| krate.features.iter().any(|feature| feature == FOR_TESTS);
     let message = format!("only dev-dependencies may enable the feature `{FOR_TESTS}`");
     let crates = checkout.crates.iter().filter(enables);
-    crates.map(|krate| complain(&krate.manifest(), 1, &message)).collect()
+    crates.map(|krate| diagnostic_at(&krate.manifest(), 1, &message)).collect()
 }
 
 /// Each crate must use the workspace's lints, which include documentation of public items.
-pub(super) fn lints_are_the_workspaces(checkout: &Checkout) -> Vec<Complaint> {
-    let mut complaints = Vec::new();
+pub(super) fn lints_are_the_workspaces(checkout: &Checkout) -> Vec<Diagnostic> {
+    let mut diagnostics = Vec::new();
     for krate in &checkout.crates {
         let manifest = krate.manifest();
         let text = checkout.texts.get(&manifest).map_or("", String::as_str);
         if !text.contains("[lints]\nworkspace = true") {
-            complaints.push(Complaint {
+            diagnostics.push(Diagnostic {
                 rule: "lints",
-                ..complain(&manifest, 1, "add `[lints] workspace = true`")
+                ..diagnostic_at(&manifest, 1, "add `[lints] workspace = true`")
             });
         }
     }
     let silenced = concat!("allow(", "missing_docs");
     for file in &checkout.rust {
         if let Some(line) = file.text.lines().position(|line| line.contains(silenced)) {
-            complaints.push(Complaint {
+            diagnostics.push(Diagnostic {
                 rule: "docs",
-                ..complain(
+                ..diagnostic_at(
                     &file.path,
                     line + 1,
                     "document public items instead of disabling the lint",
@@ -124,7 +126,7 @@ pub(super) fn lints_are_the_workspaces(checkout: &Checkout) -> Vec<Complaint> {
             });
         }
     }
-    complaints
+    diagnostics
 }
 
 fn table(map: &str) -> BTreeMap<String, (usize, MayUse)> {
@@ -159,8 +161,8 @@ impl MayUse {
     }
 }
 
-fn complain(path: &str, line: usize, message: &str) -> Complaint {
-    Complaint { path: path.into(), line, rule: "edges", message: message.into() }
+fn diagnostic_at(path: &str, line: usize, message: &str) -> Diagnostic {
+    Diagnostic { path: path.into(), line, rule: "edges", message: message.into() }
 }
 
 #[cfg(test)]

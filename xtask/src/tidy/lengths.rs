@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 
 use syn::spanned::Spanned;
 
-use super::Complaint;
+use super::Diagnostic;
 use super::checkout::{Checkout, RustFile};
 
 /// The limit for lines of a file that are not tests.
@@ -16,15 +16,15 @@ const PRODUCTION_LINES: usize = 600;
 const TEST_LINES: usize = 1000;
 
 /// Complains about long files.
-pub(super) fn short_files(checkout: &Checkout) -> Vec<Complaint> {
-    let mut complaints = Vec::new();
+pub(super) fn short_files(checkout: &Checkout) -> Vec<Diagnostic> {
+    let mut diagnostics = Vec::new();
 
     for file in &checkout.rust {
         let limit = if file.is_test { TEST_LINES } else { PRODUCTION_LINES };
         let lines = counted_lines(file);
 
         if let Some(&first_too_many) = lines.get(limit) {
-            complaints.push(Complaint {
+            diagnostics.push(Diagnostic {
                 path: file.path.clone(),
                 line: first_too_many,
                 rule: "file-length",
@@ -33,7 +33,7 @@ pub(super) fn short_files(checkout: &Checkout) -> Vec<Complaint> {
         }
     }
 
-    complaints
+    diagnostics
 }
 
 /// The numbers of the lines that count. Tests count only in a file that consists of tests.

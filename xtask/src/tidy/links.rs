@@ -1,14 +1,14 @@
 //! Checks links between documents, and that the index lists all decisions.
 
-use super::Complaint;
+use super::Diagnostic;
 use super::checkout::Checkout;
 use super::modules::normal;
 
 const INDEX: &str = "docs/decisions/README.md";
 
 /// Each relative link of a document must lead to a file or directory of the checkout.
-pub(super) fn links_are_valid(checkout: &Checkout) -> Vec<Complaint> {
-    let mut complaints = Vec::new();
+pub(super) fn links_are_valid(checkout: &Checkout) -> Vec<Diagnostic> {
+    let mut diagnostics = Vec::new();
     for (path, text) in checkout.texts.iter().filter(|(path, _)| path.ends_with(".md")) {
         let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
         for (line, target) in links(text) {
@@ -17,19 +17,19 @@ pub(super) fn links_are_valid(checkout: &Checkout) -> Vec<Complaint> {
             if foreign || file.is_empty() || exists(checkout, &format!("{directory}/{file}")) {
                 continue;
             }
-            complaints.push(complain(path, line, format!("the link to {target} is broken")));
+            diagnostics.push(diagnostic_at(path, line, format!("the link to {target} is broken")));
         }
     }
-    complaints
+    diagnostics
 }
 
 /// The index of decisions must list each of them.
-pub(super) fn decisions_in_the_index(checkout: &Checkout) -> Vec<Complaint> {
+pub(super) fn decisions_in_the_index(checkout: &Checkout) -> Vec<Diagnostic> {
     let index = checkout.texts.get(INDEX).map_or("", String::as_str);
     let decisions = checkout.texts.keys().filter_map(|path| path.strip_prefix("docs/decisions/"));
     decisions
         .filter(|name| *name != "README.md" && !index.contains(&format!("({name})")))
-        .map(|name| complain(INDEX, 1, format!("decision {name} is not in the index")))
+        .map(|name| diagnostic_at(INDEX, 1, format!("decision {name} is not in the index")))
         .collect()
 }
 
@@ -65,8 +65,8 @@ fn links(text: &str) -> Vec<(usize, &str)> {
     found
 }
 
-fn complain(path: &str, line: usize, message: String) -> Complaint {
-    Complaint { path: path.into(), line, rule: "links", message }
+fn diagnostic_at(path: &str, line: usize, message: String) -> Diagnostic {
+    Diagnostic { path: path.into(), line, rule: "links", message }
 }
 
 #[cfg(test)]
@@ -77,9 +77,9 @@ mod tests {
     #[track_caller]
     fn check(files: &[(&str, &str)], expected: &[&str]) {
         let checkout = checkout_of("m", files);
-        let mut complaints = links_are_valid(&checkout);
-        complaints.extend(decisions_in_the_index(&checkout));
-        assert_eq!(messages(&complaints), expected);
+        let mut diagnostics = links_are_valid(&checkout);
+        diagnostics.extend(decisions_in_the_index(&checkout));
+        assert_eq!(messages(&diagnostics), expected);
     }
 
     #[test]

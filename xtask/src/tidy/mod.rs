@@ -1,8 +1,8 @@
 //! tidy: the project's own rules, which neither the compiler nor clippy checks.
 //!
 //! A rule is a function of the [`Checkout`] (the files that git would commit, and cargo's metadata) that returns
-//! complaints, so its tests need no files. `xtask/allow.txt` lists exceptions with their reasons; an exception that is
-//! no longer needed is a complaint itself.
+//! diagnostics, so its tests need no files. `xtask/allow.txt` lists exceptions with their reasons; an exception that is
+//! no longer needed is a diagnostic itself.
 
 mod allow;
 mod checkout;
@@ -29,37 +29,37 @@ const PURE_CRATES: &[&str] = &["model", "gocompat", "policy", "catalog", "reconc
 
 /// A violation of a rule.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Complaint {
+struct Diagnostic {
     path: String,
     line: usize,
     rule: &'static str,
     message: String,
 }
 
-impl fmt::Display for Complaint {
+impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}: {} [{}]", self.path, self.line, self.message, self.rule)
     }
 }
 
-/// Prints all complaints about this checkout, and fails if there are any.
+/// Prints all diagnostics about this checkout, and fails if there are any.
 pub fn check_all() -> Result<()> {
     let (checkout, unreadable) = Checkout::load()?;
     let exceptions = std::fs::read_to_string(allow::LIST)?;
-    let mut complaints = allow::remove_exceptions(all_rules(&checkout), &exceptions);
-    complaints.extend(unreadable);
-    complaints.sort();
-    for complaint in &complaints {
-        eprintln!("{complaint}");
+    let mut diagnostics = allow::remove_exceptions(all_rules(&checkout), &exceptions);
+    diagnostics.extend(unreadable);
+    diagnostics.sort();
+    for diagnostic in &diagnostics {
+        eprintln!("{diagnostic}");
     }
-    match complaints.len() {
+    match diagnostics.len() {
         0 => Ok(()),
         count => bail!("tidy: {count} complaints"),
     }
 }
 
-fn all_rules(checkout: &Checkout) -> Vec<Complaint> {
-    let rules: &[fn(&Checkout) -> Vec<Complaint>] = &[
+fn all_rules(checkout: &Checkout) -> Vec<Diagnostic> {
+    let rules: &[fn(&Checkout) -> Vec<Diagnostic>] = &[
         edges::edges_match_the_table,
         edges::no_runtime_in_pure_crates,
         edges::no_simulation_in_the_program,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use syn::Item;
 
-use super::Complaint;
+use super::Diagnostic;
 use super::checkout::Checkout;
 use super::lengths::has_cfg_test;
 
@@ -73,11 +73,11 @@ fn path_attribute(attributes: &[syn::Attribute]) -> Option<String> {
 }
 
 /// Complains about Rust files that belong to no crate.
-pub(super) fn no_dead_files(checkout: &Checkout) -> Vec<Complaint> {
+pub(super) fn no_dead_files(checkout: &Checkout) -> Vec<Diagnostic> {
     let reached = reached(checkout);
     let dead = checkout.rust.iter().filter(|file| !reached.contains_key(&file.path));
     dead.filter(|file| !included_as_text(checkout, &file.path))
-        .map(|file| complain(&file.path, "dead-file", "no crate includes this file"))
+        .map(|file| diagnostic_at(&file.path, "dead-file", "no crate includes this file"))
         .collect()
 }
 
@@ -89,11 +89,11 @@ fn included_as_text(checkout: &Checkout, path: &str) -> bool {
 }
 
 /// Each file must begin with a description.
-pub(super) fn files_begin_with_a_description(checkout: &Checkout) -> Vec<Complaint> {
+pub(super) fn files_begin_with_a_description(checkout: &Checkout) -> Vec<Diagnostic> {
     let silent = checkout.rust.iter().filter(|file| !file.text.starts_with("//! "));
     silent
         .map(|file| {
-            complain(&file.path, "header", "a file must begin with `//! ` and a description")
+            diagnostic_at(&file.path, "header", "a file must begin with `//! ` and a description")
         })
         .collect()
 }
@@ -115,8 +115,8 @@ pub fn normal(path: &str) -> String {
     kept.join("/")
 }
 
-fn complain(path: &str, rule: &'static str, message: &str) -> Complaint {
-    Complaint { path: path.into(), line: 1, rule, message: message.into() }
+fn diagnostic_at(path: &str, rule: &'static str, message: &str) -> Diagnostic {
+    Diagnostic { path: path.into(), line: 1, rule, message: message.into() }
 }
 
 #[cfg(test)]
@@ -129,9 +129,9 @@ mod tests {
     #[track_caller]
     fn check(files: &[(&str, &str)], expected: &[&str]) {
         let checkout = checkout_of("m", files);
-        let mut complaints = no_dead_files(&checkout);
-        complaints.extend(files_begin_with_a_description(&checkout));
-        assert_eq!(messages(&complaints), expected);
+        let mut diagnostics = no_dead_files(&checkout);
+        diagnostics.extend(files_begin_with_a_description(&checkout));
+        assert_eq!(messages(&diagnostics), expected);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Forbids text that is valid on one machine only: its paths, and other package registries.
 
-use super::Complaint;
+use super::Diagnostic;
 use super::checkout::Checkout;
 
 /// Each is written in two parts, so that this file passes too.
@@ -11,12 +11,12 @@ const MACHINE_PATHS: &[&str] =
 const REGISTRY: &str = "registry+https://github.com/rust-lang/crates.io-index";
 
 /// Complains about such a path in any file.
-pub(super) fn no_paths_of_one_machine(checkout: &Checkout) -> Vec<Complaint> {
-    let mut complaints = Vec::new();
+pub(super) fn no_paths_of_one_machine(checkout: &Checkout) -> Vec<Diagnostic> {
+    let mut diagnostics = Vec::new();
     for (path, text) in &checkout.texts {
         for (index, line) in text.lines().enumerate() {
             for found in MACHINE_PATHS.iter().filter(|start| line.contains(*start)) {
-                complaints.push(complain(
+                diagnostics.push(diagnostic_at(
                     path,
                     index + 1,
                     format!("`{found}`: a path of one machine"),
@@ -24,12 +24,12 @@ pub(super) fn no_paths_of_one_machine(checkout: &Checkout) -> Vec<Complaint> {
             }
         }
     }
-    complaints
+    diagnostics
 }
 
 /// Cargo.lock must name only the public registry, and no configuration may redirect it.
-pub(super) fn one_public_registry(checkout: &Checkout) -> Vec<Complaint> {
-    let mut complaints = Vec::new();
+pub(super) fn one_public_registry(checkout: &Checkout) -> Vec<Diagnostic> {
+    let mut diagnostics = Vec::new();
     for (path, text) in &checkout.texts {
         for (index, line) in text.lines().enumerate() {
             let elsewhere = match path.rsplit('/').next() {
@@ -43,15 +43,15 @@ pub(super) fn one_public_registry(checkout: &Checkout) -> Vec<Complaint> {
             if elsewhere {
                 let message =
                     "crates must come from the public registry, which needs no configuration";
-                complaints.push(complain(path, index + 1, message.into()));
+                diagnostics.push(diagnostic_at(path, index + 1, message.into()));
             }
         }
     }
-    complaints
+    diagnostics
 }
 
-fn complain(path: &str, line: usize, message: String) -> Complaint {
-    Complaint { path: path.into(), line, rule: "portability", message }
+fn diagnostic_at(path: &str, line: usize, message: String) -> Diagnostic {
+    Diagnostic { path: path.into(), line, rule: "portability", message }
 }
 
 #[cfg(test)]
@@ -62,9 +62,9 @@ mod tests {
     #[track_caller]
     fn check(path: &str, text: &str, expected: &[&str]) {
         let checkout = checkout_of("m", &[(path, text)]);
-        let mut complaints = no_paths_of_one_machine(&checkout);
-        complaints.extend(one_public_registry(&checkout));
-        assert_eq!(messages(&complaints), expected);
+        let mut diagnostics = no_paths_of_one_machine(&checkout);
+        diagnostics.extend(one_public_registry(&checkout));
+        assert_eq!(messages(&diagnostics), expected);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use proc_macro2::{TokenStream, TokenTree};
 use syn::visit::{self, Visit};
 
-use super::Complaint;
+use super::Diagnostic;
 use super::checkout::Checkout;
 
 const FOLDER: &str = "docs/protocols/";
@@ -17,13 +17,13 @@ const STORIES: &str = "testing/fixtures/consul/";
 const STATES: &[&str] = &["same", "differs", "absent"];
 
 /// Each row of each table must be complete, and its test must exist.
-pub(super) fn rows_have_a_test(checkout: &Checkout) -> Vec<Complaint> {
+pub(super) fn rows_have_a_test(checkout: &Checkout) -> Vec<Diagnostic> {
     let known = Known::of(checkout);
-    let mut complaints = Vec::new();
+    let mut diagnostics = Vec::new();
     for (path, text) in checkout.texts.iter().filter(|(path, _)| path.starts_with(FOLDER)) {
         for (index, line) in text.lines().enumerate().filter(|(_, line)| line.starts_with('|')) {
             let message = wrong_with(line, &known);
-            complaints.extend(message.map(|message| Complaint {
+            diagnostics.extend(message.map(|message| Diagnostic {
                 path: path.clone(),
                 line: index + 1,
                 rule: "protocols",
@@ -31,7 +31,7 @@ pub(super) fn rows_have_a_test(checkout: &Checkout) -> Vec<Complaint> {
             }));
         }
     }
-    complaints
+    diagnostics
 }
 
 /// Our macros that make a test of each function that they name.
@@ -109,7 +109,9 @@ fn marked(tokens: TokenStream) -> Vec<String> {
             TokenTree::Group(group) if group.stream().to_string() == "test" => is_marked = true,
             TokenTree::Ident(word_of) if word_of == "fn" => {
                 let name = tokens.peek().cloned().and_then(word);
-                names.extend(name.filter(|_| is_marked));
+                if is_marked {
+                    names.extend(name);
+                }
                 is_marked = false;
             }
             _ => {}

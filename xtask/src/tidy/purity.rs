@@ -10,7 +10,7 @@ use syn::visit::{self, Visit};
 
 use super::checkout::{Checkout, RustFile};
 use super::lengths::has_cfg_test;
-use super::{Complaint, PURE_CRATES};
+use super::{Diagnostic, PURE_CRATES};
 
 /// Forbidden paths, with the reason. A longer path that contains one of them is forbidden too.
 const BANNED: &[(&[&str], &str)] = &[
@@ -26,33 +26,33 @@ const BANNED: &[(&[&str], &str)] = &[
 const BANNED_IN_MACROS: &[&str] = &["async", "await", "tokio"];
 
 /// Complains about these modules and about `async` in pure crates, except in their tests.
-pub(super) fn no_side_effects(checkout: &Checkout) -> Vec<Complaint> {
+pub(super) fn no_side_effects(checkout: &Checkout) -> Vec<Diagnostic> {
     let pure = checkout.crates.iter().filter(|krate| PURE_CRATES.contains(&krate.name.as_str()));
-    let mut complaints = Vec::new();
+    let mut diagnostics = Vec::new();
     for krate in pure {
         let inside = format!("{}/", krate.directory);
         let files = checkout.rust.iter().filter(|file| file.path.starts_with(&inside));
         for file in files.filter(|file| !file.is_test) {
-            complaints.extend(of_file(file));
+            diagnostics.extend(of_file(file));
         }
     }
-    complaints
+    diagnostics
 }
 
-fn of_file(file: &RustFile) -> Vec<Complaint> {
-    let mut purity = Purity { path: &file.path, complaints: Vec::new() };
+fn of_file(file: &RustFile) -> Vec<Diagnostic> {
+    let mut purity = Purity { path: &file.path, diagnostics: Vec::new() };
     purity.visit_file(&file.syntax);
-    purity.complaints
+    purity.diagnostics
 }
 
 struct Purity<'a> {
     path: &'a str,
-    complaints: Vec<Complaint>,
+    diagnostics: Vec<Diagnostic>,
 }
 
 impl Purity<'_> {
     fn refuse(&mut self, span: proc_macro2::Span, message: String) {
-        self.complaints.push(Complaint {
+        self.diagnostics.push(Diagnostic {
             path: self.path.into(),
             line: span.start().line,
             rule: "purity",
@@ -163,9 +163,9 @@ mod tests {
     fn check(code: &str, expected: &[&str]) {
         let text = format!("//! Doc.\n{code}\n");
         let checkout = checkout_of("catalog", &[("crates/catalog/src/lib.rs", &text)]);
-        let complaints = no_side_effects(&checkout);
+        let diagnostics = no_side_effects(&checkout);
         let firsts: Vec<&str> =
-            complaints.iter().map(|one| one.message.split(';').next().unwrap_or("")).collect();
+            diagnostics.iter().map(|one| one.message.split(';').next().unwrap_or("")).collect();
         assert_eq!(firsts, expected, "{code}");
     }
 

@@ -2,7 +2,7 @@
 //!
 //! The full tier runs only the tests that are ignored, and the quick tier does not build all code.
 
-use super::Complaint;
+use super::Diagnostic;
 use super::checkout::{Checkout, RustFile};
 
 /// How the attribute of the full tier begins.
@@ -15,10 +15,10 @@ const GROWTH: &str = "#[ignore = \"takes minutes; `make growth` runs it\"]";
 const NOT_BUILT: [&str; 3] = ["bench/", "fuzz/", "testing/judges/"];
 
 /// An ignored test has a reason, and a test that the quick tier does not build is in the full one.
-pub(super) fn each_test_has_a_tier(checkout: &Checkout) -> Vec<Complaint> {
+pub(super) fn each_test_has_a_tier(checkout: &Checkout) -> Vec<Diagnostic> {
     let mut not_built = NOT_BUILT.map(str::to_owned).to_vec();
     not_built.extend(checkout.rust.iter().flat_map(modules_behind_a_feature));
-    let mut complaints = Vec::new();
+    let mut diagnostics = Vec::new();
     for file in &checkout.rust {
         let is_built = !not_built.iter().any(|start| file.path.starts_with(start));
         for (number, (line, next)) in (1..).zip(line_pairs(file)) {
@@ -29,7 +29,7 @@ pub(super) fn each_test_has_a_tier(checkout: &Checkout) -> Vec<Complaint> {
                     line.starts_with("#[ignore") && !line.starts_with(FULL_TIER) && line != GROWTH
                 }
             };
-            complaints.extend(is_wrong.then(|| Complaint {
+            diagnostics.extend(is_wrong.then(|| Diagnostic {
                 path: file.path.clone(),
                 line: number,
                 rule: "tiers",
@@ -37,7 +37,7 @@ pub(super) fn each_test_has_a_tier(checkout: &Checkout) -> Vec<Complaint> {
             }));
         }
     }
-    complaints
+    diagnostics
 }
 
 /// How the paths of these modules begin.

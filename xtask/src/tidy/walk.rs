@@ -3,7 +3,7 @@
 //! A row is `| step | file | search for |` under this heading. A file is named `crate/path`, without `src` and `.rs`;
 //! the names to search for must be defined in it.
 
-use super::Complaint;
+use super::Diagnostic;
 use super::checkout::Checkout;
 
 const MAP: &str = "docs/walks.md";
@@ -13,9 +13,9 @@ const DEFINITIONS: &[&str] =
     &["fn ", "struct ", "enum ", "trait ", "static ", "const ", "type ", "mod "];
 
 /// Each name of a walk must be defined in the file next to it.
-pub(super) fn walks_name_definitions(checkout: &Checkout) -> Vec<Complaint> {
+pub(super) fn walks_name_definitions(checkout: &Checkout) -> Vec<Diagnostic> {
     let map = checkout.texts.get(MAP).map_or("", String::as_str);
-    let mut complaints = Vec::new();
+    let mut diagnostics = Vec::new();
     let mut inside = false;
     for (index, line) in map.lines().enumerate() {
         if line.starts_with("| step | file | search for |") {
@@ -24,7 +24,7 @@ pub(super) fn walks_name_definitions(checkout: &Checkout) -> Vec<Complaint> {
             inside = false;
         } else if inside && !line.starts_with("|--") {
             let message = broken_row(checkout, line);
-            complaints.extend(message.map(|message| Complaint {
+            diagnostics.extend(message.map(|message| Diagnostic {
                 path: MAP.into(),
                 line: index + 1,
                 rule: "walk",
@@ -32,7 +32,7 @@ pub(super) fn walks_name_definitions(checkout: &Checkout) -> Vec<Complaint> {
             }));
         }
     }
-    complaints
+    diagnostics
 }
 
 /// The error in a row, if there is one.

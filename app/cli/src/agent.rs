@@ -153,13 +153,13 @@ pub fn run(flags: AgentFlags, invoked_as: &str) -> anyhow::Result<()> {
 
 /// Adds what to type to Consul's message for an agent that is neither in memory nor has a data directory.
 fn with_first_steps(error: anyhow::Error, invoked_as: &str) -> anyhow::Error {
-    let text = format!("{error:#}");
-    if !text.contains("data_dir cannot be empty") {
+    if !error.downcast_ref::<config::Invalid>().is_some_and(|invalid| invalid.lacks_data_dir) {
         return error;
     }
+
     let name = if invoked_as == "consul" { "consul" } else { "rutter" };
     anyhow::anyhow!(
-        "{text}\n\nThe agent was not started. It needs a directory for its data; run one of these:\n\n  \
+        "{error:#}\n\nThe agent was not started. It needs a directory for its data; run one of these:\n\n  \
          {name} dev                                                  # a trial in memory\n  \
          {name} agent -server -bootstrap-expect=1 -data-dir=./data   # a single server\n  \
          {name} agent -retry-join=ADDRESS -data-dir=./data           # an agent of a cluster\n  \

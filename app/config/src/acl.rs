@@ -2,10 +2,9 @@
 //!
 //! Source: Consul, "ACL parameters" and "Audit logging".
 
-use super::initial_tokens::{self, InitialToken};
-use super::last_values::{Reader, duration, scalar, truth};
-use super::protection::Guard;
-use crate::Rotation;
+use crate::initial_tokens::{self, InitialToken};
+use crate::log::Rotation;
+use crate::values::{Setting, Values, duration, scalar, truth};
 use catalog::Acl;
 use gocompat::settings::members;
 use gocompat::tree::Tree;
@@ -17,21 +16,6 @@ use std::time::Duration;
 
 const DEFAULT_TOKEN_TTL: Duration = Duration::from_secs(30);
 const DEFAULT_ROTATION: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// Older keys, each with the present one.
-const OLDER: [(&str, &str); 11] = [
-    ("acl.tokens.agent_master", "acl.tokens.agent_recovery"),
-    ("acl.tokens.master", "acl.tokens.initial_management"),
-    ("acl_agent_master_token", "acl.tokens.agent_recovery"),
-    ("acl_agent_token", "acl.tokens.agent"),
-    ("acl_default_policy", "acl.default_policy"),
-    ("acl_down_policy", "acl.down_policy"),
-    ("acl_enable_key_list_policy", "acl.enable_key_list_policy"),
-    ("acl_master_token", "acl.tokens.initial_management"),
-    ("acl_replication_token", "acl.tokens.replication"),
-    ("acl_token", "acl.tokens.default"),
-    ("acl_ttl", "acl.token_ttl"),
-];
 
 /// Access control, as configured.
 #[derive(Debug, Clone, Default)]
@@ -55,16 +39,20 @@ pub struct AccessControl {
 }
 
 /// Resolves the keys. Returns the errors, and adds the warnings.
-pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (AccessControl, Vec<String>) {
-    let mut reader = Reader::new(keys, &OLDER);
-    let by_older_key = reader.read("acl_datacenter", "a string", |_| Some(true));
-    let enabled = reader.truth("acl.enabled").or(by_older_key);
-    let mut complaints = std::mem::take(&mut reader.complaints);
-    let default_allows = reader.read("acl.default_policy", "allow or deny", |text| {
+pub(super) fn resolve(
+    keys: &[Setting],
+    warnings: &mut Vec<String>,
+) -> (AccessControl, Vec<String>) {
+    let mut values = Values::new(keys);
+    let by_older_key = values.read("acl_datacenter", "a string", |_| Some(true));
+    let enabled = values.truth("acl.enabled").or(by_older_key);
+    let mut diagnostics = std::mem::take(&mut values.diagnostics);
+
+    let default_allows = values.read("acl.default_policy", "allow or deny", |text| {
         ["deny", "allow"].iter().position(|one| *one == text).map(|at| at == 1)
     });
     let policies = "extend-cache, async-cache, deny or allow";
-    let down_policy = reader.read("acl.down_policy", policies, |text| match text {
+    let down_policy = values.read("acl.down_policy", policies, |text| match text {
         "extend-cache" | "async-cache" => Some(DownPolicy::ExtendCache),
         "deny" => Some(DownPolicy::Deny),
         "allow" => Some(DownPolicy::Allow),
@@ -72,43 +60,50 @@ pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (AccessCont
     });
     let settings = Settings {
         default_allows: default_allows.unwrap_or(true),
-        checks_key_lists: reader.truth("acl.enable_key_list_policy").unwrap_or(false),
+        checks_key_lists: values.truth("acl.enable_key_list_policy").unwrap_or(false),
     };
-    let token_ttl = reader.read("acl.token_ttl", "a duration such as \"30s\"", duration);
+    let token_ttl = values.read("acl.token_ttl", "a duration such as \"30s\"", duration);
     let resolved = AccessControl {
         acl: if enabled == Some(true) { Acl::On(settings) } else { Acl::Off },
         down_policy: down_policy.unwrap_or_default(),
         token_ttl: token_ttl.unwrap_or(DEFAULT_TOKEN_TTL),
-        keeps_tokens: reader.truth("acl.enable_token_persistence").unwrap_or(false),
-        initial_management: secret(&mut reader, "initial_management"),
-        initial_tokens: initial_tokens::resolve(keys, &mut reader.complaints),
-        tokens: TokenUse::ALL.map(|one| secret(&mut reader, one.names()[0]).unwrap_or_default()),
-        audit: reader.find("audit").map(|block| audit(block, warnings)).unwrap_or_default(),
+        keeps_tokens: values.truth("acl.enable_token_persistence").unwrap_or(false),
+        initial_management: secret(&mut values, "initial_management"),
+        initial_tokens: initial_tokens::resolve(keys, &mut values.diagnostics),
+        tokens: TokenUse::ALL.map(|one| secret(&mut values, one.names()[0]).unwrap_or_default()),
+        audit: values.find("audit").map(|block| audit(block, warnings)).unwrap_or_default(),
     };
-    let is_set =
-        |key: &&Guard| scalar(&key.tree).is_none_or(|text| !["", "allow"].contains(&&*text));
-    let expects_acls = ["acl.default_policy", "acl.tokens.initial_management"];
+
+    // Without ACLs the other keys have no effect, so errors in them do not count.
     match enabled {
-        Some(true) => complaints.append(&mut reader.complaints),
+        Some(true) => diagnostics.append(&mut values.diagnostics),
         Some(false) => {}
-        None => complaints
-            .extend(expects_acls.iter().filter_map(|key| reader.find(key)).filter(is_set).map(
-            |Guard { key, place, .. }| {
-                format!(
-                    "{place}: {key} protects nothing without acl.enabled; set that to true or false"
-                )
-            },
-        )),
+        None => diagnostics.extend(keys_that_expect_acls(&values)),
     }
-    (resolved, complaints)
+    (resolved, diagnostics)
 }
 
-fn secret(reader: &mut Reader<'_>, name: &str) -> Option<Secret> {
-    reader.text(&format!("acl.tokens.{name}")).map(|text| Secret(text.into()))
+/// An error for each key that suggests that the operator has only forgotten `acl.enabled`.
+fn keys_that_expect_acls(values: &Values<'_>) -> Vec<String> {
+    let mut diagnostics = Vec::new();
+    for path in ["acl.default_policy", "acl.tokens.initial_management"] {
+        if let Some(Setting { key, place, tree }) = values.find(path)
+            && !matches!(scalar(tree).as_deref(), Some("" | "allow"))
+        {
+            diagnostics.push(format!(
+                "{place}: {key} protects nothing without acl.enabled; set that to true or false"
+            ));
+        }
+    }
+    diagnostics
+}
+
+fn secret(values: &mut Values<'_>, name: &str) -> Option<Secret> {
+    values.text(&format!("acl.tokens.{name}")).map(|text| Secret(text.into()))
 }
 
 /// The files of `audit { enabled = true sink "NAME" { path = … } }`.
-fn audit(block: &Guard, warnings: &mut Vec<String>) -> Vec<(PathBuf, Rotation)> {
+fn audit(block: &Setting, warnings: &mut Vec<String>) -> Vec<(PathBuf, Rotation)> {
     let all = |tree: &Tree, key: &str| {
         let members = members(tree.clone()).unwrap_or_default().into_iter();
         members

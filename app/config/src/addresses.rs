@@ -1,6 +1,6 @@
 //! The addresses that this node binds, and those that it advertises to others.
 
-use super::raw::Raw;
+use crate::raw::Raw;
 use anyhow::{Context, ensure};
 use integration::addresses::{expand, ip_list};
 use model::{Text, TextMap};
@@ -111,6 +111,9 @@ pub(super) fn given(text: &Option<String>) -> Option<&str> {
 
 /// The addresses for HTTPS. Earlier versions accepted any value, so it is not read while the port is off.
 pub(super) fn https_addresses(raw: &Raw) -> anyhow::Result<Vec<IpAddr>> {
-    let own = given(&raw.addresses.https).filter(|_| raw.ports.https.is_some_and(|port| port >= 0));
-    own.map_or_else(|| for_clients(raw), |own| ip_list("addresses.https", own))
+    let is_on = raw.ports.https.is_some_and(|port| port >= 0);
+    match given(&raw.addresses.https) {
+        Some(own) if is_on => ip_list("addresses.https", own),
+        _ => for_clients(raw),
+    }
 }

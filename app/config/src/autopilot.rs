@@ -4,7 +4,7 @@
 //!
 //! Source: Consul, "Agents configuration file reference", `autopilot`.
 
-use super::resolve::duration;
+use crate::values::nanos;
 use model::{Autopilot, Nanos, Text};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ fn set(it: &mut Autopilot, key: &str, text: &str) -> Result<(), &'static str> {
     let truth = || gocompat::number::parse_bool(text).map_err(|_| "true or false");
     let count = || text.parse().map_err(|_| "a whole number from 0");
     let time = || {
-        let time = duration(text).ok().filter(|time| *time >= Nanos(0));
+        let time = nanos(text).ok().filter(|time| *time >= Nanos(0));
         time.ok_or("a duration from \"0s\"")
     };
     match key {
@@ -67,9 +67,12 @@ mod tests {
             "autopilot.max_trailing_logs = -1 has no effect: it must be a whole number from 0";
         assert_eq!(resolve(&block), (expected, vec![warning.to_owned()]));
         assert!(
-            crate::keys::AUTOPILOT
-                .iter()
-                .all(|key| set(&mut Autopilot::default(), key, "0").is_ok())
+            crate::keys::at("autopilot").unwrap().children().iter().all(|key| set(
+                &mut Autopilot::default(),
+                key.name,
+                "0"
+            )
+            .is_ok())
         );
     }
 }

@@ -3,14 +3,17 @@
 //! If several files have a key, the last value is used; if two blocks have the same labels, the later one replaces the
 //! earlier.
 
-use super::own::{self, DISK_RESERVE_BYTES};
-use super::ports::check_free;
-use super::recursors;
-use super::watches::{self, Watches};
+use crate::config::Config;
+use crate::keys::own::{self, DISK_RESERVE_BYTES};
+use crate::ports::meet;
+use crate::recursors;
+use crate::values::OwnSetting;
+use crate::watches::{self, Watches};
 use catalog::{Interest, Interests};
 use gocompat::settings::{Adapter, Configured, Diagnostic, Settings, members};
 use gocompat::tree::{Member, Tree, Value};
 use integration::Setup;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 /// The settings that Consul does not have.
@@ -35,7 +38,7 @@ pub struct Own {
     /// The rows that these blocks need.
     holds: Vec<Interest>,
     /// The block `snapshot`, if there is one.
-    pub snapshot: Option<crate::Schedule>,
+    pub snapshot: Option<crate::snapshot::Schedule>,
     /// The block `flap_damping`, or the settings without one.
     pub flap_damping: catalog::damping::Settings,
     /// The newest format that a server reads.
@@ -46,7 +49,7 @@ pub struct Own {
 
 impl Own {
     /// The settings that integrations see.
-    pub fn setup(&self, config: &super::Config) -> Setup {
+    pub fn setup(&self, config: &Config) -> Setup {
         let own = [Some(config.dns.domain.clone()), config.dns.alt_domain.clone()];
         let added = integration::blocks().map(|block| (block.domain)(&self.blocks));
         Setup {
@@ -66,7 +69,7 @@ impl Own {
     }
 
     /// Why blocks cannot be served beside the agent's own settings.
-    pub(super) fn conflicts(&self, config: &super::Config, typed: &[Typed]) -> Vec<String> {
+    pub(super) fn conflicts(&self, config: &Config, typed: &[OwnSetting]) -> Vec<String> {
         let setup = self.setup(config);
         let is_free = |port: &integration::Port| check_free(config, port.keys[0], &port.addresses);
         let conflicts = integration::all().iter().filter_map(|it| {
@@ -80,7 +83,7 @@ impl Own {
     }
 
     /// Fails if a block needs a certificate that HTTPS does not have. The configuration must be complete.
-    pub(super) fn check_tls(&self, config: &super::Config, typed: &[Typed]) -> anyhow::Result<()> {
+    pub(super) fn check_tls(&self, config: &Config, typed: &[OwnSetting]) -> anyhow::Result<()> {
         let setup = self.setup(config);
         let all = integration::all()
             .iter()
@@ -104,65 +107,77 @@ impl Own {
     }
 }
 
-/// One of rutter's own keys or blocks in a file.
-#[derive(Debug, Clone)]
-pub struct Typed {
-    /// The file.
-    pub file: String,
-    /// The key and its value.
-    pub member: Member,
+/// The addresses of the agent's own protocols, by the key of their port.
+fn ports_of(config: &Config) -> [(&'static str, Vec<SocketAddr>); 3] {
+    let at = |ips: &[IpAddr], port: Option<u16>| {
+        ips.iter().filter_map(|ip| Some(SocketAddr::new(*ip, port?))).collect()
+    };
+    [
+        ("ports.http", at(&config.http, config.ports.http)),
+        ("ports.dns", at(&config.dns_addresses, config.ports.dns)),
+        ("ports.server", at(&[config.bind], Some(config.ports.server))),
+    ]
+}
+
+/// Rejects addresses that another port of the agent has. `key` is the key of the port.
+fn check_free(config: &Config, key: &str, desired: &[SocketAddr]) -> Result<(), String> {
+    match (ports_of(config).into_iter().find(|(_, taken)| meet(desired, taken)), desired.first()) {
+        (Some((other, _)), Some(first)) => Err(format!(
+            "{key}={}: the address and port are already configured for {other}",
+            first.port()
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Resolves the keys and blocks in the order of the files. Errors have file and line.
-pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
-    let mut complaints = Vec::new();
+pub fn resolve(typed: &[OwnSetting]) -> (Own, Vec<String>) {
+    let mut diagnostics = Vec::new();
     let mut settings = Settings::defaults(own::KEYS);
     let mut own = Own::default();
     let mut damping = None;
-    for one @ Typed { file, member } in typed {
+    for one @ OwnSetting { file, member } in typed {
         if member.key == watches::KEY {
             own.watches.read(one);
             continue;
         }
         let Member { key, place, tree } = member;
-        let mut complain = |all: Vec<Diagnostic>| {
+        let mut report = |all: Vec<Diagnostic>| {
             let located =
                 all.into_iter().map(|one| format!("{file}:{}: {}", one.place.line, one.what));
-            complaints.extend(located);
+            diagnostics.extend(located);
         };
         if let Some(known) = own::KEYS.iter().find(|known| known.name == key) {
             let read = settings.set(known, known.name, tree.clone());
-            complain(
-                read.err().map(|what| Diagnostic { place: *place, what }).into_iter().collect(),
-            );
+            report(read.err().map(|what| Diagnostic { place: *place, what }).into_iter().collect());
             continue;
         }
-        complain(match &**key {
+        report(match &**key {
             own::ZONE_RECURSORS => {
                 let read = recursors::read_zones(key, tree.clone(), &mut own.zone_recursors);
                 read.err().unwrap_or_default()
             }
-            own::SNAPSHOT => keep(super::snapshot::read(tree.clone()), &mut own.snapshot),
-            own::FLAP_DAMPING => keep(super::flap_damping::read(tree.clone()), &mut damping),
+            own::SNAPSHOT => keep(crate::snapshot::read(tree.clone()), &mut own.snapshot),
+            own::FLAP_DAMPING => keep(crate::flap_damping::read(tree.clone()), &mut damping),
             own::SINK => read_adapters(|it| it.sinks, member, &mut own.sinks),
             own::SOURCE => read_adapters(|it| it.sources, member, &mut own.sources),
             name => {
                 let block =
-                    integration::blocks().find(|it| it.name == name).expect("it was sorted");
+                    integration::blocks().find(|it| it.name == name).expect("the reader knew it");
                 own.holds.extend_from_slice(block.holds);
                 (block.read)(tree.clone(), &mut own.blocks).err().unwrap_or_default()
             }
         });
     }
     let conflicts = sinks::conflicts(&own.sinks).into_iter();
-    complaints.extend(conflicts.map(|what| format!("{}: {what}", place(typed, own::SINK))));
+    diagnostics.extend(conflicts.map(|what| format!("{}: {what}", place(typed, own::SINK))));
     own.disk_reserve_bytes = settings.whole(&DISK_RESERVE_BYTES).unsigned_abs();
-    own.is_full_replica = is_full_replica(&settings, typed, &mut complaints);
+    own.is_full_replica = is_full_replica(&settings, typed, &mut diagnostics);
     own.replica_idle_time = settings.duration(&own::REPLICA_IDLE_TIME);
     own.replica_max_bytes = settings.whole(&own::REPLICA_MAX_BYTES).unsigned_abs();
     own.flap_damping = damping.unwrap_or_default();
-    own.format = format(&settings, typed, &mut complaints);
-    (own, complaints)
+    own.format = format(&settings, typed, &mut diagnostics);
+    (own, diagnostics)
 }
 
 /// Keeps a block that was read, and otherwise returns what is wrong with it.
@@ -171,24 +186,28 @@ fn keep<T>(read: Result<T, Vec<Diagnostic>>, block: &mut Option<T>) -> Vec<Diagn
 }
 
 /// Reads the key `max_format`.
-fn format(settings: &Settings, typed: &[Typed], complaints: &mut Vec<String>) -> u32 {
+fn format(settings: &Settings, typed: &[OwnSetting], diagnostics: &mut Vec<String>) -> u32 {
     let newest = catalog::format::FORMAT;
     let lowest = own::LOWEST_MAX_FORMAT;
     let given = u32::try_from(settings.whole(&own::MAX_FORMAT)).ok().filter(|given| *given > 0);
     let format = given.map_or(newest, |given| given.min(newest));
     if format < lowest {
         let place = place(typed, own::MAX_FORMAT.name);
-        complaints.push(format!("{place}: max_format = {format}: use {lowest} or more"));
+        diagnostics.push(format!("{place}: max_format = {format}: use {lowest} or more"));
     }
     format
 }
 
 /// Reads the key `replica`.
-fn is_full_replica(settings: &Settings, typed: &[Typed], complaints: &mut Vec<String>) -> bool {
+fn is_full_replica(
+    settings: &Settings,
+    typed: &[OwnSetting],
+    diagnostics: &mut Vec<String>,
+) -> bool {
     let replica = settings.text(&own::REPLICA).to_ascii_lowercase();
     if !["partial", "full"].contains(&replica.as_str()) {
         let place = place(typed, own::REPLICA.name);
-        complaints.push(format!("{place}: replica = {replica:?}: use \"partial\" or \"full\""));
+        diagnostics.push(format!("{place}: replica = {replica:?}: use \"partial\" or \"full\""));
     }
     replica == "full"
 }
@@ -200,7 +219,7 @@ fn read_adapters<A: Adapter>(
     member: &Member,
     adapters: &mut Vec<Configured<A>>,
 ) -> Vec<Diagnostic> {
-    let mut complaints = Vec::new();
+    let mut diagnostics = Vec::new();
     let mut factories: Vec<_> = integration::each(of).collect();
     factories.sort_by_key(|it| it.kind());
     for labelled in labelled(member, factories.first().copied().map_or("KIND", Adapter::kind)) {
@@ -212,21 +231,23 @@ fn read_adapters<A: Adapter>(
                 adapters.retain(|other| !other.has_labels_of(&adapter));
                 adapters.push(adapter);
             }
-            Err(wrong) => complaints.extend(wrong),
+            Err(wrong) => diagnostics.extend(wrong),
         }
     }
-    complaints
+    diagnostics
 }
 
 /// The last position of a block, as `FILE:LINE`.
-pub fn place(typed: &[Typed], block: &str) -> String {
+pub fn place(typed: &[OwnSetting], block: &str) -> String {
     let last = typed.iter().rfind(|one| one.member.key == block);
-    last.map_or(String::new(), |Typed { file, member }| format!("{file}:{}", member.place.line))
+    last.map_or(String::new(), |OwnSetting { file, member }| {
+        format!("{file}:{}", member.place.line)
+    })
 }
 
 /// The settings as JSON, to compare them after a reload.
-pub fn json(typed: &[Typed]) -> impl Iterator<Item = (String, serde_json::Value)> {
-    typed.iter().map(|Typed { member, .. }| {
+pub fn json(typed: &[OwnSetting]) -> impl Iterator<Item = (String, serde_json::Value)> {
+    typed.iter().map(|OwnSetting { member, .. }| {
         let text = member.tree.clone().json().canonical();
         let value = serde_json::from_str(&text).unwrap_or(serde_json::Value::String(text));
         (member.key.clone(), value)
@@ -286,11 +307,11 @@ mod tests {
         let typed = files.iter().enumerate().flat_map(|(n, text)| {
             let tree = gocompat::hcl::parse(text).expect(text);
             let members = members(tree).expect("a file is an object").into_iter();
-            members.map(move |member| Typed { file: format!("{n}"), member })
+            members.map(move |member| OwnSetting { file: format!("{n}"), member })
         });
-        let (own, complaints) = resolve(&typed.collect::<Vec<_>>());
-        if !complaints.is_empty() {
-            return Err(complaints.join("\n"));
+        let (own, diagnostics) = resolve(&typed.collect::<Vec<_>>());
+        if !diagnostics.is_empty() {
+            return Err(diagnostics.join("\n"));
         }
         let source = |one: &sources::Configured| {
             format!("{}/{} {:?}", one.factory.kind, one.name, one.settings)

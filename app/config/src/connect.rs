@@ -3,8 +3,8 @@
 //! Earlier versions accepted any values here, so what cannot be used causes a warning and no error. If it would have
 //! protected something, the endpoints concerned fail closed.
 
-use super::entries;
-use super::protection::Guard;
+use crate::entries;
+use crate::values::Setting;
 use consul_api::{authority_settings, config_entry};
 use gocompat::settings::members;
 use gocompat::tree::{Tree, Value};
@@ -35,20 +35,22 @@ impl Connect {
     }
 
     /// Applies the keys of the mesh among these.
-    pub(super) fn read(&mut self, keys: &[Guard], warnings: &mut Vec<String>) {
+    pub(super) fn read(&mut self, keys: &[Setting], warnings: &mut Vec<String>) {
         self.read_authority(keys, warnings);
-        for guard in keys {
-            match guard.key.as_str() {
-                "default_intention_policy" => self.read_policy(guard, warnings),
-                "config_entries.bootstrap" => self.read_entries(guard, warnings),
-                "config_entries" => warnings
-                    .push(format!("{}: config_entries is no block and has no effect", guard.place)),
+        for setting in keys {
+            match setting.key.as_str() {
+                "default_intention_policy" => self.read_policy(setting, warnings),
+                "config_entries.bootstrap" => self.read_entries(setting, warnings),
+                "config_entries" => warnings.push(format!(
+                    "{}: config_entries is no block and has no effect",
+                    setting.place
+                )),
                 _ => {}
             }
         }
     }
 
-    fn read_policy(&mut self, Guard { key, place, tree }: &Guard, warnings: &mut Vec<String>) {
+    fn read_policy(&mut self, Setting { key, place, tree }: &Setting, warnings: &mut Vec<String>) {
         self.guards.default_allows = match scalar(tree).as_str() {
             Some("") => None,
             Some("allow") => Some(true),
@@ -60,7 +62,7 @@ impl Connect {
         };
     }
 
-    fn read_entries(&mut self, Guard { key, place, tree }: &Guard, warnings: &mut Vec<String>) {
+    fn read_entries(&mut self, Setting { key, place, tree }: &Setting, warnings: &mut Vec<String>) {
         for given in entries::each(tree) {
             match config_entry(&given) {
                 Ok(entry) => self.entries.push(entry),
@@ -73,10 +75,10 @@ impl Connect {
         }
     }
 
-    fn read_authority(&mut self, keys: &[Guard], warnings: &mut Vec<String>) {
+    fn read_authority(&mut self, keys: &[Setting], warnings: &mut Vec<String>) {
         let mut config = Map::new();
         let mut other_provider = None;
-        for Guard { key, place, tree } in
+        for Setting { key, place, tree } in
             keys.iter().filter(|it| it.key.split('.').next() == Some("connect"))
         {
             match (key.as_str(), scalar(tree)) {
@@ -93,13 +95,7 @@ impl Connect {
                 }
                 (_, Json::Bool(false)) => {}
                 (_, text) if text == "false" => {}
-                _ => {
-                    let warning = crate::unused::warning(key);
-                    let wrong = || {
-                        format!("{key} is accepted but has no effect: its value has the wrong type")
-                    };
-                    warnings.push(format!("{place}: {}", warning.unwrap_or_else(wrong)));
-                }
+                _ => warnings.push(format!("{place}: {}", crate::keys::no_effect(key))),
             }
         }
         if let Some(id) = config.shift_remove("cluster_id") {

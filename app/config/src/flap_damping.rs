@@ -1,6 +1,6 @@
 //! The block `flap_damping`: when the leader withholds instances that keep failing and recovering.
 
-use super::own;
+use crate::keys::own;
 use catalog::damping::Settings;
 use gocompat::settings::{Diagnostic, Key};
 use gocompat::tree::Tree;

@@ -1,6 +1,6 @@
 //! The settings for all HTTP requests and responses.
 
-use super::raw::Raw;
+use crate::raw::Raw;
 use anyhow::Context;
 use http::header::{HeaderName, HeaderValue};
 
@@ -80,7 +80,7 @@ pub(super) fn http_api(raw: &Raw, dev: bool) -> anyhow::Result<HttpConfig> {
     // In Consul, 0 and negative numbers mean the default limit.
     let given = typed.max_header_bytes.and_then(|bytes| usize::try_from(bytes).ok());
     Ok(HttpConfig {
-        sockets: super::addresses::http_sockets(raw).map(Into::into).collect(),
+        sockets: crate::addresses::http_sockets(raw).map(Into::into).collect(),
         socket_access: SocketAccess::default(),
         rates: Default::default(),
         allow_write_from: allow_write_from.context("http_config.allow_write_http_from")?,

@@ -2,8 +2,7 @@
 //!
 //! They let an installer hand out narrow tokens before the cluster exists. No error quotes a secret.
 
-use super::last_values::scalar;
-use super::protection::Guard;
+use crate::values::{Setting, scalar};
 use catalog::acl::Rules;
 use gocompat::settings::members;
 use gocompat::tree::Member;
@@ -28,10 +27,10 @@ pub struct InitialToken {
 /// Reads the blocks of all files, and adds what is wrong with them to `errors`.
 ///
 /// Of two blocks with the same name, the later one applies.
-pub(super) fn resolve(keys: &[Guard], errors: &mut Vec<String>) -> Vec<InitialToken> {
+pub(super) fn resolve(keys: &[Setting], errors: &mut Vec<String>) -> Vec<InitialToken> {
     let mut tokens: Vec<InitialToken> = Vec::new();
 
-    for Guard { place, tree, .. } in keys.iter().filter(|it| it.key == KEY) {
+    for Setting { place, tree, .. } in keys.iter().filter(|it| it.key == KEY) {
         let Some(blocks) = members(tree.clone()) else {
             errors.push(format!("{place}: {KEY} must be a block with a name"));
             continue;

@@ -1,16 +1,19 @@
 //! The files and flags of a configuration, kept so that it can be reloaded.
 
-use super::blocks::{self, Typed};
-use super::complaints::{self, Missed};
-use super::definitions::{Defined, Definition};
-use super::loaded::{Loaded, SCRIPTS_ARE_OFF, complaints};
-use super::protection::{Guard, refusals};
-use super::raw::Merge;
-use super::recursors;
-use super::resolve::{Use, resolve, scripts};
-use super::{Raw, Read, parse, read_file, sort};
+use crate::blocks::{self, Own};
+use crate::config::Config;
+use crate::definitions::{Defined, Definition};
+use crate::diagnostics::{self, MAX_DIAGNOSTICS, Missed};
+use crate::format::Format;
+use crate::loaded::{Fingerprint, Loaded, rejected_checks};
+use crate::protection::refusals;
+use crate::raw::{Merge, Raw};
+use crate::reader::{Contents, parse, read_file, read_tree};
+use crate::recursors;
+use crate::resolve::{NoDataDir, Use, resolve, scripts};
+use crate::values::{OwnSetting, Setting};
 use anyhow::{Context, bail};
-use gocompat::tree::{SyntaxError, Tree};
+use gocompat::tree::Tree;
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -18,34 +21,6 @@ use std::path::{Path, PathBuf};
 /// Consul warns too. Only the operator knows who can reach the port.
 const SCRIPTS_ARE_ON: &str = "enable_script_checks lets every client of the HTTP port run programs \
                               here as the agent's user; enable_local_script_checks does not";
-
-/// The language of a file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Format {
-    /// HCL, version 1.
-    Hcl,
-    /// JSON.
-    Json,
-}
-
-impl Format {
-    /// Parses the name of a language.
-    pub fn named(name: &str) -> Result<Format, String> {
-        match name {
-            "hcl" => Ok(Format::Hcl),
-            "json" => Ok(Format::Json),
-            _ => Err("-config-format must be either 'hcl' or 'json'".to_owned()),
-        }
-    }
-
-    /// The parser of this language.
-    pub(super) fn reader(self) -> fn(&str) -> Result<Tree, SyntaxError> {
-        match self {
-            Format::Hcl => gocompat::hcl::parse,
-            Format::Json => |text| gocompat::hcl::parse_json(text).map(sort::with_last_lists),
-        }
-    }
-}
 
 /// The files and flags that a process was started with.
 #[derive(Debug, Clone, Default)]
@@ -70,9 +45,14 @@ pub struct Inputs {
     pub only_checked: bool,
 }
 
-/// The state of each file: size, inode and modification time; `None` if the file cannot be accessed, or is a
-/// pipe, which cannot be read again.
-pub type Fingerprint = Vec<(PathBuf, Option<(u64, u64, i64, i64)>)>;
+/// The errors in the files and flags, one a line.
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
+pub struct Invalid {
+    text: String,
+    /// Whether one of the lines says that the agent needs a data directory.
+    pub lacks_data_dir: bool,
+}
 
 /// The merged contents of all files and flags.
 #[derive(Default)]
@@ -80,40 +60,40 @@ struct Gathered {
     raw: Raw,
     warnings: Vec<String>,
     places: Vec<(String, String)>,
-    complaints: Vec<String>,
-    guards: Vec<Guard>,
-    own: Vec<Typed>,
+    diagnostics: Vec<String>,
+    settings: Vec<Setting>,
+    own: Vec<OwnSetting>,
     definitions: Vec<(String, Definition)>,
     missed: Missed,
 }
 
 impl Gathered {
-    fn take(&mut self, shown: &str, read: Read) {
+    fn add(&mut self, shown: &str, read: Contents) {
         self.raw.merge(read.raw);
         self.warnings.extend(read.warnings);
         self.places.extend(read.places);
-        self.guards.extend(read.guards);
+        self.settings.extend(read.settings);
         self.own.extend(read.own);
-        self.complaints.extend(read.complaints);
+        self.diagnostics.extend(read.diagnostics);
         self.missed.join(read.missed);
         let definitions = read.definitions.into_iter();
         self.definitions.extend(definitions.map(|definition| (shown.to_owned(), definition)));
     }
 
-    /// A complaint about a key, with the place where the key was set last; `None` if it is a consequence of another
+    /// A diagnostic about a key, with the place where the key was set last; `None` if it is a consequence of another
     /// one.
-    fn placed(&self, complaint: String) -> Option<String> {
+    fn placed(&self, diagnostic: String) -> Option<String> {
         let about = |key: &str| {
-            let rest = complaint.strip_prefix(key);
+            let rest = diagnostic.strip_prefix(key);
             rest.is_some_and(|rest| !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_'))
         };
         let found = self.places.iter().filter(|(key, _)| about(key));
         let key = found.max_by_key(|(key, _)| key.len()).map(|(key, _)| key);
         let place = self.places.iter().rev().find(|(other, _)| Some(other) == key);
-        if self.missed.explains(&complaint, place.is_some()) {
+        if self.missed.explains(&diagnostic, place.is_some()) {
             return None;
         }
-        Some(place.map_or(complaint.clone(), |(_, place)| format!("{place}: {complaint}")))
+        Some(place.map_or(diagnostic.clone(), |(_, place)| format!("{place}: {diagnostic}")))
     }
 }
 
@@ -122,7 +102,7 @@ pub(super) struct Definitions {
     /// Each definition with its file.
     pub definitions: Vec<(String, Definition)>,
     /// All errors, one a line.
-    pub complaints: Vec<String>,
+    pub diagnostics: Vec<String>,
     /// A warning for each file that was not read.
     pub skipped: Vec<String>,
     /// Files that define no service.
@@ -134,38 +114,13 @@ impl Inputs {
     pub fn load(&self) -> anyhow::Result<Loaded> {
         let files = self.fingerprint();
         let mut all = self.gather();
-        let (access, wrong) = super::acl::resolve(&all.guards, &mut all.warnings);
-        all.complaints.extend(wrong.into_iter().chain(refusals(&all.guards)));
-        let (tls, wrong) = super::tls::resolve(&all.guards, &mut all.warnings);
-        all.complaints.extend(wrong);
-        let (own, wrong) = blocks::resolve(&all.own);
-        all.complaints.extend(wrong);
-        all.warnings.extend(own.watches.warnings.iter().cloned());
-        if self.only_checked {
-            all.complaints.extend(own.watches.complaints());
-        }
-        let wanted = if self.dev { Use::Dev } else { Use::Serve };
-        let resolved = resolve(all.raw.clone(), wanted);
-        if let Err(errors) = &resolved {
-            let found = errors.0.iter().filter_map(|why| all.placed(why.clone()));
-            let found: Vec<String> = found.collect();
-            all.complaints.extend(found);
-        }
-        all.complaints.extend(resolved.iter().flat_map(|config| own.conflicts(config, &all.own)));
-        let scripts = scripts(&all.raw);
-        for (file, definition) in &all.definitions {
-            let complaints = complaints(definition, scripts)
-                .filter(|(_, why)| !all.missed.explains(why, !why.contains(SCRIPTS_ARE_OFF)));
-            all.complaints.extend(complaints.map(|(line, why)| format!("{file}:{line}: {why}")));
-        }
-        if !all.complaints.is_empty() {
-            bail!("{}", complaints::together(all.complaints));
-        }
-        let mut config = super::Config { access, tls, ..resolved? };
-        let lenient = super::lenient::read(&all.guards, &mut config, &mut all.warnings);
+        let (mut config, own) = self.resolve(&mut all)?;
+
+        let lenient = crate::lenient::read(&all.settings, &mut config, &mut all.warnings);
         let fixed = self.protect(&mut config, &mut all.warnings)?;
         own.check_tls(&config, &all.own)?;
-        config.connect.read(&all.guards, &mut all.warnings);
+        config.connect.read(&all.settings, &mut all.warnings);
+
         let domains = own.setup(&config).domains;
         let domains: Vec<&str> = domains.iter().map(String::as_str).collect();
         all.warnings.extend(recursors::unused(&own.zone_recursors, &domains));
@@ -174,27 +129,77 @@ impl Inputs {
             all.warnings.push(SCRIPTS_ARE_ON.to_owned());
         }
         all.warnings.extend(config.warnings.iter().cloned());
+
         let mut typed = serde_json::to_value(&all.raw)?;
         if let Some(typed) = typed.as_object_mut() {
             typed.extend(blocks::json(&all.own));
             typed.extend(fixed.into_iter().chain(lenient));
         }
+
         let definitions = all.definitions;
         let mut loaded = Loaded { config, own, warnings: Vec::new(), typed, files, definitions };
         all.warnings.extend(loaded.undiscoverable());
         if self.only_checked {
             all.warnings.extend(loaded.absent_services());
         }
+
         let mut found = BTreeSet::new();
-        let warnings = all.warnings.into_iter().map(complaints::shortened);
+        let warnings = all.warnings.into_iter().map(diagnostics::shortened);
         loaded.warnings = warnings.filter(|warning| found.insert(warning.clone())).collect();
         Ok(loaded)
+    }
+
+    /// Resolves the parts that do not depend on each other, so that the errors of all parts are reported together.
+    fn resolve(&self, all: &mut Gathered) -> anyhow::Result<(Config, Own)> {
+        let (access, wrong) = crate::acl::resolve(&all.settings, &mut all.warnings);
+        all.diagnostics.extend(wrong);
+        all.diagnostics.extend(refusals(&all.settings));
+
+        let (tls, wrong) = crate::tls::resolve(&all.settings, &mut all.warnings);
+        all.diagnostics.extend(wrong);
+
+        let (own, wrong) = blocks::resolve(&all.own);
+        all.diagnostics.extend(wrong);
+        all.warnings.extend(own.watches.warnings.iter().cloned());
+        // An agent starts despite an invalid watch, and only logs it.
+        if self.only_checked {
+            all.diagnostics.extend(own.watches.diagnostics());
+        }
+
+        let resolved = resolve(all.raw.clone(), if self.dev { Use::Dev } else { Use::Serve });
+        let mut lacks_data_dir = false;
+        match &resolved {
+            Ok(config) => all.diagnostics.extend(own.conflicts(config, &all.own)),
+            Err(faults) => {
+                for fault in &faults.0 {
+                    let Some(diagnostic) = all.placed(format!("{fault:#}")) else { continue };
+                    all.diagnostics.push(diagnostic);
+
+                    if fault.is::<NoDataDir>() {
+                        // Repeated errors are shown once, so they do not count towards the limit.
+                        all.diagnostics.dedup();
+                        lacks_data_dir = all.diagnostics.len() <= MAX_DIAGNOSTICS;
+                    }
+                }
+            }
+        }
+
+        let scripts = scripts(&all.raw);
+        for (file, definition) in &all.definitions {
+            all.diagnostics.extend(rejected_checks(file, definition, scripts, &all.missed));
+        }
+
+        if !all.diagnostics.is_empty() {
+            let text = diagnostics::together(std::mem::take(&mut all.diagnostics));
+            bail!(Invalid { text, lacks_data_dir });
+        }
+        Ok((Config { access, tls, ..resolved? }, own))
     }
 
     /// Adds what `operator secure` has done to this node, and checks the whole. Returns the settings that need a restart.
     fn protect(
         &self,
-        config: &mut super::Config,
+        config: &mut Config,
         warnings: &mut Vec<String>,
     ) -> anyhow::Result<[(String, serde_json::Value); 5]> {
         let tls = &config.tls;
@@ -205,6 +210,7 @@ impl Inputs {
             ("default_intention_policy", format!("{:?}", config.connect.guards.default_allows)),
             ("tls.dialects", format!("{:?}", tls.dialects)),
         ];
+
         match config.data.as_deref().map(crate::steps::Steps::load) {
             Some(Ok(steps)) => config.secured = steps,
             // Others than the agent's user may validate.
@@ -212,9 +218,9 @@ impl Inputs {
             _ => {}
         }
         config.access.acl = config.secured.acl(config.access.acl);
-        let complaints = super::tls::complete(config, warnings);
-        if !complaints.is_empty() {
-            bail!("{}", complaints::together(complaints));
+        let diagnostics = crate::tls_checks::complete(config, warnings);
+        if !diagnostics.is_empty() {
+            bail!("{}", diagnostics::together(diagnostics));
         }
         Ok(fixed.map(|(key, text)| (key.to_owned(), text.into())))
     }
@@ -226,7 +232,7 @@ impl Inputs {
         let mut without_service = Vec::new();
         for path in &self.paths {
             let files = self.files(path).unwrap_or_else(|error| {
-                all.complaints.push(format!("{error:#}"));
+                all.diagnostics.push(format!("{error:#}"));
                 Files::default()
             });
             skipped.extend(files.skipped);
@@ -236,11 +242,11 @@ impl Inputs {
                 if !read.definitions.iter().any(|is| matches!(is.defined, Defined::Service(_))) {
                     without_service.push(shown.clone());
                 }
-                all.take(&shown, read);
+                all.add(&shown, read);
             }
         }
-        let Gathered { definitions, complaints, .. } = all;
-        Definitions { definitions, complaints, skipped, without_service }
+        let Gathered { definitions, diagnostics, .. } = all;
+        Definitions { definitions, diagnostics, skipped, without_service }
     }
 
     fn gather(&self) -> Gathered {
@@ -253,23 +259,24 @@ impl Inputs {
                 Ok(Files { files, skipped }) => {
                     all.warnings.extend(skipped);
                     for file in files {
-                        all.take(&file.display().to_string(), read_file(&file, self.format));
+                        all.add(&file.display().to_string(), read_file(&file, self.format));
                     }
                 }
-                Err(error) => all.complaints.push(format!("{error:#}")),
+                Err(error) => all.diagnostics.push(format!("{error:#}")),
             }
         }
+
         if let Some(json) = &self.local_config {
             let shown = "CONSUL_LOCAL_CONFIG";
-            all.take(shown, parse(json, Format::Json.reader(), shown));
+            all.add(shown, parse(json, Format::Json.parser(), shown));
         }
         if let Some(flags) = &self.other_flags {
-            all.take("flags", sort(flags.clone(), "flags"));
+            all.add("flags", read_tree(flags.clone(), "flags"));
         }
         all.raw.merge(self.flags.clone());
         for (n, fragment) in self.fragments.iter().enumerate() {
             let shown = format!("flags-{n}.hcl");
-            all.take(&shown, parse(fragment, Format::Hcl.reader(), &shown));
+            all.add(&shown, parse(fragment, Format::Hcl.parser(), &shown));
         }
         all.raw.recursors = all.raw.recursors.or_else(|| self.defaults.recursors.clone());
         all

@@ -1,462 +1,87 @@
-//! All configuration keys, by what happens to them.
+//! All configuration keys, each with its type, leniency, behaviour at a reload and description (decision 0059).
 //!
-//! Source: Consul, "Agents configuration file reference"; the list of `consul-config` keys.
+//! To add a key, write its row in `table`, and use its value in the module of its feature. A `field` also needs a field
+//! in `Raw`. Then run `cargo xtask golden --update config`, which rewrites the reference in the manual.
 
-/// Keys that are applied; the keys of a block have their own list.
-pub(super) const APPLIED: &[&str] = &[
-    "advertise_addr",
-    "advertise_addr_ipv4",
-    "advertise_addr_ipv6",
-    "advertise_addr_wan",
-    "advertise_addr_wan_ipv4",
-    "advertise_addr_wan_ipv6",
-    "alt_domain",
-    "auto_reload_config",
-    "bind_addr",
-    "bootstrap",
-    "bootstrap_expect",
-    "check_output_max_size",
-    "check_update_interval",
-    "client_addr",
-    "data_dir",
-    "datacenter",
-    "default_query_time",
-    "disable_coordinates",
-    "disable_http_unprintable_char_filter",
-    "disable_keyring_file",
-    "disable_update_check",
-    "discard_check_output",
-    "discovery_max_stale",
-    "domain",
-    "enable_local_script_checks",
-    "enable_script_checks",
-    "encrypt",
-    "encrypt_verify_incoming",
-    "encrypt_verify_outgoing",
-    "leave_on_terminate",
-    "log_file",
-    "log_json",
-    "log_level",
-    "log_rotate_bytes",
-    "log_rotate_duration",
-    "log_rotate_max_files",
-    "max_query_time",
-    "node_id",
-    "node_meta",
-    "node_name",
-    "pid_file",
-    "primary_datacenter",
-    "reconnect_timeout",
-    "reconnect_timeout_wan",
-    "recursors",
-    "rejoin_after_leave",
-    "retry_interval",
-    "retry_interval_wan",
-    "retry_join",
-    "retry_join_wan",
-    "retry_max",
-    "retry_max_wan",
-    "serf_lan",
-    "serf_wan",
-    "server",
-    "session_ttl_min",
-    "skip_leave_on_interrupt",
-    "tagged_addresses",
-];
+mod key;
+pub mod own;
+#[cfg(test)]
+mod reference;
+mod table;
+#[cfg(test)]
+mod tests;
 
-/// The keys that `lenient` reads.
-pub(super) const LENIENT: &[&str] = &[
-    "advertise_reconnect_timeout",
-    "enable_agent_tls_for_checks",
-    "enable_syslog",
-    "syslog_facility",
-    "telemetry",
-    "translate_wan_addrs",
-    "unix_sockets",
-];
+pub use key::{Key, Leniency, Target, Type};
+pub use table::{SHARED_WITH_INTEGRATIONS, TOP_LEVEL};
 
-/// The keys that `ui` reads.
-pub(super) const UI: &[&str] = &["enable_ui", "ui", "ui_config", "ui_content_path"];
+use std::sync::LazyLock;
 
-/// The keys that `acl`, `connect` and `tls` read.
-pub(super) const ACCESS: &[&str] = &[
-    "acl",
-    "acl_agent_master_token",
-    "acl_agent_token",
-    "acl_datacenter",
-    "acl_default_policy",
-    "acl_down_policy",
-    "acl_enable_key_list_policy",
-    "acl_master_token",
-    "acl_replication_token",
-    "acl_token",
-    "acl_ttl",
-    "audit",
-    "auto_encrypt",
-    "ca_file",
-    "ca_path",
-    "cert_file",
-    "config_entries",
-    "connect",
-    "default_intention_policy",
-    "key_file",
-    "server_name",
-    "tls",
-    "tls_cipher_suites",
-    "tls_min_version",
-    "verify_incoming",
-    "verify_incoming_https",
-    "verify_incoming_rpc",
-    "verify_outgoing",
-    "verify_server_hostname",
-];
+/// A key with its full path, such as `acl.tokens.agent`.
+pub struct Entry {
+    pub path: String,
+    pub key: &'static Key,
+}
 
-/// Keys that can enable protection. If `protection` finds that they do, the agent does not start.
-pub(super) const PROTECTION: &[&str] =
-    &["auto_config", "serf_lan_allowed_cidrs", "serf_wan_allowed_cidrs"];
+/// All keys in the order of the table, each block before its keys.
+pub fn all() -> &'static [Entry] {
+    static ALL: LazyLock<Vec<Entry>> = LazyLock::new(|| {
+        let mut entries = Vec::new();
+        flatten("", TOP_LEVEL, &mut entries);
+        for block in SHARED_WITH_INTEGRATIONS {
+            flatten(&format!("{}.", block.name), block.children(), &mut entries);
+        }
+        entries
+    });
+    &ALL
+}
 
-/// Keys that define services and checks.
-pub(super) const DEFINITIONS: &[&str] = &["check", "checks", "service", "services"];
+fn flatten(prefix: &str, keys: &'static [Key], entries: &mut Vec<Entry>) {
+    for key in keys {
+        entries.push(Entry { path: format!("{prefix}{}", key.name), key });
+        flatten(&format!("{prefix}{}.", key.name), key.children(), entries);
+    }
+}
 
-/// Keys of older files that are applied, and the keys that replace them.
-pub(super) const RENAMED: &[(&str, &str)] = &[
-    ("recursor", "recursors"),
-    ("start_join", "retry_join"),
-    ("start_join_wan", "retry_join_wan"),
-];
+/// The key at a path that is spelled as in the table.
+pub fn at(path: &str) -> Option<&'static Key> {
+    all().iter().find(|entry| entry.path == path).map(|entry| entry.key)
+}
 
-/// Keys of older files that Consul still accepts, and the keys that replace them.
-pub(super) const DEPRECATED: &[(&str, &str)] = &[
-    ("acl_agent_master_token", "acl.tokens.agent_recovery"),
-    ("acl_agent_token", "acl.tokens.agent"),
-    ("acl_datacenter", "primary_datacenter"),
-    ("acl_default_policy", "acl.default_policy"),
-    ("acl_down_policy", "acl.down_policy"),
-    ("acl_master_token", "acl.tokens.initial_management"),
-    ("acl_replication_token", "acl.tokens.replication"),
-    ("acl_token", "acl.tokens.default"),
-    ("ca_file", "tls.defaults.ca_file"),
-    ("ca_path", "tls.defaults.ca_path"),
-    ("cert_file", "tls.defaults.cert_file"),
-    ("enable_acl_replication", "acl.enable_token_replication"),
-    ("enable_ui", "ui_config.enabled"),
-    ("key_file", "tls.defaults.key_file"),
-    ("tls_cipher_suites", "tls.defaults.tls_cipher_suites"),
-    ("tls_min_version", "tls.defaults.tls_min_version"),
-    ("ui", "ui_config.enabled"),
-    ("ui_content_path", "ui_config.content_path"),
-    ("ui_dir", "ui_config.dir"),
-    ("verify_incoming", "tls.defaults.verify_incoming"),
-    ("verify_incoming_https", "tls.https.verify_incoming"),
-    ("verify_incoming_rpc", "tls.internal_rpc.verify_incoming"),
-    ("verify_outgoing", "tls.defaults.verify_outgoing"),
-    ("verify_server_hostname", "tls.internal_rpc.verify_server_hostname"),
-];
+/// The key that a file means by `name`, which may be in any case.
+pub fn named(keys: &'static [Key], name: &str) -> Option<&'static Key> {
+    keys.iter().find(|key| key.name.eq_ignore_ascii_case(name))
+}
 
-const GOSSIP: &[&str] = &[
-    "gossip_interval",
-    "gossip_nodes",
-    "probe_interval",
-    "probe_timeout",
-    "retransmit_mult",
-    "suspicion_mult",
-];
+/// The paths of the older names of a key.
+pub fn aliases(path: &str) -> impl Iterator<Item = &'static str> {
+    all()
+        .iter()
+        .filter(move |entry| entry.key.alias_of == Some(path))
+        .map(|entry| entry.path.as_str())
+}
 
-const TLS: &[&str] = &[
-    "ca_file",
-    "ca_path",
-    "cert_file",
-    "key_file",
-    "server_name",
-    "tls_cipher_suites",
-    "tls_min_version",
-    "use_auto_cert",
-    "verify_incoming",
-    "verify_outgoing",
-    "verify_server_hostname",
-];
+/// Whether a reload applies a change at this path, such as `dns_config.node_ttl` or `node_meta.rack`.
+pub fn is_reloadable(path: &str) -> bool {
+    let covers_path = |entry: &Entry| {
+        let rest = path.strip_prefix(entry.path.as_str());
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    };
 
-/// The keys of the blocks that `Raw` does not have, so that misspelt ones are reported.
-pub(super) const INNER: &[(&str, &[&str])] = &[
-    (
-        "acl",
-        &[
-            "default_policy",
-            "disabled_ttl",
-            "down_policy",
-            "enable_key_list_policy",
-            "enable_token_persistence",
-            "enable_token_replication",
-            "enabled",
-            "initial_token",
-            "msp_disable_bootstrap",
-            "policy_ttl",
-            "role_ttl",
-            "token_ttl",
-            "tokens",
-        ],
-    ),
-    (
-        "acl.tokens",
-        &[
-            "agent",
-            "agent_master",
-            "agent_recovery",
-            "config_file_service_registration",
-            "default",
-            "dns",
-            "initial_management",
-            "managed_service_provider",
-            "master",
-            "replication",
-        ],
-    ),
-    (
-        "auto_config",
-        &[
-            "authorization",
-            "dns_sans",
-            "enabled",
-            "intro_token",
-            "intro_token_file",
-            "ip_sans",
-            "server_addresses",
-        ],
-    ),
-    ("auto_config.authorization", &["enabled", "static"]),
-    ("auto_encrypt", &["allow_tls", "dns_san", "ip_san", "tls"]),
-    ("cache", &["entry_fetch_max_burst", "entry_fetch_rate"]),
-    ("config_entries", &["bootstrap"]),
-    (
-        "connect",
-        &[
-            "ca_config",
-            "ca_provider",
-            "enable_mesh_gateway_wan_federation",
-            "enable_serverless_plugin",
-            "enabled",
-            "test_ca_leaf_root_change_spread",
-        ],
-    ),
-    ("locality", &["region", "zone"]),
-    ("peering", &["enabled", "test_allow_peer_registrations"]),
-    ("raft_boltdb", &["NoFreelistSync", "no_freelist_sync"]),
-    ("raft_logstore", &["backend", "boltdb", "disable_log_cache", "verification", "wal"]),
-    ("rpc", &["enable_streaming"]),
-    (
-        "telemetry",
-        &[
-            "circonus_api_app",
-            "circonus_api_token",
-            "circonus_api_url",
-            "circonus_broker_id",
-            "circonus_broker_select_tag",
-            "circonus_check_display_name",
-            "circonus_check_force_metric_activation",
-            "circonus_check_id",
-            "circonus_check_instance_id",
-            "circonus_check_search_tag",
-            "circonus_check_tags",
-            "circonus_submission_interval",
-            "circonus_submission_url",
-            "disable_compat_1.9",
-            "disable_hostname",
-            "disable_per_tenancy_usage_metrics",
-            "dogstatsd_addr",
-            "dogstatsd_tags",
-            "enable_host_metrics",
-            "filter_default",
-            "metrics_prefix",
-            "prefix_filter",
-            "prometheus_retention_time",
-            "retry_failed_connection",
-            "statsd_address",
-            "statsite_address",
-            "statsite_prefix",
-        ],
-    ),
-    ("tls", &["defaults", "dialects", "dns", "grpc", "https", "internal_rpc"]),
-    ("tls.defaults", TLS),
-    ("tls.dns", TLS),
-    ("tls.grpc", TLS),
-    ("tls.https", TLS),
-    ("tls.internal_rpc", TLS),
-    (
-        "ui_config",
-        &[
-            "content_path",
-            "dashboard_url_templates",
-            "dir",
-            "enabled",
-            "hcp_enabled",
-            "metrics_provider",
-            "metrics_provider_files",
-            "metrics_provider_options_json",
-            "metrics_proxy",
-        ],
-    ),
-    ("ui_config.metrics_proxy", &["add_headers", "base_url", "path_allowlist"]),
-    ("unix_sockets", &["group", "mode", "user"]),
-    ("xds", &["update_max_per_second"]),
-];
+    all().iter().any(|entry| entry.key.is_reloadable && covers_path(entry))
+        || integration::blocks().any(|block| block.is_reloadable(path))
+}
 
-/// Blocks, their keys that are applied, and those without effect. A key in both lists gets a warning if it is enabled.
-pub(super) const BLOCKS: &[(&str, &[&str], &[&str])] = &[
-    ("addresses", &["dns", "http", "https"], &["grpc", "grpc_tls"]),
-    ("autopilot", AUTOPILOT, &[]),
-    (
-        "dns_config",
-        &[
-            "a_record_limit",
-            "allow_stale",
-            "cache_max_age",
-            "disable_compression",
-            "enable_additional_node_meta_txt",
-            "enable_truncate",
-            "max_stale",
-            "node_ttl",
-            "only_passing",
-            "prefer",
-            "prefer_min_instances",
-            "recursor_strategy",
-            "recursor_timeout",
-            "service_ttl",
-            "soa",
-            "udp_answer_limit",
-            "use_cache",
-        ],
-        &["prefer_namespace"],
-    ),
-    ("gossip_lan", GOSSIP, &[]),
-    ("gossip_wan", GOSSIP, &[]),
-    (
-        "ports",
-        // `grpc` and `grpc_tls` decide whether `agent/self` reports proxies; nothing listens on these ports.
-        &["dns", "dns_tls", "grpc", "grpc_tls", "http", "https", "serf_lan", "serf_wan", "server"],
-        &[
-            "expose_max_port",
-            "expose_min_port",
-            "grpc",
-            "grpc_tls",
-            "proxy_max_port",
-            "proxy_min_port",
-            "rpc",
-            "sidecar_max_port",
-            "sidecar_min_port",
-        ],
-    ),
-    (
-        "limits",
-        &["http_max_conns_per_client", "kv_max_value_size", "txn_max_req_len"],
-        &[
-            "https_handshake_timeout",
-            "request_limits",
-            "rpc_client_timeout",
-            "rpc_handshake_timeout",
-            "rpc_max_burst",
-            "rpc_max_conns_per_client",
-            "rpc_rate",
-        ],
-    ),
-    (
-        "performance",
-        &["raft_multiplier"],
-        &[
-            "enable_xds_load_balancing",
-            "grpc_keepalive_interval",
-            "grpc_keepalive_timeout",
-            "leave_drain_time",
-            "rpc_hold_timeout",
-        ],
-    ),
-    (
-        "http_config",
-        &[
-            "allow_write_http_from",
-            "block_endpoints",
-            "max_header_bytes",
-            "response_headers",
-            "use_cache",
-        ],
-        &["idle_timeout", "read_header_timeout", "read_timeout", "write_timeout"],
-    ),
-];
+/// What the operator loses because the key at this path has no effect.
+pub fn consequence(path: &str) -> Option<&'static str> {
+    at(path)?.consequence
+}
 
-/// Keys whose value is a list; repeated keys are merged.
-pub(super) const LISTS: &[&str] = &[
-    "allow_write_http_from",
-    "args",
-    "block_endpoints",
-    "check",
-    "checks",
-    "recursor",
-    "recursors",
-    "retry_join",
-    "retry_join_wan",
-    "segments",
-    "service",
-    "services",
-    "start_join",
-    "start_join_wan",
-    "watches",
-];
-
-/// Keys whose value is a duration, or a block of durations.
-pub(super) const DURATIONS: &[&str] = &[
-    "acl.disabled_ttl",
-    "acl.policy_ttl",
-    "acl.role_ttl",
-    "acl.token_ttl",
-    "acl_disabled_ttl",
-    "acl_policy_ttl",
-    "acl_role_ttl",
-    "acl_token_ttl",
-    "acl_ttl",
-    "advertise_reconnect_timeout",
-    "autopilot.last_contact_threshold",
-    "autopilot.server_stabilization_time",
-    "check_update_interval",
-    "default_query_time",
-    "discovery_max_stale",
-    "dns_config.cache_max_age",
-    "dns_config.max_stale",
-    "dns_config.node_ttl",
-    "dns_config.recursor_timeout",
-    "dns_config.service_ttl",
-    "gossip_lan.gossip_interval",
-    "gossip_lan.probe_interval",
-    "gossip_lan.probe_timeout",
-    "gossip_wan.gossip_interval",
-    "gossip_wan.probe_interval",
-    "gossip_wan.probe_timeout",
-    "limits.https_handshake_timeout",
-    "limits.rpc_client_timeout",
-    "limits.rpc_handshake_timeout",
-    "log_rotate_duration",
-    "max_query_time",
-    "performance.grpc_keepalive_interval",
-    "performance.grpc_keepalive_timeout",
-    "performance.leave_drain_time",
-    "performance.rpc_hold_timeout",
-    "primary_gateways_interval",
-    "raft_snapshot_interval",
-    "reconnect_timeout",
-    "reconnect_timeout_wan",
-    "retry_interval",
-    "retry_interval_wan",
-    "server_rejoin_age_max",
-    "session_ttl_min",
-    "telemetry.prometheus_retention_time",
-];
-
-/// The keys of the block `autopilot`.
-pub(super) const AUTOPILOT: &[&str] = &[
-    "cleanup_dead_servers",
-    "disable_upgrade_migration",
-    "last_contact_threshold",
-    "max_trailing_logs",
-    "min_quorum",
-    "redundancy_zone_tag",
-    "server_stabilization_time",
-    "upgrade_version_tag",
-];
+/// The warning about a value that is not applied: its feature is missing, or else its type is wrong.
+pub fn no_effect(path: &str) -> String {
+    match consequence(path) {
+        Some(consequence) => {
+            format!("{path} is accepted but has no effect in this version: {consequence}")
+        }
+        None => format!("{path} is accepted but has no effect: its value has the wrong type"),
+    }
+}

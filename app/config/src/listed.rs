@@ -1,13 +1,13 @@
 //! Reads definitions for `source "file"`, with the same parser as for the agent's configuration.
 
-use super::definitions::{Defined, Definition};
-use super::inputs::Inputs;
+use crate::definitions::{Defined, Definition};
+use crate::inputs::Inputs;
 use std::path::Path;
 
 /// Reads the definitions in a file and ignores its other keys.
 pub fn read(path: &Path) -> sources::Defined {
     let files = Inputs { paths: vec![path.to_owned()], ..Inputs::default() }.definitions();
-    let mut found = sources::Defined { services: Vec::new(), complaints: files.complaints };
+    let mut found = sources::Defined { services: Vec::new(), complaints: files.diagnostics };
     let mut alone = Vec::new();
     for (file, Definition { place, defined, .. }) in files.definitions {
         let place = format!("{file}:{}", place.line);

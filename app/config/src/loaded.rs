@@ -1,17 +1,22 @@
 //! A loaded configuration: its settings, and the definitions for the agent.
 
-use super::Config;
-use super::blocks::Own;
-use super::definitions::{Defined, Definition};
-use super::inputs::Fingerprint;
+use crate::blocks::Own;
+use crate::config::Config;
+use crate::definitions::{Defined, Definition};
+use crate::diagnostics::Missed;
 use anyhow::anyhow;
 use model::{Check, Folded, Instance};
 use rutter_core::RegisterError;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 /// Consul's message.
-pub(super) const SCRIPTS_ARE_OFF: &str = "Scripts are disabled on this agent; to enable, configure \
+const SCRIPTS_ARE_OFF: &str = "Scripts are disabled on this agent; to enable, configure \
                                'enable_script_checks' or 'enable_local_script_checks' to true";
+
+/// The state of each file: size, inode and modification time; `None` if the file cannot be accessed, or is a
+/// pipe, which cannot be read again.
+pub type Fingerprint = Vec<(PathBuf, Option<(u64, u64, i64, i64)>)>;
 
 /// A loaded configuration.
 pub struct Loaded {
@@ -29,25 +34,39 @@ pub struct Loaded {
     pub(super) definitions: Vec<(String, Definition)>,
 }
 
-/// Why an agent with these settings would reject a definition, each with its line.
-pub(super) fn complaints(
+/// An error for each check of a definition that an agent with these settings would reject.
+pub(super) fn rejected_checks(
+    file: &str,
     definition: &Definition,
     scripts: agent::Scripts,
-) -> impl Iterator<Item = (u32, String)> + use<'_> {
+    missed: &Missed,
+) -> Vec<String> {
     let checks = match &definition.defined {
-        Defined::Service(service) => service.registration.checks.clone(),
-        Defined::Check(check) => vec![Check::clone(check)],
+        Defined::Service(service) => &service.registration.checks[..],
+        Defined::Check(check) => std::slice::from_ref(&**check),
     };
-    checks.into_iter().enumerate().filter_map(move |(n, check)| {
-        let place = definition.checks.get(n).unwrap_or(&definition.place);
-        let run = check.definition.as_deref()?;
-        if scripts == agent::Scripts::Off && agent::is_script(run) {
-            return Some((place.line, format!("check {:?}: {SCRIPTS_ARE_OFF}", check.id.as_str())));
+
+    let mut diagnostics = Vec::new();
+    for (n, check) in checks.iter().enumerate() {
+        let Some(run) = check.definition.as_deref() else { continue };
+        let id = check.id.as_str();
+
+        let needs_scripts = scripts == agent::Scripts::Off && agent::is_script(run);
+        let why = if needs_scripts {
+            format!("check {id:?}: {SCRIPTS_ARE_OFF}")
+        } else if let Some(kind) = agent::unsupported(run) {
+            format!("check {id:?}: {kind} checks are not supported")
+        } else {
+            continue;
+        };
+
+        // A file that could not be parsed may allow scripts, but it cannot add a kind of check.
+        if !missed.explains(&why, !needs_scripts) {
+            let place = definition.checks.get(n).unwrap_or(&definition.place);
+            diagnostics.push(format!("{file}:{}: {why}", place.line));
         }
-        let kind = agent::unsupported(run)?;
-        let why = format!("check {:?}: {kind} checks are not supported", check.id.as_str());
-        Some((place.line, why))
-    })
+    }
+    diagnostics
 }
 
 impl Loaded {
@@ -79,8 +98,8 @@ impl Loaded {
         let known: BTreeSet<Folded> = registered.iter().map(|is| is.id.fold()).collect();
         let absent = self.checks_without_service().unwrap_or_default().into_iter();
         let absent = absent.filter(|(_, check)| {
-            let wanted = check.instance.fold();
-            wanted == id || !known.contains(&wanted)
+            let instance = check.instance.fold();
+            instance == id || !known.contains(&instance)
         });
         let found = absent.map(|(place, check)| {
             let id = check.id.as_str();

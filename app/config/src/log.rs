@@ -1,7 +1,7 @@
 //! The keys of the log: `log_json`, `log_file`, `log_rotate_…`.
 
-use super::raw::Raw;
-use super::resolve::duration_of;
+use crate::raw::Raw;
+use crate::values::duration_of;
 use std::path::PathBuf;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! How a node finds the others of its datacenter, and how they communicate.
 
-use super::addresses;
-use super::raw::{Raw, RawGossip};
-use super::resolve::duration_of;
+use crate::addresses;
+use crate::raw::{Raw, RawGossip};
+use crate::values::duration_of;
 use anyhow::{Context, anyhow, ensure};
 use base64::engine::general_purpose::STANDARD;
 use base64::{DecodeError, Engine};
@@ -84,16 +84,18 @@ pub(super) fn members(raw: &Raw, bind: IpAddr, gossip_port: u16) -> anyhow::Resu
         expect,
         gossip_bind: gossip_bind.unwrap_or(bind),
         gossip_port_given: raw.ports.serf_lan.is_some(),
-        join: join(&raw.retry_join, ("retry_interval", &raw.retry_interval), raw.retry_max, port)?,
+        join: join(&raw.retry_join, "retry_interval", &raw.retry_interval, raw.retry_max, port)?,
         key: raw.encrypt.as_deref().filter(|key| !key.is_empty()).map(key).transpose()?,
         keyring_file: raw.disable_keyring_file != Some(true),
         timing: timing(
-            ("gossip_lan", &raw.gossip_lan),
-            ("reconnect_timeout", &raw.reconnect_timeout),
+            "gossip_lan",
+            &raw.gossip_lan,
+            "reconnect_timeout",
+            &raw.reconnect_timeout,
             gossip::Timing::default(),
         )?,
         multiplier: multiplier.context("performance.raft_multiplier")?,
-        autopilot: super::autopilot::resolve(&raw.autopilot).0,
+        autopilot: crate::autopilot::resolve(&raw.autopilot).0,
         leave_on_terminate: raw.leave_on_terminate.unwrap_or(is_client),
         leave_on_interrupt: !raw.skip_leave_on_interrupt.unwrap_or(!is_client),
         rejoins: raw.rejoin_after_leave == Some(true),
@@ -105,7 +107,7 @@ pub const GOSSIP_PORT: u16 = 8301;
 
 /// Warnings about keys of this file that have no effect, or a surprising one.
 pub(super) fn warnings(raw: &Raw) -> Vec<String> {
-    let mut warnings = super::autopilot::resolve(&raw.autopilot).1;
+    let mut warnings = crate::autopilot::resolve(&raw.autopilot).1;
     for (key, entries) in [("retry_join", &raw.retry_join), ("retry_join_wan", &raw.retry_join_wan)]
     {
         warnings.extend(
@@ -134,8 +136,11 @@ pub(super) fn warnings(raw: &Raw) -> Vec<String> {
 
 /// The error of a node that needs others, and can use no entry of `retry_join`.
 pub(super) fn errors(raw: &Raw, members: &Members) -> Vec<String> {
+    if !members.join.is_empty() || members.expect == Expect::Alone {
+        return Vec::new();
+    }
+
     let unusable = raw.retry_join.iter().flatten().filter_map(|entry| lookup(entry)?.err());
-    let unusable = unusable.filter(|_| members.join.is_empty() && members.expect != Expect::Alone);
     unusable
         .map(|why| {
             format!(
@@ -163,7 +168,8 @@ pub fn key(text: &str) -> anyhow::Result<gossip::Key> {
 /// The nodes to join, with the keys for the interval and the most attempts.
 pub(super) fn join(
     addresses: &Option<Vec<String>>,
-    (key, interval): (&str, &Option<String>),
+    interval_key: &str,
+    interval: &Option<String>,
     most: Option<i64>,
     port: u16,
 ) -> anyhow::Result<Join> {
@@ -172,7 +178,7 @@ pub(super) fn join(
         lookups: addresses.clone().filter_map(|entry| lookup(entry)?.ok()).collect(),
         addresses: addresses.filter(|entry| lookup(entry).is_none()).cloned().collect(),
         port,
-        interval: duration_of(key, interval)?
+        interval: duration_of(interval_key, interval)?
             .unwrap_or(RETRY_INTERVAL)
             .positive()
             .unwrap_or_default(),
@@ -182,19 +188,21 @@ pub(super) fn join(
 
 /// A timing with the changes of a block, and of the key for how long failed members are remembered.
 pub(super) fn timing(
-    (block, typed): (&str, &RawGossip),
-    remember: (&str, &Option<String>),
+    block: &str,
+    typed: &RawGossip,
+    remember_key: &str,
+    remember: &Option<String>,
     mut timing: gossip::Timing,
 ) -> anyhow::Result<gossip::Timing> {
     let periods = [
         (format!("{block}.gossip_interval"), &typed.gossip_interval, &mut timing.gossip_period),
         (format!("{block}.probe_interval"), &typed.probe_interval, &mut timing.probe_period),
         (format!("{block}.probe_timeout"), &typed.probe_timeout, &mut timing.probe_timeout),
-        (remember.0.to_owned(), remember.1, &mut timing.remember),
+        (remember_key.to_owned(), remember, &mut timing.remember),
     ];
     for (key, text, period) in periods {
         let Some(given) = duration_of(&key, text)? else { continue };
-        if given.0 == 0 && key == remember.0 {
+        if given.0 == 0 && key == remember_key {
             continue;
         }
         let given: Option<Duration> = given.positive();

@@ -1,9 +1,8 @@
 //! The configured ports, and the check that no two listeners have the same one.
 
-use super::Config;
-use super::addresses::{addresses, client_addresses};
-use super::members::GOSSIP_PORT;
-use super::raw::Raw;
+use crate::addresses::{addresses, client_addresses};
+use crate::members::GOSSIP_PORT;
+use crate::raw::Raw;
 use anyhow::{Context, bail, ensure};
 use std::net::{IpAddr, SocketAddr};
 
@@ -53,7 +52,7 @@ pub(super) fn ports(raw: &Raw) -> anyhow::Result<Ports> {
         serf_wan: port(
             "serf_wan",
             typed.serf_wan,
-            if gossip == 0 { 0 } else { super::wan::WAN_PORT },
+            if gossip == 0 { 0 } else { crate::wan::WAN_PORT },
         )?,
         // Defaults of a Consul server: disabled, and 8503.
         xds: typed.grpc.unwrap_or(-1) > 0 || typed.grpc_tls.unwrap_or(8503) > 0,
@@ -71,7 +70,7 @@ fn port(name: &str, given: Option<i64>, usual: u16) -> anyhow::Result<Option<u16
     }
 }
 
-/// Complains about two listeners with the same address and port, except for port 0. Invalid addresses and ports are
+/// Reports two listeners with the same address and port, except for port 0. Invalid addresses and ports are
 /// reported elsewhere.
 pub(super) fn check_ports(raw: &Raw) -> anyhow::Result<()> {
     let (Ok(ports), Ok((http, dns)), Ok(own)) = (ports(raw), client_addresses(raw), addresses(raw))
@@ -99,20 +98,8 @@ pub(super) fn check_ports(raw: &Raw) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The addresses of the agent's own protocols, by the key of their port.
-fn ports_of(config: &Config) -> [(&'static str, Vec<SocketAddr>); 3] {
-    let at = |ips: &[IpAddr], port: Option<u16>| {
-        ips.iter().filter_map(|ip| Some(SocketAddr::new(*ip, port?))).collect()
-    };
-    [
-        ("ports.http", at(&config.http, config.ports.http)),
-        ("ports.dns", at(&config.dns_addresses, config.ports.dns)),
-        ("ports.server", at(&[config.bind], Some(config.ports.server))),
-    ]
-}
-
 /// Whether two lists have an address in common. Port 0 is any free one.
-fn meet(some: &[SocketAddr], others: &[SocketAddr]) -> bool {
+pub(super) fn meet(some: &[SocketAddr], others: &[SocketAddr]) -> bool {
     let same = |a: &SocketAddr, b: &SocketAddr| {
         a.port() == b.port() && a.port() != 0 && overlap(a.ip(), b.ip())
     };
@@ -121,15 +108,4 @@ fn meet(some: &[SocketAddr], others: &[SocketAddr]) -> bool {
 
 fn overlap(a: IpAddr, b: IpAddr) -> bool {
     a == b || (a.is_ipv4() == b.is_ipv4() && (a.is_unspecified() || b.is_unspecified()))
-}
-
-/// Rejects addresses that another port of the agent has. `key` is the key of the port.
-pub fn check_free(config: &Config, key: &str, wanted: &[SocketAddr]) -> Result<(), String> {
-    match (ports_of(config).into_iter().find(|(_, taken)| meet(wanted, taken)), wanted.first()) {
-        (Some((other, _)), Some(first)) => Err(format!(
-            "{key}={}: the address and port are already configured for {other}",
-            first.port()
-        )),
-        _ => Ok(()),
-    }
 }

@@ -1,6 +1,6 @@
 //! `dns_config.prefer`: whether DNS prefers the instances in this node's availability zone.
 
-use super::raw::{Raw, RawDns};
+use crate::raw::{Raw, RawDns};
 use anyhow::{Context, bail};
 use model::{Node, Text};
 use std::num::NonZeroU32;

@@ -2,75 +2,38 @@
 //!
 //! Checked after all files were read: blocks may be repeated, also in several files, and Consul uses the last value.
 
-use gocompat::tree::{Tree, Value};
+use crate::keys::{self, Target};
+use crate::values::{Setting, is_off_or_empty};
+use gocompat::tree::Value;
 
-/// A key that may enable protection.
-#[derive(Debug)]
-pub(super) struct Guard {
-    /// Its path as the tables spell it, such as `acl.tokens.agent`.
-    pub key: String,
-    /// Its position, as `FILE:LINE`.
-    pub place: String,
-    /// Its value.
-    pub tree: Tree,
-}
-
-/// A complaint for each key that enables protection, in the order in which they were read.
-pub(super) fn refusals(guards: &[Guard]) -> Vec<String> {
-    let mut complaints = Vec::new();
-    for (n, guard) in guards.iter().enumerate() {
-        let is_repeated = guards[n + 1..].iter().any(|later| later.key == guard.key);
+/// A diagnostic for each key that enables protection, in the order in which they were read.
+pub(super) fn refusals(settings: &[Setting]) -> Vec<String> {
+    let mut diagnostics = Vec::new();
+    for (n, setting) in settings.iter().enumerate() {
+        let is_repeated = settings[n + 1..].iter().any(|later| later.key == setting.key);
         // Lists are merged, so an empty one removes nothing.
-        let counts = !is_repeated || matches!(guard.tree.value, Value::List(_));
-        if counts && enables(&guard.key, &guard.tree) && !is_off(&guard.key, guards) {
-            complaints.push(format!(
+        let counts = !is_repeated || matches!(setting.tree.value, Value::List(_));
+        if counts && enables_protection(setting) && !is_in_disabled_block(&setting.key, settings) {
+            diagnostics.push(format!(
                 "{}: {} enables protection that this version does not have; it refuses to start \
                  rather than run without it. Remove the key to run unprotected",
-                guard.place, guard.key
+                setting.place, setting.key
             ));
         }
     }
-    complaints
+    diagnostics
 }
 
-/// Whether a key alone enables protection. A key that only configures a protection does not; an unknown one does,
-/// unless it is empty or disabled.
-fn enables(key: &str, tree: &Tree) -> bool {
-    match key {
-        _ if key
-            .split('.')
-            .next()
-            .is_some_and(|block| !super::keys::PROTECTION.contains(&block)) =>
-        {
-            false
-        }
-        "auto_config.enabled" | "auto_config.authorization.enabled" => !is_off_or_empty(tree),
-        _ if key.starts_with("auto_config.") => false,
-        _ => !is_off_or_empty(tree),
-    }
+fn enables_protection(setting: &Setting) -> bool {
+    keys::at(&setting.key).is_some_and(|key| key.target == Target::Protection)
+        && !is_off_or_empty(&setting.tree)
 }
 
-/// Whether the block is disabled, whatever its other keys are: `auto_config { enabled = false … }`.
-fn is_off(key: &str, guards: &[Guard]) -> bool {
-    let block = key.split('.').next().filter(|block| *block != key);
-    let switch = block.filter(|block| *block == "auto_config");
-    let switch = switch.map(|block| format!("{block}.enabled"));
-    let last = switch.and_then(|switch| guards.iter().rev().find(|guard| guard.key == switch));
+/// Whether the key's block is disabled, whatever its other keys are: `auto_config { enabled = false … }`.
+fn is_in_disabled_block(path: &str, settings: &[Setting]) -> bool {
+    let Some((block, _)) = path.split_once('.') else { return false };
+
+    let switch = format!("{block}.enabled");
+    let last = settings.iter().rfind(|setting| setting.key == switch);
     last.is_some_and(|last| last.tree.value == Value::Bool(false))
-}
-
-/// Whether a value is empty or disabled, including all nested values.
-pub(super) fn is_off_or_empty(tree: &Tree) -> bool {
-    match &tree.value {
-        Value::Null | Value::Bool(false) => true,
-        Value::Text(text) => text.is_empty(),
-        Value::List(list) => list.iter().all(is_off_or_empty),
-        Value::Object(members) => {
-            let switch = |key: &str| key.eq_ignore_ascii_case("enabled");
-            let last = members.iter().rev().find(|member| switch(&member.key));
-            last.is_some_and(|enabled| enabled.tree.value == Value::Bool(false))
-                || members.iter().all(|member| is_off_or_empty(&member.tree))
-        }
-        Value::Bool(true) | Value::Number(_) => false,
-    }
 }

@@ -20,14 +20,14 @@ pub fn read_zones(key: &str, tree: Tree, zones: &mut Zones) -> Result<(), Vec<Di
         let what = format!("{key} must be a block: {key} {{ \"corp.example\" = [\"10.0.0.53\"] }}");
         return Err(vec![Diagnostic { place, what }]);
     };
-    let mut complaints = Vec::new();
+    let mut diagnostics = Vec::new();
     for Member { key: zone, place, tree } in members {
         match read_zone(key, &zone, tree) {
             Ok(recursors) => drop(zones.insert(zone.to_lowercase(), recursors)),
-            Err(error) => complaints.push(Diagnostic { place, what: format!("{error:#}") }),
+            Err(error) => diagnostics.push(Diagnostic { place, what: format!("{error:#}") }),
         }
     }
-    if complaints.is_empty() { Ok(()) } else { Err(complaints) }
+    if diagnostics.is_empty() { Ok(()) } else { Err(diagnostics) }
 }
 
 fn read_zone(key: &str, zone: &str, tree: Tree) -> anyhow::Result<Vec<SocketAddr>> {

@@ -3,9 +3,9 @@
 //! The parser is the same as for the agent's configuration, so both accept the same files. Other keys in such a file
 //! are checked and ignored.
 
-use super::complaints;
-use super::definitions::Defined;
-use super::inputs::Inputs;
+use crate::definitions::Defined;
+use crate::diagnostics;
+use crate::inputs::Inputs;
 use anyhow::bail;
 use gocompat::json::Json;
 use std::path::PathBuf;
@@ -23,8 +23,8 @@ impl Registrations {
     /// Reads files and directories. An error lists everything that is wrong, or states that no service is defined.
     pub fn read(paths: Vec<PathBuf>) -> anyhow::Result<Registrations> {
         let files = Inputs { paths, ..Inputs::default() }.definitions();
-        if !files.complaints.is_empty() {
-            bail!("{}", complaints::together(files.complaints));
+        if !files.diagnostics.is_empty() {
+            bail!("{}", diagnostics::together(files.diagnostics));
         }
         let mut read = Registrations { services: Vec::new(), warnings: files.skipped };
         for (file, definition) in files.definitions {
@@ -42,9 +42,9 @@ impl Registrations {
             read.warnings.push(format!("{file}: no `service` or `services` in it"));
         }
         if read.services.is_empty() {
-            bail!("{}\nnothing was sent", complaints::together(read.warnings));
+            bail!("{}\nnothing was sent", diagnostics::together(read.warnings));
         }
-        read.warnings = read.warnings.into_iter().map(complaints::shortened).collect();
+        read.warnings = read.warnings.into_iter().map(diagnostics::shortened).collect();
         Ok(read)
     }
 }

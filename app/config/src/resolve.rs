@@ -1,123 +1,20 @@
 //! Resolves the configuration: no optional values, all texts parsed, dependencies between keys checked. Pure except for
 //! this host's name and addresses, which are read if they are not configured.
 
-use super::addresses::{Addresses, addresses, client_addresses};
-use super::http_api::{HttpConfig, http_api};
-use super::log::{LogTo, log_to};
-use super::members::{self, Members, members};
-use super::ports::{Ports, check_ports, ports};
-use super::prefer;
-use super::raw::{Raw, RawDns};
+use crate::addresses::{Addresses, addresses, client_addresses};
+use crate::config::{Checks, Config, Queries};
+use crate::http_api::http_api;
+use crate::log::log_to;
+use crate::members::{self, members};
+use crate::ports::{check_ports, ports};
+use crate::prefer;
+use crate::raw::{Raw, RawDns};
+use crate::values::{duration_of, nanos};
 use anyhow::{Context, bail, ensure};
 use model::{Nanos, Node, NodeName, Text, TextMap};
 use rutter_core::Expect;
-use std::net::IpAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 use uuid::Uuid;
-
-/// The settings of a server or a client agent.
-#[derive(Debug, Clone)]
-pub struct Config {
-    /// Access control.
-    pub access: super::AccessControl,
-    /// The certificate authority.
-    pub connect: super::connect::Connect,
-    /// TLS.
-    pub tls: super::tls::TlsConfig,
-    /// The steps of `operator secure` that this node has taken.
-    pub secured: crate::steps::Steps,
-    /// Warnings for the operator.
-    pub warnings: Vec<String>,
-    /// Why the agent cannot do its work, although it starts.
-    pub errors: Vec<String>,
-    /// The metrics under Consul's names.
-    pub telemetry: rutter_http::exposition::Telemetry,
-    /// The file for the process id.
-    pub pid_file: Option<PathBuf>,
-    /// Whether the configuration is reloaded when a file changes.
-    pub auto_reload: bool,
-    /// This node's row in the catalog: name, address, tagged addresses, metadata.
-    pub node: Node,
-    /// This node's id: configured, or random and then kept in the data directory.
-    pub node_id: Uuid,
-    /// Whether the id was configured; then it replaces the one in the data directory.
-    pub node_id_given: bool,
-    /// The datacenter, in lower case.
-    pub datacenter: String,
-    /// The datacenter that has the ACLs of all.
-    pub primary_datacenter: String,
-    /// The address to bind for connections from other servers.
-    pub bind: IpAddr,
-    /// The address that is advertised to others.
-    pub advertise: IpAddr,
-    /// The addresses for HTTP.
-    pub http: Vec<IpAddr>,
-    /// The addresses for HTTPS, or what is wrong with them.
-    pub https: Result<Vec<IpAddr>, String>,
-    /// The addresses for DNS.
-    pub dns_addresses: Vec<IpAddr>,
-    /// The data directory; `None` keeps all data in memory.
-    pub data: Option<PathBuf>,
-    /// Whether `-dev` is set: JSON responses are indented.
-    pub dev: bool,
-    /// The log level.
-    pub log_level: tracing::Level,
-    /// The destination and format of log lines.
-    pub log: LogTo,
-    /// Whether `bootstrap` is set, about which Consul warns.
-    pub bootstrap: bool,
-    /// Whether this is a server; otherwise it is a client agent.
-    pub server: bool,
-    /// How the server finds others and communicates with them.
-    pub members: Members,
-    /// How it finds the servers of other datacenters.
-    pub wan: super::wan::Wan,
-    /// The minimal TTL of a session.
-    pub session_ttl_min: Nanos,
-    /// How long blocking queries wait, and how old stale reads may be.
-    pub queries: Queries,
-    /// The largest value of a key, in bytes.
-    pub kv_max_value_size: usize,
-    /// The largest transaction, in bytes; at least the largest value.
-    pub txn_max_req_len: usize,
-    /// The most HTTP connections of each client address.
-    pub http_max_conns_per_client: usize,
-    /// Settings for all HTTP requests and responses.
-    pub http_api: HttpConfig,
-    /// Whether network coordinates are served.
-    pub coordinates: bool,
-    /// Settings for checks.
-    pub checks: Checks,
-    /// Ports.
-    pub ports: Ports,
-    /// Settings for DNS.
-    pub dns: dns::Config,
-}
-
-/// Settings for checks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Checks {
-    /// The most bytes of a check's output that are kept.
-    pub output_max_size: usize,
-    /// After how long a change of the output alone is written to the catalog.
-    pub update_interval: Duration,
-    /// Whether output is discarded.
-    pub discard_output: bool,
-    /// Which script checks are enabled.
-    pub scripts: agent::Scripts,
-}
-
-/// How long blocking queries wait, and how old stale reads may be.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Queries {
-    /// The default wait time of a blocking query.
-    pub default_time: Duration,
-    /// The maximal wait time of a blocking query.
-    pub max_time: Duration,
-    /// How old the data for discovery may be; zero reads from the leader.
-    pub discovery_max_stale: Duration,
-}
 
 /// Consul's minimal session TTL.
 const SESSION_TTL_MIN: Nanos = Nanos::seconds(10);
@@ -139,8 +36,13 @@ const CHECK_UPDATE_INTERVAL: Nanos = Nanos::seconds(300);
 
 /// All errors in a configuration, one a line; most begin with their key.
 #[derive(Debug, thiserror::Error)]
-#[error("{}", .0.join("\n"))]
-pub struct Faults(pub Vec<String>);
+#[error("{}", .0.iter().map(|fault| format!("{fault:#}")).collect::<Vec<_>>().join("\n"))]
+pub struct Faults(pub Vec<anyhow::Error>);
+
+/// The agent neither runs in memory nor has a data directory. The message is Consul's.
+#[derive(Debug, thiserror::Error)]
+#[error("data_dir cannot be empty")]
+pub(super) struct NoDataDir;
 
 /// The purpose of a configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -152,28 +54,26 @@ pub enum Use {
 }
 
 /// Validates the settings and adds defaults.
-pub fn resolve(raw: Raw, wanted: Use) -> Result<Config, Faults> {
-    let dev = wanted == Use::Dev;
-    let text = |error: anyhow::Error| format!("{error:#}");
-    let faults = faults(&raw, wanted).into_iter().filter_map(Result::err);
-    let faults: Vec<String> = faults.map(text).collect();
+pub fn resolve(raw: Raw, purpose: Use) -> Result<Config, Faults> {
+    let faults: Vec<_> = faults(&raw, purpose).into_iter().filter_map(Result::err).collect();
     if !faults.is_empty() {
         return Err(Faults(faults));
     }
-    fill_in(raw, dev).map_err(|error| Faults(vec![text(error)]))
+
+    fill_in(raw, purpose == Use::Dev).map_err(|error| Faults(vec![error]))
 }
 
 /// Validates each part of the configuration by itself.
-fn faults(raw: &Raw, wanted: Use) -> Vec<anyhow::Result<()>> {
+fn faults(raw: &Raw, purpose: Use) -> Vec<anyhow::Result<()>> {
     let datacenter = raw.datacenter.as_deref().unwrap_or("dc1").to_ascii_lowercase();
     vec![
-        check_role(raw, wanted),
+        check_role(raw, purpose),
         check_datacenter(&datacenter),
         addresses(raw).and_then(|own| members(raw, own.bind, 0)).map(drop),
         client_addresses(raw).map(drop),
         ports(raw).map(drop),
         check_ports(raw),
-        super::wan::wan(raw, None).map(drop),
+        crate::wan::wan(raw, None).map(drop),
         node_id(raw).map(drop),
         node_name(raw).map(drop),
         check_node_meta(raw),
@@ -203,16 +103,16 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
         members.expect = Expect::Alone;
     }
     Ok(Config {
-        access: super::AccessControl::default(),
-        connect: super::connect::Connect::by_default(dev),
-        tls: super::tls::TlsConfig::default(),
+        access: crate::acl::AccessControl::default(),
+        connect: crate::connect::Connect::by_default(dev),
+        tls: crate::tls::TlsConfig::default(),
         secured: crate::steps::Steps::default(),
-        https: super::addresses::https_addresses(&raw).map_err(|error| format!("{error:#}")),
+        https: crate::addresses::https_addresses(&raw).map_err(|error| format!("{error:#}")),
         warnings: warnings(&raw, &name, dev),
         errors: members::errors(&raw, &members),
         telemetry: Default::default(),
         members,
-        wan: super::wan::wan(&raw, ports.serf_wan)?,
+        wan: crate::wan::wan(&raw, ports.serf_wan)?,
         server,
         node: node_row(&name, &addresses, &raw),
         node_id: node_id.unwrap_or_else(Uuid::new_v4),
@@ -236,7 +136,7 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
         checks: checks(&raw)?,
         ports,
         dns: dns::Config { node: name.clone(), ..dns_config(&raw, &datacenter)? },
-        data: raw.data_dir.filter(|_| !dev),
+        data: if dev { None } else { raw.data_dir },
         pid_file: raw.pid_file.filter(|file| !file.as_os_str().is_empty()),
         primary_datacenter: raw
             .primary_datacenter
@@ -326,7 +226,7 @@ fn warnings(raw: &Raw, node_name: &str, dev: bool) -> Vec<String> {
     }
     warnings.extend(members::warnings(raw));
     warnings.extend(prefer::warning(raw));
-    warnings.extend(super::http_api::warning(raw));
+    warnings.extend(crate::http_api::warning(raw));
     warnings
 }
 
@@ -360,8 +260,8 @@ pub(super) fn scripts(raw: &Raw) -> agent::Scripts {
 }
 
 /// Consul's rules with its messages.
-fn check_role(raw: &Raw, wanted: Use) -> anyhow::Result<()> {
-    let dev = wanted == Use::Dev;
+fn check_role(raw: &Raw, purpose: Use) -> anyhow::Result<()> {
+    let dev = purpose == Use::Dev;
     let server = raw.server.unwrap_or(false) || dev;
     let expected = raw.bootstrap_expect.unwrap_or(0);
     let bootstrap = raw.bootstrap == Some(true);
@@ -377,7 +277,7 @@ fn check_role(raw: &Raw, wanted: Use) -> anyhow::Result<()> {
         dev || !bootstrap || expected == 0,
         "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive"
     );
-    ensure!(dev || data.is_some(), "data_dir cannot be empty");
+    ensure!(dev || data.is_some(), NoDataDir);
     Ok(())
 }
 
@@ -409,16 +309,6 @@ fn positive(name: &str, value: i64) -> anyhow::Result<usize> {
     }
 }
 
-/// Parses a duration as Go does.
-pub(super) fn duration(text: &str) -> anyhow::Result<Nanos> {
-    Ok(Nanos(gocompat::duration::parse(text)?))
-}
-
-/// The duration of a key, if it is set. The error begins with the key.
-pub(super) fn duration_of(key: &str, text: &Option<String>) -> anyhow::Result<Option<Nanos>> {
-    text.as_deref().map(duration).transpose().with_context(|| key.to_owned())
-}
-
 /// A time that is not positive means the default.
 fn queries(raw: &Raw) -> anyhow::Result<Queries> {
     let read = |name: &'static str, text: &Option<String>, usual: Duration| {
@@ -437,7 +327,7 @@ fn dns_config(raw: &Raw, datacenter: &str) -> anyhow::Result<dns::Config> {
     let ttl = |given: Nanos| given.positive().unwrap_or_default();
     let mut service_ttl = usual.service_ttl;
     for (service, text) in typed.service_ttl.iter().flatten() {
-        let given = duration(text).with_context(|| format!("dns_config.service_ttl.{service}"))?;
+        let given = nanos(text).with_context(|| format!("dns_config.service_ttl.{service}"))?;
         service_ttl.insert(service.clone(), ttl(given));
     }
     let soa = typed.soa.as_ref().map_or(usual.soa, |soa| dns::Soa {
@@ -538,7 +428,7 @@ fn check_node_meta(raw: &Raw) -> anyhow::Result<()> {
     );
     for (key, value) in meta {
         let known = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-        let complaint = if key.is_empty() {
+        let diagnostic = if key.is_empty() {
             "Key cannot be blank"
         } else if !key.chars().all(known) {
             "Key contains invalid characters"
@@ -551,7 +441,7 @@ fn check_node_meta(raw: &Raw) -> anyhow::Result<()> {
         } else {
             continue;
         };
-        bail!("node_meta: Couldn't load metadata pair ('{key}', '{value}'): {complaint}");
+        bail!("node_meta: Couldn't load metadata pair ('{key}', '{value}'): {diagnostic}");
     }
     Ok(())
 }

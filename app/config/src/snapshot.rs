@@ -1,6 +1,6 @@
 //! The block `snapshot`: scheduled backups.
 
-use super::own;
+use crate::keys::own;
 use gocompat::settings::{Diagnostic, Key};
 use gocompat::tree::Tree;
 use integration::block;

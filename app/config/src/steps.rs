@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// The file in the data directory.
@@ -54,6 +54,27 @@ impl Step {
     }
 }
 
+/// Why the file of the steps cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum StepsError {
+    /// It exists, but cannot be read or parsed.
+    #[error("cannot use {}: {error}; copy it from another node", file.display())]
+    Unreadable {
+        /// Its path in the data directory.
+        file: PathBuf,
+        /// The error of the system or of the parser.
+        error: io::Error,
+    },
+    /// It cannot be replaced.
+    #[error("cannot write {}: {error}", file.display())]
+    Unwritable {
+        /// Its path in the data directory.
+        file: PathBuf,
+        /// The error of the system.
+        error: io::Error,
+    },
+}
+
 /// Steps that a node has taken.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Steps {
@@ -68,7 +89,7 @@ impl Steps {
     }
 
     /// Reads the file, if it exists. Without its contents the node would run unprotected, so any other error counts.
-    pub fn load(data: &Path) -> Result<Steps, String> {
+    pub fn load(data: &Path) -> Result<Steps, StepsError> {
         let file = data.join(FILE);
         let read = fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
         match read {
@@ -80,9 +101,7 @@ impl Steps {
             {
                 Ok(Steps::default())
             }
-            read => read.map_err(|error| {
-                format!("cannot use {}: {error}; copy it from another node", file.display())
-            }),
+            read => read.map_err(|error| StepsError::Unreadable { file, error }),
         }
     }
 
@@ -92,10 +111,10 @@ impl Steps {
     }
 
     /// Writes them to the data directory.
-    pub fn store(&self, data: &Path) -> Result<(), String> {
+    pub fn store(&self, data: &Path) -> Result<(), StepsError> {
         let file = data.join(FILE);
         os::files::replace(&file, self.text())
-            .map_err(|error| format!("cannot write {}: {error}", file.display()))
+            .map_err(|error| StepsError::Unwritable { file, error })
     }
 
     /// What the node does with messages that are not encrypted, if it has a key.
@@ -128,13 +147,18 @@ mod tests {
     #[test]
     fn the_file_has_the_names_of_the_steps() {
         let directory = tempfile::tempdir().unwrap();
-        assert_eq!(Steps::load(directory.path()), Ok(Steps::default()));
+        assert_eq!(Steps::load(directory.path()).unwrap(), Steps::default());
         let text = r#"{"done":["authority","certificates","use-tls","require-tls","new-root","accept-key","use-key","require-key","open-acls","deny-by-default"]}"#;
         fs::write(directory.path().join(FILE), text).unwrap();
         let all = Steps::load(directory.path()).unwrap();
         assert!(all.done.iter().copied().eq(Step::all()));
         assert_eq!((all.text().trim(), all.acl(catalog::Acl::Off)), (text, catalog::Acl::DENY));
         fs::write(directory.path().join(FILE), &text[..40]).unwrap();
-        assert!(Steps::load(directory.path()).unwrap_err().ends_with("copy it from another node"));
+        assert!(
+            Steps::load(directory.path())
+                .unwrap_err()
+                .to_string()
+                .ends_with("copy it from another node")
+        );
     }
 }

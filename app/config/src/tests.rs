@@ -1,15 +1,16 @@
 //! Tables: what configuration is taken, what it becomes, what is refused.
 
+use super::keys::{Target, Type};
 use super::raw::Merge;
-use super::resolve::{Config, Use, resolve};
+use super::reader::{Contents, parse};
 use super::*;
 use std::time::Duration;
 
 fn resolved(text: &str) -> anyhow::Result<(Config, Vec<String>)> {
     let mut read = parse(text, gocompat::hcl::parse, "file");
-    read.complaints.extend(protection::refusals(&read.guards));
-    read.complaints.extend(blocks::resolve(&read.own).1);
-    anyhow::ensure!(read.complaints.is_empty(), "{}", read.complaints.join("\n"));
+    read.diagnostics.extend(protection::refusals(&read.settings));
+    read.diagnostics.extend(blocks::resolve(&read.own).1);
+    anyhow::ensure!(read.diagnostics.is_empty(), "{}", read.diagnostics.join("\n"));
     let mut base = Raw::dev();
     base.merge(read.raw);
     Ok((resolve(base, Use::Dev)?, read.warnings))
@@ -256,7 +257,7 @@ fn values_that_consul_reads_as_off_or_default_are_read_so() {
 #[test]
 fn of_a_list_that_json_has_twice_the_last_counts() {
     let read =
-        parse(r#"{"retry_join": ["a"], "retry_join": ["b"]}"#, Format::Json.reader(), "file");
+        parse(r#"{"retry_join": ["a"], "retry_join": ["b"]}"#, Format::Json.parser(), "file");
     assert_eq!(read.raw.retry_join, Some(vec!["b".to_owned()]));
 }
 
@@ -281,8 +282,8 @@ fn a_protection_is_checked_after_all_files_were_read() {
         ("auto_config { intro_token = \"x\" server_addresses = [\"a\"] }", &[]),
     ] {
         let read = parse(text, gocompat::hcl::parse, "file");
-        assert_eq!(read.complaints, Vec::<String>::new(), "{text}");
-        let message = protection::refusals(&read.guards);
+        assert_eq!(read.diagnostics, Vec::<String>::new(), "{text}");
+        let message = protection::refusals(&read.settings);
         let named: Vec<&str> = message
             .iter()
             .map(|is| {
@@ -346,7 +347,7 @@ fn every_key_of_consul_is_known() {
 fn keys_of_the_mesh_name_their_consequence() {
     let text = "connect { enable_mesh_gateway_wan_federation = true }";
     let mut read = parse(text, gocompat::hcl::parse, "file");
-    connect::Connect::default().read(&read.guards, &mut read.warnings);
+    connect::Connect::default().read(&read.settings, &mut read.warnings);
     let warnings = read.warnings;
     assert!(warnings[0].ends_with("must reach each other directly"), "{warnings:?}");
 }
@@ -390,7 +391,8 @@ fn a_value_of_the_wrong_type_is_rejected_with_a_correction() {
     let duration = |key: &str| {
         format!("file:1: {key} must be a duration with its unit, not 10; write \"10s\" for seconds")
     };
-    for key in keys::DURATIONS.iter().filter(|key| !key.starts_with("dns_config.service_ttl")) {
+    for entry in keys::all().iter().filter(|it| matches!(it.key.value, Type::Duration)) {
+        let key = &entry.path;
         let text = match key.split_once('.') {
             Some((block, key)) => format!("{block} {{ {key} = 10 }}"),
             None => format!("{key} = 10"),
@@ -426,7 +428,7 @@ fn a_value_of_the_wrong_type_is_rejected_with_a_correction() {
     check(r#"{"datacenter": ["a"]}"#, |c| c.datacenter.clone(), "a".to_owned());
 }
 
-/// A misspelt key and a wrong value of any length cost what short ones do, and their complaints are as short.
+/// A misspelt key and a wrong value of any length cost what short ones do, and their diagnostics are as short.
 #[test]
 fn long_keys_are_shortened_in_messages() {
     let long = "x".repeat(1 << 20);
@@ -480,7 +482,7 @@ fn an_unsupported_role_is_rejected() {
 fn server(text: &str) -> anyhow::Result<Config> {
     let base = "server = true data_dir = \"/x\" node_name = \"n1\" bind_addr = \"10.0.0.1\"\n";
     let read = parse(&format!("{base}{text}"), gocompat::hcl::parse, "file");
-    anyhow::ensure!(read.complaints.is_empty(), "{}", read.complaints.join("\n"));
+    anyhow::ensure!(read.diagnostics.is_empty(), "{}", read.diagnostics.join("\n"));
     Ok(resolve(read.raw, Use::Serve)?)
 }
 
@@ -608,7 +610,7 @@ fn the_file_of_consuls_go_test_server_is_accepted() {
         "peering": {"enabled": true}, "autopilot": {"server_stabilization_time": "1ms"},
         "locality": {"region": "r", "zone": "z"}, "experiments": ["x"], "version": "1.22.0"}"#;
     let read = parse(text, gocompat::hcl::parse_json, "file");
-    assert_eq!(read.complaints, Vec::<String>::new());
+    assert_eq!(read.diagnostics, Vec::<String>::new());
     let config = resolve(read.raw, Use::Serve).unwrap();
     assert_eq!((config.ports.http, config.ports.serf_lan), (Some(2), 4));
 }
@@ -637,9 +639,9 @@ fn consequences_of_an_unreadable_file_are_not_reported() {
 
 #[test]
 fn an_empty_file_has_no_settings() {
-    let Read { raw, warnings, complaints, .. } = parse("", gocompat::hcl::parse_json, "file");
+    let Contents { raw, warnings, diagnostics, .. } = parse("", gocompat::hcl::parse_json, "file");
     assert_eq!(serde_json::to_value(raw).unwrap(), serde_json::to_value(Raw::default()).unwrap());
-    assert_eq!((warnings, complaints), (vec![], vec![]));
+    assert_eq!((warnings, diagnostics), (vec![], vec![]));
 }
 
 #[test]
@@ -787,20 +789,23 @@ fn a_client_agent_and_any_number_of_servers_are_accepted() {
 
 #[test]
 fn every_key_without_effect_is_warned_about_or_rejected_as_protection() {
-    for key in unused::keys() {
+    let top_level = |target| keys::TOP_LEVEL.iter().filter(move |key| key.target == target);
+    for key in top_level(Target::Nowhere).map(|key| key.name) {
         let (_, warnings) =
             resolved(&format!("{key} = {}", !key.starts_with("disable_"))).expect(key);
         let message = warnings.first().expect(key);
         let named = format!("{key} is accepted but has no effect in this version: ");
         assert!(warnings.len() == 1 && message.contains(&named), "{warnings:?}");
     }
-    for (block, applied, later) in keys::BLOCKS {
-        for key in later.iter().filter(|key| !applied.contains(key) && **key != "request_limits") {
+    for parent in top_level(Target::Field) {
+        let block = parent.name;
+        let unused = parent.children().iter().filter(|key| key.target == Target::Nowhere);
+        for key in unused.map(|key| key.name) {
             let (_, warnings) = resolved(&format!("{block} {{ {key} = \"x\" }}")).expect(key);
             assert!(warnings[0].starts_with(&format!("{block}.{key} ")), "{warnings:?}");
         }
     }
-    for key in keys::PROTECTION {
+    for key in top_level(Target::Protection).map(|key| key.name) {
         refuse(&format!("{key} = \"x\""), &format!("file:1: {key} enables protection"));
     }
 }

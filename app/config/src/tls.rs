@@ -2,25 +2,9 @@
 //!
 //! Source: Consul, "TLS configuration reference" and "Encryption parameters".
 
-use super::last_values::Reader;
-use super::protection::{Guard, is_off_or_empty};
+use crate::values::{Setting, Values, is_off_or_empty};
 use std::net::IpAddr;
 use std::path::PathBuf;
-
-/// Older keys, each with the present one.
-const OLDER: [(&str, &str); 11] = [
-    ("ca_file", "tls.defaults.ca_file"),
-    ("ca_path", "tls.defaults.ca_path"),
-    ("cert_file", "tls.defaults.cert_file"),
-    ("key_file", "tls.defaults.key_file"),
-    ("tls_cipher_suites", "tls.defaults.tls_cipher_suites"),
-    ("tls_min_version", "tls.defaults.tls_min_version"),
-    ("verify_incoming", "tls.defaults.verify_incoming"),
-    ("verify_incoming_https", "tls.https.verify_incoming"),
-    ("verify_incoming_rpc", "tls.internal_rpc.verify_incoming"),
-    ("verify_outgoing", "tls.defaults.verify_outgoing"),
-    ("verify_server_hostname", "tls.defaults.verify_server_hostname"),
-];
 
 /// TLS, as configured.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -80,42 +64,33 @@ impl Port {
     }
 }
 
-impl super::Config {
-    /// Whether a port has a certificate, from files or from the cluster.
-    pub(super) fn has_certificate(&self, port: &Port) -> bool {
-        port.identity.is_some()
-            || self.tls.auto.requests
-            || self.secured.has(crate::steps::Step::Certificates)
-    }
-}
-
 /// Resolves the keys. Returns the errors, and adds the warnings.
-pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (TlsConfig, Vec<String>) {
-    let mut reader = Reader::new(keys, &OLDER);
+pub(super) fn resolve(keys: &[Setting], warnings: &mut Vec<String>) -> (TlsConfig, Vec<String>) {
+    let mut values = Values::new(keys);
     let [https, dns, nodes] =
-        ["https", "dns", "internal_rpc"].map(|block| port(&mut reader, block, warnings));
-    let mut truth = |name| reader.truth(&key(&reader, "internal_rpc", name)).unwrap_or(false);
+        ["https", "dns", "internal_rpc"].map(|block| port(&mut values, block, warnings));
+    let mut truth = |name| values.truth(&key(&values, "internal_rpc", name)).unwrap_or(false);
     let verifies_server_name = truth("verify_server_hostname");
     let verifies_outgoing = truth("verify_outgoing");
     let auto = AutoEncrypt {
-        requests: reader.truth("auto_encrypt.tls").unwrap_or(false),
-        allows: reader.truth("auto_encrypt.allow_tls").unwrap_or(false),
+        requests: values.truth("auto_encrypt.tls").unwrap_or(false),
+        allows: values.truth("auto_encrypt.allow_tls").unwrap_or(false),
         ..AutoEncrypt::default()
     };
 
     // The names also count after `operator secure`. A node that requests no certificate starts despite errors in them.
-    let earlier_complaints = reader.complaints.len();
-    let auto = with_names(auto, &mut reader);
+    let earlier_diagnostics = values.diagnostics.len();
+    let auto = with_names(auto, &mut values);
     if !auto.requests {
-        reader.complaints.truncate(earlier_complaints);
+        values.diagnostics.truncate(earlier_diagnostics);
     }
 
-    let dialects = reader.texts("tls.dialects");
+    let dialects = values.texts("tls.dialects");
     let mut known: Vec<_> = integration::all().iter().filter_map(|it| it.tls_name).collect();
     known.sort_unstable();
     for name in dialects.iter().filter(|name| !known.contains(&name.as_str())) {
         let why = format!("has {name:?}, which is none of {}", known.join(", "));
-        reader.complain("tls.dialects", &why);
+        values.report("tls.dialects", &why);
     }
     for unused in
         keys.iter().filter(|it| it.key.starts_with("tls.grpc.") && !is_off_or_empty(&it.tree))
@@ -125,6 +100,7 @@ pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (TlsConfig,
             unused.place, unused.key
         ));
     }
+
     // A request for a certificate must reach a real server.
     let verifies_outgoing = verifies_outgoing || verifies_server_name || auto.requests;
     let config = TlsConfig {
@@ -138,17 +114,17 @@ pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (TlsConfig,
         name_for_checks: None,
     };
     let mut seen = std::collections::BTreeSet::new();
-    reader.complaints.retain(|complaint| seen.insert(complaint.clone()));
-    (config, reader.complaints)
+    values.diagnostics.retain(|diagnostic| seen.insert(diagnostic.clone()));
+    (config, values.diagnostics)
 }
 
 /// The key that sets something for a block: its own, or that of the defaults.
-fn key(reader: &Reader<'_>, block: &str, name: &str) -> String {
+fn key(values: &Values<'_>, block: &str, name: &str) -> String {
     let own = format!("tls.{block}.{name}");
-    if reader.find(&own).is_some() { own } else { format!("tls.defaults.{name}") }
+    if values.find(&own).is_some() { own } else { format!("tls.defaults.{name}") }
 }
 
-fn port(reader: &mut Reader<'_>, block: &str, warnings: &mut Vec<String>) -> Port {
+fn port(values: &mut Values<'_>, block: &str, warnings: &mut Vec<String>) -> Port {
     let [cert, private, ca_file, ca_path, incoming, version, suites] = [
         "cert_file",
         "key_file",
@@ -158,17 +134,18 @@ fn port(reader: &mut Reader<'_>, block: &str, warnings: &mut Vec<String>) -> Por
         "tls_min_version",
         "tls_cipher_suites",
     ]
-    .map(|name| key(reader, block, name));
-    let mut file = |key: &str| reader.text(key).map(PathBuf::from);
+    .map(|name| key(values, block, name));
+
+    let mut file = |key: &str| values.text(key).map(PathBuf::from);
     let identity = (file(&cert), file(&private));
     let ca_file = file(&ca_file);
     let ca_path = file(&ca_path);
     match identity {
-        (Some(_), None) => reader.complain(&cert, "needs key_file"),
-        (None, Some(_)) => reader.complain(&private, "needs cert_file"),
+        (Some(_), None) => values.report(&cert, "needs key_file"),
+        (None, Some(_)) => values.report(&private, "needs cert_file"),
         _ => {}
     }
-    let verifies_incoming = reader.truth(&incoming).unwrap_or(false);
+    let verifies_incoming = values.truth(&incoming).unwrap_or(false);
     let mut port = Port {
         identity: identity.0.zip(identity.1),
         ca_file,
@@ -176,24 +153,26 @@ fn port(reader: &mut Reader<'_>, block: &str, warnings: &mut Vec<String>) -> Por
         verifies_incoming,
         ..Port::default()
     };
+
     // Without TLS, earlier versions accepted any value of the other keys.
     let is_used = port != Port::default();
-    let complaints = reader.complaints.len();
+    let diagnostics = values.diagnostics.len();
     let versions = "TLSv1_2, TLSv1_3 or TLS_AUTO";
     port.requires_1_3 =
-        reader.read(&version, versions, |text| match text.to_ascii_lowercase().as_str() {
+        values.read(&version, versions, |text| match text.to_ascii_lowercase().as_str() {
             "tlsv1_3" | "tls13" => Some(true),
             "tlsv1_2" | "tls12" | "tls_auto" | "tlsv1_1" | "tls11" | "tlsv1_0" | "tls10" => {
                 Some(false)
             }
             _ => None,
         }) == Some(true);
-    let listed = reader.texts(&suites).join(",");
+
+    let listed = values.texts(&suites).join(",");
     let listed =
         listed.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned);
     let (known, unknown): (Vec<_>, Vec<_>) = listed.partition(|name| net::tls::has_suite(name));
     if known.is_empty() && !unknown.is_empty() {
-        reader.complain(
+        values.report(
             &suites,
             "has no suite of this program, which has those with ECDHE and GCM or CHACHA20",
         );
@@ -201,80 +180,19 @@ fn port(reader: &mut Reader<'_>, block: &str, warnings: &mut Vec<String>) -> Por
         warnings.push(format!("{suites}: this program does not have {}", unknown.join(", ")));
     }
     if !is_used {
-        reader.complaints.truncate(complaints);
+        values.diagnostics.truncate(diagnostics);
     }
     Port { suites: known, ..port }
 }
 
-fn with_names(auto: AutoEncrypt, reader: &mut Reader<'_>) -> AutoEncrypt {
+fn with_names(auto: AutoEncrypt, values: &mut Values<'_>) -> AutoEncrypt {
     let addresses: Result<Vec<_>, _> =
-        reader.texts("auto_encrypt.ip_san").iter().map(|text| text.parse()).collect();
+        values.texts("auto_encrypt.ip_san").iter().map(|text| text.parse()).collect();
     let addresses = addresses.unwrap_or_else(|_| {
-        reader.complain("auto_encrypt.ip_san", "must be a list of IP addresses");
+        values.report("auto_encrypt.ip_san", "must be a list of IP addresses");
         Vec::new()
     });
-    AutoEncrypt { dns_names: reader.texts("auto_encrypt.dns_san"), addresses, ..auto }
-}
-
-/// Checks what depends on other keys, and turns off the ports for which there will be no certificate.
-pub(super) fn complete(config: &mut super::Config, warnings: &mut Vec<String>) -> Vec<String> {
-    let TlsConfig { https, dns, nodes, verifies_outgoing, dialects, auto, .. } = &config.tls;
-    let is_secured = config.secured.has(crate::steps::Step::Certificates);
-    let [https_has_one, dns_has_one, nodes_have_one] =
-        [https, dns, nodes].map(|it| config.has_certificate(it));
-    let trusts = |port: &Port| port.has_authorities() || auto.requests || auto.allows || is_secured;
-    let [https_verifies, dns_verifies, nodes_verify] =
-        [https, dns, nodes].map(|it| it.verifies_incoming && config.has_certificate(it));
-    let has_acls = config.access.acl != catalog::Acl::Off;
-    let has_keyring =
-        config.data.as_ref().is_some_and(|data| data.join(crate::KEYRING_FILE).exists());
-    let ports = &mut config.ports;
-    let is_server = config.server;
-    let faults = [
-        (
-            auto.requests && is_server,
-            "auto_encrypt.tls is for client agents; a server has auto_encrypt.allow_tls",
-        ),
-        (
-            auto.allows && !is_server,
-            "auto_encrypt.allow_tls is for servers; a client agent has auto_encrypt.tls",
-        ),
-        (auto.allows && !nodes_have_one, "auto_encrypt.allow_tls needs cert_file and key_file"),
-        (
-            auto.allows && has_acls && config.members.key.is_none() && !has_keyring,
-            "auto_encrypt.allow_tls with ACLs needs encrypt: agents prove with that key that they may have a certificate",
-        ),
-        (
-            *verifies_outgoing && !nodes.has_authorities() && !is_secured,
-            "verify_outgoing, verify_server_hostname and auto_encrypt.tls need ca_file or ca_path",
-        ),
-        (
-            nodes.verifies_incoming && !nodes_have_one,
-            "verify_incoming needs cert_file and key_file",
-        ),
-        (
-            nodes_verify && !trusts(nodes)
-                || ports.https.is_some() && https_verifies && !trusts(https)
-                || ports.dns_tls.is_some() && dns_verifies && !trusts(dns),
-            "verify_incoming needs ca_file or ca_path",
-        ),
-        (
-            !https_has_one
-                && (https.verifies_incoming && !nodes.verifies_incoming
-                    || ports.https.is_some() && ports.http.is_none()),
-            "HTTPS needs cert_file and key_file",
-        ),
-        (!dialects.is_empty() && !https_has_one, "tls.dialects needs cert_file and key_file"),
-        (ports.dns_tls.is_some() && !dns_has_one, "ports.dns_tls needs cert_file and key_file"),
-    ];
-    // The test server of Consul's Go programs always configures the port.
-    if ports.https.take_if(|_| !https_has_one).is_some_and(|port| port != 0) {
-        warnings.push(
-            "ports.https has no effect without cert_file and key_file: nothing listens there"
-                .to_owned(),
-        );
-    }
-    faults.into_iter().filter(|(is_so, _)| *is_so).map(|(_, why)| why.to_owned()).collect()
+    AutoEncrypt { dns_names: values.texts("auto_encrypt.dns_san"), addresses, ..auto }
 }
 
 #[cfg(test)]

@@ -2,9 +2,9 @@
 //!
 //! Source: Consul, "-retry-join-wan", "-serf-wan-bind", `gossip_wan` and the related keys.
 
-use super::addresses;
-use super::members::{join, timing};
-use super::raw::Raw;
+use crate::addresses;
+use crate::members::{join, timing};
+use crate::raw::Raw;
 use rutter_core::Join;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -45,13 +45,16 @@ pub(super) fn wan(raw: &Raw, port: Option<u16>) -> anyhow::Result<Wan> {
             bind: bind.map(|text| addresses::ip("serf_wan", text)).transpose()?,
             join: join(
                 &raw.retry_join_wan,
-                ("retry_interval_wan", &raw.retry_interval_wan),
+                "retry_interval_wan",
+                &raw.retry_interval_wan,
                 raw.retry_max_wan,
                 port,
             )?,
             timing: timing(
-                ("gossip_wan", &raw.gossip_wan),
-                ("reconnect_timeout_wan", &raw.reconnect_timeout_wan),
+                "gossip_wan",
+                &raw.gossip_wan,
+                "reconnect_timeout_wan",
+                &raw.reconnect_timeout_wan,
                 usual_timing(),
             )?,
         })
@@ -59,14 +62,5 @@ pub(super) fn wan(raw: &Raw, port: Option<u16>) -> anyhow::Result<Wan> {
     match read(raw) {
         Err(_) if raw.retry_join_wan.as_ref().is_none_or(Vec::is_empty) => read(&Raw::default()),
         result => result,
-    }
-}
-
-impl super::Config {
-    /// The address that is advertised to other datacenters.
-    pub fn advertise_wan(&self) -> IpAddr {
-        let tagged =
-            self.node.tagged_addresses.as_ref().and_then(|all| all.get("wan")?.parse().ok());
-        tagged.unwrap_or(self.advertise)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The watches of all files add up. Source: Consul, "Watches".
 
-use super::blocks::Typed;
+use crate::values::{OwnSetting, items};
 use algorithms::spelling;
 use client::watch::{Plan, Subject};
 use gocompat::duration;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use url::Url;
 
 /// The key in files.
-pub const KEY: &str = super::own::WATCHES;
+pub const KEY: &str = crate::keys::own::WATCHES;
 
 /// The most watches of one agent, each of which may run a program.
 const WATCHES_MAX: usize = 1024;
@@ -101,12 +101,8 @@ type Wrong = (Place, String);
 
 impl Watches {
     /// Adds the watches under the key in one file: a list, or a single block.
-    pub fn read(&mut self, Typed { file, member }: &Typed) {
-        let blocks = match &member.tree.value {
-            Value::List(blocks) => blocks.as_slice(),
-            _ => std::slice::from_ref(&member.tree),
-        };
-        for block in blocks {
+    pub(crate) fn read(&mut self, OwnSetting { file, member }: &OwnSetting) {
+        for block in items(&member.tree) {
             let line = block.place.line;
             let mut warnings = Vec::new();
             let read = match self.valid.len() < WATCHES_MAX {
@@ -125,7 +121,7 @@ impl Watches {
     }
 
     /// The errors of the invalid ones, each with its position.
-    pub fn complaints(&self) -> impl Iterator<Item = String> {
+    pub fn diagnostics(&self) -> impl Iterator<Item = String> {
         self.invalid.iter().map(|(place, what)| format!("{place}: {what}"))
     }
 }
@@ -173,7 +169,7 @@ fn read_handler(block: &Block, warnings: &mut Vec<String>) -> Result<Handler, Wr
         Some("http") => true,
         Some(_) => return Err(block.wrong("handler_type", "must be \"script\" or \"http\"")),
     };
-    let complain = |what: &str| Err((block.place, what.to_owned()));
+    let report = |what: &str| Err((block.place, what.to_owned()));
     let http = block.get("http_handler_config");
     if http.is_some() && !is_http {
         return Err(block.wrong("http_handler_config", "needs handler_type = \"http\""));
@@ -181,10 +177,10 @@ fn read_handler(block: &Block, warnings: &mut Vec<String>) -> Result<Handler, Wr
     match (block.text("handler")?, block.get("args"), is_http) {
         (None, None, true) => match http {
             Some(http) => Ok(Handler::Http(Box::new(read_http(&http.tree)?))),
-            None => complain("Handler type 'http' requires 'http_handler_config' to be set"),
+            None => report("Handler type 'http' requires 'http_handler_config' to be set"),
         },
         (None, None, false) => {
-            complain("Must define a watch handler: args, or handler_type = \"http\"")
+            report("Must define a watch handler: args, or handler_type = \"http\"")
         }
         (None, Some(_), false) => match block.texts("args")? {
             words if words.first().is_some_and(|program| !program.is_empty()) => {
@@ -197,7 +193,7 @@ fn read_handler(block: &Block, warnings: &mut Vec<String>) -> Result<Handler, Wr
                 .push("The 'handler' field is deprecated. Use the 'args' field instead.".into());
             Ok(Handler::Script { words: vec![line], shell: true })
         }
-        _ => complain("Only one watch handler allowed: args, handler or handler_type = \"http\""),
+        _ => report("Only one watch handler allowed: args, handler or handler_type = \"http\""),
     }
 }
 
@@ -304,15 +300,11 @@ impl Block {
 
 /// A list of strings, or a single one.
 fn texts(member: &Member) -> Result<Vec<String>, Wrong> {
-    let items = match &member.tree.value {
-        Value::List(items) => items.as_slice(),
-        _ => std::slice::from_ref(&member.tree),
-    };
     let text = |item: &Tree| match &item.value {
         Value::Text(text) => Ok(text.clone()),
         _ => Err((item.place, format!("{} must be a list of strings", member.key))),
     };
-    items.iter().map(text).collect()
+    items(&member.tree).iter().map(text).collect()
 }
 
 #[cfg(test)]
@@ -322,7 +314,7 @@ mod tests {
     fn read(text: &str) -> Watches {
         let mut watches = Watches::default();
         for member in members(gocompat::hcl::parse(text).expect(text)).expect("an object") {
-            watches.read(&Typed { file: "f".into(), member });
+            watches.read(&OwnSetting { file: "f".into(), member });
         }
         watches
     }
@@ -338,10 +330,10 @@ mod tests {
     }
 
     #[track_caller]
-    fn refuse(keys: &str, complaint: &str) {
+    fn refuse(keys: &str, diagnostic: &str) {
         let watches = read(&format!("watches = [{{ {keys} }}]"));
-        let found: String = watches.complaints().collect();
-        assert!(found.starts_with("f:1: watches: ") && found.contains(complaint), "{found}");
+        let found: String = watches.diagnostics().collect();
+        assert!(found.starts_with("f:1: watches: ") && found.contains(diagnostic), "{found}");
         assert!(watches.valid.is_empty());
     }
 
@@ -401,7 +393,7 @@ mod tests {
         refuse(r#"type = "nodes", handler_type = "web""#, "\"script\" or \"http\"");
         refuse(r#"type = "nodes", handler_type = "http""#, "requires 'http_handler_config'");
         refuse(r#"type = "nodes", http_handler_config { path = "h" }"#, "needs handler_type");
-        for (keys, complaint) in [
+        for (keys, diagnostic) in [
             (r#"method = "PUT""#, "path must be a URL"),
             (r#"path = "localhost:80/x""#, "path must be a URL"),
             (r#"path = "http://h", method = "a b""#, "method must be"),
@@ -410,7 +402,7 @@ mod tests {
             (r#"path = "http://h", header { "a b" = ["c"] }"#, "invalid name"),
         ] {
             let http = format!("handler_type = \"http\", http_handler_config {{ {keys} }}");
-            refuse(&format!("type = \"nodes\", {http}"), complaint);
+            refuse(&format!("type = \"nodes\", {http}"), diagnostic);
         }
     }
 }

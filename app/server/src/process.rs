@@ -19,19 +19,6 @@ use tokio::task::block_in_place;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-/// The keys that a reload applies, including all keys of a block.
-const APPLIED: [&str; 9] = [
-    "node_meta",
-    "log_level",
-    "dns_config",
-    "recursors",
-    "source",
-    "sink",
-    "zone_recursors",
-    "watches",
-    "flap_damping",
-];
-
 /// How often files are checked for changes if they are reloaded automatically.
 const WATCH: Duration = Duration::from_secs(1);
 
@@ -159,7 +146,9 @@ impl Process {
     fn adapt(&self, change: impl FnOnce(&mut Adapters)) {
         let mut adapters = self.adapters.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut adapters);
-        if let Some(parts) = self.parts.get().filter(|_| adapters.may_run) {
+        if adapters.may_run
+            && let Some(parts) = self.parts.get()
+        {
             parts.sources.follow(&adapters.own.sources);
             parts.sinks.follow(&adapters.own.sinks);
         }
@@ -176,7 +165,7 @@ impl Process {
     /// some network file systems. A changed file is read when it was unchanged between two polls, so that it is
     /// complete.
     pub async fn follow_files(&self, applied: Fingerprint) {
-        let look = || {
+        let fingerprint = || {
             let inputs = self.inputs.clone();
             async move { tokio::task::spawn_blocking(move || inputs.fingerprint()).await.ok() }
         };
@@ -184,7 +173,7 @@ impl Process {
         let mut last = applied.clone();
         loop {
             tokio::time::sleep(WATCH).await;
-            let seen = look().await;
+            let seen = fingerprint().await;
             if seen != applied && seen == last {
                 info!("configuration files changed");
                 // The reload logs its own result.
@@ -233,14 +222,9 @@ impl Process {
             warn!(warning, "configuration");
         }
         self.level.set(loaded.config.log_level);
-        let applied = |key: &str| {
-            let is_in = |name: &&str| {
-                key.strip_prefix(*name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
-            };
-            APPLIED.iter().any(is_in) || integration::blocks().any(|it| it.is_reloadable(key))
-        };
+
         let changed = changed(&self.started_with, &loaded.typed);
-        for key in changed.iter().filter(|key| !applied(key)) {
+        for key in changed.iter().filter(|key| !config::is_reloadable(key)) {
             warn!(key, "configuration changed, and this key needs a restart");
         }
         info!("configuration reloaded");

@@ -43,7 +43,7 @@ impl Running {
     /// Starts the valid watches and logs the others. These do not keep the agent from starting, because earlier versions
     /// accepted anything under `watches`.
     pub fn start(api: Local, watches: &Watches) -> Running {
-        for error in watches.complaints() {
+        for error in watches.diagnostics() {
             error!(error, "a watch is not run; correct it and reload");
         }
         let tolerated = watches.invalid.iter().map(|(_, what)| what.clone()).collect();
@@ -57,7 +57,7 @@ impl Running {
         if watches.invalid.iter().all(|(_, what)| self.tolerated.contains(what)) {
             return Ok(());
         }
-        anyhow::bail!("{}", watches.complaints().collect::<Vec<_>>().join("\n"))
+        anyhow::bail!("{}", watches.diagnostics().collect::<Vec<_>>().join("\n"))
     }
 
     /// Starts the new watches and ends those that are gone. Unchanged ones go on, so that a reload repeats no event and

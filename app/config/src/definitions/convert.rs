@@ -1,9 +1,9 @@
-//! Converts a definition to the body of a request, and complains about wrong keys and values.
+//! Converts a definition to the body of a request, and reports wrong keys and values.
 
 use super::keys::Rule::{Ignored, Is, Kept, List, NamedObjects, Names, Object};
 use super::keys::{OTHERS, Rule, Shape, same};
 use super::scope::Scope;
-use crate::sort::nearest;
+use crate::diagnostics::nearest;
 use consul_api::definitions;
 use gocompat::json::Json;
 use gocompat::settings::{Diagnostic, Kind, members, unknown};
@@ -14,12 +14,12 @@ pub(super) fn object(
     scope: &Scope,
     tree: Tree,
     shape: &Shape,
-    complaints: &mut Vec<Diagnostic>,
+    diagnostics: &mut Vec<Diagnostic>,
 ) -> Json {
     let place = tree.place;
     let Some(members) = members(tree) else {
         let what = format!("{} must be an object", scope.path);
-        complaints.push(Diagnostic { place, what });
+        diagnostics.push(Diagnostic { place, what });
         return Json::Null;
     };
     let mut out = Vec::new();
@@ -29,16 +29,16 @@ pub(super) fn object(
         }
         match shape.iter().find(|(name, _)| same(name, &key)) {
             Some((name, rule)) => {
-                member(&mut out, &scope.inside(name), rule, (place, tree), complaints);
+                member(&mut out, &scope.inside(name), rule, place, tree, diagnostics);
             }
             None if shape.iter().any(|(name, _)| *name == OTHERS) => {
                 put(&mut out, &key, plain(tree));
             }
             None => {
-                let known = shape.iter().map(|(name, _)| name);
-                let nearest = nearest(&key, known, complaints.len());
+                let known = shape.iter().map(|(name, _)| *name);
+                let nearest = nearest(&key, known, diagnostics.len());
                 let what = unknown(&format!("{}.{key}", scope.path), nearest);
-                complaints.push(Diagnostic { place, what });
+                diagnostics.push(Diagnostic { place, what });
             }
         }
     }
@@ -55,31 +55,32 @@ fn member(
     out: &mut Vec<(String, Json)>,
     scope: &Scope,
     rule: &Rule,
-    (place, tree): (Place, Tree),
-    complaints: &mut Vec<Diagnostic>,
+    place: Place,
+    tree: Tree,
+    diagnostics: &mut Vec<Diagnostic>,
 ) {
     let key = scope.within.trim_end_matches('.');
-    let mut complain = |place, why| {
-        complaints.push(Diagnostic { place, what: format!("{}{why}", scope.owners) });
+    let mut report = |place, why| {
+        diagnostics.push(Diagnostic { place, what: format!("{}{why}", scope.owners) });
     };
     match rule {
         Ignored => {}
         Kept(name) => put(out, name, plain(tree)),
         Is(kind, name) => match kind.read(key, tree) {
             Ok(value) => put(out, name, value),
-            Err(why) => complain(place, why),
+            Err(why) => report(place, why),
         },
-        Names(kind, name) => match names(*kind, key, (place, tree)) {
+        Names(kind, name) => match names(*kind, key, place, tree) {
             Ok(value) => put(out, name, value),
-            Err((place, why)) => complain(place, why),
+            Err((place, why)) => report(place, why),
         },
         NamedObjects(name, shape) => {
             let Some(members) = members(tree) else {
-                return complain(place, format!("{key} must be a block"));
+                return report(place, format!("{key} must be a block"));
             };
             let all = members.into_iter().map(|member| {
                 let scope = scope.inside(&member.key);
-                (member.key, object(&scope, member.tree, shape, complaints))
+                (member.key, object(&scope, member.tree, shape, diagnostics))
             });
             put(out, name, Json::Object(all.collect()));
         }
@@ -87,18 +88,18 @@ fn member(
             if *name == "weights" && !out.iter().any(|(key, _)| key == name) {
                 put(out, name, default_weights());
             }
-            put(out, name, object(scope, tree, shape, complaints));
+            put(out, name, object(scope, tree, shape, diagnostics));
         }
         List(name, shape) => {
             let all = blocks(tree).into_iter().map(|tree| {
                 let scope = scope.of(&tree);
                 let place = tree.place;
-                let before = complaints.len();
-                let json = object(&scope, tree, shape, complaints);
-                if name.starts_with("check") && complaints.len() == before {
+                let before = diagnostics.len();
+                let json = object(&scope, tree, shape, diagnostics);
+                if name.starts_with("check") && diagnostics.len() == before {
                     let wrong = definitions::embedded_check(&json).err();
                     let wrong = wrong.map(|why| format!("{}{why}", scope.owners));
-                    complaints.extend(wrong.map(|what| Diagnostic { place, what }));
+                    diagnostics.extend(wrong.map(|what| Diagnostic { place, what }));
                 }
                 json
             });
@@ -115,7 +116,7 @@ fn default_weights() -> Json {
 }
 
 /// Converts an object with any keys, whose values are of this kind. An error has its position.
-fn names(kind: Kind, key: &str, (place, tree): (Place, Tree)) -> Result<Json, (Place, String)> {
+fn names(kind: Kind, key: &str, place: Place, tree: Tree) -> Result<Json, (Place, String)> {
     let Some(members) = members(tree) else {
         return Err((place, format!("{key} must be a block")));
     };

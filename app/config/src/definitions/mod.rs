@@ -57,7 +57,7 @@ impl Definition {
 }
 
 /// Reads the definitions under `key`, which is `service`, `services`, `check` or `checks`.
-pub fn read(key: &str, tree: Tree, complaints: &mut Vec<Diagnostic>) -> Vec<Definition> {
+pub fn read(key: &str, tree: Tree, diagnostics: &mut Vec<Diagnostic>) -> Vec<Definition> {
     let is_service = key.starts_with("service");
     let shape: &Shape = if is_service { &SERVICE } else { &LONE_CHECK };
     let mut read = Vec::new();
@@ -66,9 +66,9 @@ pub fn read(key: &str, tree: Tree, complaints: &mut Vec<Diagnostic>) -> Vec<Defi
         let scope = Scope { path: key.to_owned(), ..Scope::default() }.of(&block);
         let checks = places_of_checks(&block);
         let keys = places(&block);
-        let before = complaints.len();
-        let request = object(&scope, block, shape, complaints);
-        if complaints.len() > before {
+        let before = diagnostics.len();
+        let request = object(&scope, block, shape, diagnostics);
+        if diagnostics.len() > before {
             continue;
         }
         let defined = match is_service {
@@ -82,7 +82,7 @@ pub fn read(key: &str, tree: Tree, complaints: &mut Vec<Diagnostic>) -> Vec<Defi
                 let about =
                     about.and_then(|(_, key)| keys.iter().find(|(name, _)| same(key, name)));
                 let place = about.map_or(place, |(_, place)| *place);
-                complaints.push(Diagnostic { place, what: format!("{}{why}", scope.owners) });
+                diagnostics.push(Diagnostic { place, what: format!("{}{why}", scope.owners) });
             }
         }
     }

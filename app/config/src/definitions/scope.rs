@@ -1,9 +1,9 @@
-//! The position of a block within definitions, for complaints about its keys.
+//! The position of a block within definitions, for diagnostics about its keys.
 
 use super::keys::same;
 use gocompat::tree::{Tree, Value};
 
-/// The most characters of a definition's name in complaints about it.
+/// The most characters of a definition's name in diagnostics about it.
 const MAX_NAME: usize = 100;
 
 /// The position of a block within definitions.
@@ -50,9 +50,9 @@ fn name_of(block: &Tree) -> Option<&str> {
         Value::List(items) => return items.first().and_then(name_of),
         _ => return None,
     };
-    ["name", "id", "check_id", "destination_name"].iter().find_map(|wanted| {
+    ["name", "id", "check_id", "destination_name"].iter().find_map(|key| {
         members.iter().rev().find_map(|member| match &member.tree.value {
-            Value::Text(text) if same(wanted, &member.key) => Some(text.as_str()),
+            Value::Text(text) if same(key, &member.key) => Some(text.as_str()),
             _ => None,
         })
     })

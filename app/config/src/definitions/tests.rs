@@ -7,15 +7,15 @@ fn read_text(key: &str, text: &str) -> (Vec<Definition>, Vec<String>) {
     let Value::Object(members) = gocompat::hcl::parse(text).expect(text).value else {
         panic!("{text} has members")
     };
-    let mut complaints = Vec::new();
-    let all = members.into_iter().flat_map(|is| read(key, is.tree, &mut complaints)).collect();
-    let complaints = complaints.iter().map(|is| format!("{}: {}", is.place.line, is.what));
-    (all, complaints.collect())
+    let mut diagnostics = Vec::new();
+    let all = members.into_iter().flat_map(|is| read(key, is.tree, &mut diagnostics)).collect();
+    let diagnostics = diagnostics.iter().map(|is| format!("{}: {}", is.place.line, is.what));
+    (all, diagnostics.collect())
 }
 
 fn registration(text: &str) -> model::Registration {
-    let (mut all, complaints) = read_text("service", text);
-    assert_eq!(complaints, Vec::<String>::new(), "{text}");
+    let (mut all, diagnostics) = read_text("service", text);
+    assert_eq!(diagnostics, Vec::<String>::new(), "{text}");
     match all.pop().expect(text).defined {
         Defined::Service(service) => service.registration,
         Defined::Check(_) => panic!("{text} is a service"),
@@ -70,8 +70,8 @@ fn a_file_names_ports_as_a_list_or_one_by_one() {
         assert_eq!((instance.port, instance.ports.len()), (80, 2), "{file}");
         assert_eq!(instance, by_api(request).instance, "{file}");
     }
-    let (_, complaints) = read_text("service", "service { name = \"a\" ports { nmae = \"b\" } }");
-    assert_eq!(complaints, ["1: invalid config key service.ports.nmae; did you mean name?"]);
+    let (_, diagnostics) = read_text("service", "service { name = \"a\" ports { nmae = \"b\" } }");
+    assert_eq!(diagnostics, ["1: invalid config key service.ports.nmae; did you mean name?"]);
 }
 
 proptest! {
@@ -163,8 +163,8 @@ fn an_invalid_definition_is_reported_with_its_line() {
              write 1",
         ),
     ] {
-        let (_, complaints) = read_text(key, text);
-        assert_eq!(complaints, [expected], "{text}");
+        let (_, diagnostics) = read_text(key, text);
+        assert_eq!(diagnostics, [expected], "{text}");
     }
 }
 
@@ -174,11 +174,12 @@ fn a_number_without_a_unit_is_no_duration() {
     for key in ["interval", "timeout", "ttl", "DeregisterCriticalServiceAfter"] {
         let check = format!("check {{ name = \"c\" {key} = 10 }}");
         for text in [check.clone(), format!("service {{ name = \"w\" {check} }}")] {
-            let (_, complaints) = read_text(if text == check { "check" } else { "service" }, &text);
+            let (_, diagnostics) =
+                read_text(if text == check { "check" } else { "service" }, &text);
             let fix = "must be a duration with its unit, not 10; write \"10s\" for seconds";
             assert!(
-                complaints.len() == 1 && complaints[0].ends_with(fix),
-                "{text}: {complaints:?}"
+                diagnostics.len() == 1 && diagnostics[0].ends_with(fix),
+                "{text}: {diagnostics:?}"
             );
         }
     }
@@ -240,15 +241,15 @@ fn upstreams_are_a_list_under_consuls_names() {
 fn a_sidecar_is_a_service_inside_of_one() {
     let text = r#"service { name = "web" port = 80 connect { sidecar_service { port = 7
         check { name = "own" ttl = "1s" } proxy { upstreams = [{ destination_name = "db" }] } } } }"#;
-    let (all, complaints) = read_text("service", text);
-    assert_eq!(complaints, Vec::<String>::new());
+    let (all, diagnostics) = read_text("service", text);
+    assert_eq!(diagnostics, Vec::<String>::new());
     let Defined::Service(service) = &all[0].defined else { panic!("it is one") };
     let sidecar = service.sidecar(&[]).expect("it is taken").expect("it is defined");
     assert_eq!((sidecar.instance.port, sidecar.checks.len()), (7, 1));
-    let (_, complaints) =
+    let (_, diagnostics) =
         read_text("service", "service { name = \"a\" connect { sidecar_service { prot = 1 } } }");
     assert_eq!(
-        complaints,
+        diagnostics,
         ["1: invalid config key service.connect.sidecar_service.prot; did you mean port?"]
     );
 }

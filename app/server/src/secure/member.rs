@@ -66,7 +66,7 @@ impl Member {
                 return Err(format!("it has not taken the step {}", missing.name()));
             }
             if replaces_key || !before.has(step) {
-                self.take(step, &request.key, &mut steps).await?;
+                self.take_step(step, &request.key, &mut steps).await?;
                 info!(step = step.name(), "step of `operator secure` taken");
             }
         }
@@ -74,7 +74,7 @@ impl Member {
     }
 
     /// A step is stored before it takes effect, so that a restart never undoes one that others rely on.
-    async fn take(&self, step: Step, key: &str, steps: &mut Steps) -> Result<(), String> {
+    async fn take_step(&self, step: Step, key: &str, steps: &mut Steps) -> Result<(), String> {
         let certificate = match step {
             Step::Certificates => Some(self.renewal.renew().await?),
             _ => None,
@@ -90,7 +90,9 @@ impl Member {
         let keys = self.keys.clone();
         let new = next.clone();
         blocking(move || {
-            data.map_or(Ok(()), |data| new.store(&data))?;
+            if let Some(data) = data {
+                new.store(&data).map_err(|error| error.to_string())?;
+            }
             keys.set_plain(new.plain());
             key.map_or(Ok(()), |key| keys.begin_with(key))?;
             protection.follow_steps(new)

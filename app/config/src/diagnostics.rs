@@ -1,12 +1,12 @@
-//! Selects the complaints that are shown: the causes, and no more than a person can read.
+//! Selects the diagnostics that are shown: the causes, and no more than a person can read.
 //!
 //! If a file cannot be parsed or a key was rejected, a setting may only seem to be missing. `data_dir cannot be empty`
 //! would mislead a user whose file has a `data_dir` and a wrong comma.
 
-/// The most complaints that are shown; the others are counted.
-pub(super) const MAX_COMPLAINTS: usize = 100;
+/// The most diagnostics that are shown; the others are counted.
+pub(super) const MAX_DIAGNOSTICS: usize = 100;
 
-/// The most characters of a complaint or warning. Longer ones lose their middle, because they begin with the file and
+/// The most characters of a diagnostic or warning. Longer ones lose their middle, because they begin with the file and
 /// end with the remedy.
 const MAX_LENGTH: usize = 1000;
 
@@ -23,28 +23,28 @@ pub(super) struct Missed {
 }
 
 impl Missed {
-    /// Adds those of another file, up to the number of complaints that are shown.
+    /// Adds those of another file, up to the number of diagnostics that are shown.
     pub fn join(&mut self, other: Missed) {
-        let room = MAX_COMPLAINTS.saturating_sub(self.keys.len());
+        let room = MAX_DIAGNOSTICS.saturating_sub(self.keys.len());
         self.keys.extend(other.keys.into_iter().take(room));
         self.whole_files |= other.whole_files;
     }
 
-    /// Whether a complaint may only be a consequence of a missed key. `placed` is true if the complaint is about a key
+    /// Whether a diagnostic may only be a consequence of a missed key. `placed` is true if the diagnostic is about a key
     /// that was read.
-    pub fn explains(&self, complaint: &str, placed: bool) -> bool {
+    pub fn explains(&self, diagnostic: &str, placed: bool) -> bool {
         let is_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.');
-        let mut words = complaint.split(|c| !is_word(c));
+        let mut words = diagnostic.split(|c| !is_word(c));
         (self.whole_files && !placed) || words.any(|word| self.keys.iter().any(|key| key == word))
     }
 }
 
-/// All complaints within the limits, one a line.
-pub(super) fn together(mut complaints: Vec<String>) -> String {
-    complaints.dedup();
-    let more = complaints.len().saturating_sub(MAX_COMPLAINTS);
-    complaints.truncate(MAX_COMPLAINTS);
-    let mut lines: Vec<String> = complaints.into_iter().map(shortened).collect();
+/// All diagnostics within the limits, one a line.
+pub(super) fn together(mut diagnostics: Vec<String>) -> String {
+    diagnostics.dedup();
+    let more = diagnostics.len().saturating_sub(MAX_DIAGNOSTICS);
+    diagnostics.truncate(MAX_DIAGNOSTICS);
+    let mut lines: Vec<String> = diagnostics.into_iter().map(shortened).collect();
     if more > 0 {
         lines.push(format!("and {more} more"));
     }
@@ -65,6 +65,22 @@ pub(super) fn shortened(text: String) -> String {
     format!("{begin}… ({} characters left out) …{end}", count - MAX_LENGTH)
 }
 
+/// The known key that is most similar to the last part of `path`.
+///
+/// The search is skipped if so many errors were `reported` already that this error will not be shown.
+pub(super) fn nearest(
+    path: &str,
+    known: impl Iterator<Item = &'static str>,
+    reported: usize,
+) -> Option<&'static str> {
+    if reported >= MAX_DIAGNOSTICS {
+        return None;
+    }
+
+    let name = path.rsplit('.').next().unwrap_or(path);
+    algorithms::spelling::nearest(name, known)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -80,9 +96,9 @@ mod tests {
 
     #[test]
     fn complaints_over_the_limit_are_only_counted() {
-        let many = (0..MAX_COMPLAINTS + 7).map(|n| n.to_string()).collect();
+        let many = (0..MAX_DIAGNOSTICS + 7).map(|n| n.to_string()).collect();
         let shown = together(many);
-        assert_eq!(shown.lines().count(), MAX_COMPLAINTS + 1);
+        assert_eq!(shown.lines().count(), MAX_DIAGNOSTICS + 1);
         assert!(shown.ends_with("\n99\nand 7 more"), "{shown}");
     }
 
@@ -90,12 +106,12 @@ mod tests {
     fn complaints_caused_by_missed_keys_are_recognised() {
         let keys = vec!["ports.http".to_owned(), "server".to_owned()];
         let missed = Missed { keys, whole_files: false };
-        for (complaint, explained) in [
+        for (diagnostic, explained) in [
             ("'bootstrap = true' requires 'server = true'", true),
             ("ports.dns=1: the address and port are already configured for ports.http", true),
             ("data_dir cannot be empty", false),
         ] {
-            assert_eq!(missed.explains(complaint, false), explained, "{complaint}");
+            assert_eq!(missed.explains(diagnostic, false), explained, "{diagnostic}");
         }
         let file = Missed { whole_files: true, ..Missed::default() };
         assert!(file.explains("data_dir cannot be empty", false));

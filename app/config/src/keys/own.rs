@@ -1,6 +1,6 @@
 //! Keys and blocks that Consul does not have; each key has its meaning, default and limits.
 //!
-//! To add a key: a line in [`KEYS`] and its row in `docs/manual/configuration.md`, which a test compares.
+//! A new key needs a constant, a place in [`KEYS`], and a row in `table`.
 
 use gocompat::settings::Key;
 use std::time::Duration;
@@ -72,19 +72,3 @@ pub const FLAP_DAMPING: &str = "flap_damping";
 
 /// Consul's list of watches, which is read as our blocks are.
 pub const WATCHES: &str = "watches";
-
-/// The blocks besides those of integrations.
-pub const BLOCKS: &[&str] = &[SOURCE, SINK, ZONE_RECURSORS, SNAPSHOT, FLAP_DAMPING, WATCHES];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_manual_has_each_key_with_its_default() {
-        let page = include_str!("../../../docs/manual/configuration.md");
-        for row in KEYS.iter().map(Key::row) {
-            assert!(page.contains(&row), "configuration.md lacks {row}");
-        }
-    }
-}

@@ -42,7 +42,11 @@ pub fn prepare(inputs: &mut Inputs) -> anyhow::Result<()> {
     for (name, flag) in
         [("CONSUL_BIND_INTERFACE", bind_addr), ("CONSUL_CLIENT_INTERFACE", client_addr)]
     {
-        let Some(interface) = variable(name).filter(|_| flag.is_none()) else { continue };
+        if flag.is_some() {
+            continue;
+        }
+        let Some(interface) = variable(name) else { continue };
+
         let address =
             net::host::interface_address(&interface).context("the interfaces of this container")?;
         let address = address

@@ -39,7 +39,7 @@ pub fn translate(tree: &Command, arguments: Vec<OsString>) -> Vec<OsString> {
         }
         if text.len() > 1 && text.starts_with('-') {
             translated.push(argument);
-        } else if let Some(below) = command.find_subcommand(text).filter(|_| !has_positional) {
+        } else if !has_positional && let Some(below) = command.find_subcommand(text) {
             command = below;
             translated.push(argument);
         } else if command.get_positionals().any(Arg::is_allow_hyphen_values_set) {

@@ -135,7 +135,8 @@ impl Blame {
 
 impl Common {
     fn query(&self, since: Option<At>, at: Option<At>) -> Query {
-        let [since, at] = [since, at].map(|point| point.map(|point| point.to_string()));
+        let since = since.map(|point| point.to_string());
+        let at = at.map(|point| point.to_string());
         let query = self.connection.query();
         let query = self.prefix.iter().fold(query, |query, prefix| query.with("prefix", prefix));
         query

@@ -148,7 +148,7 @@ impl Save {
             format!("Error writing snapshot file {}: {why}", path.display())
         };
         let mut file = Unverified::beside(&path).map_err(unwritten)?;
-        self.receive(client, |piece| file.write_all(piece).map_err(unwritten)).await?;
+        self.receive(client, |chunk| file.write_all(chunk).map_err(unwritten)).await?;
         let _progress = progress::waiting("Verifying".to_owned());
         let archive =
             file.verify().map_err(|error| format!("Error verifying snapshot file: {error}"))?;
@@ -169,10 +169,10 @@ impl Save {
         let unwritten = |error: io::Error| format!("Error writing snapshot: {error}");
         let (copied, mut copy) = io::pipe().map_err(unwritten)?;
         let verifying = std::thread::spawn(move || inspect(copied));
-        let write = move |piece: &[u8]| {
+        let write = move |chunk: &[u8]| {
             // It fails only if the thread has ended, whose result is reported.
-            let _ = copy.write_all(piece);
-            io::stdout().write_all(piece).and_then(|()| io::stdout().flush()).map_err(unwritten)
+            let _ = copy.write_all(chunk);
+            io::stdout().write_all(chunk).and_then(|()| io::stdout().flush()).map_err(unwritten)
         };
         let unusable = |why| format!("{why}\nThe output is no complete snapshot; discard it.");
         self.receive(client, write).await.map_err(unusable)?;
@@ -180,7 +180,7 @@ impl Save {
         Ok(verified.map_err(|error| unusable(format!("Error verifying snapshot: {error}")))?)
     }
 
-    /// Requests a snapshot, and passes its pieces to `write`.
+    /// Requests a snapshot, and passes its chunks to `write`.
     async fn receive(
         &self,
         client: &Client,
@@ -190,9 +190,9 @@ impl Save {
         let progress = progress::bytes("Saving", None);
         let query = self.connection.query().with_timeout(TIMEOUT);
         let mut response = client.get_stream(PATH, &query).await.map_err(failed)?;
-        while let Some(piece) = response.next().await.map_err(failed)? {
-            write(&piece)?;
-            progress.inc(piece.len() as u64);
+        while let Some(chunk) = response.next().await.map_err(failed)? {
+            write(&chunk)?;
+            progress.inc(chunk.len() as u64);
         }
         Ok(())
     }

@@ -30,7 +30,10 @@ pub struct Tokens {
 impl Tokens {
     /// Those of the configuration, and in their place those that were kept in the data directory.
     pub fn load(access: &AccessControl, data: Option<&Path>) -> anyhow::Result<Tokens> {
-        let file = data.filter(|_| access.keeps_tokens).map(|data| data.join("acl-tokens.json"));
+        let file = match data {
+            Some(data) if access.keeps_tokens => Some(data.join("acl-tokens.json")),
+            _ => None,
+        };
         let mut tokens = Tokens { file, ..Tokens::default() };
         if let Some(file) = tokens.file.as_ref().filter(|file| file.exists()) {
             let bytes =

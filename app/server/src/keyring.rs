@@ -22,9 +22,11 @@ use tracing::warn;
 /// The keys to use; none if messages are not encrypted.
 pub fn load(config: &Config) -> anyhow::Result<Keys> {
     let configured = config.members.key.clone();
-    let Some(data) = config.data.as_deref().filter(|_| config.members.keyring_file) else {
-        return Ok(Vec::from_iter(configured).into());
+    let data = match &config.data {
+        Some(data) if config.members.keyring_file => data,
+        _ => return Ok(Vec::from_iter(configured).into()),
     };
+
     let file = data.join(KEYRING_FILE);
     let keyring = if file.exists() {
         read(&file).with_context(|| format!("cannot use {}", file.display()))?

@@ -33,17 +33,17 @@ use tracing_subscriber::util::SubscriberInitExt;
 pub struct LogLevel {
     /// Lets through what any destination wants, so that other lines cost nothing. The lock orders its changes.
     filter: Arc<Mutex<reload::Handle<Targets, Registry>>>,
-    wanted: Arc<Wanted>,
+    levels: Arc<Levels>,
 }
 
-/// Who wants which lines.
-struct Wanted {
+/// The level of each destination of the log.
+struct Levels {
     /// The level of the terminal and the file.
     configured: RwLock<Level>,
     monitors: Monitors,
 }
 
-impl Wanted {
+impl Levels {
     fn configured(&self) -> Level {
         *self.configured.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -54,24 +54,24 @@ impl Wanted {
 pub fn start(config: &Config, invoked_as: &str) -> anyhow::Result<LogLevel> {
     let (filter, handle) = reload::Layer::new(targets(config.log_level));
     let configured = RwLock::new(config.log_level);
-    let wanted = Arc::new(Wanted { configured, monitors: Monitors::default() });
-    let lines = Lines::new(&config.log, invoked_as, Arc::clone(&wanted))?;
+    let levels = Arc::new(Levels { configured, monitors: Monitors::default() });
+    let lines = Lines::new(&config.log, invoked_as, Arc::clone(&levels))?;
     tracing_subscriber::registry().with(lines.with_filter(filter)).init();
-    Ok(LogLevel { filter: Arc::new(Mutex::new(handle)), wanted })
+    Ok(LogLevel { filter: Arc::new(Mutex::new(handle)), levels })
 }
 
 impl LogLevel {
     /// Changes the log level.
     pub fn set(&self, level: Level) {
-        *self.wanted.configured.write().unwrap_or_else(PoisonError::into_inner) = level;
+        *self.levels.configured.write().unwrap_or_else(PoisonError::into_inner) = level;
         self.update_filter();
     }
 
     fn update_filter(&self) {
         let filter = self.filter.lock().unwrap_or_else(PoisonError::into_inner);
-        let level = self.wanted.monitors.level().unwrap_or(Level::ERROR);
+        let level = self.levels.monitors.level().unwrap_or(Level::ERROR);
         // This fails only after logging has ended.
-        let _ = filter.reload(targets(level.max(self.wanted.configured())));
+        let _ = filter.reload(targets(level.max(self.levels.configured())));
     }
 }
 
@@ -89,7 +89,7 @@ impl LogMonitor for LogLevel {
             rutter_core::LogLevel::Trace => Level::TRACE,
         };
         let format = if is_json { Format::Json } else { Format::Text };
-        let monitor = self.wanted.monitors.add(level, format);
+        let monitor = self.levels.monitors.add(level, format);
         let monitor = monitor.ok_or(TooManyMonitors(MONITORS_MAX))?;
         self.update_filter();
         Ok(Box::new(Following { monitor, log: self.clone() }))
@@ -110,7 +110,7 @@ impl LogLines for Following {
 
 impl Drop for Following {
     fn drop(&mut self) {
-        self.log.wanted.monitors.remove(&self.monitor);
+        self.log.levels.monitors.remove(&self.monitor);
         self.log.update_filter();
     }
 }
@@ -141,11 +141,11 @@ struct Lines {
     as_consul: bool,
     file: Option<Mutex<RotatingFile>>,
     syslog: Option<syslog::Syslog>,
-    wanted: Arc<Wanted>,
+    levels: Arc<Levels>,
 }
 
 impl Lines {
-    fn new(to: &LogTo, invoked_as: &str, wanted: Arc<Wanted>) -> anyhow::Result<Lines> {
+    fn new(to: &LogTo, invoked_as: &str, levels: Arc<Levels>) -> anyhow::Result<Lines> {
         let as_consul = invoked_as == "consul";
         let terminal = match as_consul {
             true => std::io::stdout().is_terminal(),
@@ -163,7 +163,7 @@ impl Lines {
             as_consul,
             file: file.transpose()?.map(Mutex::new),
             syslog: to.syslog.map(|facility| syslog::Syslog::start(facility, name)).transpose()?,
-            wanted,
+            levels,
         })
     }
 
@@ -219,8 +219,8 @@ impl<S: Subscriber + for<'s> LookupSpan<'s>> Layer<S> for Lines {
             }
             write(&line);
         };
-        let configured = self.wanted.configured();
-        let monitors = &self.wanted.monitors;
+        let configured = self.levels.configured();
+        let monitors = &self.levels.monitors;
         if level <= configured {
             lines(configured, &|line| self.write(level, line));
         }

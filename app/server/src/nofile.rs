@@ -43,15 +43,15 @@ pub fn soft_limit() -> Option<u64> {
 }
 
 /// Raises the soft limit to the hard one and divides it. Logs which limits had to be lowered.
-pub fn divide_all(wanted: Shares) -> Shares {
+pub fn divide_all(desired: Shares) -> Shares {
     let limit = raise();
-    let shares = divide(limit, wanted);
-    if shares == wanted {
+    let shares = divide(limit, desired);
+    if shares == desired {
         return shares;
     }
-    let needed = needed(wanted);
-    let lowered = lowered(wanted, shares);
-    if shares.http >= FEW && (Shares { http: wanted.http, ..shares }) == wanted {
+    let needed = needed(desired);
+    let lowered = lowered(desired, shares);
+    if shares.http >= FEW && (Shares { http: desired.http, ..shares }) == desired {
         info!(limit, needed, lowered, "limit of open files divided");
     } else {
         warn!(limit, needed, lowered, "the limit of open files is low (ulimit -n, LimitNOFILE)");
@@ -82,28 +82,28 @@ fn needed(shares: Shares) -> usize {
     FILES + shares.refusing + shares.http + dns + PER_PROBE * shares.probes
 }
 
-/// The limits that are possible with this number of descriptors, at most the wanted ones.
-fn divide(limit: usize, wanted: Shares) -> Shares {
-    if needed(wanted) <= limit {
-        return wanted;
+/// The limits that are possible with this number of descriptors, at most the desired ones.
+fn divide(limit: usize, desired: Shares) -> Shares {
+    if needed(desired) <= limit {
+        return desired;
     }
-    let kept = (FILES + wanted.refusing).min(limit / 4);
-    let refusing = wanted.refusing.min(kept / PARTS);
+    let kept = (FILES + desired.refusing).min(limit / 4);
+    let refusing = desired.refusing.min(kept / PARTS);
     let rest = limit - kept;
-    let probes = wanted.probes.min(rest / 4 / PER_PROBE);
-    let dns_tcp = wanted.dns_tcp.min(rest / 4);
-    let recursions = wanted.recursions.min(rest / 16);
-    let http = wanted.http.min(rest - dns_tcp - recursions - PER_PROBE * probes);
+    let probes = desired.probes.min(rest / 4 / PER_PROBE);
+    let dns_tcp = desired.dns_tcp.min(rest / 4);
+    let recursions = desired.recursions.min(rest / 16);
+    let http = desired.http.min(rest - dns_tcp - recursions - PER_PROBE * probes);
     Shares { http, refusing, dns_tcp, probes, recursions }
 }
 
 /// The limits that were lowered, with their new values.
-fn lowered(wanted: Shares, shares: Shares) -> String {
+fn lowered(desired: Shares, shares: Shares) -> String {
     let rows = [
-        ("http connections", wanted.http, shares.http),
-        ("dns tcp connections", wanted.dns_tcp, shares.dns_tcp),
-        ("checks at a time", wanted.probes, shares.probes),
-        ("queries to recursors at a time", wanted.recursions, shares.recursions),
+        ("http connections", desired.http, shares.http),
+        ("dns tcp connections", desired.dns_tcp, shares.dns_tcp),
+        ("checks at a time", desired.probes, shares.probes),
+        ("queries to recursors at a time", desired.recursions, shares.recursions),
     ];
     let lowered = rows.iter().filter(|(_, before, after)| after < before);
     let texts = lowered.map(|(what, before, after)| format!("{what} from {before} to {after}"));
@@ -114,12 +114,12 @@ fn lowered(wanted: Shares, shares: Shares) -> String {
 mod tests {
     use super::*;
 
-    const WANTED: Shares =
+    const DESIRED: Shares =
         Shares { http: 100_000, refusing: 128, dns_tcp: 1024, probes: 512, recursions: 512 };
 
     #[track_caller]
     fn check(limit: usize, [http, refusing, dns_tcp, probes, recursions]: [usize; 5]) {
-        let shares = divide(limit, WANTED);
+        let shares = divide(limit, DESIRED);
         let expected = Shares { http, refusing, dns_tcp, probes, recursions };
         assert_eq!(shares, expected, "of {limit}");
         let files = limit - (needed(shares) - FILES);
@@ -136,15 +136,15 @@ mod tests {
         check(1024, [336, 64, 192, 64, 48]);
         check(256, [84, 16, 48, 16, 12]);
         check(64, [21, 4, 12, 4, 3]);
-        let few = Shares { http: 10, ..WANTED };
+        let few = Shares { http: 10, ..DESIRED };
         assert_eq!(divide(4096, few), few);
     }
 
     #[test]
     fn lowered_limits_are_named() {
-        let texts = lowered(WANTED, Shares { http: 384, ..WANTED });
+        let texts = lowered(DESIRED, Shares { http: 384, ..DESIRED });
         assert_eq!(texts, "http connections from 100000 to 384");
-        assert_eq!(lowered(WANTED, WANTED), "");
+        assert_eq!(lowered(DESIRED, DESIRED), "");
     }
 
     #[test]

@@ -131,7 +131,11 @@ fn of_family(bind: IpAddr, advertised: IpAddr) -> IpAddr {
 
 /// Binds the port for gossip between datacenters. Unless a server is to join others, it also runs without it.
 fn for_wan(config: &Config) -> anyhow::Result<Option<gossip::Sockets>> {
-    let Some(port) = config.ports.serf_wan.filter(|_| config.server) else { return Ok(None) };
+    if !config.server {
+        return Ok(None);
+    }
+    let Some(port) = config.ports.serf_wan else { return Ok(None) };
+
     let address = SocketAddr::new(
         of_family(config.wan.bind.unwrap_or(config.bind), config.advertise_wan()),
         port,

@@ -99,14 +99,12 @@ impl Protection {
             data: config.data.clone(),
             applied: Mutex::default(),
         };
-        let is_issued = Renewal::is_wanted(config) || config.tls.auto.allows;
-        let own = config
-            .data
-            .as_deref()
-            .filter(|_| is_issued)
-            .map(Own::load)
-            .transpose()?
-            .unwrap_or_default();
+        let is_issued = Renewal::is_needed(config) || config.tls.auto.allows;
+        let own = match &config.data {
+            Some(data) if is_issued => Own::load(data)?,
+            _ => Own::default(),
+        };
+
         let server_name =
             format!("server.{}.{}", config.datacenter, config.dns.domain.trim_matches('.'));
         let inputs = Inputs {
@@ -126,11 +124,11 @@ impl Protection {
             warn!(file = %file.display(), hint = "chmod o-r", "every user of this machine can read the private key");
         }
         let name = &applied.inputs.server_name;
-        let identity = applied.settings[3]
-            .identity
-            .as_ref()
-            .filter(|_| config.server && *verifies_server_name);
-        if let Some(identity) = identity.filter(|it| !it.chain.has_name(name)) {
+        if config.server
+            && *verifies_server_name
+            && let Some(identity) = &applied.settings[3].identity
+            && !identity.chain.has_name(name)
+        {
             let file = &identity.chain.origin;
             return Err(format!(
                 "{file} is not valid for {name}, so with verify_server_hostname no node would accept this server; \
@@ -265,7 +263,7 @@ impl Failures {
     fn note(&mut self, error: Option<String>) -> Option<&str> {
         self.count = if error == self.last { self.count + 1 } else { 1 };
         self.last = error;
-        self.last.as_deref().filter(|_| self.count == 2)
+        if self.count == 2 { self.last.as_deref() } else { None }
     }
 }
 

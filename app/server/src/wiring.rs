@@ -126,7 +126,7 @@ async fn run_until_stopped(
     process.extensions.add_names(&process.extensions.setup, &mut config.dns)?;
     process.load_tokens(&mut config)?;
     let running = tokio::select! {
-        running = start(&config, &loaded, (sockets, added), &process) => running?,
+        running = start(&config, &loaded, sockets, added, &process) => running?,
         signal = signals.next() => {
             info!(signal, "stopped before it was ready");
             process.manager.stopping();
@@ -204,7 +204,8 @@ struct Running {
 async fn start(
     config: &Config,
     loaded: &Loaded,
-    (mut sockets, added): (Sockets, Vec<BoundPort>),
+    mut sockets: Sockets,
+    added: Vec<BoundPort>,
     process: &Arc<Process>,
 ) -> anyhow::Result<Running> {
     // Checks get the limit that this process was started with.
@@ -223,6 +224,7 @@ async fn start(
         wan_port: identity.serf_wan_port,
         encrypted: identity.encrypted,
     };
+
     // The connections of agents need file descriptors from the share of HTTP.
     let http_limits = http_limits(config, &shares);
     let connections = Connections::in_pool(usize::MAX, shares.http, &http_limits.pool);
@@ -234,8 +236,10 @@ async fn start(
         connections,
         tokens: process.tokens(),
     };
+
     let table = dns::table(&config.dns);
-    let cluster = role::start((config, &loaded.own), &identity, ports, &table).await?;
+    let cluster = role::start(config, &loaded.own, &identity, ports, &table).await?;
+
     let access = cluster.access().clone();
     let surroundings = Some(cluster.surroundings());
     let settings = agent_settings(config, shares.probes, open_files);
@@ -254,6 +258,7 @@ async fn start(
     config_entries::start(config, cluster.access()).await;
     initial_tokens::start(config, cluster.access());
     register_at_start(&agent, loaded, adoption).await?;
+
     let core =
         Core { cluster, agent, sources, checks, table, shares, http_limits, secrets, securing };
     let mut http =
@@ -261,10 +266,13 @@ async fn start(
     http[0].extend(sockets.unix);
     let sockets = ClientSockets { http, dns: sockets.dns, bound };
     let mut running = serve(config, loaded, identity, core, sockets, process)?;
+
     process.follow(&loaded.own);
     running.cluster.serve_api(&running.http);
     process.start_watches(&running.http, &loaded.own);
-    if let Some(gossip) = running.cluster.gossip().filter(|_| config.coordinates) {
+    if config.coordinates
+        && let Some(gossip) = running.cluster.gossip()
+    {
         let access = running.cluster.access().clone();
         let node = config.node.name.clone();
         tokio::spawn(cluster::publish_coordinate(&gossip, access, node));
@@ -331,13 +339,14 @@ fn serve(
     let datacenters = Datacenters::only(&config.datacenter, access.clone()).with(cluster.wan());
     let (mut tasks, shared) =
         process.extensions.start(&sockets.bound.added, &access, sources.clone(), &checks);
-    let ports = (&sockets.bound.http[..], shared);
-    let outside = (&datacenters, cluster.certificates());
-    let sinks = start_sinks(config, ports, outside, (&sources, process.tokens()));
+    let addresses = &sockets.bound.http;
+    let sinks = start_sinks(config, addresses, shared, &datacenters, &cluster, &sources, process);
+
     let mut numbers = numbers(&cluster, &agent, &sources, &sinks);
     secrets.tls.register(&mut numbers.registry);
     process.rates.register(&mut numbers.registry);
-    let snapshots = cluster.schedule((config, &loaded.own), &mut numbers.registry);
+    let snapshots = cluster.schedule(config, &loaded.own, &mut numbers.registry);
+
     let settings = dns_settings(config, &shares);
     let dns = dns::start(sockets.dns, &settings, &table, Arc::clone(&access.reader), &numbers.dns)?;
     tokio::spawn(datacenters::follow(cluster.wan(), dns.live()));
@@ -351,6 +360,7 @@ fn serve(
         securing,
         dns: dns.live(),
     });
+
     let mut bound = Bound { dns: dns.addresses().to_vec(), ..sockets.bound };
     identity.dns_port = bound.dns.first().map_or(0, SocketAddr::port);
     let access = access::settings(&config.access, process.tokens(), cluster.client())?;
@@ -367,6 +377,7 @@ fn serve(
         registry: &mut numbers.registry,
     };
     let subscribers = process.extensions.serve(&mut bound.added, &mut tasks, own)?;
+
     let context = rutter_http::Context {
         identity,
         settings,
@@ -494,16 +505,21 @@ fn start_sources(
 /// The sinks of this process, not started yet. Their programs reach the HTTP API at one of these addresses.
 fn start_sinks(
     config: &Config,
-    (http, shared): (&[SocketAddr], http::Extensions),
-    (datacenters, certificates): (&Datacenters, Arc<dyn rutter_core::Certificates>),
-    (sources, tokens): (&Arc<sources::Running>, rutter_core::AgentTokens),
+    http: &[SocketAddr],
+    shared: http::Extensions,
+    datacenters: &Datacenters,
+    cluster: &Role,
+    sources: &Arc<sources::Running>,
+    process: &Process,
 ) -> Arc<sinks::Running> {
     let sources: Arc<dyn rutter_core::Sources> = Arc::<sources::Running>::clone(sources);
+    let certificates = cluster.certificates();
     let access = datacenters.here();
+
     let tools = sinks::Tools {
         http: reachable(http),
         shared,
-        tokens: sinks::Tokens::new(tokens),
+        tokens: sinks::Tokens::new(process.tokens()),
         node: config.node.name.clone(),
         address: Some(config.advertise),
         writer: Some(Arc::clone(&access.writer)),

@@ -105,9 +105,9 @@ async fn put(mut call: Call) -> Result<Answer, Problem> {
         ..Node::default()
     };
     let catalog = call.here();
-    let rights = call.authorizer();
-    Problem::unless(rights.node_write(node.name.as_str()), "node:write", node.name.as_str())?;
-    call.write(catalog, &rights, vec![Command::PutNode(node)], "").await?;
+    let permissions = call.authorizer();
+    Problem::unless(permissions.node_write(node.name.as_str()), "node:write", node.name.as_str())?;
+    call.write(catalog, &permissions, vec![Command::PutNode(node)], "").await?;
     Ok(Answer { status: StatusCode::CREATED, ..Answer::json(&json!({})) })
 }
 

@@ -1,4 +1,4 @@
-//! The flags that give rights to a token or a role: policies, roles, identities and templated policies.
+//! The flags that give permissions to a token or a role: policies, roles, identities and templated policies.
 
 use super::api::{Api, Noun};
 use super::{given, read_text};

@@ -136,8 +136,13 @@ async fn start_cluster(
     for n in 1..=flags.servers * flags.datacenters {
         let join = servers.get(servers.len() / size * size).map(|first| first.gossip.as_str());
         let (name, mut words) = command(flags, directory, n, join);
-        let first = servers.first().filter(|_| join.is_none());
-        words.extend(first.map(|first| format!("-retry-join-wan={}", first.wan)));
+        // The first server of each further datacenter joins the first datacenter.
+        if join.is_none()
+            && let Some(first) = servers.first()
+        {
+            words.push(format!("-retry-join-wan={}", first.wan));
+        }
+
         let child = Guarded::start(words, None).context("cannot start a server")?;
         let (ready, ports) = oneshot::channel();
         let lines = lines.clone();
@@ -239,7 +244,7 @@ impl Default for Lines {
 }
 
 impl Lines {
-    fn take(&self, line: String) {
+    fn push(&self, line: String) {
         match &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner) {
             Some(kept) if kept.len() < KEPT_LINES => kept.push(line),
             Some(_) => {}
@@ -268,7 +273,7 @@ struct Output {
 }
 
 impl Output {
-    fn take(&mut self, bytes: &[u8]) {
+    fn feed(&mut self, bytes: &[u8]) {
         for byte in bytes {
             match byte {
                 b'\n' => self.end_line(),
@@ -279,10 +284,13 @@ impl Output {
 
     fn end_line(&mut self) {
         let line = String::from_utf8_lossy(&std::mem::take(&mut self.line)).into_owned();
-        match self.ready.take_if(|_| line.starts_with("ports: ")) {
+        if line.starts_with("ports: ")
+            && let Some(ready) = self.ready.take()
+        {
             // It fails only if nothing waits for it, because this process ends.
-            Some(ready) => drop(ready.send(line)),
-            None => self.lines.take(format!("{}: {line}", self.name)),
+            drop(ready.send(line));
+        } else {
+            self.lines.push(format!("{}: {line}", self.name));
         }
     }
 }
@@ -295,11 +303,11 @@ async fn watch(
     stop: CancellationToken,
 ) {
     let message = tokio::select! {
-        message = child.ended(|bytes| output.take(bytes)) => Some(message),
+        message = child.ended(|bytes| output.feed(bytes)) => Some(message),
         () = stop.cancelled() => None,
     };
     let Some(message) = message else { return child.finish(|_| {}).await };
-    child.finish(|bytes| output.take(bytes)).await;
+    child.finish(|bytes| output.feed(bytes)).await;
     // Ends the wait for its ports.
     drop(output.ready);
     // It fails only if nothing waits for it, because this process ends.
@@ -453,9 +461,9 @@ mod tests {
         let name = "n2".to_owned();
         let lines = Lines::default();
         let mut output = Output { name, ready: Some(ready), lines, line: Vec::new() };
-        output.take(b"==> rutter agent running!\nports: http=127.0.0.2:8500 dns=127.0.0.2:8600 ");
+        output.feed(b"==> rutter agent running!\nports: http=127.0.0.2:8500 dns=127.0.0.2:8600 ");
         assert!(ports.try_recv().is_err());
-        output.take(b"server=127.0.0.2:41 gossip=127.0.0.2:42 wan=127.0.0.2:43\n");
+        output.feed(b"server=127.0.0.2:41 gossip=127.0.0.2:42 wan=127.0.0.2:43\n");
         let line = ports.try_recv().expect("complete");
         let server = Server::read("n2".into(), "7".into(), &line).expect("all ports");
         assert_eq!((server.http.port(), server.dns.port()), (8500, 8600));

@@ -25,7 +25,10 @@ impl Entry {
         for (name, value) in members {
             match (name.to_ascii_lowercase().as_str(), value) {
                 (_, Value::Null) => {}
-                ("key", Value::String(text)) => (entry.key, has_key) = (text, true),
+                ("key", Value::String(text)) => {
+                    entry.key = text;
+                    has_key = true;
+                }
                 ("value", Value::String(text)) => entry.value = text,
                 ("namespace", Value::String(text)) => entry.namespace = text,
                 ("flags", Value::Number(number)) => {

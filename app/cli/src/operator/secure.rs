@@ -127,7 +127,7 @@ impl Secure {
                 output::print(&format!("Steps that are left:{}", left.collect::<String>()));
                 return Ok(());
             }
-            take(&mut session, &name).await.map_err(|why| {
+            take_step(&mut session, &name).await.map_err(|why| {
                     format!("The step {name} failed:\n{why}\nThe cluster works as before. Run the command again to continue.")
                 })?;
             output::print(&format!("{name}: {}", STEPS[at].1));
@@ -146,7 +146,7 @@ async fn next(client: &Client) -> Result<Option<String>, Failure> {
     Ok(progress["Next"].as_str().map(str::to_owned))
 }
 
-async fn take(session: &mut tokens::Session<'_>, name: &str) -> Result<(), String> {
+async fn take_step(session: &mut tokens::Session<'_>, name: &str) -> Result<(), String> {
     let path = format!("{PATH}/step/{name}");
     let query = Query::new().with_timeout(STEP_LIMIT);
     if name == "deny-by-default" {
@@ -175,12 +175,15 @@ async fn prepare(client: &Client, directory: &Path, is_server: bool) -> Outcome 
     for (name, text) in files {
         let is_inside =
             Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
-        let (true, Value::String(text)) = (is_inside, text) else {
-            return Err(format!(
-                "The agent has sent {name:?}, which is no file of a data directory"
-            )
-            .into());
+        let text = match text {
+            Value::String(text) if is_inside => text,
+            _ => {
+                let why =
+                    format!("The agent has sent {name:?}, which is no file of a data directory");
+                return Err(why.into());
+            }
         };
+
         let file = directory.join(name);
         os::files::replace(&file, text)
             .map_err(|error| format!("Cannot write {}: {error}", file.display()))?;

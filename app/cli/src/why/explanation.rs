@@ -344,7 +344,8 @@ impl Explanation<'_> {
             "agent" => trace += " through its agent",
             _ => {}
         }
-        if let (false, remote) = (text(change, "Remote").is_empty(), text(change, "Remote")) {
+        let remote = text(change, "Remote");
+        if !remote.is_empty() {
             trace += &format!(" from {remote}");
         }
         trace + &format!(" (index {index})")

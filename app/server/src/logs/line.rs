@@ -214,9 +214,9 @@ mod tests {
             ("empty", "".into()),
         ];
         let rendered = line(Level::INFO, &fields).render(Format::Text, false);
-        let wanted = "2026-11-21T15:34:00.007Z [INFO]  cluster: leader\\nelected: node=n1 term=3 \
+        let expected = "2026-11-21T15:34:00.007Z [INFO]  cluster: leader\\nelected: node=n1 term=3 \
                       why=\"a \\\"b\\\"\\n\\x1b[31m\" empty=\"\"\n";
-        assert_eq!(rendered, wanted);
+        assert_eq!(rendered, expected);
         let bad = line(Level::ERROR, &[]).render(Format::Text, true);
         assert!(bad.contains("\u{1b}[31m[ERROR]\u{1b}[0m cluster: "), "{bad}");
     }
@@ -225,8 +225,8 @@ mod tests {
     fn json_has_consuls_keys_and_values_of_their_types() {
         let fields = [("node", "n1".into()), ("term", 3.into()), ("healthy", true.into())];
         let rendered = line(Level::WARN, &fields).render(Format::Json, true);
-        let wanted = r#"{"@level":"warn","@message":"leader\nelected","@module":"cluster","@timestamp":"2026-11-21T15:34:00.007Z","node":"n1","term":3,"healthy":true}"#;
-        assert_eq!(rendered, format!("{wanted}\n"));
+        let expected = r#"{"@level":"warn","@message":"leader\nelected","@module":"cluster","@timestamp":"2026-11-21T15:34:00.007Z","node":"n1","term":3,"healthy":true}"#;
+        assert_eq!(rendered, format!("{expected}\n"));
     }
 
     #[test]

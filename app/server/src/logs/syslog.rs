@@ -58,8 +58,10 @@ fn send_all(socket: &UnixDatagram, lines: Receiver<String>) {
     for line in lines {
         let as_stream = |_| UnixStream::connect(SOCKET)?.write_all(line.as_bytes());
         let sent = socket.send_to(line.as_bytes(), SOCKET).map(drop).or_else(as_stream);
-        if let (false, Err(error)) = (std::mem::replace(&mut has_failed, sent.is_err()), sent) {
+
+        if !has_failed && let Err(error) = &sent {
             tracing::warn!(%error, socket = SOCKET, "syslog gets no lines until its daemon listens");
         }
+        has_failed = sent.is_err();
     }
 }

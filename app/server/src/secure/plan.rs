@@ -31,7 +31,9 @@ pub(super) fn next(members: &[(String, Report)]) -> Result<Option<Step>, String>
             "{name} has disable_keyring_file, and would lose the gossip key; remove that setting"
         ));
     }
-    if let Some(name) = any(&|it| it.has_own_tls).filter(|_| Step::TLS.contains(&step)) {
+    if Step::TLS.contains(&step)
+        && let Some(name) = any(&|it| it.has_own_tls)
+    {
         return Err(format!(
             "{name} has TLS in its configuration, and that of {lacking} is not complete; give all nodes \
              verify_outgoing and all servers verify_incoming, or remove them everywhere"

@@ -130,8 +130,8 @@ impl Scheduled {
         let now = Timestamp::now();
         os::files::create_directory(directory)?;
         let mut file = Unverified::beside(&directory.join(format!(".{}", self.node)))?;
-        while let Some(piece) = backup.pieces.blocking_recv() {
-            file.write_all(&piece?)?;
+        while let Some(chunk) = backup.pieces.blocking_recv() {
+            file.write_all(&chunk?)?;
         }
         let archive = file.verify()?;
         let mut cluster = archive.provenance.cluster.simple().to_string();

@@ -36,7 +36,7 @@ pub struct Renewal {
 
 impl Renewal {
     /// Whether a node with this configuration uses such a certificate.
-    pub fn is_wanted(config: &Config) -> bool {
+    pub fn is_needed(config: &Config) -> bool {
         config.tls.auto.requests || config.secured.has(Step::Certificates)
     }
 

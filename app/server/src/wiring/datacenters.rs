@@ -26,17 +26,19 @@ pub fn options(config: &Config, own: &Own, table: &Arc<dns::Table>) -> SiteOptio
 
 /// For ever: gives DNS the present list.
 pub async fn follow(wan: Arc<dyn Wan>, dns: dns::Live) {
-    let mut sites = wan.sites();
-    if sites.is_empty() {
-        wan.changed(&sites).await;
+    let mut datacenters = wan.sites();
+    if datacenters.is_empty() {
+        wan.changed(&datacenters).await;
     }
     loop {
-        sites = wan.sites();
-        let readers = sites.iter().map(|site| (site.name.clone(), Arc::clone(&site.access.reader)));
+        datacenters = wan.sites();
+        let readers = datacenters
+            .iter()
+            .map(|datacenter| (datacenter.name.clone(), Arc::clone(&datacenter.access.reader)));
         if let Err(error) = dns.set_datacenters(readers.collect()) {
             tracing::error!(%error, "DNS does not serve the other datacenters");
         }
-        wan.changed(&sites).await;
+        wan.changed(&datacenters).await;
     }
 }
 
@@ -54,10 +56,10 @@ impl Collector for Metrics {
         let help = "1 while no server of another datacenter responds, for each `datacenter`";
         let mut family =
             encoder.encode_descriptor("datacenter_lost", help, None, MetricType::Gauge)?;
-        for site in self.0.sites().iter() {
-            let is_lost = site.access.reader.following() == Following::Lost;
+        for datacenter in self.0.sites().iter() {
+            let is_lost = datacenter.access.reader.following() == Following::Lost;
             family
-                .encode_family(&[("datacenter", site.name.as_str())])?
+                .encode_family(&[("datacenter", datacenter.name.as_str())])?
                 .encode_gauge(&i64::from(is_lost))?;
         }
         Ok(())

@@ -39,7 +39,7 @@ impl Secrets {
         let Secrets { keys, tls: protection, switches } = self.clone();
         tokio::spawn(Arc::clone(&protection).follow_files(Arc::clone(&cluster.access().reader)));
         let renewal = Renewal::new(config, Arc::clone(&protection), cluster.certificates());
-        if Renewal::is_wanted(config) {
+        if Renewal::is_needed(config) {
             tokio::spawn(renewal.clone().run(None));
         } else if config.tls.auto.allows {
             tokio::spawn(renewal.clone().follow_roots());

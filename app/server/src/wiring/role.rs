@@ -69,27 +69,30 @@ fn log_limits(config: &Config, own: &Own) -> consensus::Limits {
 
 /// Starts a server if there is a port for one, and otherwise a client agent.
 pub async fn start(
-    (config, own): (&Config, &Own),
+    config: &Config,
+    own: &Own,
     identity: &Identity,
     mut ports: Ports,
     table: &Arc<dns::Table>,
 ) -> anyhow::Result<Role> {
     let projections = vec![Arc::clone(table) as Arc<dyn Projection>];
-    let derived = (projections, super::datacenters::options(config, own, table));
+    let datacenters = super::datacenters::options(config, own, table);
+
     match ports.server.take() {
-        Some(listener) => start_server((config, own), identity, (listener, ports), derived).await,
-        None => start_client((config, own), identity, ports, derived).await,
+        Some(listener) => {
+            start_server(config, own, identity, listener, ports, projections, datacenters).await
+        }
+        None => start_client(config, own, identity, ports, projections, datacenters).await,
     }
 }
 
-/// What is derived from the rows of this datacenter, and how the others are followed.
-type Derived = (Vec<Arc<dyn Projection>>, cluster::SiteOptions);
-
 async fn start_client(
-    (config, own): (&Config, &Own),
+    config: &Config,
+    own: &Own,
     identity: &Identity,
     ports: Ports,
-    (projections, sites): Derived,
+    projections: Vec<Arc<dyn Projection>>,
+    datacenters: cluster::SiteOptions,
 ) -> anyhow::Result<Role> {
     let members = &config.members;
     let timeout = members
@@ -119,16 +122,19 @@ async fn start_client(
         pinned: own.pinned(&config.node.name),
         idle_time: own.replica_idle_time,
         max_bytes: own.replica_max_bytes,
-        sites,
+        sites: datacenters,
     };
     Ok(Role::Client(cluster::start_client(options).await?))
 }
 
 async fn start_server(
-    (config, own): (&Config, &Own),
+    config: &Config,
+    own: &Own,
     identity: &Identity,
-    (listener, ports): (TcpListener, Ports),
-    (projections, sites): Derived,
+    listener: TcpListener,
+    ports: Ports,
+    projections: Vec<Arc<dyn Projection>>,
+    datacenters: cluster::SiteOptions,
 ) -> anyhow::Result<Role> {
     let Ports { gossip, wan, secrets: Secrets { keys, tls, switches }, connections, .. } = ports;
     let data = config.data.clone();
@@ -141,7 +147,13 @@ async fn start_server(
     let address = SocketAddr::new(config.advertise_wan(), identity.serf_wan_port);
     let timing = config.wan.timing.clone();
     let join = config.wan.join.clone();
-    let wan = wan.map(|sockets| cluster::WanOptions { sockets, address, timing, join, sites });
+    let wan = wan.map(|sockets| cluster::WanOptions {
+        sockets,
+        address,
+        timing,
+        join,
+        sites: datacenters,
+    });
     let network = Network {
         listener,
         connections,
@@ -293,7 +305,8 @@ impl Role {
     /// Starts the scheduled backups if there are any; they end when the result is dropped.
     pub fn schedule(
         &self,
-        (config, own): (&Config, &Own),
+        config: &Config,
+        own: &Own,
         registry: &mut Registry,
     ) -> Option<AbortOnDropHandle<()>> {
         let scheduled = Scheduled::new(own.snapshot.clone()?, config.node.name.as_str(), registry);

@@ -12,7 +12,7 @@ use uuid::Uuid;
 /// The secret of a token that may do everything.
 pub const MANAGER: &str = "11111111-2222-4333-8444-555555555555";
 
-const ALL_RIGHTS: &str = r#"acl = "write" operator = "write" keyring = "write" mesh = "write"
+const ALL_PERMISSIONS: &str = r#"acl = "write" operator = "write" keyring = "write" mesh = "write"
     node_prefix "" { policy = "write" } service_prefix "" { policy = "write" intentions = "write" }
     key_prefix "" { policy = "write" } session_prefix "" { policy = "write" } agent_prefix "" { policy = "write" }
     query_prefix "" { policy = "write" } event_prefix "" { policy = "write" }"#;
@@ -80,8 +80,12 @@ fn token(accessor: Uuid, secret: &str, policies: Vec<Uuid>) -> Command {
 
 /// The rows that the sample requests name.
 pub fn subjects() -> Vec<Command> {
-    let policy =
-        Policy { id: SESSION, name: "web".into(), rules: ALL_RIGHTS.into(), ..Policy::default() };
+    let policy = Policy {
+        id: SESSION,
+        name: "web".into(),
+        rules: ALL_PERMISSIONS.into(),
+        ..Policy::default()
+    };
 
     vec![
         node("n1", "10.0.0.1"),

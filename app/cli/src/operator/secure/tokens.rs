@@ -50,6 +50,7 @@ impl<'s> Session<'s> {
         let unknown = self.flags.client_with_token(&uuid::Uuid::new_v4().to_string());
         let Ok(unknown) = unknown else { return false };
         let refusal = unknown.get(OWN_TOKEN, &Query::new()).await;
+        // As in Consul, only the body tells the two causes of a 403 apart.
         refusal.is_err_and(|it| {
             has_status(&it, 403) && !it.to_string().contains("must be bootstrapped")
         })
@@ -58,7 +59,9 @@ impl<'s> Session<'s> {
     /// Continues with the token in the file; returns whether the cluster knows it.
     async fn resume(&mut self) -> bool {
         let client = self.saved().and_then(|secret| self.flags.client_with_token(&secret).ok());
-        let (Some(client), none) = (client, Query::new()) else { return false };
+        let Some(client) = client else { return false };
+
+        let none = Query::new();
         let is_known = repeat(|| client.get(OWN_TOKEN, &none)).await.is_ok();
         if is_known {
             self.client = client;
@@ -140,7 +143,7 @@ impl<'s> Session<'s> {
         Ok(())
     }
 
-    /// Gives requests without a token the rights for data, and DNS its own, before all else is denied.
+    /// Gives requests without a token the permissions for data, and DNS its own, before all else is denied.
     pub async fn keep_clients_working(&mut self) -> Result<(), String> {
         self.become_manager().await?;
         let client = &self.client;

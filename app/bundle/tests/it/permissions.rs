@@ -1,4 +1,4 @@
-//! Every endpoint checks the token's rights.
+//! Every endpoint checks the token's permissions.
 
 use crate::samples::{SESSION, sample};
 use crate::support::{Reply, TestServer, start_with};
@@ -11,7 +11,7 @@ use rutter_core::{ExistingChecks, Registrar};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// A server without any rights for clients, and a catalog with an object of each kind.
+/// A server without any permissions for clients, and a catalog with an object of each kind.
 fn deny_all() -> TestServer {
     let face = start_with(Acl::DENY, |_| {});
     let write = KvWrite {
@@ -76,7 +76,7 @@ const OPEN: [&str; 13] = [
     "/v1/internal/acl/authorize",
 ];
 
-/// Whether the feature is unsupported or disabled, which is independent of rights.
+/// Whether the feature is unsupported or disabled, which is independent of permissions.
 fn is_absent(reply: &Reply) -> bool {
     reply.body == "ACL support disabled"
         || reply.body == "Connect must be enabled in order to use this endpoint"

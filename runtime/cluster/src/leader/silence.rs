@@ -117,10 +117,14 @@ async fn lead(members: &Members, reader: &dyn Reader) {
         let now = members.clock.time_of_day();
         let silent = Some(missing.count_round(&members.now(), &followers, &reader.view(), now));
 
+        // Only the rows of agents depend on this. A needless comparison would rewrite the servers' own nodes, and so
+        // undo a client's registration in the catalog that Consul keeps until its next periodic sync.
+        let has_agents = members.now().iter().any(is_client);
+
         members.silent.send_if_modified(|old| {
             let is_new = *old != silent;
             *old = silent;
-            is_new
+            is_new && has_agents
         });
 
         sleep(PERIOD.saturating_sub(RETRY)).await;

@@ -27,10 +27,9 @@ pub fn instance_to_read(call: &Call, id: &str) -> Result<Option<Instance>, Probl
 ///
 /// As in Consul, an unknown id is not found whatever the token allows. A client can then tell that it must register again.
 pub async fn instance_to_write(call: &Call, id: &str) -> Result<Instance, Problem> {
-    let instance = match local_rows::instance(call, &id.into()) {
-        None => call.context.registrar.guest(GuestId::Instance(id)).await,
-        own => own,
-    };
+    // The guest is looked up first, because a server may learn only then that its own copy has moved away.
+    let guest = call.context.registrar.guest(GuestId::Instance(id)).await;
+    let instance = local_rows::instance(call, &id.into()).or(guest);
     let instance = instance.ok_or_else(|| RegisterError::UnknownInstance(id.to_owned()))?;
 
     must_write_service(&call.authorizer(), instance.service.as_str())?;

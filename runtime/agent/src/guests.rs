@@ -24,7 +24,7 @@ use rutter_core::{
     WriteError,
 };
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Mutex, RwLock, watch};
 use tokio::time::timeout;
@@ -41,7 +41,7 @@ pub struct Guests {
     node: NodeName,
     machine: Machine,
     /// The ids that have registered here while the log could not be written. An older release must not end them.
-    unpublished: Mutex<BTreeSet<Folded>>,
+    unpublished: std::sync::Mutex<BTreeSet<Folded>>,
     /// Requests share this lock. Dropping a released guest excludes them, or it could drop a new registration instead.
     changing: RwLock<()>,
     /// Two requests for one guest must not both move it, because the loser would undo the move.
@@ -62,7 +62,7 @@ impl Guests {
             access,
             machine: Machine::this(&node),
             node,
-            unpublished: Mutex::default(),
+            unpublished: std::sync::Mutex::default(),
             changing: RwLock::default(),
             moving: Mutex::default(),
         }
@@ -94,6 +94,18 @@ impl Guests {
 
         // Behind NAT, the advertised address belongs to none of the machine's interfaces.
         (guest.instance.address != node.address).then_some(guest)
+    }
+
+    /// Whether this agent's copy only waits to be dropped, because the guest has moved or was deregistered elsewhere.
+    fn is_outdated(&self, id: &InstanceId) -> bool {
+        let Some(row) = self.own_row(id).filter(|row| row.is_released) else { return false };
+        let is_newer = self.unpublished().contains(&id.fold());
+
+        !is_newer && self.own_guest(id).is_some_and(|own| own.instance == row.instance)
+    }
+
+    fn unpublished(&self) -> MutexGuard<'_, BTreeSet<Folded>> {
+        self.unpublished.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The guest of another server, unless the id is ambiguous.
@@ -159,7 +171,7 @@ impl Guests {
 
         if !self.try_write(command, author).await {
             debug!(instance = %id, "guest is not shared yet");
-            self.unpublished.lock().await.insert(id.fold());
+            self.unpublished().insert(id.fold());
         }
     }
 
@@ -182,8 +194,7 @@ impl Guests {
         let _alone = self.changing.write().await;
         let Some(row) = released() else { return Ok(()) };
 
-        let is_newer = self.unpublished.lock().await.contains(&id.fold());
-        if !is_newer && self.own_guest(id).is_some_and(|own| own.instance == row.instance) {
+        if self.is_outdated(id) {
             debug!(instance = %id, "dropping a guest that another server has released");
             self.agent.deregister(id.clone(), author.clone()).await?;
         }

@@ -95,7 +95,7 @@ impl Guests {
     /// Returns whether all rows are right now.
     async fn share_once(&self) -> bool {
         let author = self.author();
-        let waiting = self.unpublished.lock().await.clone();
+        let waiting = self.unpublished().clone();
 
         let mut commands = Vec::new();
         for id in self.own_ids().values() {
@@ -116,7 +116,7 @@ impl Guests {
         }
 
         if is_done {
-            self.unpublished.lock().await.retain(|id| !waiting.contains(id));
+            self.unpublished().retain(|id| !waiting.contains(id));
         }
         is_done
     }
@@ -164,15 +164,17 @@ impl Guests {
                 !self.is_host_of(guest) && (is_silent || is_down(&view, guest))
             };
 
-            self.take_over(view.guests().filter(has_lost_host).cloned().collect()).await;
+            let orphans = view.guests().filter(has_lost_host).cloned();
+            let (movable, stranded): (Vec<_>, Vec<_>) =
+                orphans.partition(|guest| portable::proves_itself(guest));
+
+            self.take_over(&movable).await;
+            self.make_room(&stranded).await;
             missed_before = missed;
         }
     }
 
-    async fn take_over(self: &Arc<Self>, orphans: Vec<Arc<Guest>>) {
-        let (movable, others): (Vec<_>, Vec<_>) =
-            orphans.into_iter().partition(|guest| portable::proves_itself(guest));
-
+    async fn take_over(self: &Arc<Self>, movable: &[Arc<Guest>]) {
         for batch in movable.chunks(BATCH) {
             let _turn = self.moving.lock().await;
             let mut moves = JoinSet::new();
@@ -187,18 +189,19 @@ impl Guests {
             }
             moves.join_all().await;
         }
+    }
 
-        // The other rows wait for a host that may never return, so they go once their room is needed.
-        if self.access.reader.view().guests().count() > catalog::MAX_GUESTS / 2
-            && !others.is_empty()
+    /// These rows wait for a host that may never return, so they go once their room is needed.
+    async fn make_room(&self, stranded: &[Arc<Guest>]) {
+        if stranded.is_empty()
+            || self.access.reader.view().guests().count() <= catalog::MAX_GUESTS / 2
         {
-            let commands: Vec<Command> = others
-                .iter()
-                .take(BATCH)
-                .map(|guest| command(guest, GuestChange::Forget))
-                .collect();
-            let _ = self.write(commands, &self.author()).await;
+            return;
         }
+
+        let commands: Vec<Command> =
+            stranded.iter().take(BATCH).map(|guest| command(guest, GuestChange::Forget)).collect();
+        let _repeated_in_the_next_round = self.write(commands, &self.author()).await;
     }
 }
 

@@ -31,6 +31,10 @@ impl Guests {
         self.find(id).filter(|guest| portable::is_same(&guest.instance, &own))
     }
 
+    fn belongs_to_this_machine(&self, id: &InstanceId) -> bool {
+        self.agent.instance(id).is_some() && self.own_row(id).is_none()
+    }
+
     /// Moves the guest of another server here, because only its host can change it.
     async fn fetch(&self, id: GuestId<'_>, author: &Author) -> Result<(), RegisterError> {
         if self.elsewhere(id).is_none() {
@@ -160,15 +164,28 @@ impl Registrar for Guests {
                 }
             }
 
-            self.agent.observe(id, status, output).await
+            self.agent.observe(id.clone(), status, output).await?;
+
+            // The next request may move the guest, and the new host takes the status from the shared row.
+            if let Some(check) = self.agent.check(&id)
+                && self.own_row(&check.instance).is_some_and(|row| !row.is_released)
+                && let Some(correction) = self.correction(&check.instance)
+            {
+                self.try_write(correction, &Author::default()).await;
+            }
+            Ok(())
         })
     }
 
     fn guest<'s>(&'s self, id: GuestId<'s>) -> BoxFuture<'s, Option<Instance>> {
         Box::pin(async move {
-            if self.find(id).is_none() {
-                self.catch_up().await;
+            if let GuestId::Instance(id) = id
+                && self.belongs_to_this_machine(&id.into())
+            {
+                return None;
             }
+
+            self.catch_up().await;
             self.find(id).map(|guest| guest.instance.clone())
         })
     }
@@ -190,11 +207,11 @@ impl Registrar for Guests {
     }
 
     fn instance(&self, id: &InstanceId) -> Option<Instance> {
-        self.agent.instance(id)
+        self.agent.instance(id).filter(|own| !self.is_outdated(&own.id))
     }
 
     fn check(&self, id: &CheckId) -> Option<Check> {
-        self.agent.check(id)
+        self.agent.check(id).filter(|own| !self.is_outdated(&own.instance))
     }
 
     fn checks_of(&self, instance: &InstanceId) -> Vec<Check> {

@@ -80,6 +80,31 @@ fn a_guest_uses_any_server_and_outlives_its_host() -> Result<()> {
     })
 }
 
+/// Without pauses, a request finds a former host that still has its copy of the guest.
+#[test]
+#[ignore = "full tier: root"]
+fn the_maintenance_of_a_guest_ends_at_any_server_wherever_it_began() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        Cluster::with_three(|cluster| {
+            let servers = &cluster.nodes;
+            register(&servers[0], "shop", "10.1.0.7")?;
+            ensure!(put(&servers[0], "check/pass/service:shop")? == 200);
+            becomes_served_on(&servers[0], "shop", &["n1"])?;
+
+            for begins in servers {
+                for ends in servers {
+                    ensure!(put(begins, "service/maintenance/shop?enable=true")? == 200);
+                    ensure!(begins.passing("shop")?.is_empty());
+
+                    ensure!(put(ends, "service/maintenance/shop?enable=false")? == 200);
+                    ensure!(ends.passing("shop")?.len() == 1);
+                }
+            }
+            Ok(())
+        })
+    })
+}
+
 #[test]
 fn external_checks_run_only_within_the_allowed_networks_and_never_a_script() -> Result<()> {
     let server = Launch::dev()

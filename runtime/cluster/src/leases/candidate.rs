@@ -3,7 +3,8 @@
 //! | the catalog has | the candidate |
 //! |---|---|
 //! | no lease | takes it; the leader at once, any other node after [`LEADER_FIRST`] |
-//! | a vacant lease, or one with this node's name | takes it |
+//! | a vacant lease, or one that was handed to this node | takes it |
+//! | the lease that this node had when it crashed | takes it after a successful trial, and otherwise lets it expire |
 //! | the lease of another node | is on standby, and tries the job out while the leader says that the holder fails |
 //! | a lease for another system than this node reaches | reports that, and leaves the lease alone |
 //! | the lease of an older version, which sends no renewals | is on standby until gossip says that the holder has failed |
@@ -12,7 +13,7 @@
 //! after a restart which sources it ran, so that it withdraws those that are no longer configured.
 
 use super::holder::{End, Grant, Holder};
-use super::{Leases, PERIOD, is_alive, system};
+use super::{EXPIRY, Leases, PERIOD, is_alive, system};
 use crate::protocol::leases::{Operation, Standby};
 use algorithms::Backoff;
 use catalog::{Interest, Lease, TakeLease, Tenure, View, Watch};
@@ -109,6 +110,9 @@ impl Candidate {
         let mut reached = self.reached.subscribe();
         let _ = timeout(IDENTIFICATION_WAIT, reached.wait_for(Option::is_some)).await;
 
+        self.catch_up().await;
+        let _ = timeout(EXPIRY + 2 * PERIOD, self.qualify_after_crash()).await;
+
         loop {
             let grant = self.acquire().await;
             info!(lease = %self.application.owner, "lease taken");
@@ -139,15 +143,54 @@ impl Candidate {
         }
     }
 
+    /// Waits for a view with every acknowledged write.
+    async fn catch_up(&self) {
+        while self.leases.reader.current(Consistency::Default).await.is_err() {
+            sleep(PERIOD).await;
+        }
+    }
+
+    /// If this node crashed as the holder, waits until a trial has succeeded or another node has the lease.
+    ///
+    /// A job needs seconds to notice that it fails. If a node that keeps crashing took its lease again each time, that time
+    /// would begin anew, and the lease would never reach a node that can do the work.
+    async fn qualify_after_crash(&self) {
+        let reader = &self.leases.reader;
+        let changes = reader.subscribe(&[Watch::Leases(Tenant::DEFAULT)]);
+        let own_lease = || {
+            let lease = reader.view().lease(Tenant::DEFAULT, &self.application.owner).cloned();
+            lease.filter(|lease| lease.names(&self.leases.node))
+        };
+
+        let has_crashed =
+            own_lease().is_some_and(|lease| lease.tenure.is_some() && !lease.is_vacant());
+        if !has_crashed || self.leases.is_alone() {
+            return;
+        }
+
+        let succeeds = async {
+            while self.application.job.try_out().await == Trial::Failed {
+                debug!(lease = %self.application.owner, "job fails after a restart, so its lease is left to others");
+                sleep(TRIAL_PAUSE).await;
+            }
+        };
+        let is_taken_over = async {
+            while own_lease().is_some() {
+                changes.changed().await;
+            }
+        };
+        tokio::select! {
+            () = succeeds => {}
+            () = is_taken_over => {}
+        }
+    }
+
     /// Waits until this node has the lease.
     async fn acquire(&mut self) -> Grant {
         let reader = Arc::clone(&self.leases.reader);
         let changes = reader.subscribe(&[Watch::Leases(Tenant::DEFAULT)]);
 
-        // The first decision needs a view with every acknowledged write.
-        while reader.current(Consistency::Default).await.is_err() {
-            sleep(PERIOD).await;
-        }
+        self.catch_up().await;
 
         loop {
             // Whether a node is alive is in its rows, which a client agent has to fetch.

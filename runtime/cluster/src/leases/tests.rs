@@ -325,6 +325,28 @@ async fn a_holder_that_keeps_failing_hands_over_to_a_node_that_is_ready() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_failing_holder_that_keeps_crashing_loses_its_lease() {
+    let world = World::new();
+    world.shared.failing.lock().unwrap().insert("n1");
+
+    // An earlier process of `n1` has left this lease, and no later one reaches the leader to report its failure.
+    let tenure = catalog::Tenure {
+        is_vacant: false,
+        last_success: None,
+        stale_after: Default::default(),
+        system: None,
+    };
+    let left = TakeLease { holder: Some("n1".into()), expected: None, tenure: Some(tenure) };
+    world.catalog.write_as(owner(), vec![Command::TakeLease(left)]);
+    world.shared.cut_off.lock().unwrap().insert("n1");
+
+    let _restarted = world.compete("n1");
+    let _standby = world.compete("n2");
+
+    world.check_starts(&["n2"]).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_lease_stays_where_it_is_if_all_nodes_fail_alike() {
     let world = World::new();
     let _both = world.pair().await;

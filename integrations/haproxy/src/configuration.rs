@@ -117,6 +117,20 @@ impl Configuration {
         self.sections.iter().filter_map(|section| section.backend.as_ref())
     }
 
+    /// A copy without the backends that `other` lacks; `None` if it lacks none.
+    pub fn limited_to_backends_of(&self, other: &Configuration) -> Option<Configuration> {
+        let names: std::collections::HashSet<&str> =
+            other.backends().map(|backend| backend.name.as_str()).collect();
+        let is_in_both = |backend: &Backend| names.contains(backend.name.as_str());
+        if self.backends().all(is_in_both) {
+            return None;
+        }
+
+        let mut limited = self.clone();
+        limited.sections.retain(|section| section.backend.as_ref().is_none_or(is_in_both));
+        Some(limited)
+    }
+
     /// A hash of everything whose change needs a reload: not of the servers, their state or the entries of maps.
     pub fn structure(&self) -> String {
         let mut hash = Sha1::new();

@@ -38,8 +38,13 @@ const VALUES: [Removal; 12] = [
 /// The newest inputs, which may change while apps are searched. Clones share them.
 pub type Newest = Arc<Mutex<Option<Inputs>>>;
 
+/// The configuration that a deploy is loading; `None` while the deploy waits for its turn. Clones share it.
+pub type Loading = Arc<Mutex<Option<Arc<Configuration>>>>;
+
 /// The apps of one deploy.
 pub struct Selection {
+    /// Tells the sink what the deploy has chosen.
+    pub loading: Loading,
     newest: Newest,
     /// What was built last.
     pub built: Built,
@@ -50,7 +55,7 @@ pub struct Selection {
 impl Selection {
     /// Without newer inputs, those of `built` are used; its routes must have their servers then.
     pub fn new(built: Built, newest: Newest) -> Selection {
-        Selection { newest, built, refused: Vec::new() }
+        Selection { loading: Loading::default(), newest, built, refused: Vec::new() }
     }
 
     /// Whether an app was refused.
@@ -79,6 +84,8 @@ impl Subject for Selection {
             self.remember(&mut inputs.memory);
             self.built = inputs.build();
         }
+
+        *lock(&self.loading) = Some(Arc::clone(&self.built.configuration));
         Configuration::clone(&self.built.configuration)
     }
 

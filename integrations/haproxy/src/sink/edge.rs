@@ -10,7 +10,7 @@ use super::timers::{Check, Retry};
 use crate::apps::datacenters::Datacenters;
 use crate::configuration::Configuration;
 use crate::process::{Deployed, Process};
-use crate::refusals::{Newest, Selection};
+use crate::refusals::{Loading, Newest, Selection};
 use crate::routes::{Memory, Routed};
 use crate::runtime::{Followed, Live, Mode, Server, Socket};
 use crate::settings::Options;
@@ -56,6 +56,7 @@ pub struct Edge {
 /// A deploy in the background.
 struct Deploying {
     reason: String,
+    loading: Loading,
     task: AbortOnDropHandle<Result<(Deployed, Selection), Diagnostic>>,
 
     result: Option<Result<(Deployed, Selection), Diagnostic>>,
@@ -103,10 +104,7 @@ impl Edge {
             Ok(built) => built,
             Err(complaint) => return Applied { is_complete: false, complaints: vec![complaint] },
         };
-        if self.deploying.is_some() {
-            self.live.expect_another();
-        }
-        let followed = self.live.follow(&built.configuration).await;
+        let followed = self.follow(&built.configuration).await;
         let servers = self.servers(&built.configuration);
         self.count(&followed, began, &servers);
         let reason = self.reason(&built, &followed);
@@ -150,6 +148,22 @@ impl Edge {
         let redirects = built.routed.routes.iter().any(|route| route.redirects_to_https);
         complaints.retain(|complaint| !self.options.has_expected(complaint, redirects));
         Applied { is_complete, complaints }
+    }
+
+    /// Changes the servers and maps of the running HAProxy.
+    async fn follow(&mut self, desired: &Arc<Configuration>) -> Followed {
+        let Some(deploying) = &self.deploying else { return self.live.follow(desired).await };
+        self.live.expect_another();
+
+        // An app can get a task while HAProxy loads a file without its backend. If the old worker served that task, clients
+        // would see the app return and then vanish again until the next reload.
+        let loading = lock(&deploying.loading).clone();
+        match loading.and_then(|loading| desired.limited_to_backends_of(&loading)) {
+            Some(limited) => {
+                Followed { is_done: false, ..self.live.follow(&Arc::new(limited)).await }
+            }
+            None => self.live.follow(desired).await,
+        }
     }
 
     fn take_requests(&mut self) {
@@ -253,11 +267,13 @@ impl Edge {
 
     fn deploy(&mut self, built: &Built, reason: String) {
         let selection = Selection::new(built.clone(), Arc::clone(&self.newest));
+        let loading = Arc::clone(&selection.loading);
+
         let process = self.process.clone();
         let why = reason.clone();
         let task = tokio::spawn(async move { process.deploy(selection, why).await });
         let task = AbortOnDropHandle::new(task);
-        self.deploying = Some(Deploying { reason, task, result: None });
+        self.deploying = Some(Deploying { reason, loading, task, result: None });
     }
 
     fn finish_deploy(&mut self) {

@@ -29,32 +29,6 @@ pub fn explanation(chronicle: &Chronicle, finding: &Finding) -> Option<&'static 
 }
 
 pub static ALL: &[KnownFailure] = &[
-    // Leases and sources.
-    KnownFailure {
-        name: "yields-to-a-dead-task",
-        cause: "a proxy leaves out the tasks of a dead agent until it learns that the last other task has failed",
-        explains: |case| {
-            case.breaks(Rule::NeverEmpty)
-                && (case.is_seen_by(Way::HaProxy) || case.is_seen_by(Way::VirtualIp))
-                && case.is_task_of_a_dead_agent()
-        },
-    },
-    KnownFailure {
-        name: "restarted-holder",
-        cause: "a failing holder that restarts takes its lease again, and the time until a takeover begins anew",
-        explains: |case| {
-            case.breaks(Rule::EndedInstancesLeave) && case.follows_the_restart_of_a_failing_holder()
-        },
-    },
-    KnownFailure {
-        name: "outdated-reload",
-        cause: "HAProxy loads a file without an app that had no task, although the app has got one during the reload",
-        explains: |case| {
-            case.breaks(Rule::NeverEmpty)
-                && case.is_seen_by(Way::HaProxy)
-                && case.has_just_returned()
-        },
-    },
     // An agent's disk is the only record of what was deregistered there.
     KnownFailure {
         name: "forgotten-deregistration",

@@ -1,7 +1,7 @@
 //! A service with a healthy instance that was served is never answered as empty. An error is acceptable.
 
-use super::{Finding, History, Rule, TRUTH_DELAY, reach};
-use crate::chronicle::{Instance, Observation, Span};
+use super::{Finding, History, RECOVERY, Rule, TROUBLED_BOUND, TRUTH_DELAY, reach};
+use crate::chronicle::{Instance, Observation, Span, Trouble};
 
 /// One finding for each series of wrongly empty answers.
 pub(super) fn findings(history: &History<'_>) -> Vec<Finding> {
@@ -43,5 +43,27 @@ fn owed_instance<'h>(history: &'h History<'_>, empty: &Observation) -> Option<&'
 
         instance.is_healthy_throughout(since)
             && !reach::was_in_doubt(history.chronicle, instance, history.observer, life)
+            && !may_yield(history, instance, empty)
     })
+}
+
+/// Whether a proxy may still prefer another task to this one.
+///
+/// As in DC/OS, the tasks of a dead agent are left out while others remain. When the last of the others fails, requests
+/// fail until the proxy has heard of it.
+fn may_yield(history: &History<'_>, task: &Instance, empty: &Observation) -> bool {
+    let Some(host) = task.host else { return false };
+    let mut troubles = history.chronicle.troubles_during(Span::before(empty.span.to, RECOVERY));
+    let has_dead_agent = troubles.any(|trouble| trouble == Trouble::Down(host));
+
+    let recently = Span::before(empty.span.to, TROUBLED_BOUND);
+    let seems_to_remain = |other: &Instance| {
+        let Some(lost) = other.failed.or(other.ended) else { return false };
+        let is_overdue = lost < recently.from
+            && reach::had_a_way(history.chronicle, other, history.observer, recently);
+
+        other.host != task.host && lost <= recently.to + TRUTH_DELAY && !is_overdue
+    };
+
+    history.observer.way.is_proxy() && has_dead_agent && history.instances().any(seems_to_remain)
 }

@@ -128,6 +128,19 @@ fn a_healthy_service_must_not_be_empty_but_may_fail() {
 }
 
 #[test]
+fn a_proxy_returns_to_the_task_of_a_dead_agent_once_it_has_heard_that_no_other_is_left() {
+    let empty_during = |seconds| {
+        let mut day = Day::of(Service::Shop).by(Way::HaProxy).with(Trouble::Down(Node::A1), 5..50);
+        day.0.instances[1].host = Some(Node::A2);
+        day.serving(seconds, &[])
+    };
+
+    empty_during(ENDED..ENDED + 5).breaks(&[]);
+    empty_during(ENDED..ENDED + 25).breaks(&[Rule::NeverEmpty]);
+    empty_during(6..8).breaks(&[Rule::NeverEmpty]);
+}
+
+#[test]
 fn an_instance_may_be_withheld_while_nobody_can_vouch_for_it() {
     let empty = |service, trouble| Day::of(service).with(trouble, 15..25).serving(20..30, &[]);
 

@@ -5,7 +5,7 @@
 //! | to find | look in |
 //! |---|---|
 //! | the language of rules; the built-in policies and identities | the crate `policy` |
-//! | the rules of a token | `grants`, which `tables/acl` keeps up to date |
+//! | the rules of a token | `grants`, which `token_entry` derives on demand |
 //! | the decision, and its reason | `authorizer` |
 //! | the permissions that each command needs | `permit`, `config_entries`; `quotas` |
 //! | tokens, policies and roles by id or name | `directory` |
@@ -19,6 +19,7 @@ mod directory;
 pub(crate) mod grants;
 mod permit;
 pub mod quotas;
+pub(crate) mod token_entry;
 mod visible;
 
 pub use authorizer::{Authorizer, Fingerprint};

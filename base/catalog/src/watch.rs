@@ -43,15 +43,18 @@ pub enum Watch {
     Authority,
     /// All objects of access control.
     Acl(Tenant),
-    /// The rights of one token, by a part of its digest.
+    /// The permissions of a group of tokens, which a part of their digests selects.
     Rights(u64),
     /// No row: it is touched only with everything, as by a restore.
     Everything,
 }
 
 impl Watch {
+    /// The number of groups of tokens. It bounds the keys that an edit of a policy touches, however many tokens link it.
+    pub(crate) const TOKEN_GROUPS: u64 = 4096;
+
     pub(crate) fn rights(digest: model::acl::SecretDigest) -> Watch {
-        Watch::Rights(digest.0[0] as u64)
+        Watch::Rights(digest.0[0] as u64 % Watch::TOKEN_GROUPS)
     }
 }
 

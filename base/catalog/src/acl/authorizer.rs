@@ -58,9 +58,9 @@ impl View {
         let (default, grants) = match &token.kind {
             TokenKind::Unchecked => return plain(Otherwise::Allow),
             TokenKind::Recovery(node) => (Otherwise::Deny, Arc::new(Grants::of_recovery(node))),
-            TokenKind::Stored => match self.state().acl.grants.get(&token.digest) {
-                Some(found) if found.expires.is_none_or(|end| now < end) => {
-                    (default, Arc::clone(found))
+            TokenKind::Stored => match self.state().acl.tokens.get(&token.digest) {
+                Some(found) if found.token().expires.is_none_or(|end| now < end) => {
+                    (default, found.grants(&self.state().acl))
                 }
                 // The leader has yet to create the anonymous token.
                 None if token.is_anonymous() => {

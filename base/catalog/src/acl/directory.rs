@@ -96,7 +96,7 @@ impl<'v> Directory<'v> {
 
     /// The token with a secret, which may have expired.
     pub fn presented(self, token: &Token) -> Option<&'v Stored> {
-        self.get(Kind::Token.key(self.tables.grants.get(&token.digest)?.accessor))
+        self.get(Kind::Token.key(self.tables.tokens.get(&token.digest)?.token().accessor))
     }
 
     /// The number of objects of all kinds and tenants, without counting them.

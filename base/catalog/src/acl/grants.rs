@@ -1,6 +1,6 @@
 //! The rules of a token: those of its policies, identities and roles.
 //!
-//! They are derived when one of these changes, so a request needs one lookup.
+//! They are derived at the first use after one of these has changed, so most requests need one lookup.
 
 use super::templates::{self, Template};
 use crate::tables::acl::Tables;

@@ -3,7 +3,8 @@
 use super::rows::{Name, Needed, Rows, Touch, Visible, replace, stored_in};
 use crate::Interest;
 use crate::Watch;
-use crate::acl::grants::{Grants, Source};
+use crate::acl::grants::Source;
+use crate::acl::token_entry::{Generation, TokenEntry};
 use crate::acl::{Change, Stored};
 use crate::entry::Reply;
 use crate::replica::Readable;
@@ -14,7 +15,6 @@ use model::acl::{
     SecretDigest, Token,
 };
 use model::{Folded, Index, Tenant, Timestamp};
-use std::collections::BTreeSet;
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -40,8 +40,10 @@ pub(crate) struct Tables {
     /// A policy or a role, and a role or a token that links it.
     links: OrdSet<(ObjectKey, Key)>,
     pub policies: OrdMap<ObjectKey, Arc<Source>>,
-    /// The rules of each token. The anonymous one has the digest 0.
-    pub grants: ByDigest<Arc<Grants>>,
+    /// The anonymous token has the digest 0.
+    pub tokens: ByDigest<Arc<TokenEntry>>,
+    /// Replaced whenever an object changes on which the rules of other objects depend.
+    pub generation: Generation,
     pub expiries: OrdSet<(Timestamp, Tenant, Uuid)>,
     pub enabled: Option<Enabled>,
     pub agent_rules: Option<AgentRules>,
@@ -56,53 +58,80 @@ impl Tables {
         rows.take_while(move |(key, row)| key.0 == tenant && row.kind() == kind).map(|(_, row)| row)
     }
 
-    /// The tokens whose rights depend on an object, which need not exist.
-    fn tokens_of(&self, key: &ObjectKey) -> Vec<&Token> {
-        let users = |key: ObjectKey| {
-            let all = self.links.range((key.clone(), Key::default())..);
-            all.take_while(move |(linked, _)| *linked == key).map(|(_, user)| user)
-        };
-        let keys: BTreeSet<&Key> = users(key.clone())
-            .flat_map(|user| users((key.0, user.clone())).chain([user]))
-            .chain([&key.1])
-            .collect();
-        let rows: Vec<&Stored> = match key.1 == Kind::Enabled.key("") {
-            true => self.of_kind(key.0, Kind::Token).collect(),
-            false => {
-                keys.iter().filter_map(|one| self.objects.get(&(key.0, (*one).clone()))).collect()
-            }
-        };
-        rows.into_iter().filter_map(|row| row.token()).collect()
+    /// The roles and tokens that link an object, which need not exist.
+    fn users_of(&self, key: ObjectKey) -> impl Iterator<Item = ObjectKey> {
+        let from_key = self.links.range((key.clone(), Key::default())..);
+        let of_key = from_key.take_while(move |(linked, _)| *linked == key);
+
+        of_key.map(|((tenant, _), user)| (*tenant, user.clone()))
     }
 
-    /// What a change of an object touches.
+    /// What a change of an object touches. `row` is its new version.
     pub fn watches(&self, key: &ObjectKey, row: Option<&Stored>) -> Vec<Watch> {
-        let tokens = self.tokens_of(key).into_iter().chain(row.and_then(|row| row.token()));
-        tokens.map(|token| Watch::rights(token.digest)).chain([Watch::Acl(key.0)]).collect()
+        let limit = Watch::TOKEN_GROUPS as usize;
+
+        let affected: Vec<&Stored> = if key.1 == Kind::Enabled.key("") {
+            self.of_kind(key.0, Kind::Token).take(limit).collect()
+        } else {
+            // A token links a policy directly, or through a role.
+            let users = self
+                .users_of(key.clone())
+                .flat_map(|user| self.users_of(user.clone()).chain([user]));
+            users
+                .chain([key.clone()])
+                .filter_map(|key| self.objects.get(&key))
+                .take(limit)
+                .collect()
+        };
+
+        let mut watches = vec![Watch::Acl(key.0)];
+        if affected.len() < limit {
+            let tokens = affected.into_iter().chain(row).filter_map(|row| row.token());
+            watches.extend(tokens.map(|token| Watch::rights(token.digest)));
+        } else {
+            watches.extend((0..Watch::TOKEN_GROUPS).map(Watch::Rights));
+        }
+        watches
     }
 
-    /// Adds an object to what is derived from it alone, or removes it.
-    fn derive(&mut self, key: &ObjectKey, object: &Object, is_added: bool) {
+    /// Adds an object to the indexes, or removes it.
+    ///
+    /// Rows from a server come in any order, so the name or the secret of a removed object may be another's already.
+    fn derive(&mut self, key: &ObjectKey, row: &Stored, is_added: bool) {
         let tenant = key.0;
-        if let Some(name) = name_key(object) {
-            replace(&mut self.names, &(tenant, name), is_added.then(|| key.1.clone()));
+        let object = &row.claim;
+
+        if let Some(name) = name_key(object).map(|name| (tenant, name))
+            && (is_added || self.names.get(&name) == Some(&key.1))
+        {
+            replace(&mut self.names, &name, is_added.then(|| key.1.clone()));
         }
+
         if let Some(links) = object.links() {
             let policies = links.policies.iter().map(|id| Kind::Policy.key(id));
             for linked in policies.chain(links.roles.iter().map(|id| Kind::Role.key(id))) {
                 set(&mut self.links, ((tenant, linked), key.1.clone()), is_added);
             }
         }
+
+        if matches!(object, Object::Policy(_) | Object::Role(_) | Object::Enabled(_)) {
+            self.generation = Generation::default();
+        }
+
         match object {
             Object::Policy(policy) => {
-                replace(
-                    &mut self.policies,
-                    key,
-                    is_added.then(|| Source::of_policy(policy).into()),
-                );
+                let source = is_added.then(|| Source::of_policy(policy).into());
+                replace(&mut self.policies, key, source);
             }
             Object::Token(token) => {
-                self.grants.remove(&token.digest);
+                let holder = self.tokens.get(&token.digest).map(|entry| entry.token().accessor);
+                if is_added {
+                    self.tokens
+                        .insert(token.digest, TokenEntry::new(tenant, Arc::clone(row)).into());
+                } else if holder == Some(token.accessor) {
+                    self.tokens.remove(&token.digest);
+                }
+
                 if let Some(end) = token.expires {
                     set(&mut self.expiries, (end, tenant, token.accessor), is_added);
                 }
@@ -175,26 +204,11 @@ impl Rows for Objects {
     fn put(state: &mut State, key: &ObjectKey, row: Option<Stored>) {
         let tables = Arc::make_mut(&mut state.acl);
         if let Some(old) = replace(&mut tables.objects, key, row.clone()) {
-            // Rows from a server come in any order, so the name or the secret may be another's already.
-            let name = name_key(&old).map(|name| (key.0, name));
-            let name = name.and_then(|name| Some((tables.names.get(&name)?.clone(), name)));
-            let grants = old.token().and_then(|old| tables.grants.get(&old.digest).cloned());
             tables.derive(key, &old, false);
-            if let Some((other, name)) = name.filter(|(holder, _)| *holder != key.1) {
-                tables.names.insert(name, other);
-            }
-            if let Some((old, other)) = old.token().zip(grants)
-                && other.accessor != old.accessor
-            {
-                tables.grants.insert(old.digest, other);
-            }
         }
         if let Some(row) = row {
             tables.derive(key, &row, true);
         }
-        let grants = |token: &Token| (token.digest, Arc::new(Grants::of(tables, key.0, token)));
-        let changed: Vec<_> = tables.tokens_of(key).into_iter().map(grants).collect();
-        tables.grants.extend(changed);
     }
 
     fn weight(_: &ObjectKey, row: Option<&Stored>) -> u64 {
@@ -253,7 +267,7 @@ impl Tx<'_> {
             let secret = secret?;
             let presented = crate::Token::new(&secret.0);
             token.digest = presented.digest();
-            let is_taken = self.state.acl.grants.contains_key(&token.digest);
+            let is_taken = self.state.acl.tokens.contains_key(&token.digest);
             if is_taken || presented.is_anonymous() != (token.accessor == ANONYMOUS) {
                 return None;
             }

@@ -64,6 +64,33 @@ fn with(default_allows: bool, policies: &[&str]) -> Authorizer {
 }
 
 #[test]
+fn an_edit_of_a_policy_with_many_tokens_reaches_them_all_and_no_other_view() {
+    let rules = |access| policy(0, &format!(r#"key "a" {{ policy = "{access}" }}"#));
+    let secrets: Vec<String> = (0..5_000).map(|number| format!("s{number}")).collect();
+    let tokens = secrets.iter().zip(1_000..).map(|(secret, number)| {
+        let accessor = Uuid::from_u128(number);
+        create(Token { accessor, links: links(&[0], &[]), ..Token::default() }, secret)
+    });
+    let original = after(&View::default(), [enabled(false), Change::Create(rules("read"), None)]);
+    let original = after(&original, tokens);
+
+    let edit = entry_of([Change::Update(rules("deny"))]);
+    let denied = apply(&original, [(Index(original.index().0 + 1), edit)]);
+    for secret in &secrets {
+        assert!(denied.touched.concerns(&catalog::Token::new(secret).watch()));
+    }
+
+    // The three views share the token's entry, and must not share its rules.
+    let widened = after(&original, [Change::Update(rules("write"))]);
+    for _ in 0..2 {
+        assert!(rights(&widened, 7).key_write("a"));
+        assert!(!rights(&denied.view, 7).key_read("a"));
+        assert!(rights(&original, 7).key_read("a"));
+        assert!(!rights(&original, 7).key_write("a"));
+    }
+}
+
+#[test]
 fn hcl_and_both_forms_of_json_are_the_same_rules() {
     let hcl = "\u{feff}# a comment\r\nKey_Prefix \"a/\" {\r\n Policy = \"WRITE\"\r\n}\r\noperator = \"read\"";
     let map = r#"{"key_prefix": {"a/": {"policy": "write"}}, "operator": "read", "acl": ""}"#;

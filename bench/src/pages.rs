@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -23,7 +24,7 @@ const ROUNDS: usize = 5;
 const TURN: Duration = Duration::from_secs(8);
 const BETWEEN_CHANGES: Duration = Duration::from_millis(10);
 
-/// The time in which all pages get their first view.
+/// The time between the opening or closing of the pages and a measurement.
 const SETTLE: Duration = Duration::from_secs(4);
 
 /// A list that gets no line for this time is not live.
@@ -63,7 +64,7 @@ pub fn run() -> Result<()> {
             format!(r#"{{"Node":"n{}","ServiceID":"more-{}"}}"#, number * 13 % 997, number * 13)
         },
     )?;
-    let mut share = || -> Result<f64> {
+    let share = |churn: &mut Churn| -> Result<f64> {
         churn.keep_changing(BETWEEN_CHANGES, SETTLE)?;
 
         let before = measure::cpu_seconds(server.pid())?;
@@ -75,10 +76,20 @@ pub fn run() -> Result<()> {
     let mut alone = Vec::new();
     let mut added = Vec::new();
     for _ in 0..ROUNDS {
-        let without = share()?;
+        let without = share(&mut churn)?;
         let mut pages = JoinSet::new();
-        (0..PAGES).for_each(|number| _ = pages.spawn_on(page(port, number), runtime.handle()));
-        added.push((share()? - without) * 100.0);
+        let (loading, loaded) = mpsc::channel(1);
+        for number in 0..PAGES {
+            pages.spawn_on(page(port, number, loading.clone()), runtime.handle());
+        }
+
+        // A first view reads the whole history, which must not count as the cost of an open page.
+        drop(loading);
+        while !loaded.is_closed() {
+            churn.keep_changing(BETWEEN_CHANGES, SETTLE)?;
+        }
+
+        added.push((share(&mut churn)? - without) * 100.0);
         alone.push(without * 100.0);
         if let Some(ended) = pages.try_join_next() {
             ended?.context("a page")?;
@@ -94,7 +105,8 @@ pub fn run() -> Result<()> {
     Ok(())
 }
 
-async fn page(port: u16, number: usize) -> Result<()> {
+/// Sends the requests of one page, and drops `loading` when it has its first view.
+async fn page(port: u16, number: usize, loading: mpsc::Sender<()>) -> Result<()> {
     tokio::time::sleep(Duration::from_millis(2 * number as u64)).await;
     let socket = TcpSocket::new_v4()?;
     socket.bind(watchers::source(number))?;
@@ -102,6 +114,8 @@ async fn page(port: u16, number: usize) -> Result<()> {
     if !number.is_multiple_of(5) {
         let index = get(&mut stream, "overview/services?stale").await?;
         send(&mut stream, &format!("overview/services?index={index}&follow")).await?;
+        drop(loading);
+
         let mut lines = vec![0; 16 << 10];
         loop {
             let length = timeout(LONGEST_SILENCE, stream.read(&mut lines)).await??;
@@ -110,6 +124,7 @@ async fn page(port: u16, number: usize) -> Result<()> {
     }
     let name = service(number as u64 * 7);
     let mut index = 0;
+    let mut loading = Some(loading);
     loop {
         let waiting = format!("stale&index={index}&wait=15s");
         let changed =
@@ -122,6 +137,7 @@ async fn page(port: u16, number: usize) -> Result<()> {
             }
             get(&mut stream, &format!("trend?stale&service={name}{since}")).await?;
         }
+        drop(loading.take());
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }

@@ -330,7 +330,7 @@ async fn a_failing_holder_that_keeps_crashing_loses_its_lease() {
     world.shared.failing.lock().unwrap().insert("n1");
 
     // An earlier process of `n1` has left this lease, and no later one reaches the leader to report its failure.
-    let tenure = catalog::Tenure {
+    let tenure = Tenure {
         is_vacant: false,
         last_success: None,
         stale_after: Default::default(),

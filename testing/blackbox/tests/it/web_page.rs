@@ -347,3 +347,25 @@ fn labels_instances_and_trends_have_only_what_the_token_may_read() -> Result<()>
     http.get(&format!("/v1/rutter/labels/nodes?token={ROOT}{words}"))?.expect_status(400)?;
     Ok(())
 }
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn the_responses_have_the_types_that_the_page_declares() -> Result<()> {
+    require(&["node"]);
+    let launch = protected(Launch::dev());
+    std::fs::write(launch.dir().join("template"), "text")?;
+    let directory = launch.dir().display().to_string();
+    let server = ready(&launch.hcl(&format!(
+        r#"source "file" "missing" {{ path = "{directory}/missing" }}
+        sink "template" "empty" {{
+          source = "{directory}/template"
+          destination = "{directory}/rendered"
+        }}"#
+    )))?;
+
+    let mut node = Command::new("node");
+    node.arg(workspace().join("integrations/admin/ui-types/check.js"));
+    let output = node.arg(server.http.to_string()).env("ROOT_TOKEN", ROOT).output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}

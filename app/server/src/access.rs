@@ -1,6 +1,7 @@
 //! The agent's own tokens from the configuration, the API and the data directory; the audit files; and what is open.
 
 use crate::logs::RotatingFile;
+use algorithms::sync::lock;
 use anyhow::Context;
 use catalog::{Acl, Token};
 use cluster::Client;
@@ -11,7 +12,7 @@ use rutter_http::{AccessSettings, AuditLog};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use tracing::warn;
 
 /// The tokens of this agent, and where they come from.
@@ -96,7 +97,7 @@ struct AuditFiles(Mutex<Vec<RotatingFile>>);
 
 impl AuditLog for AuditFiles {
     fn append(&self, line: &[u8]) {
-        let mut files = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut files = lock(&self.0);
         files.iter_mut().for_each(|file| file.write(line));
     }
 }

@@ -12,13 +12,14 @@ mod words;
 
 pub use file::RotatingFile;
 
+use algorithms::sync::{ignore_poison, lock};
 use anyhow::Context as _;
 use config::{Config, LogTo};
 use line::{Fields, Format, Line};
 use monitors::{MONITORS_MAX, Monitor, Monitors};
 use rutter_core::{BoxFuture, LogLines, LogMonitor, TooManyMonitors};
 use std::io::{IsTerminal, Write};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, RwLock};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Registry;
@@ -45,7 +46,7 @@ struct Levels {
 
 impl Levels {
     fn configured(&self) -> Level {
-        *self.configured.read().unwrap_or_else(PoisonError::into_inner)
+        *ignore_poison(self.configured.read())
     }
 }
 
@@ -63,12 +64,12 @@ pub fn start(config: &Config, invoked_as: &str) -> anyhow::Result<LogLevel> {
 impl LogLevel {
     /// Changes the log level.
     pub fn set(&self, level: Level) {
-        *self.levels.configured.write().unwrap_or_else(PoisonError::into_inner) = level;
+        *ignore_poison(self.levels.configured.write()) = level;
         self.update_filter();
     }
 
     fn update_filter(&self) {
-        let filter = self.filter.lock().unwrap_or_else(PoisonError::into_inner);
+        let filter = lock(&self.filter);
         let level = self.levels.monitors.level().unwrap_or(Level::ERROR);
         // This fails only after logging has ended.
         let _ = filter.reload(targets(level.max(self.levels.configured())));
@@ -179,7 +180,7 @@ impl Lines {
             syslog.write(level, &plain);
         }
         if let Some(file) = &self.file {
-            file.lock().unwrap_or_else(PoisonError::into_inner).write(plain.as_bytes());
+            lock(&file).write(plain.as_bytes());
         }
     }
 }

@@ -6,13 +6,14 @@
 //!
 //! Source: systemd, `sd_notify(3)`.
 
+use algorithms::sync::lock;
 use nix::time::{ClockId, clock_gettime};
 use std::ffi::OsStr;
 use std::io;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 use tracing::warn;
 
@@ -63,7 +64,7 @@ impl Manager {
 
     fn send_state(&self, message: &str, is_last: bool) {
         let Some(socket) = &self.socket else { return };
-        let mut is_stopping = self.is_stopping.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut is_stopping = lock(&self.is_stopping);
         if *is_stopping {
             return;
         }

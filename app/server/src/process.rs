@@ -8,11 +8,12 @@ use crate::extensions::Extensions;
 use crate::logs::LogLevel;
 use crate::notify::Manager;
 use crate::watches;
+use algorithms::sync::lock;
 use config::{Fingerprint, Inputs, Loaded, Own, changed};
 use rutter_core::{BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError, TokenUse};
 use rutter_http::rates::Rates;
 use serde_json::Value;
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::task::block_in_place;
@@ -144,7 +145,7 @@ impl Process {
     }
 
     fn adapt(&self, change: impl FnOnce(&mut Adapters)) {
-        let mut adapters = self.adapters.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut adapters = lock(&self.adapters);
         change(&mut adapters);
         if adapters.may_run
             && let Some(parts) = self.parts.get()
@@ -230,10 +231,6 @@ impl Process {
         info!("configuration reloaded");
         Ok(())
     }
-}
-
-fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Process {

@@ -18,6 +18,7 @@ mod renewal;
 #[cfg(test)]
 mod tests;
 
+use algorithms::sync::lock;
 use compose::Inputs;
 use config::Config;
 use config::steps::Steps;
@@ -27,7 +28,7 @@ use net::tls::{Prepared, Settings, Tls};
 use prometheus_client::registry::Registry;
 pub use renewal::Renewal;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tracing::{info, warn};
 
@@ -141,7 +142,7 @@ impl Protection {
     }
 
     fn applied(&self) -> MutexGuard<'_, Applied> {
-        self.applied.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.applied)
     }
 
     /// Applies changed inputs to all ports or to none. Returns whether any has other settings now.

@@ -7,12 +7,13 @@ mod http;
 mod script;
 
 use algorithms::Backoff;
+use algorithms::sync::lock;
 use client::Response;
 use client::watch::Watcher;
 use config::watches::{Handler, Watch, Watches};
 use net::http::Local;
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -92,7 +93,7 @@ impl Running {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Vec<Task>>> {
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.tasks)
     }
 }
 

@@ -4,6 +4,7 @@ pub mod backoff;
 pub mod hash;
 pub mod json;
 pub mod spelling;
+pub mod sync;
 
 pub use backoff::Backoff;
 

@@ -5,10 +5,11 @@
 //! that it concerns, before the view with the change is visible. A reader first loads a view and then reads the position:
 //! if no change up to that view is recorded, there is none.
 
+use algorithms::sync::lock;
 use catalog::{Touched, Watch};
 use model::Index;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -192,11 +193,6 @@ impl Position {
             changed.await;
         }
     }
-}
-
-/// Each change is a single step, so a panic leaves the value consistent.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

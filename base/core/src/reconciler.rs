@@ -186,9 +186,10 @@ fn removes(command: &Command) -> bool {
 mod tests {
     use super::*;
     use crate::BoxFuture;
+    use algorithms::sync::{ignore_poison, lock};
     use catalog::Reply;
     use model::Instance;
-    use std::sync::{Mutex, PoisonError};
+    use std::sync::Mutex;
 
     /// Accepts every entry a while after it was proposed, and records both: the number of commands, and
     /// whether it was accepted.
@@ -197,7 +198,7 @@ mod tests {
 
     impl SlowWriter {
         fn record(&self, commands: usize, is_accepted: bool) {
-            let mut events = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut events = lock(&self.0);
             events.push((commands, is_accepted));
         }
     }
@@ -239,7 +240,7 @@ mod tests {
                 reconciler.propose(&writer, commands.clone(), finds_refused, |_| done += 1);
             let reconciled = proposed.await.expect("all is accepted");
             assert_eq!((reconciled.entries, reconciled.commands, done), (3, 513, 513));
-            let events = writer.0.into_inner().unwrap_or_else(PoisonError::into_inner);
+            let events = ignore_poison(writer.0.into_inner());
             assert_eq!(events, expected);
         }
     }

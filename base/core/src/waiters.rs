@@ -4,12 +4,13 @@
 //! reads a view, and then waits. So no change is missed. There is no channel that all waiters
 //! share.
 
+use algorithms::sync::lock;
 use catalog::{KvRowKey, Touched, Watch};
 use model::KvKey;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::Notify;
 
 /// The keys are spread over this many locks, so that subscribers rarely wait for each other.
@@ -153,11 +154,6 @@ impl Waiters {
 fn notify(waiting: &HashMap<u64, Arc<Signal>>, key: Option<&Watch>) -> usize {
     waiting.values().for_each(|signal| signal.wake(key));
     waiting.len()
-}
-
-/// These maps stay consistent after a panic elsewhere, because each change is a single insert or remove.
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Subscription {

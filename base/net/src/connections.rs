@@ -1,8 +1,9 @@
 //! Limits the number of open connections, per client and in total.
 
 use crate::counts::Counts;
+use algorithms::sync::lock;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Connections whose requests wait leave one in so many of all connections to the others, up to [`MAX_RESERVE`].
 const RESERVED_SHARE: usize = 16;
@@ -56,7 +57,7 @@ impl std::fmt::Debug for Open {
 
 /// The counts stay consistent after a panic elsewhere, because each change is one step.
 fn lock(open: &Mutex<Open>) -> MutexGuard<'_, Open> {
-    open.lock().unwrap_or_else(PoisonError::into_inner)
+    lock(&open)
 }
 
 impl Connections {

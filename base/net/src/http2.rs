@@ -5,6 +5,7 @@
 
 use crate::connections::{ConnectionLimit, Connections, Permit};
 use crate::tls::{Connection, HANDSHAKE, HANDSHAKE_LIMIT, HTTP_2, Refusal, Tls};
+use algorithms::sync::lock;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hyper::body::Body;
@@ -15,7 +16,7 @@ use std::convert::Infallible;
 use std::future::{poll_fn, ready};
 use std::net::{IpAddr, SocketAddr};
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -173,7 +174,7 @@ async fn connection<S: Service>(
         if engine.as_mut().poll(context).is_ready() {
             return Poll::Ready(());
         }
-        for stream in started.0.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
+        for stream in lock(&started.0).drain(..) {
             streams.push(stream);
             context.waker().wake_by_ref();
         }
@@ -194,6 +195,6 @@ struct Started(Arc<Mutex<Vec<Stream>>>);
 
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Started {
     fn execute(&self, stream: F) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(Box::pin(stream));
+        lock(&self.0).push(Box::pin(stream));
     }
 }

@@ -2,11 +2,12 @@
 //!
 //! Unlike the responses in `cache`, they stay valid although their rows change.
 
+use algorithms::sync::lock;
 use catalog::Authorizer;
 use model::Index;
 use rutter_http::read::ReadOutput;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -87,7 +88,7 @@ impl Overviews {
     }
 
     fn current(&self) -> MutexGuard<'_, Second> {
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut made = lock(&self.made);
         let number = self.began.elapsed().as_secs();
         if made.number != number {
             *made = Second { number, ..Second::default() };

@@ -6,10 +6,11 @@
 
 mod format;
 
+use algorithms::sync::lock;
 use bytes::Bytes;
 use rutter_core::GossipPool;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -134,7 +135,7 @@ impl Events {
 
     /// Poisoning is ignored, because each change under the lock is a single step.
     fn lock(&self) -> MutexGuard<'_, Ring> {
-        self.ring.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.ring)
     }
 }
 

@@ -19,13 +19,14 @@ use super::read::{self, Results};
 use super::schedule::Schedule;
 use super::settings::Config;
 use super::{queue, task};
+use algorithms::sync::lock;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::{Tenant, Text};
 use rutter_core::{BoxFuture, Diagnostic, Publisher, Reader, Set, Source};
 use sources::upstream::Backoff;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -166,7 +167,7 @@ impl SourceState {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 

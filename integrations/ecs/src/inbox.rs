@@ -4,11 +4,12 @@
 
 use super::events;
 use super::follow::SourceState;
+use algorithms::sync::lock;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{Digest, SHA256, digest};
 use rutter_core::{Diagnostic, EventError, Inbox};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// The inbox of a source.
 pub struct Mailbox {
@@ -32,7 +33,7 @@ impl Mailbox {
             Ok(bytes) => Ok(digest(&SHA256, bytes.trim_ascii())),
             Err(error) => Err(error.to_string()),
         };
-        *self.secret.lock().unwrap_or_else(PoisonError::into_inner) = secret.as_ref().ok().copied();
+        *lock(&self.secret) = secret.as_ref().ok().copied();
         secret.map(drop).map_err(|why| Diagnostic {
             cause: "secret cannot be read",
             detail: format!("{}: {why}; events by HTTP are refused", file.display()),
@@ -45,7 +46,7 @@ impl Inbox for Mailbox {
         if self.secret_file.is_none() {
             return Err(EventError::Disabled("set events_secret_file in its block"));
         }
-        let expected = *self.secret.lock().unwrap_or_else(PoisonError::into_inner);
+        let expected = *lock(&self.secret);
         let given = digest(&SHA256, secret);
         let is_equal =
             |expected: Digest| verify_slices_are_equal(expected.as_ref(), given.as_ref()).is_ok();

@@ -37,6 +37,7 @@ pub mod user;
 pub mod validate;
 
 use super::configuration::Configuration;
+use algorithms::sync::lock;
 use bind_lines::Unusable;
 use certificates::Copies;
 use culprits::Subject;
@@ -46,7 +47,6 @@ use pace::Pace;
 use reload::Launch;
 use renewal::Loaded;
 use rutter_core::Diagnostic;
-use sinks::mutex::lock;
 use status::LastReload;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};

@@ -6,8 +6,8 @@ use super::render::render;
 use super::route::Route;
 use super::routes::{Memory, Routed};
 use super::sink::build::{Built, Inputs};
+use algorithms::sync::lock;
 use model::Text;
-use sinks::mutex::lock;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 

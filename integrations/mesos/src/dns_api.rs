@@ -17,6 +17,7 @@ mod names;
 
 pub use config::{Config, Credentials, MASKED_SECRET};
 
+use algorithms::sync::lock;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use catalog::View;
@@ -36,7 +37,7 @@ use rutter_http::routes::{Endpoint, Handler, Route, Routes, Verb::Get};
 use rutter_http::target::{Query, decode};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 /// The version of Mesos-DNS whose API this is.
 const VERSION: &str = "0.7.0";
@@ -214,7 +215,7 @@ impl ReadFormat for Format {
 
 impl MesosDns {
     fn keep(&self, endpoint: Endpoint, text: Bytes) {
-        let mut lists = self.lists.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lists = lock(&self.lists);
         lists.insert(endpoint.number, text);
     }
 }

@@ -3,9 +3,9 @@
 //! A command that reloads a proxy may start a process that must stay. So its process group is only killed at the limit,
 //! and its output is read for as long as any process writes it, but not waited for.
 
+use algorithms::sync::lock;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use sinks::mutex::lock;
 use std::io::Read;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};

@@ -3,10 +3,10 @@
 //! Source: consul-template 0.41, `dependency`.
 
 use super::reading::Reading;
+use algorithms::sync::lock;
 use catalog::{Interest, KvRowKey, NodeKey, Offer, ServiceKey, View};
 use gocompat::template::{Arguments, Shape, Value};
 use model::{Check, Instance, KvEntry, Node, NodeName, Row, Status, Tenant, Text, TextMap};
-use sinks::mutex::lock;
 use std::sync::Arc;
 
 const TENANT: Tenant = Tenant::DEFAULT;

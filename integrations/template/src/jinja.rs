@@ -4,6 +4,7 @@
 use super::marathon::{bamboo, nixy};
 use super::reading::Reading;
 use super::source;
+use algorithms::sync::lock;
 use gocompat::template::{self as go, Arguments, Dialect, Host, Limits, Record};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Enumerator, Object, Rest};
@@ -84,7 +85,7 @@ pub fn render(
         .add_function("timestamp", move || go::time::format(d.clone().now(), go::time::RFC_3339));
     environment.add_function("addresses", move |host: &str| hosts.addresses(host));
     environment.add_function("warn", move |text: String| {
-        let warnings = &mut sinks::mutex::lock(&warned.reads).warnings;
+        let warnings = &mut lock(&warned.reads).warnings;
         warnings.extend(
             (warnings.len() < MAX_WARNINGS)
                 .then(|| ("template warns", text.replace(char::is_control, " "))),

@@ -5,12 +5,12 @@
 
 use super::settings::Options;
 use super::{Identity, consul};
+use algorithms::sync::lock;
 use catalog::{Holdings, Interest, Interests, KvRowKey, View};
 use gocompat::template::{Arguments, Host, Value};
 use model::Tenant;
 use rutter_core::Diagnostic;
 use sha2::Digest;
-use sinks::mutex::lock;
 use sinks::outside::{Found, Known, Need, Needs, hosts};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;

@@ -1,8 +1,8 @@
 //! What all sinks for templates of one agent share.
 
 use super::Api;
+use algorithms::sync::lock;
 use rutter_core::{Reader, Sources};
-use sinks::mutex::lock;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

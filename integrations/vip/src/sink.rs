@@ -4,6 +4,7 @@ use super::datapaths::Datapaths;
 use super::kernel::Monitor;
 use super::planner::{Planned, Planner};
 use super::settings::{Datapath, Options};
+use algorithms::sync::lock;
 use catalog::vip::MAX_RANGES;
 use catalog::{Claim, Command, InstanceKey, NodeKey, Outcome, Reply, View, Watch};
 use gocompat::settings::Settings;
@@ -12,7 +13,6 @@ use rutter_core::{
     Applied, BoxFuture, Credential, Diagnostic, LocalFront, LocalVips, Page, Proposal, Sink,
     SinkAccess,
 };
-use sinks::mutex::lock;
 use sinks::{Metrics, ServerState, Tools, Way};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -12,7 +12,7 @@ mod tcp;
 mod tests;
 mod udp;
 
-use sinks::mutex::lock;
+use algorithms::sync::lock;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;

@@ -5,10 +5,10 @@ mod refusals;
 mod report;
 
 use crate::catalogs::Caller;
-use crate::lock;
 use crate::resources::Kind;
 use crate::session::Session;
 use crate::topics::{Preference, Topic, Topics};
+use algorithms::sync::lock;
 use catalog::Token;
 use gate::{Freshness, Gate};
 use model::Text;

@@ -34,7 +34,6 @@ mod topics;
 mod version;
 
 use integration::{Command, Integration};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use block::KEYS;
 
@@ -57,8 +56,3 @@ pub static INTEGRATION: Integration = Integration {
     )],
     ..Integration::new("xds")
 };
-
-/// A panic in one stream must not end the others.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

@@ -5,13 +5,13 @@ mod watching;
 
 use crate::catalogs::{Caller, Lack};
 use crate::hub::{Client, ClientState, Hub};
-use crate::lock;
 use crate::messages::{DiscoveryRequest, Node};
 use crate::resources::{Kind, Resource};
 use crate::session::{Request, Response, Slot};
 use crate::target::{MAX_NAME, MAX_NAMES};
 use crate::topics::Topic;
 use crate::version::Version;
+use algorithms::sync::lock;
 use catalog::Token;
 use model::{Index, Text};
 use std::net::SocketAddr;

@@ -5,12 +5,12 @@ mod assignments;
 mod lookup;
 
 use crate::catalogs::{Caller, CallerView, Catalogs, Lack};
-use crate::lock;
 use crate::resources::{
     Kind, Origin, Resource, Source, cluster, listener, listener_without_routes,
 };
 use crate::settings::Settings;
 use crate::target::{Target, WILDCARD};
+use algorithms::sync::lock;
 use all_clusters::AllClusters;
 use assignments::Assignments;
 use catalog::Watch;

@@ -1,6 +1,7 @@
 //! Metrics of an agent.
 
 use crate::local::Local;
+use algorithms::sync::lock;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -10,7 +11,7 @@ use prometheus_client::registry::Unit;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -47,12 +48,12 @@ impl Metrics {
     /// Records a successful pass of anti-entropy.
     pub fn synced(&self) {
         count(&self.sync_passes);
-        *self.synced.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *lock(&self.synced) = Some(Instant::now());
     }
 
     /// Time since the last successful pass.
     fn synced_ago(&self) -> Option<Duration> {
-        let synced = self.synced.lock().unwrap_or_else(PoisonError::into_inner);
+        let synced = lock(&self.synced);
         synced.map(|synced| synced.elapsed())
     }
 

@@ -16,6 +16,7 @@ mod portable;
 mod registrar;
 
 use crate::local::Local;
+use algorithms::sync::lock;
 use catalog::{Command, Guest, GuestChange, NodeKey, Outcome, Reply, ServiceKey};
 use model::{Author, Folded, Instance, InstanceId, NodeName, Owner, Registration, Tenant};
 use portable::Machine;
@@ -24,7 +25,7 @@ use rutter_core::{
     WriteError,
 };
 use std::collections::BTreeSet;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Mutex, RwLock, watch};
 use tokio::time::timeout;
@@ -105,7 +106,7 @@ impl Guests {
     }
 
     fn unpublished(&self) -> MutexGuard<'_, BTreeSet<Folded>> {
-        self.unpublished.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.unpublished)
     }
 
     /// The guest of another server, unless the id is ambiguous.

@@ -6,6 +6,7 @@ use crate::event_loop::{EventLoop, Outputs, Request};
 use crate::local::{Local, Operation};
 use crate::store::{Done, StartError, Store};
 use crate::time::WallTime;
+use algorithms::sync::lock;
 use model::acl::Secret;
 use model::{Author, Check, CheckId, Folded, Instance, InstanceId, NodeName, Registration, Status};
 use prometheus_client::registry::Registry;
@@ -15,7 +16,7 @@ use rutter_core::{
 };
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -233,7 +234,7 @@ impl Agent {
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.stop.cancel();
-            let task = self.task.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let task = lock(&self.task).take();
             if let Some(task) = task {
                 // A panic of the agent was already reported by `fatal`.
                 let _ = task.await;

@@ -1,10 +1,11 @@
 //! Open connections that wait for the next request.
 
 use super::transport::Transport;
+use algorithms::sync::lock;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::client::conn::http1::SendRequest;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -31,7 +32,7 @@ pub struct Idle(Mutex<Vec<(Connection, Instant)>>);
 impl Idle {
     /// Keeps a connection whose response was read to its end.
     pub fn keep(&self, connection: Connection) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.0);
         if all.len() < MAX_IDLE {
             all.push((connection, Instant::now()));
         }
@@ -39,7 +40,7 @@ impl Idle {
 
     /// Takes a connection that is ready for a request.
     pub fn take(&self, to: &Transport) -> Option<Connection> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.0);
         all.retain(|(one, since)| !one.sender.is_closed() && since.elapsed() < IDLE_FOR);
         let at = all.iter().position(|(one, _)| one.to == *to && one.sender.is_ready())?;
         Some(all.swap_remove(at).0)

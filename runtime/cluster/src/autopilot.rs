@@ -3,11 +3,12 @@
 //! The configuration is the one that an operator has stored, otherwise this server's own. That is never written to the
 //! log, so that it does not raise the format of the data. `leader/servers` acts on both.
 
+use algorithms::sync::lock;
 use catalog::AUTOPILOT_CREATED;
 use model::{Autopilot, Index};
 use rutter_core::{Consistency, MembershipError, Reader};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 
@@ -61,7 +62,7 @@ impl Settings {
 
     /// What this server has observed when it led last.
     pub fn stability(&self) -> MutexGuard<'_, Stability> {
-        self.stability.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.stability)
     }
 
     /// The configuration and the index of its last change; unless `is_stale`, with every acknowledged change.

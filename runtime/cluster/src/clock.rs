@@ -14,10 +14,11 @@ mod agreement;
 pub(crate) mod comparison;
 
 use agreement::{Agreement, Offset, TOLERANCE_MS};
+use algorithms::sync::lock;
 use consensus::planted::{self, Bug};
 use model::Timestamp;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::watch;
 
@@ -204,7 +205,7 @@ impl Clock {
 
     /// Advances the time of the log to the present, slewing it towards the time of day. Returns it locked.
     fn advanced(&self) -> MutexGuard<'_, Reading> {
-        let mut reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reading = lock(&self.reading);
         let now = self.machine.monotonic();
 
         let elapsed = now.saturating_sub(reading.read_at);

@@ -20,12 +20,13 @@ pub(crate) mod search;
 
 use crate::client::site::{Followed, Way};
 use crate::options::SiteOptions;
+use algorithms::sync::lock;
 use gossip::Member;
 use model::Node;
 use rutter_core::Site;
 use rutter_core::{Condition, ConditionKind};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 use tracing::info;
@@ -50,10 +51,6 @@ pub(crate) struct Datacenters {
     list: watch::Sender<Arc<Vec<Arc<Site>>>>,
     /// A message for each name that several clusters share.
     twins: Mutex<Vec<String>>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Datacenters {

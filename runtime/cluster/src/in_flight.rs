@@ -5,10 +5,11 @@
 //! other bytes can have the same address. Bytes that the log has read from disk have another address
 //! and are decoded.
 
+use algorithms::sync::lock;
 use bytes::Bytes;
 use catalog::Entry;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 /// The entries in flight, by the address and length of their encoded bytes.
 #[derive(Debug, Default)]
@@ -44,7 +45,7 @@ impl InFlight {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Location, Entry>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -9,6 +9,7 @@ use crate::clock::Clock;
 use crate::in_flight::InFlight;
 use crate::metrics::Metrics;
 use crate::tokens_in_use::TokensInUse;
+use algorithms::sync::lock;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use catalog::{Acl, Entry, State, Touched, View, apply, format, replay};
@@ -18,7 +19,7 @@ use model::Index;
 use rutter_core::{Consumers, KeyVersions, Projection, Waiters};
 use std::io;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
@@ -70,7 +71,7 @@ impl Published {
     }
 
     fn replaying(&self) -> MutexGuard<'_, Option<State>> {
-        self.replay.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.replay)
     }
 
     /// Makes a view available to all readers; waiters are woken separately, afterwards.

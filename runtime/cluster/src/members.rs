@@ -21,12 +21,13 @@ use crate::network::{Kind, Messenger, OwnIdentity};
 use crate::port::Port;
 use crate::protocol::operator::{Request, decode};
 use crate::tags::ServerTags;
+use algorithms::sync::lock;
 use consensus::{ChangeError, Consensus, Server, Status};
 use gossip::{Affiliation, Gossip};
 use net::peers::Identity;
 use rutter_core::{LogServer, MembershipError, ServerRef};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -91,7 +92,7 @@ impl Members {
     /// Publishes the cluster of this server and whether it was removed, if that has changed.
     pub fn publish(&self) {
         let status = self.consensus.status();
-        let mut published = self.published.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut published = lock(&self.published);
         let new = ServerTags {
             cluster: established_cluster(&status),
             is_removed: self.kept.is_removed(),

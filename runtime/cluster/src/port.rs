@@ -4,6 +4,7 @@
 
 use crate::addresses::Addresses;
 use crate::network::{AgentHandler, Handler, Kind};
+use algorithms::sync::lock;
 use bytes::Bytes;
 use consensus::Consensus;
 use net::connections::Connections;
@@ -12,7 +13,7 @@ use net::tls::Role;
 use rutter_core::BoxFuture;
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tracing::warn;
@@ -83,7 +84,7 @@ impl Port {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -7,6 +7,7 @@ use crate::forward::leading::Leading;
 use crate::forward::rounds::{Rounds, read_error};
 use crate::forward::route::{Leader, Route};
 use crate::machine::Published;
+use algorithms::sync::lock;
 use catalog::{Interest, View, Watch};
 use consensus::planted::{self, Bug};
 use model::{Index, Timestamp};
@@ -14,8 +15,8 @@ use rutter_core::{
     BoxFuture, Consistency, Consumers, KeyVersions, Leadership, LogPosition, ReadError,
     Subscription, TokenInUse,
 };
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Acquire;
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 /// The reader of a server, whose view is complete.
@@ -81,11 +82,7 @@ impl rutter_core::Reader for Reader {
     }
 
     fn configure_tokens(&self, part: &str, tokens: Vec<TokenInUse>) {
-        self.published
-            .tokens_in_use
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .set(part, tokens);
+        lock(&self.published.tokens_in_use).set(part, tokens);
     }
 
     fn marks(&self) -> Option<&KeyVersions> {

@@ -18,6 +18,7 @@
 //! the server, and a higher format before the first entry or snapshot in that format is written. So
 //! an older program can open the directory until then.
 
+use algorithms::sync::lock;
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::Path;
@@ -235,7 +236,7 @@ impl IdentityFile {
 
     /// Ignores poisoning: the value is replaced in one step.
     fn lock(&self) -> MutexGuard<'_, Identity> {
-        self.held.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
+        lock(&self.held)
     }
 }
 

@@ -4,6 +4,7 @@
 //! and its directory synced. Only `std::fs` is used, so that tests which replay power failures can
 //! record every call. The simulation has its own implementation of the trait.
 
+use algorithms::sync::lock;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Cursor, Read, Write};
@@ -143,7 +144,7 @@ struct MemoryFile {
 
 impl MemoryDisk {
     fn files(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Vec<u8>>>> {
-        self.0.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
+        lock(&self.0)
     }
 
     fn file(&self, path: &str) -> io::Result<Arc<Vec<u8>>> {

@@ -5,6 +5,7 @@
 //! after the new state is published. The background task writes snapshots; openraft is only
 //! notified of them.
 
+use algorithms::sync::ignore_poison;
 use std::io;
 use std::marker::PhantomData;
 use std::mem;
@@ -113,7 +114,7 @@ impl<H: Host> Machine<H> {
     }
 
     fn slot(&mut self) -> &mut Option<Box<dyn Fsm>> {
-        self.fsm.get_mut().unwrap_or_else(|poisoned| poisoned.into_inner())
+        ignore_poison(self.fsm.get_mut())
     }
 
     fn fsm(&mut self) -> &mut dyn Fsm {

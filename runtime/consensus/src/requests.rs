@@ -3,8 +3,9 @@
 //! Both wait while a leader is being elected, with growing delays and a time limit.
 
 use algorithms::Backoff;
+use algorithms::sync::lock;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -130,7 +131,7 @@ impl<H: Host> Running<H> {
     /// All disks may be full, and the servers must not pass the role around without a pause.
     fn claim_yield_attempt(&self) -> bool {
         let now = self.started.elapsed();
-        let mut yielded_at = self.yielded_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut yielded_at = lock(&self.yielded_at);
 
         let is_due = yielded_at.is_none_or(|last| now.saturating_sub(last) >= YIELD_EVERY);
         if is_due {

@@ -3,6 +3,7 @@
 //! Only the first fatal error is kept, because errors of the state machine or the disk are more
 //! useful to the operator than the engine's later report that it has stopped.
 
+use algorithms::sync::lock;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
@@ -145,7 +146,7 @@ impl Shared {
 
     /// Logs that a server refuses the requests of this one, unless the reason is the same as before.
     pub(crate) fn refused(&self, by: &Server, reason: &str) {
-        let mut refusals = self.refusals.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
+        let mut refusals = lock(&self.refusals);
         if refusals.get(&by.id).is_none_or(|before| before != reason) {
             warn!(address = by.address, reason, "another server refuses to follow this one");
             refusals.insert(by.id, reason.to_owned());

@@ -10,9 +10,10 @@ use crate::recurse::Recursion;
 use crate::staleness::Staleness;
 use crate::table::Table;
 use crate::zone::BadDomain;
+use algorithms::sync::lock;
 use arc_swap::{ArcSwap, Guard};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// The current settings.
 #[derive(Debug)]
@@ -36,7 +37,7 @@ impl Settings {
     }
 
     fn replace(&self, options: Options) {
-        let mut retired = self.retired.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut retired = lock(&self.retired);
         retired.push(self.options.swap(Arc::new(options)));
         retired.retain(|options| Arc::strong_count(options) > 1);
         self.staleness.settings_changed();
@@ -83,7 +84,7 @@ impl Live {
         &self,
         all: Vec<(String, Arc<dyn rutter_core::Reader>)>,
     ) -> Result<(), BadDomain> {
-        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _changing = lock(&self.changing);
         let other = |(name, reader): (String, _)| Other {
             table: self.table.of_datacenter(&name),
             name,
@@ -105,7 +106,7 @@ impl Live {
 
     /// Replaces the settings. Sockets, threads and limits stay as they are.
     pub fn reconfigure(&self, config: &Config) -> Result<(), BadDomain> {
-        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _changing = lock(&self.changing);
         let mut options = Options::new(config, self.settings.load().others.clone(), &self.own)?;
         let before = Arc::clone(&self.settings.load());
         options.routes.keep_known(&before.routes);

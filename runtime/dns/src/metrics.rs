@@ -2,6 +2,7 @@
 
 use crate::answer::{DetourReason, Reply};
 use crate::recurse;
+use algorithms::sync::lock;
 use dnswire::{rcode, rtype};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -10,7 +11,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// The transport of a query and its response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -211,14 +212,14 @@ impl Metrics {
             counts: std::array::from_fn(|_| AtomicU64::new(0)),
             open: AtomicU64::new(0),
         });
-        self.0.tallies.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::clone(&tally));
+        lock(&self.0.tallies).push(Arc::clone(&tally));
         tally
     }
 
     /// The current totals. Takes a few hundred loads and blocks no thread.
     pub fn snapshot(&self) -> Snapshot {
         let mut snapshot = Snapshot::default();
-        for tally in self.0.tallies.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        for tally in lock(&self.0.tallies).iter() {
             snapshot.add(tally);
         }
         snapshot

@@ -36,6 +36,7 @@ pub use srv::SrvResolver;
 
 use crate::answer::{Channel, Reply};
 use crate::config::Limits;
+use algorithms::sync::lock;
 use cache::{Cache, Found};
 use dnswire::{ExtendedError, Head, Name, Question, Writer};
 use message::{Age, Key, Query, Response};
@@ -45,7 +46,7 @@ use recursor::PROBE;
 use std::collections::HashMap;
 use std::fmt::Write;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, watch};
 
@@ -98,10 +99,6 @@ pub(crate) struct Forwarded {
     pub message: Vec<u8>,
     pub is_truncated: bool,
     pub rcode: u8,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Recursion {

@@ -19,6 +19,7 @@ use crate::recurse::{Hosts, Recursion};
 use crate::responder::now;
 use crate::table::Table;
 use crate::zone::Viewer;
+use algorithms::sync::lock;
 use dnswire::{HEADER, Question, Verdict, rcode};
 use domain::base::Message;
 use domain::base::rdata::ComposeRecordData;
@@ -26,7 +27,7 @@ use net::udp::{Peer, Socket};
 use rutter_core::{Consistency, Reader};
 use std::borrow::Cow;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
@@ -70,11 +71,11 @@ const MAX_POOLED: usize = 16;
 
 impl BufferPool {
     fn with<T>(&self, work: impl FnOnce(&mut Buffers) -> T) -> T {
-        let free = self.0.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let free = lock(&self.0).pop();
         let new = || Buffers { scratch: Scratch::new(), out: vec![0; 1 << 16] };
         let mut buffers = free.unwrap_or_else(new);
         let result = work(&mut buffers);
-        let mut pool = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pool = lock(&self.0);
         if pool.len() < MAX_POOLED {
             pool.push(buffers);
         }

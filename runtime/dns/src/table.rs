@@ -8,11 +8,12 @@ mod demand;
 
 use crate::config::Config;
 use crate::encoded::{EncodedView, Encoder};
+use algorithms::sync::lock;
 use arc_swap::{ArcSwap, Guard};
 use catalog::{Holdings, Touched, View};
 use rutter_core::Projection;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 /// The rows of a catalog with more instances than this are freed on a thread of their own, when all are dropped at once.
 const MAX_FREED_INLINE: usize = 4096;
@@ -73,7 +74,7 @@ fn only_consul(config: &Config) -> Config {
 impl Table {
     /// The table for another datacenter; the same one as long as it is in use.
     pub fn of_datacenter(&self, name: &str) -> Arc<Table> {
-        let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut others = lock(&self.others);
         others.retain(|other| other.strong_count() > 0);
         let known = others.iter().filter_map(Weak::upgrade).find(|other| other.datacenter == name);
         if let Some(known) = known {
@@ -98,7 +99,7 @@ impl Table {
     pub(crate) fn reconfigure(&self, config: &Config) {
         let mut publisher = self.lock();
 
-        let others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
+        let others = lock(&self.others);
         for other in others.iter().filter_map(Weak::upgrade) {
             other.reconfigure(&only_consul(config));
         }
@@ -134,7 +135,7 @@ impl Table {
     }
 
     fn lock(&self) -> MutexGuard<'_, Publisher> {
-        self.publisher.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.publisher)
     }
 
     /// The number of replaced encoded views that are still in use.

@@ -8,7 +8,8 @@
 use crate::member::Member;
 use crate::options::Key;
 use crate::seal::Ring;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use algorithms::sync::{ignore_poison, lock};
+use std::sync::{Arc, Mutex, RwLock};
 use std::{fmt, io};
 
 /// The most keys that can be installed. A message is tried with each.
@@ -103,7 +104,7 @@ impl Keys {
 
     /// The keys now.
     pub fn keyring(&self) -> Keyring {
-        self.0.current.read().unwrap_or_else(PoisonError::into_inner).0.clone()
+        ignore_poison(self.0.current.read()).0.clone()
     }
 
     /// Whether there is no key.
@@ -118,7 +119,7 @@ impl Keys {
 
     /// Changes that.
     pub fn set_plain(&self, plain: Plain) {
-        let mut current = self.0.current.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = ignore_poison(self.0.current.write());
         current.1 = Arc::new(Ring::with(&current.0.keys, plain));
     }
 
@@ -132,7 +133,7 @@ impl Keys {
     }
 
     pub(crate) fn ring(&self) -> Arc<Ring> {
-        Arc::clone(&self.0.current.read().unwrap_or_else(PoisonError::into_inner).1)
+        Arc::clone(&ignore_poison(self.0.current.read()).1)
     }
 
     /// Stores and then uses what `next` makes of the keys, and returns it. After an error the keys are unchanged. Blocks.
@@ -140,7 +141,7 @@ impl Keys {
         &self,
         next: impl FnOnce(&Keyring) -> Result<Keyring, String>,
     ) -> Result<Keyring, String> {
-        let store = self.0.store.lock().unwrap_or_else(PoisonError::into_inner);
+        let store = lock(&self.0.store);
         let old = self.keyring();
         let new = next(&old)?;
         if new == old {
@@ -149,7 +150,7 @@ impl Keys {
         if let Some(store) = store.as_ref() {
             store(&new).map_err(|error| format!("The keyring cannot be stored: {error}"))?;
         }
-        let mut current = self.0.current.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = ignore_poison(self.0.current.write());
         *current = (new.clone(), Arc::new(Ring::with(&new.keys, current.1.plain)));
         drop(current);
         let is_other_primary = new.keys.first() != old.keys.first();

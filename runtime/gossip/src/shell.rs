@@ -28,13 +28,14 @@ use crate::publisher::Publisher;
 use crate::seal::Unreadable;
 use crate::vivaldi::Coordinate;
 use crate::wire::DATAGRAM_MAX;
+use algorithms::sync::lock;
 use counters::Counters;
 use exchange::{Extent, LARGE_MAX};
 use report::{Notices, Rejections};
 use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::net::UdpSocket;
 use tokio::runtime::{Builder, Handle};
@@ -185,7 +186,7 @@ impl Shell {
     pub(crate) async fn events(&self) -> Vec<Event> {
         loop {
             let mut events = self.lock().take_events();
-            events.append(&mut self.relayed.lock().unwrap_or_else(PoisonError::into_inner));
+            events.append(&mut lock(&self.relayed));
             if !events.is_empty() {
                 return events;
             }
@@ -195,7 +196,7 @@ impl Shell {
 
     /// Returns an event from [`Shell::events`] as if another node had fired it.
     pub(crate) fn deliver(&self, event: Event) {
-        let mut relayed = self.relayed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut relayed = lock(&self.relayed);
         if relayed.len() < RELAYED_MAX {
             relayed.push(event);
         }
@@ -221,7 +222,7 @@ impl Shell {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Protocol> {
-        self.protocol.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.protocol)
     }
 
     /// Uses the protocol, and does what it requests.

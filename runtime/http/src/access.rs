@@ -17,11 +17,12 @@ use crate::admission::Class;
 use crate::call::Call;
 use crate::context::Context;
 use crate::problem::{Denial, Problem, Unverified};
+use algorithms::sync::lock;
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Token, View};
 use http::HeaderName;
 use rutter_core::{AgentTokens, Consistency};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// A second token, whose holder may learn which rule withholds something from the first.
@@ -65,12 +66,12 @@ pub struct Caller {
 impl Caller {
     /// The permissions of the request's token.
     pub fn permissions(&self, view: &View) -> Authorizer {
-        view.authorizer(&self.token.lock().unwrap_or_else(PoisonError::into_inner).0)
+        view.authorizer(&lock(&self.token).0)
     }
 
     /// The public id of the request's token.
     pub fn accessor(&self) -> Option<uuid::Uuid> {
-        self.token.lock().unwrap_or_else(PoisonError::into_inner).1
+        lock(&self.token).1
     }
 
     /// Whether it may learn which rules decide.
@@ -232,8 +233,7 @@ impl Call {
         };
         let caller = caller
             .unwrap_or_else(|| Arc::new(Caller { inspector: inspector(), ..Caller::default() }));
-        *caller.token.lock().unwrap_or_else(PoisonError::into_inner) =
-            (self.token.clone(), accessor);
+        *lock(&caller.token) = (self.token.clone(), accessor);
         self.caller = Some(caller);
     }
 }

@@ -11,6 +11,7 @@ use crate::routes::Endpoint;
 use crate::scheduler::yield_permit;
 use crate::scheduler::{OnOverload, RequestInfo, Scheduler, Work};
 use crate::target::Query;
+use algorithms::sync::lock;
 use bytes::Bytes;
 use catalog::{Authorizer, Command, Outcome, Reply, Token, View};
 use gocompat::filter::Filter;
@@ -22,7 +23,7 @@ use model::{Author, Owner, Text};
 use rutter_core::{CatalogAccess, Credential, Proposal, WriteError};
 use std::any::Any;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use tokio_util::sync::CancellationToken;
 
 /// What all requests of the server share.
@@ -48,7 +49,7 @@ pub struct Shared {
 impl Shared {
     /// The server's one value of this type, which `new` makes at its first use.
     pub fn state<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> T) -> Arc<T> {
-        let mut states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut states = lock(&self.states);
         Arc::clone(states.get_or_insert_with(|| Arc::new(new())))
     }
 }

@@ -1,9 +1,10 @@
 //! The metrics of the whole process, and the interval over which Consul's JSON reports changes.
 
+use algorithms::sync::lock;
 use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -58,7 +59,7 @@ impl Interval {
     /// Compares the current values with those at the beginning of the interval, which is at least
     /// [`INTERVAL`] ago or the start of the process.
     pub fn since<T>(&self, now: SampleValues, compare: impl FnOnce(&SampleValues) -> T) -> T {
-        let mut since = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut since = lock(&self.0);
         let compared = compare(&since.began);
         match since.next.take() {
             Some(next) if now.at - next.at >= INTERVAL => {

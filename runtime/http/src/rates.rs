@@ -4,11 +4,12 @@
 
 use crate::admission::Class;
 use crate::problem::Problem;
+use algorithms::sync::lock;
 use http::StatusCode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -78,7 +79,7 @@ impl Bucket {
 impl Rates {
     /// Replaces the settings.
     pub fn set(&self, limits: RateLimits) {
-        *self.state.lock().unwrap_or_else(PoisonError::into_inner) = (limits, Default::default());
+        *lock(&self.state) = (limits, Default::default());
         self.is_enabled.store(limits.mode != Mode::Disabled, Relaxed);
     }
 
@@ -104,8 +105,7 @@ impl Rates {
     }
 
     fn count(&self, is_write: bool, route: &str) -> Result<(), Problem> {
-        let (limits, [reads, writes]) =
-            &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let (limits, [reads, writes]) = &mut *lock(&self.state);
         let (key, rate, bucket) = if is_write {
             ("write_rate", limits.writes, writes)
         } else {

@@ -24,6 +24,7 @@ use crate::call::{Call, Shared};
 use crate::context::Settings;
 use crate::read::Body;
 use crate::scheduler::{OnOverload, RequestInfo};
+use algorithms::sync::lock;
 use bytes::Bytes;
 use net::http::{PIECE, PieceSource};
 use outline::Origin;
@@ -31,7 +32,7 @@ use send::ListStream;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::sync::OnceCell;
 
 /// The chunks of lists up to this size are also kept for a single blocking query, because they are rendered once to detect
@@ -263,7 +264,7 @@ impl LongList {
 
     /// Renders a chunk, unless another thread has rendered it meanwhile.
     fn render(&self, list: &dyn List, number: usize, from: &Position) -> Arc<Chunk> {
-        let _lock = self.rendering.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = lock(&self.rendering);
         if let Some(chunk) = self.outline.chunk(number) {
             return chunk;
         }

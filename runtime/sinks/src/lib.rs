@@ -11,7 +11,6 @@ mod factory;
 mod gauges;
 mod leases;
 mod metrics;
-pub mod mutex;
 pub mod netlink;
 pub mod outside;
 pub mod permissions;

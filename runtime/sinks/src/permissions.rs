@@ -1,6 +1,6 @@
 //! Limits what a sink reads to what its token may.
 
-use crate::mutex::lock;
+use algorithms::sync::lock;
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Token, View};
 use gocompat::settings::{Key, Settings};

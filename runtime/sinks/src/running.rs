@@ -8,7 +8,7 @@ use crate::Metrics;
 use crate::factory::{Configured, Tools};
 use crate::gauges::Gauges;
 use crate::leases::{self, SinkJob};
-use crate::mutex::lock;
+use algorithms::sync::lock;
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Interest, View, Watch};
 use model::{Index, Tenant};

@@ -3,8 +3,9 @@
 //! The limit is short, so that a server that hangs is left within the round. A slow server must be read too, so it is
 //! twice as long as the slowest recent call, which may be one that was given up.
 
+use algorithms::sync::lock;
 use net::client::Limits;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -34,7 +35,7 @@ impl Deadline {
 
     /// The present limit.
     pub fn limit(&self) -> Duration {
-        let (raised, until) = *self.raised.lock().unwrap_or_else(PoisonError::into_inner);
+        let (raised, until) = *lock(&self.raised);
         if Instant::now() < until { raised } else { (self.round / 3).clamp(SHORTEST, USUAL) }
     }
 
@@ -56,8 +57,7 @@ impl Deadline {
         let limit = self.limit();
         if needed > limit / 2 {
             let until = Instant::now() + self.round * 2 + RETRY + needed;
-            *self.raised.lock().unwrap_or_else(PoisonError::into_inner) =
-                (needed.max(limit), until);
+            *lock(&self.raised) = (needed.max(limit), until);
         }
         result
     }

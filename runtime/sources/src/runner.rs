@@ -6,6 +6,7 @@
 use crate::follow::{Progress, SetWriter};
 use crate::place::ThisNode;
 use crate::tokens::TokenLimit;
+use algorithms::sync::lock;
 use catalog::View;
 use model::{Owner, Tenant};
 use rutter_core::{
@@ -13,7 +14,7 @@ use rutter_core::{
     RunsOn, Set, Source, SystemIdentity, Trial, publishing,
 };
 use std::future::pending;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -222,7 +223,7 @@ impl Job for SourceJob {
         let published = self.runner.published.borrow().clone();
         let progress = self.runner.progress.borrow().clone();
 
-        let mut summary = self.summary.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut summary = lock(&self.summary);
         let set = published.set.as_ref().map(Arc::downgrade).unwrap_or_default();
         if !summary.of.ptr_eq(&set) {
             let listed = published.set.as_deref().map_or(0, Set::listed);

@@ -6,6 +6,7 @@ use crate::follow::Progress;
 use crate::place::ThisNode;
 use crate::runner::Runner;
 use crate::tokens::{TOKEN, TokenLimit};
+use algorithms::sync::lock;
 use catalog::{Holdings, Interest, Token, View};
 use model::{NodeName, Owner, Tenant};
 use rutter_core::{
@@ -13,7 +14,7 @@ use rutter_core::{
     NoLeases, Prober, Published, RunsOn, Set, SourceReport, Sources, sink_of,
 };
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
@@ -154,7 +155,7 @@ impl Running {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Followed>> {
-        self.followed.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.followed)
     }
 }
 

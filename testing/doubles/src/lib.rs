@@ -6,6 +6,7 @@
 
 pub mod rig;
 
+use algorithms::sync::lock;
 use catalog::{
     Acl, Command, Entry, Holdings, Interest, Interests, KvCondition, KvWrite, Outcome, Touched,
     View, Watch, apply,
@@ -22,7 +23,7 @@ use rutter_core::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -59,10 +60,6 @@ struct Inner {
     leadership: Leadership,
     failing: Option<WriteError>,
     held_on_demand: usize,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn now() -> Timestamp {

@@ -5,6 +5,7 @@
 
 use super::DevFlags;
 use crate::output::eprint;
+use algorithms::sync::lock;
 use anyhow::{Context, anyhow, bail, ensure};
 use client::signals;
 use client::{Client, Query, Settings, Tls, Transport};
@@ -16,7 +17,7 @@ use std::fs::{self, DirBuilder};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
@@ -245,7 +246,7 @@ impl Default for Lines {
 
 impl Lines {
     fn push(&self, line: String) {
-        match &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+        match &mut *lock(&self.0) {
             Some(kept) if kept.len() < KEPT_LINES => kept.push(line),
             Some(_) => {}
             None => eprint(&line),
@@ -253,11 +254,11 @@ impl Lines {
     }
 
     fn print_from_now_on(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *lock(&self.0) = None;
     }
 
     fn explain(&self, error: anyhow::Error) -> anyhow::Error {
-        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let kept = lock(&self.0).take();
         let kept = kept.unwrap_or_default().join("\n");
         anyhow!("{error:#}; the output of the servers:\n{kept}")
     }

@@ -3,8 +3,9 @@
 //! Logging never waits for a client: lines that do not fit into its buffer are dropped and counted.
 
 use super::line::{Fields, Format, Line};
+use algorithms::sync::lock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 use tracing::Level;
 
@@ -93,11 +94,6 @@ impl Monitor {
             self.filled.notified().await;
         }
     }
-}
-
-/// Each change under these locks is a single step, so poisoning is ignored.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

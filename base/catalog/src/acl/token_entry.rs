@@ -11,9 +11,10 @@
 use super::Stored;
 use super::grants::Grants;
 use crate::tables::acl::Tables;
+use algorithms::sync::lock;
 use model::Tenant;
 use model::acl::Token;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Identifies one state of all policies and roles.
 ///
@@ -60,7 +61,7 @@ impl TokenEntry {
     }
 
     fn derived(&self) -> MutexGuard<'_, Option<Derived>> {
-        self.derived.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.derived)
     }
 }
 

@@ -12,11 +12,12 @@ use super::stream::Stream;
 use super::writer::ResponseFormat;
 use super::{Limit, Request, Response, ResponseFuture, Service, Shared};
 use super::{counted, head_size, head_too_large};
+use algorithms::sync::lock;
 use hyper::body::{Body, Incoming};
 use std::future::poll_fn;
 use std::io::Error;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll};
 use std::time::Instant;
 use tracing::debug;
@@ -207,6 +208,6 @@ impl Dispatcher {
 
     /// A panic in the service ends the connection, so the lock is not used again.
     fn lock(&self) -> MutexGuard<'_, Current> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.current)
     }
 }

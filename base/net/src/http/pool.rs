@@ -3,8 +3,9 @@
 //! Reserved bytes are released when the `Share` is dropped.
 
 use crate::counts::Counts;
+use algorithms::sync::lock;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The limits, and the bytes that are in use.
 pub(super) struct Pool {
@@ -38,7 +39,7 @@ impl Pool {
 
     /// The counts stay consistent after a panic elsewhere, because each change is one step.
     fn lock(&self) -> MutexGuard<'_, InUse> {
-        self.in_use.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.in_use)
     }
 }
 

@@ -6,10 +6,11 @@
 //! rejected.
 
 use crate::counts::Counts;
+use algorithms::sync::lock;
 use bytes::Bytes;
 use std::net::IpAddr;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// The limits, and the bytes that are being sent.
@@ -73,7 +74,7 @@ impl ResponseBudget {
 
     /// The counts stay consistent after a panic elsewhere, because each change is one step.
     fn lock(&self) -> MutexGuard<'_, InUse> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.held)
     }
 }
 

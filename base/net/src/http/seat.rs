@@ -4,8 +4,9 @@
 //! those that wait, which have a limit of their own. If that is reached, the request is refused.
 
 use crate::connections::{ConnectionLimit, Permit};
+use algorithms::sync::lock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 /// The place of a connection within the limits. It is released when the connection ends.
 pub(super) struct Seat(Mutex<Permit>);
@@ -37,7 +38,7 @@ impl WaitFlag {
     /// Notes that the client has asked to wait, and counts the connection among those that do.
     pub fn declare(&self) {
         if let Some(seat) = self.0.seat.upgrade() {
-            let moved = seat.0.lock().unwrap_or_else(PoisonError::into_inner).count_as_waiting();
+            let moved = lock(&seat.0).count_as_waiting();
             if let Err(limit) = moved {
                 self.0.refusal.get_or_init(|| limit);
             }

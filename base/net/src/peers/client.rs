@@ -5,12 +5,13 @@ use super::frames::{Frame, MAX_MESSAGE_BYTES, PIECE_BYTES};
 use super::handshake::Rejection;
 use super::link::{Event, Link, REST};
 use super::{BUDGET, BoxFuture, Secrets, Target, cost};
+use algorithms::sync::lock;
 use bytes::Bytes;
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, oneshot};
@@ -170,7 +171,7 @@ impl Peers {
 impl Shared {
     /// The task of this server, which is started if there is none.
     fn peer(self: &Arc<Self>, target: Target, address: SocketAddr) -> Peer {
-        let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = lock(&self.peers);
         if let Some(peer) = peers.get(&target)
             && !peer.commands.is_closed()
         {
@@ -320,7 +321,7 @@ impl Task {
     /// Removes this task's entry, unless another task has replaced it.
     fn end(mut self) {
         self.commands.close();
-        let mut peers = self.shared.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = lock(&self.shared.peers);
         if peers.get(&self.target).is_some_and(|peer| peer.commands.is_closed()) {
             peers.remove(&self.target);
         }

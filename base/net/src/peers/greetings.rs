@@ -5,8 +5,9 @@
 //! greetings succeed.
 
 use crate::connections::{Connections, Permit};
+use algorithms::sync::lock;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -49,7 +50,7 @@ impl Greetings {
         if let Ok(permit) = self.always.acquire(client) {
             return Some(Greeting { _permits: (permit, None) });
         }
-        let succeeded = *self.succeeded.lock().unwrap_or_else(PoisonError::into_inner);
+        let succeeded = *lock(&self.succeeded);
         succeeded.filter(|at| at.elapsed() < CROWD_TIME)?;
         let permit = self.crowd.acquire_for_total()?;
         Some(Greeting { _permits: (permit, Some(self.files.acquire_for_total()?)) })
@@ -57,7 +58,7 @@ impl Greetings {
 
     /// Ends the greeting of a client that has proven itself.
     pub fn succeed(&self, _: Greeting) {
-        *self.succeeded.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *lock(&self.succeeded) = Some(Instant::now());
     }
 }
 

@@ -8,11 +8,12 @@ use super::link::{Event, Link, PING_PERIOD, REST, prepare};
 use super::{Answer, BUDGET, BoxFuture, Identity, Peer, Secrets, cost, identity};
 use crate::connections::Connections;
 use crate::tls::{Presented, Refusal, Role};
+use algorithms::sync::lock;
 use bytes::Bytes;
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinError, JoinSet};
@@ -195,7 +196,7 @@ impl Shared {
     }
 
     fn rejected(&self) -> std::sync::MutexGuard<'_, HashMap<IpAddr, String>> {
-        self.rejected.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.rejected)
     }
 
     /// Logs a rejection, unless it is the same as this client's last one.

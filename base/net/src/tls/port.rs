@@ -5,13 +5,14 @@ use super::ended::has_ended;
 use super::refusal::Refusal;
 use super::rejections::Rejections;
 use super::settings::{BetweenNodes, OwnCertificate, Prepared};
+use algorithms::sync::{ignore_poison, lock};
 use rustls::pki_types::ServerName;
 use rustls::server::Acceptor;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, RwLock};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -100,11 +101,11 @@ pub(crate) struct Accepts {
 impl Tls {
     /// Uses these settings for new connections.
     pub fn set(&self, prepared: Prepared) {
-        *self.0.prepared.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(prepared));
+        *ignore_poison(self.0.prepared.write()) = Some(Arc::new(prepared));
     }
 
     fn prepared(&self) -> Option<Arc<Prepared>> {
-        self.0.prepared.read().unwrap_or_else(PoisonError::into_inner).clone()
+        ignore_poison(self.0.prepared.read()).clone()
     }
 
     /// Whether a port for HTTP accepts plain text.
@@ -133,7 +134,7 @@ impl Tls {
             return;
         }
         self.0.refusals.fetch_add(1, Ordering::Relaxed);
-        let mut logged = self.0.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = lock(&self.0.logged);
         if logged.get(refusal.fix()).is_none_or(|at| at.elapsed() >= LOG_PERIOD) {
             logged.insert(refusal.fix(), Instant::now());
             warn!(%client, reason = %refusal, "connection refused");

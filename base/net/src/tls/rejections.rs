@@ -3,9 +3,10 @@
 //! A client agent connects to such a node without a certificate, which is how it requests the next one. It keeps using
 //! the certificate everywhere else, because a single node with a wrong clock must not cost it all its connections.
 
+use algorithms::sync::lock;
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
@@ -60,7 +61,7 @@ impl Rejections {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<SocketAddr, Rejection>> {
-        self.by_node.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.by_node)
     }
 }
 

@@ -11,6 +11,7 @@
 //! What leaves the group does not leave the guard: it is a child subreaper (prctl(2)), so a process that
 //! loses its parent becomes the guard's child. Killing its children until there are none ends them all.
 
+use algorithms::sync::lock;
 use nix::errno::Errno;
 use nix::sys::prctl;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
@@ -23,7 +24,7 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// The first word on the command line of a guard; the program's soft limit on open files follows, and then
@@ -115,7 +116,7 @@ pub fn run(words: &[OsString]) -> io::Result<()> {
     let shared = Arc::clone(&children);
     std::thread::spawn(move || watch(watched, &shared));
     let started = {
-        let _held = children.lock().unwrap_or_else(PoisonError::into_inner);
+        let _held = lock(&children);
         Command::new(program).args(arguments).stdin(Stdio::null()).spawn()
     };
     let message = match started {
@@ -123,7 +124,7 @@ pub fn run(words: &[OsString]) -> io::Result<()> {
         Ok(mut child) => child.wait().map_or(Message::Signalled(9), Message::ended),
         Err(error) => Message::NotStarted(error.raw_os_error().unwrap_or_default()),
     };
-    let _held = children.lock().unwrap_or_else(PoisonError::into_inner);
+    let _held = lock(&children);
     end_children();
     agent.write_all(message.to_line().as_bytes())
 }
@@ -131,7 +132,7 @@ pub fn run(words: &[OsString]) -> io::Result<()> {
 /// The agent never writes: the wait ends when the agent ends, or closes its end to stop the program.
 fn watch(mut agent: UnixStream, children: &Mutex<()>) {
     while agent.read(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {}
-    let _held = children.lock().unwrap_or_else(PoisonError::into_inner);
+    let _held = lock(&children);
     end_children();
     // Group 0 is our own. It cannot fail: the group has at least this process.
     let _ = killpg(Pid::from_raw(0), Signal::SIGKILL);

@@ -7,13 +7,14 @@ use super::error::{Code, Error};
 use super::instances::status_name;
 use super::protocol::Protocol;
 use super::scope::{Listed, NamespaceRow, Scope, ServiceRow, Step, object};
+use algorithms::sync::lock;
 use bytes::Bytes;
 use catalog::ServiceKey;
 use foldhash::HashMap;
 use model::cloud_map::{HealthConfig, HealthStatus};
 use model::{Index, Tenant, Text, TextMap};
 use serde_json::json;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 /// The number of instances in a response if the request names none.
@@ -129,7 +130,7 @@ fn prepared(scope: &Scope<'_>, namespace: &NamespaceRow, service: &ServiceRow) -
         scope.protocol,
         permissions,
     );
-    let cache = || scope.api.prepared.0.lock().unwrap_or_else(PoisonError::into_inner);
+    let cache = || lock(&scope.api.prepared.0);
     if let Some(known) = cache().services.get(&key).filter(|known| known.valid_for == valid_for) {
         return Arc::clone(known);
     }

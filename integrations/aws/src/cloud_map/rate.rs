@@ -1,6 +1,7 @@
 //! Limits the rate of an operation, as AWS does.
 
-use std::sync::{Mutex, PoisonError};
+use algorithms::sync::lock;
+use std::sync::Mutex;
 use std::time::Instant;
 
 /// A token bucket: how many tokens it had after the last request, and when that was. It is full at first.
@@ -13,7 +14,7 @@ impl Bucket {
         if rate == 0 {
             return true;
         }
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(&self.0);
         let (tokens, then) = last.unwrap_or((capacity.into(), now));
         let added = now.saturating_duration_since(then).as_secs_f64() * f64::from(rate);
         let tokens = (tokens + added).min(capacity.into());

@@ -4,13 +4,14 @@
 //! request a second.
 
 use super::keys::{self, Key};
+use algorithms::sync::lock;
 use arc_swap::ArcSwapOption;
 use foldhash::HashMap;
 use gocompat::quote;
 use net::client::{Client, Limits, Request};
 use net::tls::{self, Trust};
 use serde_json::Value;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 use url::Url;
@@ -73,7 +74,7 @@ impl KeySets {
     }
 
     fn of(&self, remote: &Remote) -> Arc<KeySet> {
-        let mut sets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sets = lock(&self.0);
         if sets.len() >= MAX_CACHED_SETS && !sets.contains_key(remote) {
             sets.clear();
         }

@@ -3,10 +3,11 @@
 //! AWS rejects a signature that is five minutes off. So that a machine with a wrong clock still works, we follow the
 //! `Date` header of the responses, as the SDKs do.
 
+use algorithms::sync::lock;
 use aws_smithy_runtime_api::http::Headers;
 use aws_smithy_types::DateTime;
 use aws_smithy_types::date_time::Format;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime};
 
 /// A signature that is off by less than this was not rejected for its time.
@@ -55,6 +56,6 @@ impl SigningClock {
     }
 
     fn reading(&self) -> MutexGuard<'_, Option<Reading>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }

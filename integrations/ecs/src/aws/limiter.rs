@@ -3,8 +3,9 @@
 //! AWS counts the calls of a whole account, so deployments and other tools need the rest. Its buckets of ECS hold at least
 //! 50 calls and get 20 a second; by default ours hold 50 and get 10.
 
+use algorithms::sync::lock;
 use sources::deadline::Deadline;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
@@ -67,7 +68,7 @@ impl Limiter {
     async fn admit(&self, bucket: Bucket) -> SemaphorePermit<'_> {
         let now = Instant::now();
         let wait = {
-            let mut all = self.full_at.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = lock(&self.full_at);
             let full_at = &mut all[bucket as usize];
             *full_at = now.max(*full_at) + self.step;
             (*full_at - now).saturating_sub(BURST)

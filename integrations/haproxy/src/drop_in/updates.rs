@@ -3,13 +3,14 @@
 //! A request only sets a flag, so all that arrive during an update cause one more.
 
 use crate::standalone::{self, Router, UpdateError};
+use algorithms::sync::lock;
 use client::failure::{Failure, Outcome};
 use client::output;
 use client::signals;
 use mesos::{AppsConfigured, MarathonClient, MarathonEvents};
 use rutter_core::Diagnostic;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
@@ -246,9 +247,4 @@ impl Updates {
         let done = tokio::task::spawn_blocking(move || work(&mut lock(&router))).await;
         done.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
     }
-}
-
-/// A panic elsewhere leaves the data valid: each change of it is one step.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -10,8 +10,8 @@ use super::trial::Trials;
 use super::validate::validate;
 use super::{Inner, ports};
 use crate::configuration::Configuration;
+use algorithms::sync::lock;
 use rutter_core::Diagnostic;
-use sinks::mutex::lock;
 use std::collections::BTreeMap;
 
 /// The attempts before one reload.

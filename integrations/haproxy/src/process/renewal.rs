@@ -3,7 +3,7 @@
 use super::certificates::{CertificateFile, Copies};
 use super::file::{Version, version};
 use super::{Inner, master};
-use sinks::mutex::lock;
+use algorithms::sync::lock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -3,7 +3,7 @@
 use super::reload;
 use super::running;
 use super::{Inner, Process, master};
-use sinks::mutex::lock;
+use algorithms::sync::lock;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 

@@ -5,12 +5,13 @@
 use super::failure::{ApiError, MAX_RETRY_AFTER};
 use super::plugin::{PluginRun, RUN_LIMIT};
 use crate::connection::Connection;
+use algorithms::sync::lock;
 use http::header::{AUTHORIZATION, RETRY_AFTER};
 use http::{HeaderValue, Request, Response, StatusCode};
 use kube::client::{Body, ClientBuilder};
 use kube::{Client, Config};
 use serde_json::json;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -47,7 +48,7 @@ struct State {
 impl Cluster {
     /// The cluster to which a connection leads.
     pub fn behind(connection: &Connection) -> Arc<Cluster> {
-        let mut clusters = CLUSTERS.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clusters = lock(&CLUSTERS);
         if let Some(known) = clusters.iter().find(|known| known.connection == *connection) {
             return Arc::clone(known);
         }

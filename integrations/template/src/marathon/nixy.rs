@@ -4,9 +4,9 @@
 
 use super::{App, Task, texts};
 use crate::reading::Reading;
+use algorithms::sync::lock;
 use gocompat::template::{Function, Shape, Value};
 use model::{PortScope, TaskPort};
-use sinks::mutex::lock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! The pipes through which `splice` moves bytes from socket to socket without copying them.
 
-use sinks::mutex::lock;
+use algorithms::sync::lock;
 use std::os::fd::OwnedFd;
 use std::sync::Mutex;
 

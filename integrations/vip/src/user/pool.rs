@@ -1,6 +1,6 @@
 //! The balancer of a front as its connections share it, and the signal of a target's removal.
 
-use sinks::mutex::lock;
+use algorithms::sync::lock;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex};

@@ -2,7 +2,7 @@
 //!
 //! Nothing is queued: a datagram that a socket does not accept at once is dropped.
 
-use sinks::mutex::lock;
+use algorithms::sync::lock;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::future::poll_fn;

@@ -4,11 +4,11 @@
 //! or until it is served again.
 
 use super::{Client, ClientState};
-use crate::lock;
 use crate::resources::Kind;
 use crate::session::{Slot, Versioned};
 use crate::target::WILDCARD;
 use crate::topics::Topic;
+use algorithms::sync::lock;
 use model::Text;
 use model::acl::SecretDigest;
 use std::collections::{BTreeMap, HashMap};

@@ -5,11 +5,12 @@
 
 use super::refusals::Holding;
 use super::{ClientState, DENIED, Hub};
+use crate::endpoints;
 use crate::resources::{Kind, Resource};
 use crate::session::Slot;
 use crate::target::{Selector, WILDCARD, unfit_for_cluster};
 use crate::topics::Topic;
-use crate::{endpoints, lock};
+use algorithms::sync::lock;
 use catalog::{Authorizer, InstanceKey, ServiceKey, Token, View};
 use model::Index;
 use rutter_core::{Subscriber, Subscribers};

@@ -2,10 +2,10 @@
 
 use super::{MAX_VARIANTS, Topics, hash_of, settings_in};
 use crate::catalogs::{Caller, CallerView, Lack};
-use crate::lock;
 use crate::resources::{Origin, Resource, Source, cluster};
 use crate::settings::Settings;
 use crate::target::{MAX_NAMES, unfit_for_cluster};
+use algorithms::sync::lock;
 use catalog::acl::Fingerprint;
 use catalog::{Interest, View, Watch};
 use model::{Tenant, Text};

@@ -3,8 +3,9 @@
 use super::lookup::{Found, Subject};
 use super::{MAX_VARIANTS, Preference, Topic, Topics};
 use crate::catalogs::{Caller, CallerView, Lack};
+use crate::endpoints;
 use crate::resources::Resource;
-use crate::{endpoints, lock};
+use algorithms::sync::lock;
 use catalog::acl::{self, Access, Fingerprint};
 use model::{Folded, Index, Text};
 use rutter_core::Reader;

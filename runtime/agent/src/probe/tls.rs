@@ -4,11 +4,12 @@
 //! `SSL_CERT_DIR` override them), which are read once. With `enable_agent_tls_for_checks`, the agent's
 //! authorities count too, and it sends its certificate.
 
+use algorithms::sync::ignore_poison;
 use model::CheckDefinition;
 use net::tls::Trust;
 use rustls::{ClientConfig, RootCertStore};
+use std::sync::RwLock;
 use std::sync::{Arc, OnceLock};
-use std::sync::{PoisonError, RwLock};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 use tracing::warn;
@@ -43,7 +44,7 @@ pub fn use_for_checks(settings: &net::tls::Settings, name: Option<String>) -> Re
         })),
         None => None,
     };
-    *OF_AGENT.write().unwrap_or_else(PoisonError::into_inner) = new;
+    *ignore_poison(OF_AGENT.write()) = new;
     Ok(())
 }
 
@@ -55,7 +56,7 @@ pub async fn open(
     alpn: Alpn,
 ) -> Result<TlsStream<TcpStream>, String> {
     let given = definition.tls_server_name.as_str();
-    let own = OF_AGENT.read().unwrap_or_else(PoisonError::into_inner).clone();
+    let own = ignore_poison(OF_AGENT.read()).clone();
     let verify = !definition.tls_skip_verify;
     let (usual, config) = match &own {
         Some(own) => {

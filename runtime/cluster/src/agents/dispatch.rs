@@ -3,12 +3,13 @@
 //! Each agent subscribes to topics. While none of them changes, the agent costs no work and holds no view. At the
 //! first change it is given the view before that change, from which its feed later computes the difference.
 
+use algorithms::sync::lock;
 use catalog::{Interest, KvRowKey, Topic, View};
 use consensus::Leadership;
 use futures_util::future::OptionFuture;
 use rutter_core::Reader;
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tracing::debug;
 
@@ -135,7 +136,7 @@ impl Dispatcher {
     }
 
     fn lock(&self) -> MutexGuard<'_, Index> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.index)
     }
 }
 

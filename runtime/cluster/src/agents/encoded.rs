@@ -1,9 +1,10 @@
 //! The bytes of recent changes, so that agents that get the same rows share one encoding.
 
+use algorithms::sync::lock;
 use bytes::Bytes;
 use catalog::{Changes, format};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The most bytes of one generation; each list counts for [`ENTRY_BYTES`] more than its length.
 const MAX_BYTES: usize = 8 << 20;
@@ -66,7 +67,7 @@ impl EncodingCache {
     }
 
     fn lock(&self) -> MutexGuard<'_, Generations> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -17,13 +17,14 @@ use crate::protocol::agents::{
     encode_interests, millis,
 };
 use crate::protocol::conditions::follower_key;
+use algorithms::sync::lock;
 use bytes::Bytes;
 use catalog::{Changes, Interests, Position};
 use fetch::{Delivery, Serving};
 use model::Index;
 use rutter_core::{Consistency, Reader, TokenInUse};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -105,7 +106,7 @@ impl Feeds {
 
     /// The agents that follow this server, or did so until some seconds ago.
     pub(super) fn subscribers(&self) -> MutexGuard<'_, HashMap<u64, Subscriber>> {
-        self.subscribers.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.subscribers)
     }
 
     /// The keys of the agents of this datacenter that have a request here, or have just had one.
@@ -396,7 +397,7 @@ impl Feeds {
     /// Adds what this server knows of the leader and the other servers.
     fn with_state(&self, response: Response, may_be_old: bool) -> Response {
         let servers = {
-            let mut cached = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut cached = lock(&self.servers);
             cached.take_if(|cached| !may_be_old || cached.read_at.elapsed() > SERVERS_AGE);
             let read = || CachedServers { read_at: Instant::now(), servers: self.log.servers() };
             cached.get_or_insert_with(read).servers.clone()
@@ -412,7 +413,7 @@ impl Feeds {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<u64, Arc<tokio::sync::Mutex<Feed>>>> {
-        self.feeds.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.feeds)
     }
 }
 

@@ -7,13 +7,14 @@ use super::sender::{Sender, rules};
 use super::writes::node_of;
 use crate::machine::Published;
 use crate::tokens_in_use;
+use algorithms::sync::lock;
 use catalog::{Exposure, Interest, Token, View, Visibility};
 use model::{Folded, Owner, Tenant};
 use rutter_core::{Condition, ConditionKind};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::Acquire;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
 use tracing::warn;
@@ -125,7 +126,7 @@ impl Findings {
 
         let view = self.published.view.load_full();
         let now = self.published.clock.time_of_day();
-        let tokens = self.published.tokens_in_use.lock().unwrap_or_else(PoisonError::into_inner);
+        let tokens = lock(&self.published.tokens_in_use);
 
         tokens.iter().filter_map(|used| tokens_in_use::condition(&view, node, used, now)).collect()
     }
@@ -205,7 +206,7 @@ impl Findings {
 
     /// Locks the refusals, and drops the expired ones.
     fn refusals(&self) -> MutexGuard<'_, Refusals> {
-        let mut refusals = self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refusals = lock(&self.refusals);
         refusals.retain(|key, refusal| refusal.at.elapsed() < key.activity.lasts());
         refusals
     }

@@ -1,6 +1,7 @@
 //! Lets agents begin to follow a server at a steady rate, so that thousands of them leave time for the log.
 
-use std::sync::{Mutex, PoisonError};
+use algorithms::sync::lock;
+use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -18,7 +19,7 @@ pub(super) struct Pace(Mutex<Option<Instant>>);
 impl Pace {
     /// The time of the next turn, which may have passed; `None` if too many wait.
     pub fn turn(&self, now: Instant) -> Option<Instant> {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(&self.0);
 
         // Turns that nobody has used stay available for a while, which allows the burst.
         let earliest = now.checked_sub(INTERVAL * BURST).unwrap_or(now);

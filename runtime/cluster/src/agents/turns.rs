@@ -1,8 +1,9 @@
 //! A queue for work of which only a few pieces may run at a time. Unlike with a semaphore, whoever leaves the queue can
 //! return to the same place.
 
+use algorithms::sync::lock;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 /// The queue. Clones share it.
@@ -70,7 +71,7 @@ impl Turns {
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -3,12 +3,13 @@
 //! A key's name is the SHA-256 of its public half. A key that no root needs is kept for a day, because its root may not
 //! be committed yet, or a snapshot without it may have been restored by mistake.
 
+use algorithms::sync::lock;
 use pki::Key;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tracing::warn;
 
@@ -61,7 +62,7 @@ impl Keys {
     }
 
     fn known(&self) -> MutexGuard<'_, BTreeMap<String, StoredKey>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.known)
     }
 
     /// A key as PEM.

@@ -20,6 +20,7 @@ mod signer;
 mod terms;
 
 use crate::protocol::authority::{Operation, Signed, Signing};
+use algorithms::sync::lock;
 use catalog::Watch;
 use model::acl::Secret;
 use model::authority::Authority;
@@ -32,7 +33,7 @@ use rutter_core::{
 };
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tracing::warn;
 
@@ -125,7 +126,7 @@ impl Local {
     }
 
     fn leaves(&self) -> MutexGuard<'_, BTreeMap<String, Cached>> {
-        self.leaves.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.leaves)
     }
 
     /// Requests a certificate, and counts the result in the metrics.

@@ -1,10 +1,11 @@
 //! The archives that client agents fetch from this server, a chunk with each request.
 
 use super::refused;
+use algorithms::sync::lock;
 use bytes::Bytes;
 use rutter_core::{Backup, BackupError};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -48,6 +49,6 @@ impl Pages {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<u64, Download>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }

@@ -6,6 +6,7 @@ use crate::forward::route::TIMEOUT;
 use crate::network::Kind;
 use crate::protocol::agents::{Cause, Failure, Operation, Response, Server};
 use crate::protocol::federation::{self, Relay};
+use algorithms::sync::lock;
 use bytes::Bytes;
 use catalog::Interest;
 use model::Index;
@@ -15,7 +16,7 @@ use rutter_core::{Consistency, Credential};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -282,7 +283,7 @@ impl Link {
     }
 
     fn next_round(&self) -> MutexGuard<'_, Round> {
-        self.next.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.next)
     }
 
     /// Sends a request to a server. After [`Cause::Unknown`] it may or may not have been executed.

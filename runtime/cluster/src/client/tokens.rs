@@ -5,12 +5,13 @@
 
 use crate::protocol::agents::{Follow, MAX_TOKENS, Statement, Tokens};
 use crate::tokens_in_use::TokensInUse;
+use algorithms::sync::lock;
 use catalog::{Token, View};
 use model::acl::{Kind, SecretDigest};
 use model::{Author, Tenant};
 use rutter_core::{AgentTokens, Credential, TokenInUse, TokenUse};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Tokens that do not exist are dropped when there may be this many, except those of the last requests.
 const MANY_UNKNOWN: usize = 2048;
@@ -169,7 +170,7 @@ impl Presenter {
     }
 
     fn lock(&self) -> MutexGuard<'_, Lists> {
-        self.lists.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.lists)
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! It joins the other servers of its own datacenter there by itself, so one `join -wan` connects two datacenters.
 
-use super::{Datacenters, learning, lock, order, replication, search};
+use super::{Datacenters, learning, order, replication, search};
 use crate::joining::{self, SearchState, join};
 use crate::log::all;
 use crate::members::Members;
@@ -12,6 +12,7 @@ use crate::protocol::federation::{
     KeyChange, Keyrings, Listed, Operation, Pool, Replicated, Request,
 };
 use algorithms::Backoff;
+use algorithms::sync::lock;
 use gossip::{Expected, Gossip, JoinError, Key, Member, Status};
 use net::peers::Peer;
 use net::tls::Role;

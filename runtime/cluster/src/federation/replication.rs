@@ -4,7 +4,7 @@
 //! copies stay as they are.
 
 use super::Datacenters;
-use super::lock;
+use algorithms::sync::lock;
 use catalog::acl::Change;
 use catalog::{Command, Held, Outcome, Reply, View, Watch};
 use model::acl::{Kind, Object, Token};

@@ -7,6 +7,7 @@ use crate::log::Log;
 use crate::machine::{Machine, Published};
 use crate::metrics::Metrics;
 use crate::network::{Handler, Kind, Messenger};
+use algorithms::sync::lock;
 use bytes::Bytes;
 use catalog::{Acl, Command, Outcome, View};
 use consensus::{Applied, Fsm, Leadership, Priority, ProposeError, ReadError, Server};
@@ -14,7 +15,7 @@ use model::{Author, Owner};
 use rutter_core::{BoxFuture, LogPosition, Proposal, Waiters, WriteError};
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -56,10 +57,6 @@ pub(crate) struct TestServer {
     /// While true, it applies nothing that others propose.
     is_behind: Mutex<bool>,
     connected: OnceLock<Connected>,
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Network {

@@ -3,8 +3,9 @@
 use super::route::{Leader, Route};
 use crate::log::Log;
 use crate::network::Kind;
+use algorithms::sync::lock;
 use rutter_core::{BoxFuture, ReadError};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -99,7 +100,7 @@ impl Rounds {
 
     /// Ignores poisoning: each change is a single step, so a panic leaves the value consistent.
     fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.waiting)
     }
 }
 

@@ -1,7 +1,8 @@
 //! Requests at servers that do not lead, while messages are lost and leaders change.
 
-use super::fake::{Fault, Network, lock};
+use super::fake::{Fault, Network};
 use super::route::TIMEOUT;
+use algorithms::sync::lock;
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, Outcome, Reply};
 use consensus::ProposeError;
 use model::{Index, KvKey, Nanos, Node, NodeName, Session, SessionId, Tenant};

@@ -5,10 +5,11 @@
 //! leader, and without a leader no session expires. The clock is monotonic: a jump of the wall clock ends no
 //! session.
 
+use algorithms::sync::lock;
 use catalog::View;
 use model::{Row, Session, SessionId, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -88,7 +89,7 @@ impl SessionTimers {
     }
 
     fn lock(&self) -> MutexGuard<'_, Timers> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

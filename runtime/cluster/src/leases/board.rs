@@ -5,12 +5,13 @@
 
 use super::{EXPIRY, reports};
 use crate::protocol::leases::{Operation, Renewal, Reply, Standby};
+use algorithms::sync::lock;
 use catalog::ageing::Age;
 use catalog::{Lease, TakeLease, Tenure, View};
 use model::{Index, NodeName, Owner, Tenant, Timestamp};
 use rutter_core::JobStatus;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -158,12 +159,12 @@ impl Board {
 
     /// Forgets everything, when this server begins or ceases to lead.
     pub fn clear(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        lock(&self.0).clear();
     }
 
     /// The entries, with one for each term that the catalog has.
     fn entries(&self, view: &View, now: Instant) -> MutexGuard<'_, BTreeMap<Owner, Entry>> {
-        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = lock(&self.0);
 
         for (owner, lease) in view.leases(Tenant::DEFAULT) {
             let Some(tenure) = &lease.tenure else {

@@ -9,6 +9,7 @@
 //! The file is a sequence of (position, checksum), of which the last valid one counts. It is
 //! appended to, and replaced when it has become long.
 
+use algorithms::sync::lock;
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -113,7 +114,7 @@ impl Mark {
     }
 
     fn writer(&self) -> std::sync::MutexGuard<'_, Writer> {
-        self.file.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
+        lock(&self.file)
     }
 }
 

@@ -11,6 +11,7 @@ mod memory;
 #[cfg(test)]
 mod tests;
 
+use algorithms::sync::lock;
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
@@ -144,7 +145,7 @@ impl<Rt> LogStore<Rt> {
     }
 
     fn wal(&self) -> MutexGuard<'_, Box<dyn Wal>> {
-        self.wal.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
+        lock(&self.wal)
     }
 
     /// Executes a write and waits until it is synced.

@@ -6,6 +6,7 @@
 //! After a mere crash of the process, the next run has everything, but what was not synced still is
 //! not.
 
+use algorithms::sync::lock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Cursor, Read, Write};
 use std::path::PathBuf;
@@ -292,7 +293,7 @@ impl SimDisk {
     }
 
     fn held(&self) -> MutexGuard<'_, Held> {
-        self.held.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
+        lock(&self.held)
     }
 
     /// Executes a changing operation. `half` is set if the power fails in it.

@@ -3,8 +3,9 @@
 //! It is generic over what runs on a machine: this crate's tests run a log, those of other crates whole
 //! servers.
 
+use algorithms::sync::lock;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -189,7 +190,7 @@ impl<S: Simulated> Fleet<S> {
     }
 
     fn running(&self) -> MutexGuard<'_, Vec<Option<S>>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.running)
     }
 
     /// What happened so far.

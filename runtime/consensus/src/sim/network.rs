@@ -1,10 +1,11 @@
 //! The simulated network: loses, repeats, delays and so reorders messages, and cuts connections in one
 //! or both directions.
 
+use algorithms::sync::lock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -79,7 +80,7 @@ impl SimNetwork {
     }
 
     fn held(&self) -> MutexGuard<'_, Held> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// The connection of a server that is about to start. It receives messages after

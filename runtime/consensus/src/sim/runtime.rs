@@ -1,7 +1,8 @@
 //! The simulated runtime, and the violations that its tasks report.
 
+use algorithms::sync::lock;
 use std::future::Future;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -92,11 +93,11 @@ impl Violations {
     /// Reports a violation.
     pub fn report(&self, problem: String) {
         note(|| format!("VIOLATION {problem}"));
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(problem);
+        lock(&self.0).push(problem);
     }
 
     /// The first violation, if there is one.
     pub fn first(&self) -> Option<String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).first().cloned()
+        lock(&self.0).first().cloned()
     }
 }

@@ -5,6 +5,7 @@
 //! removed after the purge was synced; and opening the log truncates a torn tail. A file's name is
 //! its start position.
 
+use algorithms::sync::lock;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
@@ -168,7 +169,7 @@ impl SimWal {
     }
 
     fn held(&self) -> MutexGuard<'_, Held> {
-        self.0.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
+        lock(&self.0)
     }
 
     /// Appends a record. With `done`, it is synced.

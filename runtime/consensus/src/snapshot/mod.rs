@@ -9,6 +9,7 @@
 mod file;
 mod received;
 
+use algorithms::sync::lock;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -238,7 +239,7 @@ impl Snapshots {
     }
 
     fn kept(&self) -> std::sync::MutexGuard<'_, VecDeque<Kept>> {
-        self.kept.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
+        lock(&self.kept)
     }
 }
 

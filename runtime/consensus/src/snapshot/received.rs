@@ -3,6 +3,7 @@
 //! A received snapshot is written under a temporary name, and verified when it is complete. It gets
 //! its own name when the engine installs it; only then a restart would use it.
 
+use algorithms::sync::lock;
 use std::io::{self, Read, Write};
 
 use super::{DIRECTORY, Kept, Snapshots, file, file_name, remove_others};
@@ -41,7 +42,7 @@ impl Snapshots {
             kept.iter().find(|kept| kept.meta == *meta).and_then(|kept| kept.state.clone())
         };
         if let Some(state) = state {
-            let _once = self.rendering.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
+            let _once = lock(&self.rendering);
             if self.disk.size(&path).is_err() {
                 self.write(meta, state.as_ref(), &|| Ok(()))?;
             }
@@ -56,7 +57,7 @@ impl Snapshots {
     pub(crate) fn receive(&self, chunk: &SnapshotChunk) -> io::Result<bool> {
         let disk = self.disk.as_ref();
         let name = file_name(&chunk.meta);
-        let mut held = self.incoming.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
+        let mut held = lock(&self.incoming);
         if chunk.offset == 0 {
             let file = disk.create(&path(PARTIAL))?;
             *held = Some(Incoming { name: name.clone(), length: 0, file });

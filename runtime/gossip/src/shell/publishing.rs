@@ -5,7 +5,8 @@
 use super::Shell;
 use crate::Status;
 use crate::publisher::Changes;
-use std::sync::{Arc, PoisonError};
+use algorithms::sync::lock;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The pause after a publication, for each member: half a second with 10,000.
@@ -17,7 +18,7 @@ impl Shell {
     /// Publishes all changes now. The caller does not hold the lock of the protocol.
     pub(crate) fn publish(&self) {
         // Held throughout, so that the latest members are published last.
-        let mut publisher = self.publisher.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut publisher = lock(&self.publisher);
         let mut changes = Changes::new();
         let mut is_new = false;
         loop {

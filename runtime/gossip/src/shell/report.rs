@@ -3,9 +3,10 @@
 use crate::introduction::Expected;
 use crate::notice::Notice;
 use crate::protocol::Report;
+use algorithms::sync::lock;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tracing::{error, info, warn};
 
@@ -39,7 +40,7 @@ impl Notices {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, (Instant, Notice)>> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.0);
         all.retain(|_, (at, _)| at.elapsed() < NOTICE_TIME);
         all
     }
@@ -52,7 +53,7 @@ pub(super) struct Rejections(Mutex<BTreeMap<SocketAddr, String>>);
 impl Rejections {
     /// Whether this reason is to be logged.
     fn is_new(&self, address: SocketAddr, reason: &str) -> bool {
-        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = lock(&self.0);
         if logged.get(&address).is_some_and(|last| last == reason) {
             return false;
         }
@@ -64,7 +65,7 @@ impl Rejections {
     }
 
     fn forget(&self, address: SocketAddr) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&address);
+        lock(&self.0).remove(&address);
     }
 
     /// Another node has rejected this one.

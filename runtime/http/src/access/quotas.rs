@@ -5,12 +5,13 @@
 
 use crate::call::Call;
 use crate::problem::Problem;
+use algorithms::sync::lock;
 use catalog::acl::quotas::{Amounts, check, exceeded, growth};
 use catalog::{Authorizer, Command, View};
 use model::Text;
 use rutter_core::CatalogAccess;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -29,10 +30,6 @@ pub struct Quotas {
 
 /// What a running write adds. Dropping it releases that.
 pub struct Reservation<'q>(&'q Quotas, Vec<(Text, Amounts)>);
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 impl Quotas {
     /// Counts a write. A token may use the writes of one second at once.

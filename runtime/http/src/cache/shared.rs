@@ -7,11 +7,12 @@
 use super::{CachedRead, OwnedKey, ReadInfo, ReadKey};
 use crate::read::Body;
 use crate::streaming::{Fingerprint, LongList};
+use algorithms::sync::lock;
 use bytes::Bytes;
 use foldhash::quality::RandomState;
 use rutter_core::KeyVersions;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 /// The shared responses, and the groups of waiting requests.
 #[derive(Default)]
@@ -126,7 +127,7 @@ impl SharedResponses {
 
     /// Poisoning is ignored, because each change under the lock is a single step.
     fn lock(&self) -> MutexGuard<'_, Entries> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 
@@ -151,6 +152,6 @@ impl WaiterGroup {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Body>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }

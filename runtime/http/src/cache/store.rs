@@ -2,10 +2,11 @@
 //!
 //! It does not compare keys: a caller checks that the value under a hash is the one that it wants.
 
+use algorithms::sync::lock;
 use foldhash::quality::RandomState;
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 const SHARDS: usize = 16;
 
@@ -96,7 +97,7 @@ impl<V> Store<V> {
     /// Poisoning is ignored: at worst an entry is missing in `order` and is never evicted.
     fn shard(&self, hash: u64) -> MutexGuard<'_, Shard<V>> {
         let shard = &self.shards[usize::try_from(hash).unwrap_or_default() % SHARDS];
-        shard.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&shard)
     }
 }
 

@@ -7,13 +7,14 @@ use super::{Body, ReadOutput, ReadRequest};
 use crate::access::forward;
 use crate::answer::Answer;
 use crate::problem::Problem;
+use algorithms::sync::lock;
 use bytes::Bytes;
 use catalog::Authorizer;
 use model::Index;
 use model::acl::SecretDigest;
 use rutter_core::{ApiResponse, ReadError, Reader};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -61,7 +62,7 @@ impl LastResults {
     }
 
     fn lock(&self) -> MutexGuard<'_, (HashMap<Key, LastResult>, usize)> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -7,9 +7,10 @@
 
 use crate::admission::{AdmissionQueue, Bounds, Decision, Flow, PermitRequest};
 use crate::problem::{Overload, Problem};
+use algorithms::sync::lock;
 use std::cell::RefCell;
 use std::sync::mpsc::{SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
@@ -103,11 +104,6 @@ impl PermitQueue {
     fn lock(&self) -> MutexGuard<'_, AdmissionQueue<Wakeup>> {
         lock(&self.0)
     }
-}
-
-/// Poisoning is ignored, because each change under the lock is a single step.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A request's place in the queue. If it is dropped before the request has its permit, the request leaves the

@@ -3,9 +3,10 @@
 use super::{Fingerprint, LongList, Position, Source};
 use crate::cache::{Chunk, Chunks};
 use crate::call::Shared;
+use algorithms::sync::lock;
 use bytes::Bytes;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 
 /// The approximate text for which an outline needs one byte.
 const TEXT_PER_BYTE: usize = 256;
@@ -95,6 +96,6 @@ impl Outline {
 
     /// Poisoning is ignored, because each change under the lock is a single step.
     fn lock(&self) -> MutexGuard<'_, Vec<Place>> {
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.places)
     }
 }

@@ -1,12 +1,13 @@
 //! The credentials of a source: none, HTTP basic authentication, or a token of DC/OS.
 
 use super::dcos;
+use algorithms::sync::lock;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::HeaderValue;
 use net::client::Client;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use tokio::time::Instant;
 
 /// Logs in when credentials are needed. It has no `Debug`, because they are secret.
@@ -95,7 +96,7 @@ impl Login {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Option<Credentials>> {
-        self.credentials.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.credentials)
     }
 }
 

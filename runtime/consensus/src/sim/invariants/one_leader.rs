@@ -1,7 +1,8 @@
 //! There is at most one leader in each term.
 
+use algorithms::sync::lock;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::handle::Leadership;
 use crate::sim::runtime::Violations;
@@ -19,7 +20,7 @@ impl OneLeader {
     }
 
     fn leaders(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
-        self.leaders.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.leaders)
     }
 
     /// Checks what a server with this ID publishes about itself.

@@ -1,10 +1,11 @@
 //! Lets the rows of all services on a node share one copy of the node's facts, although each service is encoded alone.
 
 use crate::encoded::NodeFacts;
+use algorithms::sync::lock;
 use foldhash::quality::RandomState;
 use model::{Node, Row};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 /// The fewest entries at which unused ones are removed.
 const MIN_CAPACITY: usize = 64;
@@ -35,7 +36,7 @@ impl SharedFacts {
         make: impl FnOnce() -> Arc<NodeFacts>,
     ) -> Arc<NodeFacts> {
         let address = Arc::as_ptr(row).addr();
-        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = lock(&self.0);
         if let Some(facts) = entries.by_row.get(&address).and_then(|entry| entry.facts.upgrade()) {
             return facts;
         }

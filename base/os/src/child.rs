@@ -6,8 +6,10 @@
 //! where the guard could not.
 
 mod guard;
+mod wait;
 
 pub use guard::{Message, NOTIFY_SOCKET, WORD, run};
+pub use wait::{kill_group, wait_until};
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;

@@ -4,8 +4,6 @@
 //! and its output is read for as long as any process writes it, but not waited for.
 
 use algorithms::sync::lock;
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
 use std::io::Read;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
@@ -27,20 +25,17 @@ pub fn run(command: &str, limit: Duration) -> Result<(), String> {
     let (open, closed) = mpsc::channel::<()>();
     let mut child = start(command, Arc::clone(&output), open)
         .map_err(|error| format!("`{command}` cannot be started: {error}"))?;
+
     let began = Instant::now();
-    let ending = loop {
-        match child.try_wait() {
-            Ok(Some(status)) if status.success() => return Ok(()),
-            Ok(Some(status)) => break format!("ended with {status}"),
-            Ok(None) if began.elapsed() < limit => std::thread::sleep(POLL),
-            _ => {
-                // Both fail only if it has ended meanwhile.
-                let _ = killpg(Pid::from_raw(child.id().cast_signed()), Signal::SIGKILL);
-                let _ = child.wait();
-                break format!("did not end within {limit:?} and was killed");
-            }
+    let ending = match os::child::wait_until(&mut child, POLL, || began.elapsed() >= limit) {
+        Ok(Some(status)) if status.success() => return Ok(()),
+        Ok(Some(status)) => format!("ended with {status}"),
+        Ok(None) | Err(_) => {
+            os::child::kill_group(&mut child);
+            format!("did not end within {limit:?} and was killed")
         }
     };
+
     let _ = closed.recv_timeout(LAST_OUTPUT);
     let output =
         String::from_utf8_lossy(&lock(&output)).split_whitespace().collect::<Vec<_>>().join(" ");

@@ -62,22 +62,16 @@ pub fn run_until(
         let _ = std::io::copy(&mut pipe, &mut std::io::sink());
         String::from_utf8_lossy(&output).into_owned()
     });
-    loop {
-        match child.try_wait() {
-            Ok(Some(status)) => {
-                let output = reader.join().unwrap_or_default();
-                return Ok(Some(Finished { code: status.code(), output }));
-            }
-            Ok(None) if began.elapsed() < limit && !holds() => std::thread::sleep(POLL),
-            _ => {
-                let _ = child.kill();
-                let _ = child.wait();
-                return (began.elapsed() < limit)
-                    .then_some(None)
-                    .ok_or_else(|| format!("{program:?} did not end within {limit:?}"));
-            }
-        }
+
+    let is_overdue = || began.elapsed() >= limit;
+    if let Ok(Some(status)) = os::child::wait_until(&mut child, POLL, || is_overdue() || holds()) {
+        let output = reader.join().unwrap_or_default();
+        return Ok(Some(Finished { code: status.code(), output }));
     }
+
+    let _ = child.kill();
+    let _ = child.wait();
+    if is_overdue() { Err(format!("{program:?} did not end within {limit:?}")) } else { Ok(None) }
 }
 
 #[cfg(test)]

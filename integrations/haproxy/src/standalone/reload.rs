@@ -4,7 +4,7 @@ use super::Outcome;
 use crate::process::reload::{self, Launch, Replaced};
 use crate::process::run_directory;
 use crate::process::running::{self, Running};
-use nix::sys::signal::{Signal, kill, killpg};
+use nix::sys::signal::{Signal, kill};
 use nix::unistd::{AccessFlags, Pid, access};
 use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt;
@@ -177,23 +177,22 @@ fn run(words: &[String], limit: Duration, is_reloaded: impl Fn() -> bool) -> Res
         .process_group(0)
         .spawn()
         .map_err(|error| format!("cannot be started: {error}"))?;
+
     let began = Instant::now();
-    while began.elapsed() < limit {
-        match child.try_wait().map_err(|error| format!("cannot be waited for: {error}"))? {
-            Some(status) if status.success() => return Ok(()),
-            Some(status) => return Err(format!("failed with {status}")),
-            None => std::thread::sleep(POLL),
+    match os::child::wait_until(&mut child, POLL, || began.elapsed() >= limit) {
+        Ok(Some(status)) if status.success() => Ok(()),
+        Ok(Some(status)) => Err(format!("failed with {status}")),
+        // The command is the new HAProxy itself if that does not go to the background.
+        Ok(None) if is_reloaded() => {
+            std::thread::spawn(move || child.wait());
+            Ok(())
         }
+        Ok(None) => {
+            os::child::kill_group(&mut child);
+            Err(format!("did not end within {limit:?} and was killed"))
+        }
+        Err(error) => Err(format!("cannot be waited for: {error}")),
     }
-    // The command is the new HAProxy itself if that does not go to the background.
-    if is_reloaded() {
-        std::thread::spawn(move || child.wait());
-        return Ok(());
-    }
-    // It was not waited for, so no other group can have its number.
-    let _ = killpg(Pid::from_raw(child.id().cast_signed()), Signal::SIGKILL);
-    let _ = child.wait();
-    Err(format!("did not end within {limit:?} and was killed"))
 }
 
 /// Whether a condition becomes true within a time.

@@ -12,7 +12,7 @@ pub use body::Body;
 
 use crate::tls::{self, Trust};
 use bytes::Bytes;
-use http::header::{ACCEPT_ENCODING, HeaderValue, LOCATION};
+use http::header::{ACCEPT_ENCODING, HeaderValue};
 use http::{HeaderMap, Method, StatusCode};
 use rustls::ClientConfig;
 use servers::Servers;
@@ -172,7 +172,7 @@ impl Client {
                 return Err(ClientError::Elsewhere { url, to });
             };
             request.url = to;
-            if !matches!(response.status.as_u16(), 307 | 308) {
+            if !crate::redirect::repeats_request(response.status) {
                 request.method = Method::GET;
                 request.body = Bytes::new();
             }
@@ -184,11 +184,9 @@ impl Client {
 
 /// Where a response redirects to; `None` if it is no redirect.
 fn redirect(from: &Url, response: &Response) -> Result<Option<Url>, ClientError> {
-    let location = response.headers.get(LOCATION).filter(|to| !to.is_empty());
-    let (301..=303 | 307 | 308, Some(location)) = (response.status.as_u16(), location) else {
+    let Some(location) = crate::redirect::location(response.status, &response.headers) else {
         return Ok(None);
     };
-    let location = String::from_utf8_lossy(location.as_bytes());
     let to = from
         .join(&location)
         .map_err(|error| ClientError::failed(from, format!("redirect to {location:?}: {error}")))?;

@@ -17,6 +17,7 @@ pub mod http2;
 mod listen;
 mod network;
 pub mod peers;
+pub mod redirect;
 pub mod tls;
 pub mod udp;
 

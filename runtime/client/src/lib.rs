@@ -35,7 +35,8 @@ use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, USER_
 use http::{Method, Request, StatusCode};
 use http_body_util::Full;
 use idle::{Connection, Idle};
-use redirect::{MAX_REDIRECTS, Target};
+use net::redirect::MAX_REDIRECTS;
+use redirect::Target;
 use serde_json::Value;
 use std::sync::Once;
 use std::time::Duration;

@@ -4,11 +4,8 @@
 //! Redirects come from proxies, and from agents for a path that is not normalised.
 
 use super::transport::Transport;
-use http::header::LOCATION;
 use http::{HeaderMap, Method, StatusCode, Uri};
-
-/// The maximum number of redirects of one request.
-pub const MAX_REDIRECTS: usize = 10;
+use net::redirect;
 
 /// The URL of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,7 +79,7 @@ impl Target {
 fn is_same_host_or_subdomain(to: &Transport, from: &Transport) -> bool {
     let (to, _) = to.host_and_port();
     let (from, _) = from.host_and_port();
-    to.eq_ignore_ascii_case(from) || to.strip_suffix(from).is_some_and(|rest| rest.ends_with('.'))
+    redirect::is_same_host_or_subdomain(to, from)
 }
 
 /// The request to send after a redirect: its target, its method, and whether the body is repeated. `None` if the
@@ -93,15 +90,10 @@ pub fn next(
     status: StatusCode,
     headers: &HeaderMap,
 ) -> Result<Option<(Target, Method, bool)>, String> {
-    let repeats = match status.as_u16() {
-        301..=303 => false,
-        307 | 308 => true,
-        _ => return Ok(None),
-    };
-    let Some(location) = headers.get(LOCATION).filter(|location| !location.is_empty()) else {
-        return Ok(None);
-    };
-    let to = from.resolve(&String::from_utf8_lossy(location.as_bytes()))?;
+    let Some(location) = redirect::location(status, headers) else { return Ok(None) };
+    let to = from.resolve(&location)?;
+
+    let repeats = redirect::repeats_request(status);
     let method = match *method {
         Method::HEAD => Method::HEAD,
         _ if !repeats => Method::GET,
@@ -114,6 +106,7 @@ pub fn next(
 mod tests {
     use super::*;
     use http::HeaderValue;
+    use http::header::LOCATION;
 
     fn from() -> Target {
         let transport = Transport::parse("http://consul.example:8500", false).expect("an address");

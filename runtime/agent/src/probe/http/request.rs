@@ -8,14 +8,12 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::header::{
     ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, COOKIE, HOST, HeaderMap, HeaderName,
-    HeaderValue, LOCATION, TRAILER, TRANSFER_ENCODING, USER_AGENT, WWW_AUTHENTICATE,
+    HeaderValue, TRAILER, TRANSFER_ENCODING, USER_AGENT, WWW_AUTHENTICATE,
 };
 use http::{Method, StatusCode, response};
 use model::CheckDefinition;
+use net::redirect;
 use url::Url;
-
-/// The most requests per check, including redirects.
-pub const MAX_REDIRECTS: usize = 10;
 
 /// Headers that a definition cannot set.
 const RESERVED: [HeaderName; 4] = [HOST, CONTENT_LENGTH, TRANSFER_ENCODING, TRAILER];
@@ -106,12 +104,10 @@ impl Request {
         response: &response::Parts,
         definition: &CheckDefinition,
     ) -> Option<String> {
-        let redirects = matches!(response.status.as_u16(), 301 | 302 | 303 | 307 | 308);
-        if !redirects || definition.disable_redirects {
+        if definition.disable_redirects {
             return None;
         }
-        let location = response.headers.get(LOCATION)?.as_bytes();
-        (!location.is_empty()).then(|| String::from_utf8_lossy(location).into_owned())
+        redirect::location(response.status, &response.headers).map(String::from)
     }
 
     /// The next request after a redirect to `location`.
@@ -120,7 +116,7 @@ impl Request {
             format!("failed to parse Location header {}: {error}", gocompat::quote(location))
         })?;
         require_http(&to)?;
-        if matches!(status.as_u16(), 301..=303) && self.method != Method::HEAD {
+        if !redirect::repeats_request(status) && self.method != Method::HEAD {
             self.method = Method::GET;
             self.body = Bytes::new();
         }
@@ -175,5 +171,5 @@ fn require_http(url: &Url) -> Result<(), String> {
 
 fn is_same_or_below(to: &Url, from: &Url) -> bool {
     let (Some(to), Some(from)) = (to.host_str(), from.host_str()) else { return false };
-    to == from || to.strip_suffix(from).is_some_and(|rest| rest.ends_with('.'))
+    redirect::is_same_host_or_subdomain(to, from)
 }

@@ -58,13 +58,29 @@ fn characters(mut bytes: Vec<u8>) -> Result<String, TextError> {
 }
 
 fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextError> {
-    let (units, rest) = bytes.as_chunks::<2>();
-    let text = char::decode_utf16(units.iter().copied().map(unit)).collect::<Result<String, _>>();
-    match text {
+    match decode_utf16_prefix(bytes, unit)? {
         // UTF-32 looks like UTF-16 in which every other character is zero.
-        Ok(text) if rest.is_empty() && !text.contains('\0') => Ok(text),
+        (text, length) if length == bytes.len() && !text.contains('\0') => Ok(text),
         _ => Err(TextError::Damaged),
     }
+}
+
+/// Decodes UTF-16 that may end within a character. Returns the complete characters, and how many bytes they took.
+///
+/// `unit` reads a code unit in the byte order of the data, for example `u16::from_le_bytes`.
+pub fn decode_utf16_prefix(
+    bytes: &[u8],
+    unit: fn([u8; 2]) -> u16,
+) -> Result<(String, usize), TextError> {
+    let (units, _odd_byte) = bytes.as_chunks::<2>();
+    let complete = match units {
+        // The first half of a surrogate pair must wait for the second.
+        [before @ .., last] if (0xd800..0xdc00).contains(&unit(*last)) => before,
+        _ => units,
+    };
+
+    let text: Result<String, _> = char::decode_utf16(complete.iter().copied().map(unit)).collect();
+    Ok((text.map_err(|_| TextError::Damaged)?, 2 * complete.len()))
 }
 
 #[cfg(test)]

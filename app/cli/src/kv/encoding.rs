@@ -41,14 +41,12 @@ impl Decoder {
     pub fn feed<'p>(&mut self, chunk: &'p [u8]) -> Result<Cow<'p, [u8]>, String> {
         let Decoder::Utf16 { is_little, rest } = self else { return Ok(Cow::Borrowed(chunk)) };
         rest.extend_from_slice(chunk);
-        let (pairs, _) = rest.as_chunks::<2>();
+
         let unit = if *is_little { u16::from_le_bytes } else { u16::from_be_bytes };
-        let mut units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-        // The first half of a surrogate pair is kept until the second has come.
-        units.pop_if(|last| (0xd800..0xdc00).contains(last));
-        let text: Result<String, _> = char::decode_utf16(units.iter().copied()).collect();
-        rest.drain(..2 * units.len());
-        text.map(|text| Cow::Owned(text.into_bytes())).map_err(|_| INVALID.to_owned())
+        let (text, length) =
+            gocompat::text::decode_utf16_prefix(rest, unit).map_err(|_| INVALID)?;
+        rest.drain(..length);
+        Ok(Cow::Owned(text.into_bytes()))
     }
 
     /// Reports an error if the data ended within a character.

@@ -38,7 +38,6 @@ mod sink;
 mod source;
 mod subscribers;
 mod tokens;
-mod vips;
 mod waiters;
 mod writer;
 
@@ -91,7 +90,6 @@ pub use source::{
 };
 pub use subscribers::{Subscriber, Subscribers};
 pub use tokens::{AgentTokens, TokenInUse, TokenUse};
-pub use vips::{LocalEndpoint, LocalFront, LocalVips};
 pub use waiters::{Changed, Subscription, Waiters};
 pub use writer::{Committed, Proposal, WriteError, Writer};
 

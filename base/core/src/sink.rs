@@ -6,6 +6,7 @@
 use crate::{BoxFuture, Diagnostic, Job, Position};
 use catalog::{InstanceKey, View, Watch};
 use model::Index;
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,7 +68,9 @@ pub struct Applied {
 }
 
 /// What others can request from a running sink.
-pub trait SinkAccess: Send + Sync {
+///
+/// An integration that needs more from its own sink downcasts this to its own type.
+pub trait SinkAccess: Any + Send + Sync {
     /// The number of connections that the outside has open to an instance; `None` if it does not use the instance.
     fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>>;
 
@@ -86,11 +89,6 @@ pub trait SinkAccess: Send + Sync {
     /// The prefix of the keys that a page shows, if it shows any.
     fn keys_of_page(&self, _page: &str) -> Option<&'static str> {
         None
-    }
-
-    /// What it does with virtual IPs; `None` unless it serves them.
-    fn vips(&self) -> BoxFuture<'_, Option<Result<crate::LocalVips, Diagnostic>>> {
-        Box::pin(std::future::ready(None))
     }
 }
 

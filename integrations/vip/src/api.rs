@@ -2,13 +2,14 @@
 //! list as dcos-net has it.
 
 use crate::endpoints::{Endpoint, Standing};
+use crate::local::{LocalEndpoint, LocalFront, LocalVips};
 use crate::table::Table;
 use catalog::vip::Range;
 use catalog::why::nearest;
 use catalog::{Authorizer, Interest, View};
 use model::Tenant;
 use model::vip::{Host, Key, ZONE};
-use rutter_core::{Diagnostic, LocalEndpoint, LocalFront, LocalVips};
+use rutter_core::Diagnostic;
 use rutter_http::act;
 use rutter_http::answer::Answer;
 use rutter_http::blocked::Data::Services;
@@ -18,7 +19,9 @@ use rutter_http::dialect::{Class::Bulk, Route, Verb::Get};
 use rutter_http::problem::Problem;
 use serde::Serialize;
 use serde_json::json;
+use std::any::Any;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 /// The endpoints on the agent's port.
 pub const ROUTES: &[Route] = &[
@@ -162,15 +165,17 @@ impl Listing {
         let sinks = call.context.sinks.as_deref();
         let sink = sinks.and_then(|sinks| {
             let own = sinks.reports().into_iter().find(|report| report.kind == "vip")?;
-            sinks.find(own.kind, &own.name)
+            let access: Arc<dyn Any + Send + Sync> = sinks.find(own.kind, &own.name)?;
+            access.downcast::<crate::sink::Access>().ok()
         });
-        let local = match &sink {
-            Some(sink) => sink.vips().await.transpose(),
-            None => Ok(None),
+        let local = match sink {
+            Some(sink) => sink.vips().await.map_err(failure)?,
+            None => {
+                let ranges = view.vip_ranges(TENANT).map(|(range, _)| range).collect();
+                LocalVips { ranges, ..LocalVips::default() }
+            }
         };
-        let local = local.map_err(failure)?;
-        let ranges = view.vip_ranges(TENANT).map(|(range, _)| range).collect();
-        let local = local.unwrap_or(LocalVips { ranges, ..LocalVips::default() });
+
         let mut table = Table::new(false);
         table.follow(&view, TENANT).expect("the view holds the registry");
         Ok(Listing { authorizer: view.authorizer(&call.token), view, table, local })

@@ -19,6 +19,7 @@ mod cli;
 mod datapaths;
 mod endpoints;
 mod kernel;
+mod local;
 mod naming;
 mod plan;
 mod planner;

@@ -4,15 +4,13 @@ use super::datapaths::Datapaths;
 use super::kernel::Monitor;
 use super::planner::{Planned, Planner};
 use super::settings::{Datapath, Options};
+use crate::local::{LocalFront, LocalVips};
 use algorithms::sync::lock;
 use catalog::vip::MAX_RANGES;
 use catalog::{Claim, Command, InstanceKey, NodeKey, Outcome, Reply, View, Watch};
 use gocompat::settings::Settings;
 use model::{Author, Origin, Owner, Tenant};
-use rutter_core::{
-    Applied, BoxFuture, Credential, Diagnostic, LocalFront, LocalVips, Page, Proposal, Sink,
-    SinkAccess,
-};
+use rutter_core::{Applied, BoxFuture, Credential, Diagnostic, Page, Proposal, Sink, SinkAccess};
 use sinks::{Metrics, ServerState, Tools, Way};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -48,7 +46,8 @@ struct VipSink {
     next: Instant,
 }
 
-struct Access {
+/// What the API can ask the running sink.
+pub(crate) struct Access {
     datapaths: Arc<Mutex<Datapaths>>,
     options: Options,
 }
@@ -250,6 +249,21 @@ fn count(metrics: &Metrics, planned: &Planned) {
 }
 
 impl Access {
+    /// The state of the virtual IPs on this node.
+    pub(crate) async fn vips(&self) -> Result<LocalVips, Diagnostic> {
+        let (planned, fronts) = self.fronts().await?;
+
+        let mut local = LocalVips { ranges: self.options.ranges.clone(), ..LocalVips::default() };
+        for (front, state) in fronts {
+            if let Some(key) = planned.served.get(&front).and_then(|it| it.key.clone()) {
+                local.fronts.entry(key).or_default().push(state);
+            }
+        }
+        local.refused =
+            planned.refused.iter().map(|(key, it)| (key.clone(), it.detail.clone())).collect();
+        Ok(local)
+    }
+
     /// Calls the datapaths on a thread that may block.
     fn with<T: Send + 'static>(
         &self,
@@ -299,21 +313,5 @@ impl SinkAccess for Access {
 
     fn page<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Option<Result<Page, Diagnostic>>> {
         Box::pin(std::future::ready(None))
-    }
-
-    fn vips(&self) -> BoxFuture<'_, Option<Result<LocalVips, Diagnostic>>> {
-        let local = |(planned, fronts): (Arc<Planned>, BTreeMap<_, LocalFront>)| {
-            let mut local =
-                LocalVips { ranges: self.options.ranges.clone(), ..LocalVips::default() };
-            for (front, state) in fronts {
-                if let Some(key) = planned.served.get(&front).and_then(|it| it.key.clone()) {
-                    local.fronts.entry(key).or_default().push(state);
-                }
-            }
-            local.refused =
-                planned.refused.iter().map(|(key, it)| (key.clone(), it.detail.clone())).collect();
-            local
-        };
-        Box::pin(async move { Some(self.fronts().await.map(local)) })
     }
 }

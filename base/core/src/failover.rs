@@ -27,7 +27,7 @@ pub async fn fail_over<T, F: Future<Output = Held<Option<T>>>>(
             continue;
         }
         let executed =
-            evaluate_async(&**reader, reader.view(), (LIMIT, 0), |view| execute(other, view));
+            evaluate_async(&**reader, reader.view(), LIMIT, 0, |view| execute(other, view));
         if let Ok(Ok(Some(result))) = tokio::time::timeout(LIMIT, executed).await {
             return (Some(result), tried);
         }

@@ -74,8 +74,8 @@ pub use prober::Prober;
 pub use projection::Projection;
 pub use reader::Following;
 pub use reader::{
-    Consistency, Leadership, LogPosition, ReadError, Reader, evaluate, evaluate_async, introduce,
-    with_tokens,
+    Consistency, LeaderContact, Leadership, LogPosition, ReadError, Reader, evaluate,
+    evaluate_async, introduce, with_tokens,
 };
 pub use reconciler::{Reconciled, Reconciler};
 pub use registrar::{ExistingChecks, GuestId, RegisterError, Registrar};

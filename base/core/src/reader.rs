@@ -80,6 +80,15 @@ pub enum Following {
     Lost,
 }
 
+/// A node's contact with the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LeaderContact {
+    /// Whether the node knows a leader.
+    pub has_leader: bool,
+    /// The time since the last contact, which is how old the node's view may be.
+    pub age: Duration,
+}
+
 /// Reads the catalog of one datacenter.
 pub trait Reader: Send + Sync {
     /// The latest view on this node, for DNS and stale reads.
@@ -145,9 +154,9 @@ pub trait Reader: Send + Sync {
     fn leadership(&self) -> Leadership;
 
     /// Whether there is a leader, and the time since the last contact with it.
-    fn contact(&self) -> (bool, Duration) {
+    fn contact(&self) -> LeaderContact {
         let now = self.leadership();
-        (now.leader.is_some(), now.last_contact)
+        LeaderContact { has_leader: now.leader.is_some(), age: now.last_contact }
     }
 
     /// The time of day, also on a machine whose clock differs from those of most servers.
@@ -176,20 +185,21 @@ pub async fn evaluate<T>(
     limit: Duration,
     mut function: impl FnMut(&View) -> Held<T>,
 ) -> Result<T, ReadError> {
-    evaluate_async(reader, view, (limit, 0), |view| std::future::ready(function(&view))).await
+    evaluate_async(reader, view, limit, 0, |view| std::future::ready(function(&view))).await
 }
 
-/// The same for a function that waits, and that may need `more` single rows than others. A reader that needs one node or
-/// service after the other gets all of them.
+/// The same for a function that waits, and that may need `extra_fetches` more single rows than others. A reader that needs
+/// one node or service after the other gets all of them.
 pub async fn evaluate_async<T, F: Future<Output = Held<T>>>(
     reader: &dyn Reader,
     mut view: Arc<View>,
-    (limit, more): (Duration, usize),
+    limit: Duration,
+    extra_fetches: usize,
     mut function: impl FnMut(Arc<View>) -> F,
 ) -> Result<T, ReadError> {
     let mut fetches = 0_usize;
     loop {
-        let interest = match (function(view).await, fetches.saturating_sub(more)) {
+        let interest = match (function(view).await, fetches.saturating_sub(extra_fetches)) {
             (Ok(value), _) => return Ok(value),
             (Err(NotHeld(rows)), ..NARROW_FETCHES) => rows,
             (Err(NotHeld(rows)), NARROW_FETCHES..MAX_FETCHES) => rows.widened(),
@@ -216,7 +226,7 @@ pub async fn with_tokens(
 /// Has a client agent fetch a token before its first use, unless there is no leader.
 pub async fn introduce(reader: &dyn Reader, token: &Token) {
     let view = reader.view();
-    if view.is_filtered() && reader.contact().0 {
+    if view.is_filtered() && reader.contact().has_leader {
         let _else_unknown = with_tokens(reader, view, std::slice::from_ref(token)).await;
     }
 }

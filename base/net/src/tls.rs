@@ -13,7 +13,9 @@ mod settings;
 
 pub use certificates::{Certificates, Identity, NodeCertificate};
 pub(crate) use port::drain;
-pub use port::{Connection, Expected, HANDSHAKE, HANDSHAKE_LIMIT, HTTP_2, Presented, Role, Tls};
+pub use port::{
+    Connection, Expected, HANDSHAKE, HANDSHAKE_LIMIT, HTTP_2, OutgoingTls, Presented, Role, Tls,
+};
 pub use refusal::Refusal;
 pub use settings::{BetweenNodes, OwnCertificate, Prepared, Settings, has_suite};
 

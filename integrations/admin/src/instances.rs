@@ -82,7 +82,7 @@ pub fn instances(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let query = &input.call.query;
     let tenant = input.tenant();
     // Without a server, a client agent returns what it can from the rows that it holds.
-    if input.call.here().reader.contact().0 {
+    if input.call.here().reader.contact().has_leader {
         input.view.require(Interest::Registry(tenant))?;
         input.view.require(Interest::History)?;
     }

@@ -21,7 +21,7 @@ pub(super) async fn reports(call: &Call) -> Vec<LeaseReport> {
 /// The same for any viewer.
 pub(super) async fn reports_for(viewer: &Viewer<'_>) -> Vec<LeaseReport> {
     let access = viewer.context.datacenters.here();
-    let has_leader = access.reader.contact().0;
+    let has_leader = access.reader.contact().has_leader;
     let reports =
         if has_leader { access.leases.reports(viewer.credential.clone()).await.ok() } else { None };
     let reports = reports.unwrap_or_else(|| without_leader(&access.reader.view()));

@@ -11,7 +11,7 @@ use consul_api::{blocking::with_meta, params};
 use http::StatusCode;
 use model::{Folded, Index};
 use net::http::{NextPiece, PieceSource};
-use rutter_core::{BoxFuture, Consistency};
+use rutter_core::{BoxFuture, Consistency, LeaderContact};
 use rutter_http::answer::{Answer, Content, accepts_gzip, append, compressed};
 use rutter_http::blocked::{Data, reject_if};
 use rutter_http::call::Call;
@@ -70,7 +70,7 @@ async fn response(call: &Call, request: &Request) -> Result<(Bytes, Index), Prob
     let reader = &*call.here().reader;
     let find_made = || call.state(Overviews::default).find(request);
     let make = |view: &View| {
-        let (has_leader, age) = reader.contact();
+        let LeaderContact { has_leader, age } = reader.contact();
         make(view, request, has_leader, age)
             .inspect(|it| call.state(Overviews::default).keep(request, it))
     };

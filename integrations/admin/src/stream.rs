@@ -8,7 +8,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::Index;
 use net::http::{NextPiece, PieceSource};
-use rutter_core::BoxFuture;
+use rutter_core::{BoxFuture, LeaderContact};
 use rutter_http::answer::{Answer, Content, Encoding, Stream};
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -223,7 +223,7 @@ impl Events {
 
     /// An event with the age of the data while there is no leader, and once more when there is one again.
     fn status(&mut self) -> String {
-        let (has_leader, age) = self.follower.reader().contact();
+        let LeaderContact { has_leader, age } = self.follower.reader().contact();
         if std::mem::replace(&mut self.had_leader, has_leader) && has_leader {
             return String::new();
         }

@@ -49,7 +49,7 @@ const MAX_SERVICES: usize = 64;
 pub fn why(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let options = Options::of(input)?;
     // Without a server, a client agent explains what it can from the rows that it holds.
-    if input.call.here().reader.contact().0 {
+    if input.call.here().reader.contact().has_leader {
         input.view.require(Interest::Registry(input.tenant()))?;
         input.view.require(Interest::History)?;
     }

@@ -40,9 +40,10 @@ impl Default for CloudMap {
 impl CloudMap {
     /// Reads the block. The error is everything that is wrong with it.
     pub fn read(block: Tree) -> Result<CloudMap, Vec<Diagnostic>> {
-        let (place, given) = block::members(BLOCK, block)?;
+        let block::Body { place, members: given } = block::members(BLOCK, block)?;
         let mut given: Vec<Member> = given.into_iter().map(with_lists).collect();
-        let (settings, resolved) = block::read(BLOCK, (place, given.clone()), KEYS, resolve)?;
+        let (settings, resolved) =
+            block::read(BLOCK, block::Body { place, members: given.clone() }, KEYS, resolve)?;
         if !settings.truth(&keys::AWS_COMPAT) {
             return Ok(resolved);
         }
@@ -51,7 +52,8 @@ impl CloudMap {
         of_aws
             .retain(|default| !given.iter().any(|set| set.key.eq_ignore_ascii_case(&default.key)));
         given.extend(of_aws);
-        block::read(BLOCK, (place, given), KEYS, resolve).map(|(_, resolved)| resolved)
+        block::read(BLOCK, block::Body { place, members: given }, KEYS, resolve)
+            .map(|(_, resolved)| resolved)
     }
 }
 

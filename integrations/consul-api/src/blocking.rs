@@ -6,7 +6,7 @@ use crate::recent::Recent;
 use http::StatusCode;
 use http::header::{HeaderName, HeaderValue};
 use model::Index;
-use rutter_core::{CatalogAccess, Reader};
+use rutter_core::{CatalogAccess, LeaderContact, Reader};
 use rutter_http::answer::{Answer, Content};
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -99,7 +99,7 @@ impl ReadFormat for ReadKind {
             answer = answer.with(CONSISTENCY, HeaderValue::from_static(consistency_name(options)));
         }
         if options.cached {
-            answer = with_cache(answer, call, contact.1.as_secs());
+            answer = with_cache(answer, call, contact.age.as_secs());
         }
         let is_omitted = || {
             let view = reader.view();
@@ -121,7 +121,7 @@ impl ReadFormat for ReadKind {
         match problem {
             Problem::Bad(_) | Problem::Disabled(_) => answer,
             _ if has_meta => {
-                let contact = (false, Duration::ZERO);
+                let contact = LeaderContact { has_leader: false, age: Duration::ZERO };
                 with_meta(answer, Index(1), contact, self.uses_streaming(call, options))
             }
             _ => answer,
@@ -156,7 +156,7 @@ fn with_cache(answer: Answer, call: &Call, age_s: u64) -> Answer {
 pub fn with_meta(
     answer: Answer,
     index: Index,
-    (has_leader, age): (bool, Duration),
+    LeaderContact { has_leader, age }: LeaderContact,
     uses_streaming: bool,
 ) -> Answer {
     let known = has_leader && !uses_streaming;

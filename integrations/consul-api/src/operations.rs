@@ -223,7 +223,7 @@ async fn free_name(call: &Call, node: &str) {
         false => view.authority().is_ok_and(|it| it.is_some()),
     };
     if may_exist
-        && reader.contact().0
+        && reader.contact().has_leader
         && let Err(error) = call.write(call.here(), &call.authorizer(), commands, "").await
     {
         tracing::warn!(

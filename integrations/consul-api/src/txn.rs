@@ -204,20 +204,22 @@ async fn read_only(call: &Call, mut ops: Vec<Op>, fingerprint: u64) -> Result<An
         return Ok(meta.headers(Report::failed(errors, Some(&meta)).answer()));
     }
     let operations = operations(&ops, &auth);
-    let (known_leader, last_contact) = options.contact(&*access.reader);
-    let meta = Meta::of(known_leader, last_contact);
+    let contact = options.contact(&*access.reader);
+    let meta = Meta::of(contact.has_leader, contact.age);
     let datacenter = datacenter_name(call);
     let renderer = Renderer { ops: &ops, auth: &auth, datacenter, meta: Some(&meta) };
     let limit = call.context.settings.hold_limit;
     // Each operation may name two rows, and each may have to be obtained.
-    let limits = (limit, 2 * operations.len());
+    let extra_fetches = 2 * operations.len();
     let renderer = &renderer;
     let operations = &operations;
     let tenant = auth.tenant();
     let attempt = |view: Arc<View>| async move {
         Stop::held(renderer.evaluate(call, fingerprint, || view.evaluate(tenant, operations)).await)
     };
-    Ok(meta.headers(rutter_core::evaluate_async(&*access.reader, view, limits, attempt).await??))
+    Ok(meta.headers(
+        rutter_core::evaluate_async(&*access.reader, view, limit, extra_fetches, attempt).await??,
+    ))
 }
 
 /// What is needed to render an outcome.

@@ -58,7 +58,7 @@ pub fn changed(block: Tree) -> Result<Vec<String>, Vec<Diagnostic>> {
 }
 
 fn read(block: Tree) -> Result<(Settings, MesosDns), Vec<Diagnostic>> {
-    let (place, members) = block::members(BLOCK, block)?;
+    let block::Body { place, members } = block::members(BLOCK, block)?;
     let (moved, members): (Vec<_>, Vec<_>) =
         members.into_iter().map(as_list).partition(|member| keys::elsewhere(&member.key).is_some());
     let moved = moved.iter().filter_map(|Member { key, place, .. }| {
@@ -66,7 +66,7 @@ fn read(block: Tree) -> Result<(Settings, MesosDns), Vec<Diagnostic>> {
         Some(Diagnostic { place: *place, what })
     });
     let mut diagnostics: Vec<Diagnostic> = moved.collect();
-    match block::read(BLOCK, (place, members), KEYS, resolve) {
+    match block::read(BLOCK, block::Body { place, members }, KEYS, resolve) {
         Ok(read) if diagnostics.is_empty() => return Ok(read),
         Ok(_) => {}
         Err(wrong) => diagnostics.extend(wrong),

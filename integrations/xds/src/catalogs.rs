@@ -4,7 +4,7 @@
 
 use catalog::{Authorizer, Interest, NotHeld, Token, View};
 use model::Text;
-use rutter_core::{Datacenters, Reader, TokenUse};
+use rutter_core::{Datacenters, LeaderContact, Reader, TokenUse};
 use rutter_http::access::{AccessSettings, DownPolicy};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -128,7 +128,7 @@ impl Catalogs {
         reader.present(&token);
 
         let is_down = || {
-            let (has_leader, age) = reader.contact();
+            let LeaderContact { has_leader, age } = reader.contact();
             !has_leader && age > self.access.token_ttl
         };
         match self.access.down_policy {

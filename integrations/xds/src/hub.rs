@@ -129,7 +129,7 @@ impl Hub {
             self.topics.forget_unused_clusters();
 
             let reader = self.topics.catalogs.own();
-            let age = if reader.leased().is_some() { Duration::ZERO } else { reader.contact().1 };
+            let age = if reader.leased().is_some() { Duration::ZERO } else { reader.contact().age };
             let freshness = Freshness::of(age, self.topics.dns.max_stale());
             let addresses = || lock(&self.clients).values().map(|it| it.address.ip()).collect();
             if lock(&self.gate).update(freshness, addresses, Instant::now()) {

@@ -186,7 +186,7 @@ fn settings_in(seen: &CallerView, service: &str) -> Result<Settings, Lack> {
     match Settings::of(&seen.view, service) {
         Ok(settings) => Ok(settings),
         // An agent that has started during an outage may lack the entries. Calls without a timeout are better than none.
-        Err(_) if !seen.reader.contact().0 => Ok(Settings::default()),
+        Err(_) if !seen.reader.contact().has_leader => Ok(Settings::default()),
         Err(not_held) => Err(seen.lack(not_held)),
     }
 }

@@ -496,7 +496,7 @@ impl EventLoop {
     /// there is no leader.
     fn answer_when_visible(&mut self, change: u64, reply: Option<Reply>) {
         let Some(reply) = reply else { return };
-        let (has_leader, _) = self.access.reader.contact();
+        let has_leader = self.access.reader.contact().has_leader;
         if !has_leader {
             return answer(Some(reply), Ok(()));
         }

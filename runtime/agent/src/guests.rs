@@ -138,7 +138,7 @@ impl Guests {
     }
 
     fn has_leader(&self) -> bool {
-        self.access.reader.contact().0
+        self.access.reader.contact().has_leader
     }
 
     /// Returns whether the conditions of all commands held.

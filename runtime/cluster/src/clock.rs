@@ -146,8 +146,9 @@ impl Clock {
     }
 
     /// On a client agent: uses the median of its wall clock and these two times of its server from now on.
-    pub fn follow_server(&self, times: [Timestamp; 2]) {
-        let [one, other] = times.map(|time| self.offset(time));
+    pub fn follow_server(&self, time_of_day: Timestamp, log_time: Timestamp) {
+        let one = self.offset(time_of_day);
+        let other = self.offset(log_time);
         self.earliest.store(one.min(other), Relaxed);
         self.latest.store(one.max(other), Relaxed);
 
@@ -290,7 +291,8 @@ mod tests {
     fn an_agent_corrects_its_clock_only_if_both_times_of_its_server_differ_from_it() {
         for (server, expected) in [([3, 3], 3), ([30, 30], 30), ([30, 10], 10), ([3, 10], 10)] {
             let clock = later(10 * DAY, 0);
-            clock.follow_server(server.map(|day| Timestamp(day * DAY)));
+            let [time_of_day, log_time] = server.map(|day| Timestamp(day * DAY));
+            clock.follow_server(time_of_day, log_time);
             assert_eq!(clock.time_of_day().0, expected * DAY, "{server:?}");
         }
     }

@@ -155,7 +155,7 @@ fn of_tls(members: &Members) -> Option<Condition> {
     );
     let condition = ConditionKind::UnverifiedTls.about(own, text);
 
-    let (uses_tls, _) = tls.outgoing();
+    let uses_tls = tls.outgoing().is_enabled;
     if !uses_tls {
         return Some(condition);
     }

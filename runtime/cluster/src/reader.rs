@@ -12,8 +12,8 @@ use catalog::{Interest, View, Watch};
 use consensus::planted::{self, Bug};
 use model::{Index, Timestamp};
 use rutter_core::{
-    BoxFuture, Consistency, Consumers, KeyVersions, Leadership, LogPosition, ReadError,
-    Subscription, TokenInUse,
+    BoxFuture, Consistency, Consumers, KeyVersions, LeaderContact, Leadership, LogPosition,
+    ReadError, Subscription, TokenInUse,
 };
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Acquire;
@@ -160,8 +160,8 @@ impl rutter_core::Reader for Reader {
         }
     }
 
-    fn contact(&self) -> (bool, Duration) {
-        (self.route.knows_leader(), self.age())
+    fn contact(&self) -> LeaderContact {
+        LeaderContact { has_leader: self.route.knows_leader(), age: self.age() }
     }
 
     fn now(&self) -> Timestamp {

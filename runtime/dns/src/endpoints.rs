@@ -36,8 +36,10 @@ impl Live {
     /// `PORT.port`. The view is that of `datacenter`, which is `None` for the own one.
     pub fn endpoints(
         &self,
-        (view, datacenter): (&View, Option<&str>),
-        (service, tag): (&ServiceKey, &str),
+        view: &View,
+        datacenter: Option<&str>,
+        service: &ServiceKey,
+        tag: &str,
         permissions: &Authorizer,
     ) -> Held<Vec<Endpoint>> {
         let encoder = self.encoder_of(datacenter);
@@ -67,7 +69,8 @@ impl Live {
     /// The instances that a prepared query finds in its view for a caller with this token, without its failover.
     pub fn endpoints_of_query(
         &self,
-        (view, datacenter): (&View, Option<&str>),
+        view: &View,
+        datacenter: Option<&str>,
         query: &Resolved<'_>,
         token: &Token,
     ) -> Held<Vec<Endpoint>> {

@@ -24,9 +24,11 @@ impl fmt::Debug for Other {
 impl Other {
     /// The age that responses state; 0 while its leader is reached.
     pub fn age_s(&self) -> u32 {
-        match self.reader.contact() {
-            (true, _) => 0,
-            (false, age) => u32::try_from(age.as_secs()).unwrap_or(u32::MAX),
+        let contact = self.reader.contact();
+        if contact.has_leader {
+            0
+        } else {
+            u32::try_from(contact.age.as_secs()).unwrap_or(u32::MAX)
         }
     }
 }

@@ -6,7 +6,7 @@
 //! threads read only a flag and a number.
 
 use crate::live::Settings;
-use rutter_core::Reader;
+use rutter_core::{LeaderContact, Reader};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
@@ -62,10 +62,10 @@ fn decide(settings: &Settings, reader: &dyn Reader) -> Duration {
         None => Duration::MAX,
         // A single server has every write.
         Some(limit) if reader.leased().is_some() => limit.max(PERIOD),
-        Some(limit) => limit.saturating_sub(reader.contact().1),
+        Some(limit) => limit.saturating_sub(reader.contact().age),
     };
     settings.staleness.needs_leader.store(fresh_for.is_zero(), Relaxed);
-    let (has_leader, age) = reader.contact();
+    let LeaderContact { has_leader, age } = reader.contact();
     let age_s = if has_leader { 0 } else { u32::try_from(age.as_secs()).unwrap_or(u32::MAX) };
     settings.staleness.age_s.store(age_s, Relaxed);
     if age_s > 0 { PERIOD } else { fresh_for.clamp(PERIOD, MAX_PERIOD) }

@@ -21,7 +21,7 @@ use algorithms::sync::lock;
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Token, View};
 use http::HeaderName;
-use rutter_core::{AgentTokens, Consistency};
+use rutter_core::{AgentTokens, Consistency, LeaderContact};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -148,14 +148,14 @@ impl Call {
         self.remember_token(permissions.accessor());
         let inspector = self.caller.as_ref().and_then(|caller| caller.inspector.as_ref());
         let is_inspector_new = inspector.inspect(|it| reader.present(it)).is_some_and(|it| {
-            view.is_filtered() && view.authorizer(it).is_unknown() && reader.contact().0
+            view.is_filtered() && view.authorizer(it).is_unknown() && reader.contact().has_leader
         });
         let is_open = !self.is_identified && self.dialect().is_open(self.endpoint);
         if is_recovery || !permissions.is_enforced() || is_open {
             return Some(Ok(()));
         }
         let is_down = || {
-            let (has_leader, age) = reader.contact();
+            let LeaderContact { has_leader, age } = reader.contact();
             !has_leader && age > settings.token_ttl
         };
         if settings.down_policy != DownPolicy::ExtendCache && is_down() {

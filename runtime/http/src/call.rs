@@ -215,8 +215,8 @@ impl Call {
             let make = |_| function(&view);
             Stop::held(self.scheduler.evaluate(work, OnOverload::Reject, find_made, make).await)
         };
-        let limits = (self.context.settings.hold_limit, 0);
-        rutter_core::evaluate_async(&*self.here().reader, view, limits, attempt).await?
+        let limit = self.context.settings.hold_limit;
+        rutter_core::evaluate_async(&*self.here().reader, view, limit, 0, attempt).await?
     }
 
     /// The whole body, up to the server's limit.

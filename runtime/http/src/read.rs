@@ -314,7 +314,7 @@ impl<'d> ReadRequest<'d> {
                 Err(NotHeld(rows)) => view = reader.hold_small(rows, limit).await?,
             }
         }
-        rutter_core::evaluate_async(reader, view, (limit, 0), attempt).await?
+        rutter_core::evaluate_async(reader, view, limit, 0, attempt).await?
     }
 
     /// Makes and caches the result, or uses that of a concurrent request for the same read.

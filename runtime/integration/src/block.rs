@@ -27,17 +27,26 @@ impl Errors {
     }
 }
 
+/// The content of a block in a configuration file.
+pub struct Body {
+    /// Where the block begins.
+    pub place: Place,
+    /// Its keys with their values.
+    pub members: Vec<Member>,
+}
+
 /// The position and the members of a block, for [`read`].
-pub fn members(block: &str, tree: Tree) -> Result<(Place, Vec<Member>), Vec<Diagnostic>> {
+pub fn members(block: &str, tree: Tree) -> Result<Body, Vec<Diagnostic>> {
     let place = tree.place;
     let not_a_block = || vec![Diagnostic { place, what: format!("{block} must be a block") }];
-    Ok((place, gocompat::settings::members(tree).ok_or_else(not_a_block)?))
+    let members = gocompat::settings::members(tree).ok_or_else(not_a_block)?;
+    Ok(Body { place, members })
 }
 
 /// Reads the members of a block at `place`. `resolve` validates the values beyond the limits of their keys.
 pub fn read<T>(
     block: &str,
-    (place, members): (Place, Vec<Member>),
+    Body { place, members }: Body,
     keys: &[Key],
     resolve: impl FnOnce(&Settings, &mut Errors) -> T,
 ) -> Result<(Settings, T), Vec<Diagnostic>> {

@@ -29,8 +29,10 @@ impl View {
         &self,
         from: Position,
         sent: Option<&View>,
-        (held, added): (&Interests, &[Interest]),
-        (before, now): (Option<&Visibility>, &Visibility),
+        held: &Interests,
+        added: &[Interest],
+        before: Option<&Visibility>,
+        now: &Visibility,
     ) -> Changes {
         let before = before.filter(|before| self.continues(from) && now.continues(before));
         let from = before.map_or(Position::default(), |_| from);

@@ -278,7 +278,11 @@ impl Tx<'_> {
     }
 
     fn update_object(&mut self, mut object: Object) -> Option<()> {
-        let old = self.object(object.key()).filter(|_| !self.has_name_of_other(&object))?;
+        let old = self.object(object.key())?;
+        if self.has_name_of_other(&object) {
+            return None;
+        }
+
         if let (Object::Token(new), Some(old)) = (&mut object, old.token()) {
             new.digest = old.digest;
         }

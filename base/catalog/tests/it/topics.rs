@@ -63,8 +63,10 @@ fn check(seed: u64) -> usize {
                 let changes = now.visible_changes(
                     then.position(),
                     Some(&then),
-                    (&interests, &[]),
-                    (Some(&before), &after),
+                    &interests,
+                    &[],
+                    Some(&before),
+                    &after,
                 );
                 assert!(changes.is_empty(), "seed {seed}, step {step}: {interests:?} {changes:?}");
                 assert_eq!(before.fingerprint(), after.fingerprint(), "seed {seed}, step {step}");

@@ -89,13 +89,16 @@ fn follow(
     server: &View,
     last: Option<&View>,
     wanted: &[Interest],
-    both: (Option<&Visibility>, &Visibility),
+    before: Option<&Visibility>,
+    now: &Visibility,
 ) {
     let bytes = encode_changes(&server.visible_changes(
         replica.position(),
         last,
-        (replica.interests(), wanted),
-        both,
+        replica.interests(),
+        wanted,
+        before,
+        now,
     ));
     let text = String::from_utf8_lossy(&bytes);
     assert!(!text.contains(OF_QUERY) && !text.contains("credential"), "a secret was sent");
@@ -239,12 +242,12 @@ fn check(seed: u64) -> usize {
         let executes = step >= 40;
         let wanted = if step == 40 { of_query.to_vec() } else { vec![interest(&mut dice, server)] };
         let now = visibility(server, &tokens, executes);
-        follow(&mut replica, server, last.as_ref(), &wanted, (before.as_ref(), &now));
+        follow(&mut replica, server, last.as_ref(), &wanted, before.as_ref(), &now);
 
         let view = view_of(&replica);
         let mut fresh = Replica::default();
         let interests = Vec::from_iter(replica.interests().iter().cloned());
-        follow(&mut fresh, server, None, &interests, (None, &now));
+        follow(&mut fresh, server, None, &interests, None, &now);
         let all = tokens.iter().cloned().chain(executes.then(|| Token::new(OF_QUERY)));
         let permissions: Vec<_> = all.map(|token| server.authorizer(&token)).collect();
         let held = rows(&view, &permissions);
@@ -294,7 +297,7 @@ fn no_client_can_present_the_alias_of_a_token_and_an_older_agent_gets_no_secret_
     let older = Visibility::new(&server, Exposure::AllButSecrets, None);
     for (visibility, is_usable) in [(visibility(&server, &[], true), false), (older, true)] {
         let mut replica = Replica::default();
-        follow(&mut replica, &server, None, &[Interest::Everything], (None, &visibility));
+        follow(&mut replica, &server, None, &[Interest::Everything], None, &visibility);
         let view = view_of(&replica);
         let alias = Token::new(&view.queries(TENANT).expect(HELD).value[0].token);
         assert_eq!(view.authorizer(&alias) == server.authorizer(&Token::new(OF_QUERY)), is_usable);

@@ -26,7 +26,7 @@ pub(super) const NO_ANSWER: &str = "the server does not answer";
 pub(super) const NO_HANDSHAKE: &str = "the server accepts no connections";
 
 /// With which key a connection was made, whether with TLS, and with which certificate.
-pub(super) type Proven = (Option<Secret>, (bool, Option<u64>));
+pub(super) type Proven = (Option<Secret>, crate::tls::OutgoingTls);
 
 /// Opens the TCP connection.
 pub(super) async fn open(address: SocketAddr) -> io::Result<TcpStream> {

@@ -98,6 +98,15 @@ pub(crate) struct Accepts {
     pub plain: bool,
 }
 
+/// How this node makes its own connections.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OutgoingTls {
+    /// Whether they use TLS.
+    pub is_enabled: bool,
+    /// A hash that identifies the certificate that they present, if any.
+    pub certificate: Option<u64>,
+}
+
 impl Tls {
     /// Uses these settings for new connections.
     pub fn set(&self, prepared: Prepared) {
@@ -231,13 +240,13 @@ impl Tls {
 
     /// Whether own connections use TLS, and which certificate they present. One that was made otherwise should be
     /// made again.
-    pub fn outgoing(&self) -> (bool, Option<u64>) {
+    pub fn outgoing(&self) -> OutgoingTls {
         let prepared = self.prepared().filter(|prepared| prepared.client.is_some());
         let identity = prepared.as_ref().and_then(|prepared| prepared.settings.identity.as_ref());
         // The serial number is in the first lines.
         let hash = identity
             .map(|it| BuildHasherDefault::<DefaultHasher>::new().hash_one(it.chain.pem.get(..128)));
-        (prepared.is_some(), hash)
+        OutgoingTls { is_enabled: prepared.is_some(), certificate: hash }
     }
 
     /// Whether this node has yet to get its certificate, and with it the roots, from the cluster's authority.
@@ -264,7 +273,7 @@ impl Tls {
             return None;
         }
 
-        self.outgoing().1
+        self.outgoing().certificate
     }
 
     /// Makes the handshake with another node, if own connections use TLS.

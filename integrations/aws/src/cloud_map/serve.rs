@@ -134,7 +134,7 @@ async fn view(
     }
 
     let may_be_old = freshness == Freshness::LastKnown && reader.is_complete();
-    let has_leader = || reader.contact().0;
+    let has_leader = || reader.contact().has_leader;
     // Do not wait for an election if the last known view will do.
     if !may_be_old || has_leader() {
         match reader.current(Consistency::Default).await {
@@ -145,7 +145,7 @@ async fn view(
     }
 
     let view = reader.view();
-    let (_, age) = reader.contact();
+    let age = reader.contact().age;
     Ok((view, Some(age)))
 }
 

@@ -11,7 +11,7 @@ use catalog::query::{self, Caller, Execution, Resolved, Unresolved};
 use catalog::{Offer, View};
 use gocompat::number;
 use model::{Index, Tenant};
-use rutter_core::Reader;
+use rutter_core::{LeaderContact, Reader};
 use rutter_http::answer::{append, json};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
@@ -180,7 +180,7 @@ pub fn explain(input: &ReadInput, name: &str) -> Result<ReadOutput, Stop> {
 /// Adds the fields that repeat the headers to the object in the body.
 pub fn add_meta(call: &Call, options: &ReadOptions, found: &mut ReadOutput, reader: &dyn Reader) {
     let Body::Raw(body) = &found.body else { return };
-    let (has_leader, contact) = options.contact(reader);
+    let LeaderContact { has_leader, age: contact } = options.contact(reader);
     let meta = json(&value!({
         "Index": found.index.0,
         "LastContact": u64::try_from(contact.as_nanos()).unwrap_or(u64::MAX),

@@ -118,7 +118,11 @@ fn read(line: usize, text: &str) -> Option<BindLine> {
     let [keyword, address, options @ ..] = words.as_slice() else { return None };
     // With this option, HAProxy can open addresses that the host does not have.
     let is_foreign = options.iter().any(|word| word == "transparent");
-    let opens = address.split(',').filter(|_| !is_foreign).filter_map(socket_address).collect();
+    let opens = if is_foreign {
+        Vec::new()
+    } else {
+        address.split(',').filter_map(socket_address).collect()
+    };
     (keyword == "bind").then_some(BindLine { line, words, opens })
 }
 

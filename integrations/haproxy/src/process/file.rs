@@ -59,8 +59,9 @@ impl Target {
     /// Checks that the file can be replaced. Changes nothing.
     pub fn open(path: &Path) -> Result<Target, String> {
         let problem = |why: String| Err(format!("{}: {why}", path.display()));
-        let Some(directory) = path.parent().filter(|_| path.is_absolute()) else {
-            return problem("the path must begin with /".into());
+        let directory = match path.parent() {
+            Some(directory) if path.is_absolute() => directory,
+            _ => return problem("the path must begin with /".into()),
         };
         if !directory.is_dir() {
             return problem(format!("there is no directory {}; create it", directory.display()));

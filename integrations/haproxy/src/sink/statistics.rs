@@ -73,8 +73,10 @@ pub fn explain(
             };
         let backends =
             Vec::from_iter(snapshot.configuration.backends().filter(|it| it.app == app.id));
-        for task in app.tasks.iter().filter(|_| backends.is_empty() && !complaints.is_empty()) {
-            add(&task.instance, AtEdge { state: "not published".into(), ..AtEdge::default() });
+        if backends.is_empty() && !complaints.is_empty() {
+            for task in &app.tasks {
+                add(&task.instance, AtEdge { state: "not published".into(), ..AtEdge::default() });
+            }
         }
         for backend in backends {
             let rows = stat.as_ref().map(|stat| rows(stat, &backend.name));

@@ -216,9 +216,9 @@ async fn workers_do_not_run_as_root() {
     let mut router = Router::new();
     router.apply(&view(&[])).await;
     let own = nix::unistd::User::from_name("haproxy").unwrap();
-    let expected = match own.filter(|_| router.process.has_own_user()) {
-        Some(user) => user.uid,
-        None => nix::unistd::geteuid(),
+    let expected = match own {
+        Some(user) if router.process.has_own_user() => user.uid,
+        _ => nix::unistd::geteuid(),
     };
     let worker = router.process.status().workers[0].pid;
     let status = std::fs::read_to_string(format!("/proc/{worker}/status")).unwrap();

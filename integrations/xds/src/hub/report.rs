@@ -205,7 +205,7 @@ impl Subscribers for Hub {
     }
 
     fn left_out(&self, view: &View, service: &ServiceKey) -> Vec<(InstanceKey, &'static str)> {
-        let all = self.topics.dns.endpoints((view, None), (service, ""), &full_permissions(view));
+        let all = self.topics.dns.endpoints(view, None, service, "", &full_permissions(view));
         let name_problem = unfit_for_cluster(service.service.as_str(), &self.topics.dns);
 
         let with_cause = |it: dns::Endpoint| {

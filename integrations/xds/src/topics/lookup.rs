@@ -97,7 +97,6 @@ impl Topics {
         caller: &Caller,
     ) -> Result<Found, Lack> {
         let datacenter = target.datacenter.as_ref();
-        let catalog = (&*seen.view, target.datacenter.as_deref());
         let port = target.port.unwrap_or(0);
 
         let mut found = Found::default();
@@ -109,7 +108,13 @@ impl Topics {
 
         match subject {
             Subject::Service { service, tag, .. } => {
-                let endpoints = self.dns.endpoints(catalog, (service, tag), &seen.permissions);
+                let endpoints = self.dns.endpoints(
+                    &seen.view,
+                    target.datacenter.as_deref(),
+                    service,
+                    tag,
+                    &seen.permissions,
+                );
                 found.endpoints = endpoints.map_err(|it| seen.lack(it))?;
                 found.origin.service = Some((*service).clone());
                 found.origin.is_denied = is_denied(service, &seen.permissions);
@@ -154,8 +159,12 @@ impl Topics {
         found.origin.is_denied =
             query.row.token.is_empty() && is_denied(&query.service_key(), &seen.permissions);
 
-        let catalog = (&*seen.view, target.datacenter.as_deref());
-        let endpoints = self.dns.endpoints_of_query(catalog, &query, &seen.token);
+        let endpoints = self.dns.endpoints_of_query(
+            &seen.view,
+            target.datacenter.as_deref(),
+            &query,
+            &seen.token,
+        );
         found.endpoints = endpoints.map_err(|it| seen.lack(it))?;
 
         if found.endpoints.is_empty() {
@@ -194,8 +203,12 @@ impl Topics {
             reader.present(&token);
 
             let view = reader.view();
-            let catalog = (&*view, datacenter.as_deref());
-            let endpoints = self.dns.endpoints_of_query(catalog, &query.elsewhere(&view), &token);
+            let endpoints = self.dns.endpoints_of_query(
+                &view,
+                datacenter.as_deref(),
+                &query.elsewhere(&view),
+                &token,
+            );
             found.endpoints = endpoints.map_err(|it| Lack::Rows(Arc::clone(&reader), it.0))?;
             found.others.push((reader, view.index()));
 

@@ -260,7 +260,7 @@ impl Agents {
 
         let is_renewal =
             enrolment::has_certificate(&self.access.reader.view(), sender, &signing.node);
-        let (knows_leader, _age) = self.access.reader.contact();
+        let knows_leader = self.access.reader.contact().has_leader;
         if is_renewal && !knows_leader {
             return Ok(None);
         }

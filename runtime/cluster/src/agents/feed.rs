@@ -78,12 +78,13 @@ pub(super) struct Step {
 impl Step {
     /// The changes of `held`, with all rows of `requested`.
     pub fn changes(&self, held: &Interests, requested: &[Interest]) -> Changes {
-        let visibilities = (self.old_visibility.as_deref(), &*self.visibility);
         self.view.visible_changes(
             self.from,
             self.old_view.as_deref(),
-            (held, requested),
-            visibilities,
+            held,
+            requested,
+            self.old_visibility.as_deref(),
+            &self.visibility,
         )
     }
 

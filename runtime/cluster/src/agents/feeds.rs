@@ -310,8 +310,7 @@ impl Feeds {
     }
 
     fn knows_leader(&self) -> bool {
-        let (knows_leader, _age) = self.reader.contact();
-        knows_leader
+        self.reader.contact().has_leader
     }
 
     /// Takes the changes from the history if that is enough, and otherwise collects whole interests.

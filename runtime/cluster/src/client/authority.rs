@@ -72,7 +72,7 @@ impl Remote {
         })?;
 
         signing.digest = catalog::acl::digest(secret).to_vec();
-        let (uses_tls, _certificate) = tls.outgoing();
+        let uses_tls = tls.outgoing().is_enabled;
         signing.secret = uses_tls.then(|| Tokens { secrets: vec![secret.to_owned()] });
         Ok(())
     }

@@ -7,8 +7,8 @@ use crate::forward::route::TIMEOUT;
 use catalog::{Interest, Token, View, Watch};
 use model::Index;
 use rutter_core::{
-    BoxFuture, Consistency, Consumers, Following, KeyVersions, Leadership, LogPosition, ReadError,
-    Subscription,
+    BoxFuture, Consistency, Consumers, Following, KeyVersions, LeaderContact, Leadership,
+    LogPosition, ReadError, Subscription,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -192,9 +192,9 @@ impl rutter_core::Reader for Reader {
         Leadership { leader: contact.leader.clone(), is_leader: false, last_contact: contact.age() }
     }
 
-    fn contact(&self) -> (bool, Duration) {
+    fn contact(&self) -> LeaderContact {
         let contact = self.0.link.contact.borrow();
-        (contact.leader.is_some(), contact.age())
+        LeaderContact { has_leader: contact.leader.is_some(), age: contact.age() }
     }
 
     fn now(&self) -> model::Timestamp {

@@ -6,7 +6,7 @@ use algorithms::sync::lock;
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, Outcome, Reply};
 use consensus::ProposeError;
 use model::{Index, KvKey, Nanos, Node, NodeName, Session, SessionId, Tenant};
-use rutter_core::{Consistency, Credential, ReadError, Reader, WriteError};
+use rutter_core::{Consistency, Credential, LeaderContact, ReadError, Reader, WriteError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -218,12 +218,15 @@ async fn reads_wait_for_an_election_and_fail_without_a_leader() {
     tokio::time::sleep(Duration::from_secs(2)).await;
     network.elect(Some(2));
     assert_eq!(waits.await.expect("no panic"), Ok(Index(0)));
-    assert_eq!(reader.contact(), (true, Duration::from_millis(7)));
+    assert_eq!(reader.contact(), LeaderContact { has_leader: true, age: Duration::from_millis(7) });
     network.elect(None);
     let began = Instant::now();
     assert_eq!(current(Arc::clone(&reader)).await, Err(ReadError::NoLeader));
     assert_eq!(began.elapsed(), TIMEOUT);
-    assert_eq!(reader.contact(), (false, Duration::from_millis(7)));
+    assert_eq!(
+        reader.contact(),
+        LeaderContact { has_leader: false, age: Duration::from_millis(7) }
+    );
 }
 
 #[tokio::test(start_paused = true)]

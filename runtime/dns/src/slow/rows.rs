@@ -126,8 +126,7 @@ impl Slow {
         reader: &dyn Reader,
         attempt: impl FnMut(Arc<View>) -> F,
     ) -> Option<T> {
-        let evaluation =
-            rutter_core::evaluate_async(reader, reader.view(), (self.hold, 0), attempt);
+        let evaluation = rutter_core::evaluate_async(reader, reader.view(), self.hold, 0, attempt);
         timeout(self.hold, evaluation).await.ok()?.ok()?
     }
 

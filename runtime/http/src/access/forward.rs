@@ -135,7 +135,7 @@ impl Call {
         let accepts_last_known = is_read
             && (self.query.has("stale") || self.query.has("cached"))
             && !matches!(when(self), Some(When::Always | When::Filtered));
-        if accepts_last_known && !self.here().reader.contact().0 {
+        if accepts_last_known && !self.here().reader.contact().has_leader {
             return Ok(None);
         }
         Ok(self.send_to_server().await?.map(answer))

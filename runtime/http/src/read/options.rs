@@ -2,7 +2,7 @@
 
 use super::At;
 use catalog::View;
-use rutter_core::{Consistency, ReadError, Reader};
+use rutter_core::{Consistency, LeaderContact, ReadError, Reader};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -62,21 +62,23 @@ impl ReadOptions {
 
     /// Whether this node's own view is sufficient for a stale read.
     pub(super) fn accepts_view_of(&self, reader: &dyn Reader) -> bool {
-        reader.is_complete() && self.most_behind.is_none_or(|most| reader.contact().1 <= most)
+        reader.is_complete() && self.most_behind.is_none_or(|most| reader.contact().age <= most)
     }
 
     /// Whether there is a leader, and how old a view from [`view`](Self::view) may be.
-    pub fn contact(&self, reader: &dyn Reader) -> (bool, Duration) {
+    pub fn contact(&self, reader: &dyn Reader) -> LeaderContact {
         match self.consistency {
-            None => self.age.map_or_else(|| reader.contact(), |age| (false, age)),
+            None => self
+                .age
+                .map_or_else(|| reader.contact(), |age| LeaderContact { has_leader: false, age }),
             // The leader has just confirmed it.
-            Some(_) => (true, Duration::ZERO),
+            Some(_) => LeaderContact { has_leader: true, age: Duration::ZERO },
         }
     }
 }
 
 /// The current view; `None` without a leader, at once if that is known.
 async fn confirmed(reader: &dyn Reader) -> Option<Arc<View>> {
-    let (has_leader, _) = reader.contact();
+    let has_leader = reader.contact().has_leader;
     if has_leader { reader.current(Consistency::Default).await.ok() } else { None }
 }

@@ -87,7 +87,7 @@ impl ReadRequest<'_> {
         let mut is_due = matches!(problem, Problem::Read(ReadError::TooLarge(_)));
         loop {
             let last = self.last_result().filter(|it| accepts_last && it.output.is_some());
-            if is_due && (last.is_none() || reader.contact().0) {
+            if is_due && (last.is_none() || reader.contact().has_leader) {
                 match self.call.send_to_server().await {
                     Ok(Some(response)) => return Ok(self.remember(response)),
                     Ok(None) => {}

@@ -38,7 +38,7 @@ impl Outside {
             limited(self.visible(reader, rows)).await.map_err(|why| format!("{name}: {why}"))?;
         let following = reader.following();
         let error = (following == Following::Lost).then(|| {
-            let since = jiff::Timestamp::now() - reader.contact().1;
+            let since = jiff::Timestamp::now() - reader.contact().age;
             format!("{name}: no server responds; its rows of {since:.0} are used")
         });
         slot.change(|known| {

@@ -49,7 +49,7 @@ fn task(number: u16, condition: Condition) -> Task {
         since: Index(number.into()),
         host: "10.0.0.1".into(),
         // Not every task has the second port.
-        endpoints: vec![endpoint(100), endpoint(200).filter(|_| !number.is_multiple_of(4))],
+        endpoints: vec![endpoint(100), if number.is_multiple_of(4) { None } else { endpoint(200) }],
         condition,
     }
 }

@@ -154,7 +154,7 @@ impl Replicator {
         if let Some(day) = response.clock_ms
             && let Some(log) = response.log_clock_ms
         {
-            self.shared.published.clock.follow_server([day, log].map(Timestamp));
+            self.shared.published.clock.follow_server(Timestamp(day), Timestamp(log));
         }
         Ok(())
     }

@@ -180,7 +180,7 @@ impl Lines {
             syslog.write(level, &plain);
         }
         if let Some(file) = &self.file {
-            lock(&file).write(plain.as_bytes());
+            lock(file).write(plain.as_bytes());
         }
     }
 }

@@ -57,7 +57,7 @@ impl std::fmt::Debug for Open {
 
 /// The counts stay consistent after a panic elsewhere, because each change is one step.
 fn lock(open: &Mutex<Open>) -> MutexGuard<'_, Open> {
-    lock(&open)
+    lock(open)
 }
 
 impl Connections {

@@ -132,7 +132,7 @@ pub fn run(words: &[OsString]) -> io::Result<()> {
 /// The agent never writes: the wait ends when the agent ends, or closes its end to stop the program.
 fn watch(mut agent: UnixStream, children: &Mutex<()>) {
     while agent.read(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {}
-    let _held = lock(&children);
+    let _held = lock(children);
     end_children();
     // Group 0 is our own. It cannot fail: the group has at least this process.
     let _ = killpg(Pid::from_raw(0), Signal::SIGKILL);

@@ -97,7 +97,7 @@ impl<V> Store<V> {
     /// Poisoning is ignored: at worst an entry is missing in `order` and is never evicted.
     fn shard(&self, hash: u64) -> MutexGuard<'_, Shard<V>> {
         let shard = &self.shards[usize::try_from(hash).unwrap_or_default() % SHARDS];
-        lock(&shard)
+        lock(shard)
     }
 }
 

@@ -149,7 +149,12 @@ pub fn resolve(typed: &[OwnSetting]) -> (Own, Vec<String>) {
         };
         if let Some(known) = own::KEYS.iter().find(|known| known.name == key) {
             let read = settings.set(known, known.name, tree.clone());
-            report(read.err().map(|what| Diagnostic { place: *place, what }).into_iter().collect());
+            report(
+                read.err()
+                    .map(|error| Diagnostic { place: *place, what: error.to_string() })
+                    .into_iter()
+                    .collect(),
+            );
             continue;
         }
         report(match &**key {

@@ -33,7 +33,7 @@ pub fn read_zones(key: &str, tree: Tree, zones: &mut Zones) -> Result<(), Vec<Di
 fn read_zone(key: &str, zone: &str, tree: Tree) -> anyhow::Result<Vec<SocketAddr>> {
     let shown = format!("{key}: {zone}");
     dns::Apex::new(zone, dns::Soa::default()).with_context(|| key.to_owned())?;
-    let Json::Array(items) = Kind::Texts.read(&shown, tree).map_err(anyhow::Error::msg)? else {
+    let Json::Array(items) = Kind::Texts.read(&shown, tree)? else {
         return Ok(Vec::new());
     };
     let texts = items.into_iter().filter_map(|item| match item {

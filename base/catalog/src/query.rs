@@ -14,7 +14,7 @@ mod criteria;
 mod template;
 
 pub use criteria::Criteria;
-pub use template::check_template;
+pub use template::{TemplateError, check_template};
 
 use crate::why::Causes;
 use crate::{Health, Held, Interest, Offer, ServiceKey, Token, View};

@@ -5,12 +5,12 @@
 //! and the table in the manual are generated from the same constants.
 //!
 //! ```
-//! use lang::settings::{Key, Settings};
+//! use gocompat::settings::{Key, Settings};
 //!
 //! const PATH: Key = Key::text("path", "the directory to read");
 //! const RETRIES: Key = Key::whole("retries", "how often a failed read is repeated", 3, 0, 100);
 //!
-//! let block = lang::hcl::parse(r#"path = "/etc""#).unwrap();
+//! let block = gocompat::hcl::parse(r#"path = "/etc""#).unwrap();
 //! let settings = Settings::read("source", block, &[PATH, RETRIES]).unwrap();
 //! assert_eq!((settings.text(&PATH), settings.whole(&RETRIES)), ("/etc", 3));
 //! ```
@@ -19,7 +19,7 @@ mod adapter;
 mod kind;
 
 pub use adapter::{Adapter, Configured};
-pub use kind::Kind;
+pub use kind::{InvalidValue, Kind};
 
 use crate::hcl::quote;
 use crate::json::Json;
@@ -171,13 +171,13 @@ impl Key {
     }
 
     /// Reads the value of the key; `None` if it is `null`.
-    fn read(&self, shown_as: &str, tree: Tree) -> Result<Option<Setting>, String> {
+    fn read(&self, shown_as: &str, tree: Tree) -> Result<Option<Setting>, InvalidValue> {
         let out_of_range = |least: String, most: Option<String>| {
             let bounds = match most {
                 Some(most) => format!("it must be between {least} and {most}"),
                 None => format!("it must be at least {least}"),
             };
-            Err(format!("{shown_as} is out of range; {bounds}"))
+            Err(InvalidValue(format!("{shown_as} is out of range; {bounds}")))
         };
         if self.form == Form::TextsByName {
             return read_by_name(shown_as, tree);
@@ -185,11 +185,11 @@ impl Key {
         match (self.form, self.kind().read(shown_as, tree)?) {
             (_, Json::Null) => Ok(None),
             (Form::Text, Json::String(text)) if text.is_empty() => {
-                Err(format!("{shown_as} must not be empty"))
+                Err(InvalidValue(format!("{shown_as} must not be empty")))
             }
             (Form::Text | Form::TextOr(_), Json::String(text)) => Ok(Some(Setting::Text(text))),
             (Form::Texts, Json::Array(items)) if items.is_empty() => {
-                Err(format!("{shown_as} must not be empty"))
+                Err(InvalidValue(format!("{shown_as} must not be empty")))
             }
             (Form::Texts | Form::TextsOr(_), Json::Array(items)) => {
                 let texts = items.into_iter().filter_map(|item| match item {
@@ -236,11 +236,12 @@ enum Setting {
 }
 
 /// Reads a block of lists. If a name is repeated, its last list counts.
-fn read_by_name(shown_as: &str, tree: Tree) -> Result<Option<Setting>, String> {
+fn read_by_name(shown_as: &str, tree: Tree) -> Result<Option<Setting>, InvalidValue> {
     if tree.value == Value::Null {
         return Ok(None);
     }
-    let members = members(tree).ok_or_else(|| format!("{shown_as} must be a block"))?;
+    let members =
+        members(tree).ok_or_else(|| InvalidValue(format!("{shown_as} must be a block")))?;
     let mut found = BTreeMap::new();
     for Member { key, tree, .. } in members {
         let list = Key::texts_or("", "", &[]).read(&format!("{shown_as}.{key}"), tree)?;
@@ -285,7 +286,7 @@ impl Settings {
     }
 
     /// Sets a key to a value; `null` changes nothing. Error messages call the key `shown_as`.
-    pub fn set(&mut self, key: &Key, shown_as: &str, tree: Tree) -> Result<(), String> {
+    pub fn set(&mut self, key: &Key, shown_as: &str, tree: Tree) -> Result<(), InvalidValue> {
         if let Some(value) = key.read(shown_as, tree)? {
             self.0.insert(key.name, value);
         }
@@ -312,7 +313,7 @@ impl Settings {
                 complaints.push(Diagnostic { place, what: unknown(&shown_as, nearest) });
                 continue;
             };
-            if let Err(what) = settings.set(known, &shown_as, tree) {
+            if let Err(InvalidValue(what)) = settings.set(known, &shown_as, tree) {
                 refused.push(known.name);
                 complaints.push(Diagnostic { place, what });
             }

@@ -24,22 +24,48 @@ pub struct Element {
     pub children: Vec<Element>,
 }
 
+/// Why a document was rejected.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum XmlError {
+    /// It has another encoding.
+    #[error("it is not UTF-8")]
+    NotUtf8,
+    /// It is malformed; the text is the parser's.
+    #[error("{0}")]
+    Syntax(String),
+    /// It exceeds one of the [`Limits`].
+    #[error("it has too many elements")]
+    TooManyElements,
+    /// It uses an entity that XML does not predefine.
+    #[error("unknown entity")]
+    UnknownEntity,
+    /// It declares a document type, which could define entities.
+    #[error("a document type is not allowed")]
+    DocumentType,
+    /// Its start and end tags do not match up.
+    #[error("an element is not closed")]
+    Unclosed,
+    /// It has no root element, several, or text beside the root.
+    #[error("it must have exactly one root element")]
+    NoSingleRoot,
+}
+
 impl Element {
     /// Parses a document. The error says what is wrong with it.
-    pub fn parse(body: &[u8], limits: Limits) -> Result<Element, String> {
-        let text = std::str::from_utf8(body).map_err(|_| "it is not UTF-8")?;
+    pub fn parse(body: &[u8], limits: Limits) -> Result<Element, XmlError> {
+        let text = std::str::from_utf8(body).map_err(|_| XmlError::NotUtf8)?;
         let mut reader = Reader::from_str(text);
         reader.config_mut().expand_empty_elements = true;
         // The first stands for the document.
         let mut open = vec![Element::default()];
         let mut count = 0;
         loop {
-            let event = reader.read_event().map_err(|error| error.to_string())?;
+            let event = reader.read_event().map_err(|error| XmlError::Syntax(error.to_string()))?;
             let depth = open.len() - 1;
             let current = &mut open[depth];
             match event {
                 Event::Start(_) if depth == limits.depth || count == limits.elements => {
-                    return Err("it has too many elements".to_owned());
+                    return Err(XmlError::TooManyElements);
                 }
                 Event::Start(start) => {
                     count += 1;
@@ -53,26 +79,30 @@ impl Element {
                 Event::Text(text) => current.text.push_str(&text.xml10_content()),
                 Event::CData(text) => current.text.push_str(&text.xml10_content()),
                 Event::GeneralRef(name) => {
-                    match name.resolve_char_ref().map_err(|error| error.to_string())? {
+                    match name
+                        .resolve_char_ref()
+                        .map_err(|error| XmlError::Syntax(error.to_string()))?
+                    {
                         Some(character) => current.text.push(character),
                         None => {
-                            current.text += resolve_xml_entity(&name).ok_or("unknown entity")?
+                            current.text +=
+                                resolve_xml_entity(&name).ok_or(XmlError::UnknownEntity)?
                         }
                     }
                 }
-                Event::DocType(_) => return Err("a document type is not allowed".to_owned()),
+                Event::DocType(_) => return Err(XmlError::DocumentType),
                 Event::Eof if depth == 0 => return current.root(),
-                Event::Eof | Event::End(_) => return Err("an element is not closed".to_owned()),
+                Event::Eof | Event::End(_) => return Err(XmlError::Unclosed),
                 Event::Empty(_) | Event::Comment(_) | Event::Decl(_) | Event::PI(_) => {}
             }
         }
     }
 
     /// The only element of the document.
-    fn root(&mut self) -> Result<Element, String> {
+    fn root(&mut self) -> Result<Element, XmlError> {
         match self.children.pop() {
             Some(root) if self.children.is_empty() && self.text.trim().is_empty() => Ok(root),
-            _ => Err("it must have exactly one root element".to_owned()),
+            _ => Err(XmlError::NoSingleRoot),
         }
     }
 

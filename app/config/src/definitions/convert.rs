@@ -68,7 +68,7 @@ fn member(
         Kept(name) => put(out, name, plain(tree)),
         Is(kind, name) => match kind.read(key, tree) {
             Ok(value) => put(out, name, value),
-            Err(why) => report(place, why),
+            Err(why) => report(place, why.to_string()),
         },
         Names(kind, name) => match names(*kind, key, place, tree) {
             Ok(value) => put(out, name, value),
@@ -122,7 +122,8 @@ fn names(kind: Kind, key: &str, place: Place, tree: Tree) -> Result<Json, (Place
     };
     let mut out = Vec::new();
     for Member { key: name, place, tree } in members {
-        let value = kind.read(&format!("{key}.{name}"), tree).map_err(|why| (place, why))?;
+        let value =
+            kind.read(&format!("{key}.{name}"), tree).map_err(|why| (place, why.to_string()))?;
         put(&mut out, &name, value);
     }
     Ok(Json::Object(out))

@@ -40,7 +40,7 @@ fn check_type(expected: Type, path: &[&str], place: Place, tree: &Tree) -> Vec<D
     match kind.read(&shown, tree.clone()) {
         Ok(_) if fits => Vec::new(),
         Ok(_) => vec![Diagnostic { place, what: format!("{shown} is out of range") }],
-        Err(what) => vec![Diagnostic { place, what }],
+        Err(error) => vec![Diagnostic { place, what: error.to_string() }],
     }
 }
 

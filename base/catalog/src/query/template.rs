@@ -10,12 +10,23 @@ const NAME_PREFIX_MATCH: &str = "name_prefix_match";
 /// The most bytes that all interpolated texts of a query may have.
 const MAX_BYTES: usize = 1 << 20;
 
+/// Why a query template is invalid, in Consul's words.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum TemplateError {
+    /// No template has this type.
+    #[error("Bad Template.Type '{0}'")]
+    UnknownType(String),
+    /// Its regular expression or one of its fields cannot be evaluated.
+    #[error("{0}")]
+    Invalid(String),
+}
+
 /// Checks that a query can be filled in, if it is a template.
-pub fn check_template(query: &PreparedQuery) -> Result<(), String> {
+pub fn check_template(query: &PreparedQuery) -> Result<(), TemplateError> {
     match query.template.kind.as_str() {
         "" => Ok(()),
-        NAME_PREFIX_MATCH => fill(query, &query.name).map(drop),
-        other => Err(format!("Bad Template.Type '{other}'")),
+        NAME_PREFIX_MATCH => fill(query, &query.name).map(drop).map_err(TemplateError::Invalid),
+        other => Err(TemplateError::UnknownType(other.to_owned())),
     }
 }
 

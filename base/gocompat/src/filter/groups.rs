@@ -19,9 +19,14 @@ const MAX_CAPTURING_GROUPS: usize = 64;
 #[derive(Debug, Clone)]
 pub struct Groups(PikeVM);
 
+/// Why a regular expression cannot be compiled, in Go's words.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("error parsing regexp: {0}")]
+pub struct RegexpError(String);
+
 impl Groups {
     /// Compiles a regular expression. The error text is Go's.
-    pub fn compile(pattern: &str) -> Result<Groups, String> {
+    pub fn compile(pattern: &str) -> Result<Groups, RegexpError> {
         let built = translate_with_groups(pattern).and_then(|written| {
             let syntax = syntax::Config::new().utf8(false).nest_limit(MAX_NESTING);
             let parsed = syntax::parse_with(&written, &syntax)
@@ -34,7 +39,7 @@ impl Groups {
             let states = thompson::Compiler::new().configure(config).build_from_hir(&parsed);
             states.and_then(PikeVM::new_from_nfa).map_err(|_| too_large())
         });
-        built.map(Groups).map_err(|what| format!("error parsing regexp: {what}"))
+        built.map(Groups).map_err(RegexpError)
     }
 
     /// The first match in a text, followed by the text of each group; empty without a match.
@@ -97,7 +102,7 @@ mod tests {
 
     #[test]
     fn errors_have_the_texts_of_go() {
-        let error = |pattern: &str| Groups::compile(pattern).expect_err("invalid");
+        let error = |pattern: &str| Groups::compile(pattern).expect_err("invalid").to_string();
         assert_eq!(error("(a"), "error parsing regexp: missing closing ): `(a`");
         assert!(error(&"(a)".repeat(65)).contains("expression too large"));
     }

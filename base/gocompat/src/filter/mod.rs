@@ -32,7 +32,7 @@ pub use ast::{Expression, Match, Operator, Selector};
 pub use automaton::{MAX_PATTERN_BYTES, MAX_PATTERNS, MAX_PATTERNS_BYTES, Pattern, States};
 pub use coerce::unquote;
 pub use evaluate::{Fields, Filter, List, Map, Search, Texts, Value};
-pub use groups::Groups;
+pub use groups::{Groups, RegexpError};
 pub use parse::{MAX_DEPTH, MAX_LENGTH, parse};
 pub use schema::{Kind, Schema};
 pub use work::{Halt, MAX_STEPS, STEPS_BETWEEN_QUESTIONS, Supervisor, Unsupervised, Work};

@@ -22,10 +22,15 @@ pub enum Kind {
     Texts,
 }
 
+/// A value that its key does not accept. The message names the key and what it expects.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidValue(pub(super) String);
+
 impl Kind {
     /// Converts a value to the JSON that a request would have. The error names the expected type of
     /// `key`.
-    pub fn read(self, key: &str, tree: Tree) -> Result<Json, String> {
+    pub fn read(self, key: &str, tree: Tree) -> Result<Json, InvalidValue> {
         let value = match tree.value {
             Value::List(mut items) if self != Kind::Texts && items.len() == 1 => {
                 return self.read(key, items.remove(0));
@@ -44,10 +49,10 @@ impl Kind {
             (Kind::Truth, Value::Bool(is)) => Ok(Json::Bool(is)),
             (Kind::Whole, Value::Number(text)) => match crate::number::whole(&text) {
                 Some(whole) if whole.parse::<i64>().is_ok() => Ok(Json::Number(whole)),
-                Some(_) => Err(format!("{key} is out of range")),
-                None => Err(self.refusal(key, &Value::Number(text))),
+                Some(_) => Err(InvalidValue(format!("{key} is out of range"))),
+                None => Err(InvalidValue(self.refusal(key, &Value::Number(text)))),
             },
-            (_, other) => Err(self.refusal(key, &other)),
+            (_, other) => Err(InvalidValue(self.refusal(key, &other))),
         }
     }
 
@@ -118,7 +123,8 @@ mod tests {
     #[track_caller]
     fn check(kind: Kind, value: &str, expected: Result<&str, &str>) {
         let tree = crate::hcl::parse_json(value).expect(value);
-        let read = kind.read("key", tree).map(|json| json.canonical());
+        let read =
+            kind.read("key", tree).map(|json| json.canonical()).map_err(|error| error.to_string());
         assert_eq!(read.as_deref().map_err(String::as_str), expected, "{value}");
     }
 

@@ -155,7 +155,7 @@ impl Execution<'_> {
         if let Some(known) = self.patterns.get(pattern) {
             return Ok(Rc::clone(known));
         }
-        let compiled = Rc::new(Groups::compile(pattern)?);
+        let compiled = Rc::new(Groups::compile(pattern).map_err(|error| error.to_string())?);
         self.spend(100 + compiled.states() * 4)?;
         self.reserve_elements(compiled.states())?;
         if self.patterns.len() == MAX_PATTERNS {

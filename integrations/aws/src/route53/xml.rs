@@ -61,7 +61,7 @@ impl Document {
 
 /// Parses the body of a request. The error says what is wrong with it.
 pub fn parse(body: &[u8]) -> Result<Element, String> {
-    let root = Element::parse(body, LIMITS)?;
+    let root = Element::parse(body, LIMITS).map_err(|error| error.to_string())?;
     match has_only_allowed_characters(&root) {
         true => Ok(root),
         false => Err("it has a character that XML does not allow".to_owned()),

@@ -80,7 +80,9 @@ fn set(value: &mut Json, key: &str, tree: Tree) -> Result<(), String> {
         }
         given => given,
     };
-    let read = kind.read(key, Tree { place: tree.place, value: given })?;
+    let read = kind
+        .read(key, Tree { place: tree.place, value: given })
+        .map_err(|error| error.to_string())?;
     if read != gocompat::json::Json::Null {
         *value = serde_json::from_str(&read.canonical()).expect("canonical JSON can be parsed");
     }

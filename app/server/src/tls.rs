@@ -89,7 +89,7 @@ fn compose(inputs: &mut Inputs) -> Result<[Settings; 4], String> {
 }
 
 fn prepare(settings: &[Settings]) -> Result<Vec<Prepared>, String> {
-    settings.iter().cloned().map(Settings::prepare).collect()
+    settings.iter().map(|port| port.clone().prepare().map_err(|error| error.to_string())).collect()
 }
 
 impl Protection {
@@ -154,7 +154,7 @@ impl Protection {
         let is_new = settings != applied.settings;
         let name = &inputs.config.name_for_checks;
         if is_new || *name != applied.inputs.config.name_for_checks {
-            agent::use_for_checks(&settings[3], name.clone())?;
+            agent::use_for_checks(&settings[3], name.clone()).map_err(|error| error.to_string())?;
         }
         if is_new {
             let Ports { http, https, dns, nodes } = &self.ports;

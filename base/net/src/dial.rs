@@ -7,9 +7,28 @@ use std::net::SocketAddr;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, timeout_at};
 
+/// Why no connection was made, in Go's words.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum DialError {
+    /// The lookup failed, or found no address.
+    #[error("dial {network}: lookup {host}: no such host")]
+    NoSuchHost {
+        /// `tcp` or `udp`.
+        network: String,
+        /// The name that was looked up.
+        host: String,
+    },
+    /// There was no address to try.
+    #[error("dial tcp: missing address")]
+    MissingAddress,
+    /// No address accepted the connection. The text is about the first address.
+    #[error("{0}")]
+    NotConnected(String),
+}
+
 /// Resolves a host name, IPv4 addresses first. `network` is Go's name for it in errors, `tcp` or `udp`.
-pub async fn lookup(network: &str, host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
-    let missing = || format!("dial {network}: lookup {host}: no such host");
+pub async fn lookup(network: &str, host: &str, port: u16) -> Result<Vec<SocketAddr>, DialError> {
+    let missing = || DialError::NoSuchHost { network: network.to_owned(), host: host.to_owned() };
     let found = lookup_host((host, port)).await.map_err(|_| missing())?;
     let mut found: Vec<SocketAddr> = found.collect();
     found.sort_by_key(SocketAddr::is_ipv6);
@@ -21,7 +40,7 @@ pub async fn lookup(network: &str, host: &str, port: u16) -> Result<Vec<SocketAd
 pub async fn first_of(
     addresses: &[SocketAddr],
     deadline: Option<Instant>,
-) -> Result<TcpStream, String> {
+) -> Result<TcpStream, DialError> {
     let mut first = None;
     for (tried, address) in addresses.iter().enumerate() {
         let why = match one(*address, deadline, addresses.len() - tried).await {
@@ -30,7 +49,7 @@ pub async fn first_of(
         };
         first.get_or_insert(why);
     }
-    Err(first.unwrap_or_else(|| "dial tcp: missing address".to_owned()))
+    Err(first.map_or(DialError::MissingAddress, DialError::NotConnected))
 }
 
 async fn one(

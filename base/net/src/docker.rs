@@ -56,17 +56,30 @@ impl From<ClientError> for DockerError {
     }
 }
 
+/// An address that names no Docker daemon.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum AddressError {
+    /// The caller passed it.
+    #[error("{0:?} is neither unix://PATH nor tcp://HOST:PORT")]
+    Given(String),
+    /// It is the value of `DOCKER_HOST`.
+    #[error("DOCKER_HOST: {0}")]
+    OfEnvironment(Box<AddressError>),
+}
+
 impl Daemon {
     /// The daemon that `DOCKER_HOST` names, or the default one.
-    pub fn from_environment() -> Result<Daemon, String> {
+    pub fn from_environment() -> Result<Daemon, AddressError> {
         match std::env::var("DOCKER_HOST").ok().filter(|host| !host.is_empty()) {
-            Some(host) => Daemon::parse(&host).map_err(|why| format!("DOCKER_HOST: {why}")),
+            Some(host) => {
+                Daemon::parse(&host).map_err(|why| AddressError::OfEnvironment(Box::new(why)))
+            }
             None => Daemon::parse(DEFAULT_HOST),
         }
     }
 
     /// Parses `unix://PATH` or `tcp://HOST[:PORT]`.
-    pub fn parse(address: &str) -> Result<Daemon, String> {
+    pub fn parse(address: &str) -> Result<Daemon, AddressError> {
         if let Some(path) = address.strip_prefix("unix://").filter(|path| !path.is_empty()) {
             return Ok(Daemon::Unix(path.into()));
         }
@@ -75,7 +88,7 @@ impl Daemon {
             let host = url.host_str()?.trim_matches(['[', ']']).to_owned();
             Some(Daemon::Tcp(host, url.port().unwrap_or(PORT)))
         });
-        tcp.ok_or_else(|| format!("{address:?} is neither unix://PATH nor tcp://HOST:PORT"))
+        tcp.ok_or_else(|| AddressError::Given(address.to_owned()))
     }
 
     /// Sends a GET request. Returns once the headers of a successful response have arrived.
@@ -126,8 +139,9 @@ impl Daemon {
                 }
             },
             Daemon::Tcp(host, port) => {
-                let found = dial::lookup("tcp", host, *port).await?;
-                Ok(Box::new(dial::first_of(&found, None).await?))
+                let found =
+                    dial::lookup("tcp", host, *port).await.map_err(|error| error.to_string())?;
+                Ok(Box::new(dial::first_of(&found, None).await.map_err(|error| error.to_string())?))
             }
         }
     }

@@ -59,6 +59,11 @@ pub struct Peer {
     pub certificate: Option<NodeCertificate>,
 }
 
+/// Why a node may not be connected. The text is sent to that node.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct NotAdmitted(pub String);
+
 /// Handles the requests of other nodes.
 pub trait Answer: Send + Sync {
     /// Handles a request and returns the response. `None` if this server does not handle requests of this kind;
@@ -73,7 +78,7 @@ pub trait Answer: Send + Sync {
     ) -> BoxFuture<'static, Option<Bytes>>;
 
     /// Whether this node may be connected; the error says why not. Called again while it is.
-    fn admit(&self, _client: &Identity) -> Result<(), String> {
+    fn admit(&self, _client: &Identity) -> Result<(), NotAdmitted> {
         Ok(())
     }
 

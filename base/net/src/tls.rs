@@ -64,14 +64,19 @@ pub fn system_authorities() -> RootCertStore {
     store
 }
 
+/// Why certificates or keys cannot be used. The message says which of them is at fault.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct SetupError(String);
+
 /// The certificate authorities in a PEM file; an error names the file.
-pub fn authorities(file: &Path) -> Result<RootCertStore, String> {
+pub fn authorities(file: &Path) -> Result<RootCertStore, SetupError> {
     let shown = file.display();
     let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
-    let read: Vec<_> = read.map_err(|error| format!("{shown}: {error}"))?;
+    let read: Vec<_> = read.map_err(|error| SetupError(format!("{shown}: {error}")))?;
     let mut store = RootCertStore::empty();
     let (added, _) = store.add_parsable_certificates(read);
-    if added == 0 { Err(format!("{shown} contains no certificate")) } else { Ok(store) }
+    if added == 0 { Err(SetupError(format!("{shown} contains no certificate"))) } else { Ok(store) }
 }
 
 /// The certificate authorities in a text in PEM; `None` if it has none.

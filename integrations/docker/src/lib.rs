@@ -107,7 +107,7 @@ struct Rules {
 
 fn daemon(settings: &Settings) -> Result<Daemon, String> {
     match settings.text(&HOST) {
-        "" => Daemon::from_environment(),
+        "" => Daemon::from_environment().map_err(|error| error.to_string()),
         host => Daemon::parse(host).map_err(|why| format!("host: {why}")),
     }
 }

@@ -34,7 +34,7 @@ impl Lookups {
             && let Some(name) = self.waiting.pop_front()
         {
             self.running.spawn(async move {
-                let found = dial::lookup("tcp", &name, 0).await;
+                let found = dial::lookup("tcp", &name, 0).await.map_err(|error| error.to_string());
                 let found = found.map(|found| found.iter().map(|address| address.ip()).collect());
                 (name, found)
             });

@@ -271,7 +271,7 @@ async fn resolve(text: &str, default_port: u16) -> Result<Vec<SocketAddr>, Strin
     if let Ok(ip) = host.parse::<IpAddr>() {
         return Ok(vec![SocketAddr::new(ip, port)]);
     }
-    net::dial::lookup("tcp", host, port).await
+    net::dial::lookup("tcp", host, port).await.map_err(|error| error.to_string())
 }
 
 /// Splits an address into host and port; `None` if the port is invalid or the host is empty.

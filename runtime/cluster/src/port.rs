@@ -8,7 +8,7 @@ use algorithms::sync::lock;
 use bytes::Bytes;
 use consensus::Consensus;
 use net::connections::Connections;
-use net::peers::{Answer, Identity, Peer, Secrets, Server};
+use net::peers::{Answer, Identity, NotAdmitted, Peer, Secrets, Server};
 use net::tls::Role;
 use rutter_core::BoxFuture;
 use std::io;
@@ -158,13 +158,15 @@ impl Answer for Answers {
 
     /// Of two servers with one ID, only the member is accepted, also if they do not reach each other. A clone of this
     /// server itself must get through with its claim.
-    fn admit(&self, client: &Identity) -> Result<(), String> {
+    fn admit(&self, client: &Identity) -> Result<(), NotAdmitted> {
         let member = client.log.and_then(|id| self.addresses.living(id));
         match member.filter(|address| *address != client.address) {
-            Some(address) if client.log != Some(self.consensus.status().node_id) => Err(format!(
-                "the server at {} has the identity of the one at {address}, which has not failed yet",
-                client.address
-            )),
+            Some(address) if client.log != Some(self.consensus.status().node_id) => {
+                Err(NotAdmitted(format!(
+                    "the server at {} has the identity of the one at {address}, which has not failed yet",
+                    client.address
+                )))
+            }
             _ => Ok(()),
         }
     }

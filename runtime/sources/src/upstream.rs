@@ -291,9 +291,10 @@ impl Access {
         let trust = match (&self.ca_file, self.is_insecure) {
             (_, true) => Trust::Anybody,
             (None, false) => Trust::Authorities(tls::system_authorities()),
-            (Some(file), false) => {
-                Trust::Authorities(tls::authorities(file).map_err(UpstreamError::Authorities)?)
-            }
+            (Some(file), false) => Trust::Authorities(
+                tls::authorities(file)
+                    .map_err(|error| UpstreamError::Authorities(error.to_string()))?,
+            ),
         };
         Ok(self.client.get_or_init(|| Client::new(&[], trust)))
     }

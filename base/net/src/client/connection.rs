@@ -114,7 +114,8 @@ pub async fn open_tcp(
     port: u16,
     deadline: Option<Instant>,
 ) -> Result<tokio::net::TcpStream, String> {
-    let stream = dial::first_of(&dial::lookup("tcp", host, port).await?, deadline).await?;
+    let addresses = dial::lookup("tcp", host, port).await.map_err(|error| error.to_string())?;
+    let stream = dial::first_of(&addresses, deadline).await.map_err(|error| error.to_string())?;
     // A request is a single write, so Nagle's algorithm would only delay it.
     let _ = stream.set_nodelay(true);
     Ok(stream)

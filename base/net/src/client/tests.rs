@@ -213,6 +213,6 @@ async fn a_certificate_is_verified_unless_configured_otherwise() {
     assert_eq!(get(Trust::Anybody).await, Ok(200));
     let refused = get(Trust::Authorities(rustls::RootCertStore::empty())).await.unwrap_err();
     assert!(refused.contains("certificate signed by unknown authority"), "{refused}");
-    let missing = tls::authorities(&file("server_key.pem")).unwrap_err();
+    let missing = tls::authorities(&file("server_key.pem")).unwrap_err().to_string();
     assert!(missing.ends_with("contains no certificate"), "{missing}");
 }

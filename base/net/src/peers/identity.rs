@@ -44,7 +44,7 @@ pub struct Target {
 
 impl Target {
     /// Checks that a server is this one, of this datacenter. The error says what it is instead.
-    pub fn check(&self, datacenter: &str, found: &Identity) -> Result<(), String> {
+    pub(super) fn check(&self, datacenter: &str, found: &Identity) -> Result<(), String> {
         let other = |what: String| Err(format!("the address now belongs to {what}"));
         if found.datacenter != datacenter {
             let theirs = &found.datacenter;

@@ -192,7 +192,7 @@ impl Shared {
             return Err("the certificate of the connecting server has ended, and it is no server of the log".to_owned());
         }
 
-        self.answer.admit(client)
+        self.answer.admit(client).map_err(|refusal| refusal.0)
     }
 
     fn rejected(&self) -> std::sync::MutexGuard<'_, HashMap<IpAddr, String>> {

@@ -1,5 +1,6 @@
 //! The settings of TLS on one port, and the configurations of rustls that are made from them.
 
+use super::SetupError;
 use super::certificates::{Certificates, Identity};
 use super::ended::AlsoEnded;
 use super::listed::Listed;
@@ -102,7 +103,7 @@ fn is_named(suite: &SupportedCipherSuite, name: &str) -> bool {
 
 impl Settings {
     /// Reads the certificates and the key. The error says what is wrong with which.
-    pub fn prepare(self) -> Result<Prepared, String> {
+    pub fn prepare(self) -> Result<Prepared, SetupError> {
         let dials = self.between_nodes.as_ref().is_some_and(|between| between.verifies_outgoing);
         if self.identity.is_none() && self.authorities.is_empty() && !dials {
             return Ok(Prepared { settings: self, server: None, client: None, applicant: None });
@@ -114,25 +115,39 @@ impl Settings {
             .cipher_suites
             .retain(|it| self.suites.is_empty() || it.tls13().is_some() || is_listed(it));
         // The generator takes most of a second for its first number, which no handshake should wait for.
-        provider.secure_random.fill(&mut [0]).map_err(|_| "the system has no random numbers")?;
+        provider
+            .secure_random
+            .fill(&mut [0])
+            .map_err(|_| SetupError("the system has no random numbers".to_owned()))?;
         let provider = Arc::new(provider);
         let mut roots = RootCertStore::empty();
         for listed in &self.authorities {
-            if roots.add_parsable_certificates(listed.read()?).0 == 0 {
-                return Err(format!("{} has no valid certificate of an authority", listed.origin));
+            if roots.add_parsable_certificates(listed.read().map_err(SetupError)?).0 == 0 {
+                let why = format!("{} has no valid certificate of an authority", listed.origin);
+                return Err(SetupError(why));
             }
         }
-        let own =
-            self.identity.as_ref().map(|identity| certified(identity, &provider)).transpose()?;
-        let server = own.clone().map(|own| self.server(own, &roots, &provider)).transpose()?;
+        let own = self
+            .identity
+            .as_ref()
+            .map(|identity| certified(identity, &provider))
+            .transpose()
+            .map_err(SetupError)?;
+        let server = own
+            .clone()
+            .map(|own| self.server(own, &roots, &provider))
+            .transpose()
+            .map_err(SetupError)?;
         let may_apply = self
             .between_nodes
             .as_ref()
             .is_some_and(|it| it.own_certificate == OwnCertificate::IssuedToAgent);
         let applicant = (dials && may_apply)
             .then(|| self.client(None, roots.clone(), Arc::clone(&provider)))
-            .transpose()?;
-        let client = dials.then(|| self.client(own, roots, provider)).transpose()?;
+            .transpose()
+            .map_err(SetupError)?;
+        let client =
+            dials.then(|| self.client(own, roots, provider)).transpose().map_err(SetupError)?;
 
         Ok(Prepared { settings: self, server, client, applicant })
     }
@@ -150,11 +165,11 @@ impl Settings {
     }
 
     /// For a client of other programs, with this identity. It trusts these authorities, and those of the system.
-    pub fn for_checks(&self, verifies: bool) -> Result<ClientConfig, String> {
+    pub fn for_checks(&self, verifies: bool) -> Result<ClientConfig, SetupError> {
         let trust = if verifies {
             let mut roots = super::system_authorities();
             for listed in &self.authorities {
-                roots.add_parsable_certificates(listed.read()?);
+                roots.add_parsable_certificates(listed.read().map_err(SetupError)?);
             }
             super::Trust::Authorities(roots)
         } else {
@@ -162,9 +177,9 @@ impl Settings {
         };
         let builder = super::client(trust);
         Ok(match &self.identity {
-            Some(own) => {
-                builder.with_client_cert_resolver(certified(own, &aws_lc_rs::default_provider())?)
-            }
+            Some(own) => builder.with_client_cert_resolver(
+                certified(own, &aws_lc_rs::default_provider()).map_err(SetupError)?,
+            ),
             None => builder.with_no_client_auth(),
         })
     }

@@ -31,7 +31,7 @@ pub async fn tcp_within(
         }
     }
 
-    dial::first_of(&found, Some(deadline)).await
+    dial::first_of(&found, Some(deadline)).await.map_err(|error| error.to_string())
 }
 
 /// The addresses of `host:port`, IPv4 first; loopback addresses if the host is empty.
@@ -47,7 +47,7 @@ pub async fn addresses(network: &str, target: &str) -> Result<Vec<SocketAddr>, S
         let local: [IpAddr; 2] = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
         return Ok(local.map(|ip| SocketAddr::new(ip, port)).into());
     }
-    dial::lookup(network, host, port).await
+    dial::lookup(network, host, port).await.map_err(|error| error.to_string())
 }
 
 /// The host of a target, for which its certificate must be valid.

@@ -48,7 +48,7 @@ async fn execute(
     limit: Duration,
     output: &mut Tail,
 ) -> Result<i64, String> {
-    let daemon = Daemon::from_environment()?;
+    let daemon = Daemon::from_environment().map_err(|error| error.to_string())?;
     // The timeout of the check ends the run before these do.
     let longer = limit.saturating_mul(2);
     let limits = client::Limits { connect: longer, silence: longer, total: None };

@@ -36,7 +36,10 @@ struct OfAgent {
 }
 
 /// Makes checks use these certificates and expect this name; without a name, the system's authorities alone.
-pub fn use_for_checks(settings: &net::tls::Settings, name: Option<String>) -> Result<(), String> {
+pub fn use_for_checks(
+    settings: &net::tls::Settings,
+    name: Option<String>,
+) -> Result<(), net::tls::SetupError> {
     let new = match name {
         Some(name) => Some(Arc::new(OfAgent {
             name,

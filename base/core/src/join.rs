@@ -57,7 +57,12 @@ pub struct Lookup {
 }
 
 /// Addresses like [`Join::addresses`], or why there are none.
-pub type Finding = crate::BoxFuture<'static, Result<Vec<String>, String>>;
+pub type Finding = crate::BoxFuture<'static, Result<Vec<String>, LookupError>>;
+
+/// Why a [`Lookup`] has failed. The text is logged, so it must not contain a secret.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct LookupError(pub String);
 
 impl fmt::Debug for Lookup {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -52,7 +52,7 @@ pub use consumers::{Consumers, Position};
 pub use credential::{Credential, Denied};
 pub use datacenters::{CatalogAccess, Datacenters, Replication, Site, SiteGossip, Wan, WanMember};
 pub use failover::fail_over;
-pub use join::{Expect, Finding, Join, Lookup};
+pub use join::{Expect, Finding, Join, Lookup, LookupError};
 pub use key_versions::KeyVersions;
 pub use leases::{
     Application, Candidacy, HolderState, Job, JobStatus, LeaseReport, Leases, NoLeases, RunsOn,
@@ -69,7 +69,7 @@ pub use names::{
     Authority, HostedAnswer, HostedQuestion, Meaning, NameAnswer, NameQuestion, NameServers, Names,
     Presence, RecordData, ZoneRecord, escaped_name,
 };
-pub use pool::{GossipPool, KeyAction, KeyReport, PoolEvent, PoolStats};
+pub use pool::{GossipPool, KeyAction, KeyReport, MemberError, PoolEvent, PoolStats};
 pub use prober::Prober;
 pub use projection::Projection;
 pub use reader::Following;

@@ -41,11 +41,16 @@ pub enum KeyAction {
 /// The bytes of each key of a member.
 type Keys = Vec<Vec<u8>>;
 
+/// Why a member did not answer a request, or its own words for refusing it.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct MemberError(pub String);
+
 /// What the members that are alive have answered about their keys.
 #[derive(Clone)]
 pub struct KeyReport {
     /// Each with its keys, of which the first encrypts, or with the reason of its failure.
-    pub members: Vec<(Member, Result<Keys, String>)>,
+    pub members: Vec<(Member, Result<Keys, MemberError>)>,
     /// Whether a change was sent to them. If not, nothing has changed.
     pub is_sent: bool,
 }
@@ -65,7 +70,7 @@ pub trait GossipPool: Send + Sync {
 
     /// By how many milliseconds the clock of each member that is alive is at least ahead of this node's, or why that is
     /// not known.
-    fn clocks(&self) -> BoxFuture<'_, Vec<(String, Result<i64, String>)>>;
+    fn clocks(&self) -> BoxFuture<'_, Vec<(String, Result<i64, MemberError>)>>;
 
     /// The network coordinate of this node; the origin before it has measured anything.
     fn coordinate(&self) -> Coordinate;

@@ -8,6 +8,7 @@ use super::findings::{self, Viewer};
 use catalog::{Authorizer, Held, View};
 use consul_api::{blocking::with_meta, params};
 use reconcile::doctor::{Finding, Severity, examine};
+use rutter_core::MemberError;
 use rutter_core::{Condition, ConditionKind, NameQuestion, Names, Urgency};
 use rutter_http::answer::{Answer, json};
 use rutter_http::call::Call;
@@ -204,13 +205,13 @@ fn of_cluster(condition: Condition) -> Option<Finding> {
 }
 
 /// The members whose clock differs from the median of all.
-fn clocks(members: Vec<(String, Result<i64, String>)>) -> Vec<Finding> {
+fn clocks(members: Vec<(String, Result<i64, MemberError>)>) -> Vec<Finding> {
     let mut known: Vec<i64> = members.iter().filter_map(|(_, it)| it.clone().ok()).collect();
     known.sort_unstable();
     // Of two in the middle, the one nearer to this node's counts.
     let middle = known.iter().skip(known.len().saturating_sub(1) / 2).take(2 - known.len() % 2);
     let median = middle.copied().min_by_key(|ahead| ahead.unsigned_abs()).unwrap_or(0);
-    let finding = |(node, ahead): (String, Result<i64, String>)| {
+    let finding = |(node, ahead): (String, Result<i64, MemberError>)| {
         let finding = match ahead.map(|ahead| ahead.saturating_sub(median)) {
             Ok(ahead) if ahead.saturating_abs() < CLOCKS_APART_MS => return None,
             Ok(ahead) => {

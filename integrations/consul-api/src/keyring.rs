@@ -14,7 +14,7 @@ use gocompat::json::Json;
 use gocompat::number;
 use http::Method;
 use model::Text;
-use rutter_core::{KeyAction, KeyReport, Member, MemberStatus};
+use rutter_core::{KeyAction, KeyReport, Member, MemberError, MemberStatus};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -117,11 +117,11 @@ async fn of_remote_datacenters(
 fn refusals(listed: &KeyReport, action: KeyAction, key: &[u8]) -> KeyReport {
     let judge = |keys: Vec<Vec<u8>>| match action {
         KeyAction::Use if !keys.iter().any(|it| it == key) => {
-            Err("Requested key is not in the keyring; install it first".to_owned())
+            Err(MemberError("Requested key is not in the keyring; install it first".to_owned()))
         }
-        KeyAction::Remove if keys.first().is_some_and(|it| it == key) => {
-            Err("Removing the primary key is not allowed; use another one first".to_owned())
-        }
+        KeyAction::Remove if keys.first().is_some_and(|it| it == key) => Err(MemberError(
+            "Removing the primary key is not allowed; use another one first".to_owned(),
+        )),
         _ => Ok(keys),
     };
     let members =

@@ -14,7 +14,7 @@ use std::time::Duration;
 pub const PROVIDER: Provider = Provider {
     name: "aws",
     check: |arguments| Search::read(arguments).map(drop),
-    find: |arguments| Box::pin(find(arguments)),
+    find: |arguments| Box::pin(async { find(arguments).await.map_err(rutter_core::LookupError) }),
 };
 
 /// The defaults of the source, for the limits of one search.

@@ -17,7 +17,11 @@ use std::time::Duration;
 pub const PROVIDER: Provider = Provider {
     name: "k8s",
     check: |arguments| uses_host_network(arguments).map(drop),
-    find: |arguments| Box::pin(async { find(arguments).await.map_err(|failure| failure.text) }),
+    find: |arguments| {
+        Box::pin(async {
+            find(arguments).await.map_err(|failure| rutter_core::LookupError(failure.text))
+        })
+    },
 };
 
 /// The annotation with the name or number of the port for gossip.

@@ -255,7 +255,7 @@ async fn look_up(lookup: &rutter_core::Lookup) -> Result<Vec<String>, String> {
     let why = match timeout(LOOKUP_TIMEOUT, (lookup.find)()).await {
         Ok(Ok(found)) if found.is_empty() => "found no node".to_owned(),
         Ok(Ok(found)) => return Ok(found.into_iter().take(MAX_FOUND).collect()),
-        Ok(Err(why)) => why,
+        Ok(Err(error)) => error.to_string(),
         Err(_) => format!("no result within {LOOKUP_TIMEOUT:?}"),
     };
 

@@ -5,7 +5,9 @@ use crate::tags::shown;
 use catalog::Watch;
 use gossip::{Gossip, Key, KeyChange, Keyring};
 use model::Tenant;
-use rutter_core::{BoxFuture, GossipPool, KeyAction, KeyReport, PoolEvent, PoolStats, Reader};
+use rutter_core::{
+    BoxFuture, GossipPool, KeyAction, KeyReport, MemberError, PoolEvent, PoolStats, Reader,
+};
 use std::sync::Arc;
 
 /// The pool of which this node is a member.
@@ -37,15 +39,21 @@ impl GossipPool for Pool {
 
         Some(Box::pin(async move {
             let gossip::KeyReport { members, is_sent } = self.0.manage_keys(change).await;
-            let members =
-                members.into_iter().map(|(member, keys)| (shown(&member), keys.map(bytes)));
+            let members = members
+                .into_iter()
+                .map(|(member, keys)| (shown(&member), keys.map(bytes).map_err(MemberError)));
             KeyReport { members: members.collect(), is_sent }
         }))
     }
 
     fn clocks(&self) -> BoxFuture<'_, Vec<(String, Result<i64, String>)>> {
         Box::pin(async move {
-            self.0.clocks().await.into_iter().map(|(member, ahead)| (member.name, ahead)).collect()
+            self.0
+                .clocks()
+                .await
+                .into_iter()
+                .map(|(member, ahead)| (member.name, ahead.map_err(MemberError)))
+                .collect()
         })
     }
 

@@ -63,7 +63,7 @@ pub use naming::{
     Subject, Ttl,
 };
 pub use record_text::answer_lines;
-pub use recurse::SrvResolver;
+pub use recurse::{NoTargets, SrvResolver};
 pub use responder::{Responder, Round};
 pub use server::{Server, Sockets, StartError, bind, start};
 pub use slow::plain;

@@ -32,7 +32,7 @@ mod transport;
 pub(crate) use hosts::{HostRecord, Hosts, Resolution};
 pub(crate) use metrics::Metrics;
 pub(crate) use routes::{Route, Routes};
-pub use srv::SrvResolver;
+pub use srv::{NoTargets, SrvResolver};
 
 use crate::answer::{Channel, Reply};
 use crate::config::Limits;

@@ -4,7 +4,7 @@
 //!
 //! Source: the documentation of go-discover and go-netaddrs.
 
-use rutter_core::{Finding, Lookup};
+use rutter_core::{Finding, Lookup, LookupError};
 use std::collections::BTreeMap;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -43,13 +43,16 @@ fn srv_name(arguments: &Arguments) -> Result<String, String> {
     Ok(format!("_{service}._{protocol}.{domain}"))
 }
 
-async fn find_by_srv(arguments: Arguments) -> Result<Vec<String>, String> {
-    let name = srv_name(&arguments)?;
+async fn find_by_srv(arguments: Arguments) -> Result<Vec<String>, LookupError> {
+    let name = srv_name(&arguments).map_err(LookupError)?;
 
     // It is read at each attempt, because DHCP may write it after the agent has started.
     let resolv_conf = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
 
-    dns::SrvResolver::new(&resolv_conf).targets(&name).await
+    dns::SrvResolver::new(&resolv_conf)
+        .targets(&name)
+        .await
+        .map_err(|error| LookupError(error.to_string()))
 }
 
 /// The lookup for an entry, or why it cannot be used; `None` for an address.
@@ -119,7 +122,7 @@ fn of_program(command: &str) -> Result<Lookup, String> {
     let name = format!("exec={}", words.first().ok_or("exec= needs a command")?);
     let find = move || -> Finding {
         let words = words.clone();
-        Box::pin(async move { run(&words).await.map_err(|error| error.to_string()) })
+        Box::pin(async move { run(&words).await.map_err(|error| LookupError(error.to_string())) })
     };
     Ok(Lookup { name, find: Arc::new(find) })
 }
@@ -179,7 +182,7 @@ mod tests {
         let find = |entry| (lookup(entry).unwrap().unwrap().find)();
         assert_eq!(find(r#"exec=sh -c "echo a b:1; echo note >&2""#).await.unwrap(), ["a", "b:1"]);
         assert_eq!(
-            find(r#"exec=sh -c "echo a; echo why >&2; exit 3""#).await.unwrap_err(),
+            find(r#"exec=sh -c "echo a; echo why >&2; exit 3""#).await.unwrap_err().to_string(),
             "exit status: 3: why"
         );
     }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use gossip::{Coordinate, Member, Status};
 use model::Index;
 use prost::{Message, Oneof};
-use rutter_core::{KeyReport, Replication};
+use rutter_core::{KeyReport, MemberError, Replication};
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -159,7 +159,7 @@ impl From<Keyrings> for KeyReport {
         let read = |listed: Listed| {
             let member = shown(&listed.member()?);
             match listed.error {
-                Some(error) => Some((member, Err(error))),
+                Some(error) => Some((member, Err(MemberError(error)))),
                 None => Some((member, Ok(listed.keys))),
             }
         };

@@ -26,6 +26,14 @@ pub struct SrvResolver {
     search: Vec<String>,
 }
 
+/// No name that was tried has SRV targets.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}", .reasons.join("; "))]
+pub struct NoTargets {
+    /// One reason for each name.
+    reasons: Vec<String>,
+}
+
 impl SrvResolver {
     /// Reads the text of a `resolv.conf`. Without a name server it uses the local one, as the C library does.
     pub fn new(resolv_conf: &str) -> SrvResolver {
@@ -53,7 +61,7 @@ impl SrvResolver {
     /// The targets of a name as `HOST:PORT`. Unless the name ends with a dot, the search domains are tried after it.
     ///
     /// The error is for the log, and gives the reason for each name that was tried.
-    pub async fn targets(&self, name: &str) -> Result<Vec<String>, String> {
+    pub async fn targets(&self, name: &str) -> Result<Vec<String>, NoTargets> {
         let mut candidates = vec![name.to_owned()];
         if !name.ends_with('.') {
             candidates.extend(self.search.iter().map(|domain| format!("{name}.{domain}")));
@@ -69,7 +77,7 @@ impl SrvResolver {
                 Err(reason) => reasons.push(format!("{candidate}: {reason}")),
             }
         }
-        Err(reasons.join("; "))
+        Err(NoTargets { reasons })
     }
 
     /// Queries one name server after the other, until one knows whether the name has records.

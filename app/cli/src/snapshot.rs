@@ -289,7 +289,7 @@ fn client(connection: &ConnectionFlags, secret_file: Option<&Path>) -> Result<Cl
         format!("Error reading the secret in {}: {}", path.display(), output::file_error(&error))
     })?;
 
-    Ok(client.with_secret(BACKUP_SECRET_HEADER, &secret.0)?)
+    Ok(client.with_secret(BACKUP_SECRET_HEADER, &secret.0).map_err(|error| error.to_string())?)
 }
 
 /// Opens a file or standard input, and shows how much of it was read.

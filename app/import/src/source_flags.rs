@@ -44,7 +44,7 @@ impl SourceFlags {
     pub fn system(&self, url: &str) -> Result<System, String> {
         let (url, auth) = split_credentials(url)?;
         let token = match &self.consul_token_file {
-            Some(file) => Some(read_token(file)?),
+            Some(file) => Some(read_token(file).map_err(|error| error.to_string())?),
             None => self.consul_token.clone().or_else(|| std::env::var(TOKEN).ok()),
         };
         let token = token.filter(|token| !token.is_empty());
@@ -52,7 +52,7 @@ impl SourceFlags {
             token.iter().chain(auth.iter().map(|(_, password)| password)).cloned().collect();
 
         let client = Client::new(Settings {
-            transport: Transport::parse(&url, false)?,
+            transport: Transport::parse(&url, false).map_err(|error| error.to_string())?,
             token,
             explain_token: None,
             auth,
@@ -66,7 +66,8 @@ impl SourceFlags {
                 server_name: self.consul_tls_server_name.clone(),
                 verify: true,
             },
-        })?;
+        })
+        .map_err(|error| error.to_string())?;
         Ok(System::new(Product::Consul, client, self.consul_datacenter.clone(), secrets))
     }
 }

@@ -16,7 +16,7 @@ pub mod mesos;
 mod naming;
 mod task;
 
-pub use marathon::{AppsConfigured, MarathonClient, MarathonEvents};
+pub use marathon::{AppsConfigured, MarathonClient, MarathonError, MarathonEvents};
 pub use naming::{Compat, IpSource, MesosDns, Quirk, UnknownQuirk};
 
 use integration::Integration;

@@ -25,7 +25,7 @@ mod types;
 mod versions;
 
 pub use balanced::Configured as AppsConfigured;
-pub use client::{MarathonClient, MarathonEvents};
+pub use client::{MarathonClient, MarathonError, MarathonEvents};
 
 use gocompat::settings::{Key, Settings};
 use rutter_core::{BoxFuture, Publisher, Source};

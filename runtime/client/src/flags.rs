@@ -2,6 +2,7 @@
 //!
 //! A flag overrides its variable. Source: Consul, "Consul Commands (CLI)", environment variables.
 
+use super::SetupError;
 use super::failure::Failure;
 use super::output;
 
@@ -142,7 +143,7 @@ impl ClientFlags {
         });
         let server_name = or(&self.tls_server_name, "CONSUL_TLS_SERVER_NAME");
         Ok(Settings {
-            transport: Transport::parse(&address, encrypted)?,
+            transport: Transport::parse(&address, encrypted).map_err(|error| error.to_string())?,
             token: self.token(env)?,
             explain_token: None,
             auth,
@@ -168,13 +169,13 @@ impl ClientFlags {
     /// The first of `-token-file`, `-token`, `CONSUL_HTTP_TOKEN_FILE` and `CONSUL_HTTP_TOKEN` that is set.
     fn token(&self, env: &dyn Fn(&str) -> Option<String>) -> Result<Option<String>, String> {
         if let Some(file) = &self.token_file {
-            return read_token(file).map(Some);
+            return read_token(file).map(Some).map_err(|error| error.to_string());
         }
         if let Some(token) = self.token.clone().filter(|token| !token.is_empty()) {
             return Ok(Some(token));
         }
         match env("CONSUL_HTTP_TOKEN_FILE").filter(|file| !file.is_empty()) {
-            Some(file) => read_token(Path::new(&file)).map(Some),
+            Some(file) => read_token(Path::new(&file)).map(Some).map_err(|error| error.to_string()),
             None => Ok(env("CONSUL_HTTP_TOKEN")),
         }
     }
@@ -186,18 +187,17 @@ pub fn variable(name: &str) -> Option<String> {
 }
 
 fn connect(settings: Result<Settings, String>) -> Result<Client, Failure> {
-    let client = settings.and_then(Client::new);
+    let client =
+        settings.and_then(|settings| Client::new(settings).map_err(|error| error.to_string()));
     client.map_err(|error| Failure::from(format!("Error connecting to Consul agent: {error}")))
 }
 
 /// Reads a token from a file. An empty file is an error: the request would run as anonymous.
-pub fn read_token(file: &Path) -> Result<String, String> {
-    let shown = file.display();
-    let read = std::fs::read_to_string(file).map_err(|error| {
-        format!("Error loading token file {shown}: {}", output::file_error(&error))
-    })?;
+pub fn read_token(file: &Path) -> Result<String, SetupError> {
+    let failed = |why| SetupError::TokenFile { file: file.display().to_string(), why };
+    let read = std::fs::read_to_string(file).map_err(|error| failed(output::file_error(&error)))?;
     match read.trim() {
-        "" => Err(format!("Error loading token file {shown}: it is empty")),
+        "" => Err(failed("it is empty".to_owned())),
         token => Ok(token.to_owned()),
     }
 }

@@ -99,11 +99,33 @@ pub enum ClientError {
     InvalidResponse(String),
 }
 
+/// Why a client cannot be created. No request was sent.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SetupError {
+    /// The address has a scheme other than `http`, `https` or `unix`.
+    #[error("Unknown protocol scheme: {0}")]
+    UnknownScheme(String),
+    /// The token file is unreadable or empty.
+    #[error("Error loading token file {file}: {why}")]
+    TokenFile {
+        /// Its path.
+        file: String,
+        /// What is wrong with it.
+        why: String,
+    },
+    /// The certificates or the key cannot be used.
+    #[error("{0}")]
+    Tls(String),
+    /// A secret cannot be sent in a header.
+    #[error("{0}")]
+    Secret(String),
+}
+
 impl Client {
     /// Creates a client and reads its certificate files.
-    pub fn new(settings: Settings) -> Result<Client, String> {
+    pub fn new(settings: Settings) -> Result<Client, SetupError> {
         let config = match settings.transport.is_encrypted() {
-            true => Some(tls::Config::read(&settings.tls)?),
+            true => Some(tls::Config::read(&settings.tls).map_err(SetupError::Tls)?),
             false => None,
         };
         Ok(Client { settings, config, idle: None, noted: Once::new(), secret: None })
@@ -115,8 +137,9 @@ impl Client {
     }
 
     /// Makes the client send a secret in a header of this name. Like the token, it follows no redirect to another host.
-    pub fn with_secret(self, header: &'static str, secret: &str) -> Result<Client, String> {
-        Ok(Client { secret: Some((header, secret_header(secret, "secret")?)), ..self })
+    pub fn with_secret(self, header: &'static str, secret: &str) -> Result<Client, SetupError> {
+        let value = secret_header(secret, "secret").map_err(SetupError::Secret)?;
+        Ok(Client { secret: Some((header, value)), ..self })
     }
 
     /// For a command whose own output says that results may be hidden.

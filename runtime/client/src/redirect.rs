@@ -67,7 +67,8 @@ impl Target {
         };
         let host = uri.authority().map_or("", |host| host.as_str());
         let host = host.rsplit_once('@').map_or(host, |(_, host)| host);
-        let transport = Transport::parse(&format!("{}://{host}", uri.scheme_str()?), false);
+        let transport = Transport::parse(&format!("{}://{host}", uri.scheme_str()?), false)
+            .map_err(|error| error.to_string());
         Some(transport.map(|transport| Target {
             is_trusted: self.is_trusted && is_same_host_or_subdomain(&transport, &self.transport),
             path: uri.path_and_query().map_or("/", |path| path.as_str()).to_owned(),

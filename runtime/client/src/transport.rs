@@ -1,5 +1,6 @@
 //! The address of an agent, as given by `-http-addr`.
 
+use super::SetupError;
 use super::redirect::Target;
 
 /// The address of an agent.
@@ -20,13 +21,13 @@ pub enum Transport {
 
 impl Transport {
     /// Parses an address; `encrypted` enables TLS even if the scheme does not.
-    pub fn parse(text: &str, encrypted: bool) -> Result<Transport, String> {
+    pub fn parse(text: &str, encrypted: bool) -> Result<Transport, SetupError> {
         let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
         let encrypted = match scheme {
             "unix" => return Ok(Transport::Unix(rest.to_owned())),
             "" | "http" => encrypted,
             "https" => true,
-            other => return Err(format!("Unknown protocol scheme: {other}")),
+            other => return Err(SetupError::UnknownScheme(other.to_owned())),
         };
         let (address, prefix) = match rest.find('/') {
             Some(slash) => (&rest[..slash], rest[slash..].trim_end_matches('/')),
@@ -134,7 +135,7 @@ mod tests {
 
     #[test]
     fn an_unknown_scheme_is_refused() {
-        let refused = Transport::parse("ftp://x", false);
+        let refused = Transport::parse("ftp://x", false).map_err(|error| error.to_string());
         assert_eq!(refused, Err("Unknown protocol scheme: ftp".to_owned()));
     }
 }

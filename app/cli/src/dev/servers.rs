@@ -218,7 +218,7 @@ impl Server {
 
     fn client(&self) -> anyhow::Result<Client> {
         let settings = Settings {
-            transport: Transport::parse(&self.http.to_string(), false).map_err(|e| anyhow!(e))?,
+            transport: Transport::parse(&self.http.to_string(), false)?,
             explain_token: None,
             token: None,
             auth: None,

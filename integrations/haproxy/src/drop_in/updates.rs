@@ -7,7 +7,7 @@ use algorithms::sync::lock;
 use client::failure::{Failure, Outcome};
 use client::output;
 use client::signals;
-use mesos::{AppsConfigured, MarathonClient, MarathonEvents};
+use mesos::{AppsConfigured, MarathonClient, MarathonError, MarathonEvents};
 use rutter_core::Diagnostic;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -73,7 +73,7 @@ pub fn run(command: impl Future<Output = Result<(), String>>) -> Outcome {
 }
 
 /// The error for a Marathon that cannot be read.
-pub fn unread(why: String) -> String {
+pub fn unread(why: MarathonError) -> String {
     format!("Marathon cannot be read, so the configuration is unchanged: {why}")
 }
 
@@ -100,7 +100,7 @@ impl UpdateState {
     /// Requests a read after each event, for ever. The waits between connections grow up to `longest`.
     pub async fn follow(
         &self,
-        open: impl AsyncFn() -> Result<MarathonEvents, String>,
+        open: impl AsyncFn() -> Result<MarathonEvents, MarathonError>,
         longest: Duration,
     ) {
         let mut wait = FIRST_WAIT;
@@ -121,7 +121,7 @@ impl UpdateState {
         }
     }
 
-    async fn receive(&self, mut events: MarathonEvents) -> String {
+    async fn receive(&self, mut events: MarathonEvents) -> MarathonError {
         info!("receiving events");
         loop {
             // Also at the beginning, for what has happened while there was no stream.

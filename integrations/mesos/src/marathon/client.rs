@@ -57,6 +57,17 @@ pub struct MarathonEvents {
     parser: Parser,
 }
 
+/// Why Marathon cannot be read. The text is a line for the operator.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum MarathonError {
+    /// No server gave a usable response.
+    #[error("{0}")]
+    Request(String),
+    /// The stream of events has ended, and must be opened again.
+    #[error("{0}")]
+    StreamEnded(String),
+}
+
 impl MarathonClient {
     /// A client that has not connected yet. Without a file of authorities, any certificate is accepted.
     pub fn new(servers: Vec<Url>, account: Account, ca_file: Option<PathBuf>) -> MarathonClient {
@@ -73,7 +84,7 @@ impl MarathonClient {
     pub async fn apps(
         &mut self,
         configured: Configured,
-    ) -> Result<(Vec<BalancedApp>, Vec<Diagnostic>), String> {
+    ) -> Result<(Vec<BalancedApp>, Vec<Diagnostic>), MarathonError> {
         let parse = |body: &[u8]| {
             let read = balanced::parse(body, configured).map_err(|error| explained(&error))?;
             match read.complaints.first() {
@@ -91,26 +102,30 @@ impl MarathonClient {
     pub async fn tasks<T>(
         &mut self,
         parse: impl Fn(&str) -> Result<T, String>,
-    ) -> Result<T, String> {
+    ) -> Result<T, MarathonError> {
         let parse = |body: &[u8]| parse(&String::from_utf8_lossy(body));
         self.first(Method::GET, "/v2/tasks", "text/plain", TASKS, parse).await
     }
 
     /// Makes Marathon post its events to a URL, or stop doing so. Versions since 1.5 refuse it.
-    pub async fn subscribe(&mut self, callback: &str, is_wanted: bool) -> Result<(), String> {
+    pub async fn subscribe(
+        &mut self,
+        callback: &str,
+        is_wanted: bool,
+    ) -> Result<(), MarathonError> {
         let path = format!("/v2/eventSubscriptions?callbackUrl={}", query_escape(callback));
         let method = if is_wanted { Method::POST } else { Method::DELETE };
         self.first(method, &path, "application/json", TASKS, |_| Ok(())).await
     }
 
     /// A function that opens the stream of events, independently of this client.
-    pub fn events(&self) -> impl AsyncFn() -> Result<MarathonEvents, String> + use<> {
+    pub fn events(&self) -> impl AsyncFn() -> Result<MarathonEvents, MarathonError> + use<> {
         let upstream = self.upstream.clone();
         async move || {
             let kinds: String = CHANGES.iter().map(|kind| format!("&event_type={kind}")).collect();
             let path = format!("/v2/events?plan-format=light{kinds}");
             let response = stream::open(&upstream, &path, EVENTS).await;
-            let response = response.map_err(|error| error.to_string())?;
+            let response = response.map_err(|error| MarathonError::Request(error.to_string()))?;
             Ok(MarathonEvents { response, parser: Parser::default() })
         }
     }
@@ -122,10 +137,11 @@ impl MarathonClient {
         accept: &'static str,
         limits: Limits,
         parse: impl Fn(&[u8]) -> Result<T, String>,
-    ) -> Result<T, String> {
+    ) -> Result<T, MarathonError> {
         let mut errors = Vec::new();
         for (position, server) in self.servers.iter().enumerate() {
-            let url = at(server, path).map_err(|error| error.to_string())?;
+            let url =
+                at(server, path).map_err(|error| MarathonError::Request(error.to_string()))?;
             let mut request =
                 Request { method: method.clone(), limits, ..Request::get(url.clone()) };
             request.headers.insert(ACCEPT, HeaderValue::from_static(accept));
@@ -143,7 +159,7 @@ impl MarathonClient {
             }
         }
         errors.dedup();
-        Err(errors.join("; "))
+        Err(MarathonError::Request(errors.join("; ")))
     }
 
     async fn body(&self, request: Request) -> Result<Vec<u8>, UpstreamError> {
@@ -165,14 +181,20 @@ impl MarathonClient {
 
 impl MarathonEvents {
     /// Waits for an event that may change a load balancer. The error says why the stream has ended.
-    pub async fn changed(&mut self) -> Result<(), String> {
+    pub async fn changed(&mut self) -> Result<(), MarathonError> {
         let MarathonEvents { response, parser } = self;
         let mut is_changed = false;
         while !is_changed {
-            let part = response.body.next().await.map_err(|error| error.to_string())?;
-            let part = part.ok_or_else(|| format!("{}: the stream has ended", response.url))?;
+            let part = response
+                .body
+                .next()
+                .await
+                .map_err(|error| MarathonError::StreamEnded(error.to_string()))?;
+            let part = part.ok_or_else(|| {
+                MarathonError::StreamEnded(format!("{}: the stream has ended", response.url))
+            })?;
             let read = parser.read(&part, &mut |event| is_changed |= is_change(&event));
-            read.map_err(|error| format!("{}: {error}", response.url))?;
+            read.map_err(|error| MarathonError::StreamEnded(format!("{}: {error}", response.url)))?;
         }
         Ok(())
     }

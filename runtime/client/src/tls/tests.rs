@@ -44,7 +44,7 @@ async fn server(requires_certificate: bool) -> u16 {
 }
 
 async fn request(address: &str, tls: Tls) -> Result<bool, String> {
-    let transport = Transport::parse(address, true)?;
+    let transport = Transport::parse(address, true).map_err(|error| error.to_string())?;
     let client = Client::new(Settings {
         transport,
         explain_token: None,
@@ -53,7 +53,8 @@ async fn request(address: &str, tls: Tls) -> Result<bool, String> {
         namespace: None,
         partition: None,
         tls,
-    })?;
+    })
+    .map_err(|error| error.to_string())?;
     let response = client.get("/x", &Query::new()).await.map_err(|error| error.to_string())?;
     Ok(response.is_true())
 }

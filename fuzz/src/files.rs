@@ -37,7 +37,7 @@ fn file(text: &str, read: Result<Tree, SyntaxError>) {
             if text.len() <= WRITTEN {
                 survives(&tree);
             }
-            for diagnostic in config::complaints_about(tree) {
+            for diagnostic in config::diagnostics_about(tree) {
                 assert!(!diagnostic.is_empty());
             }
         }

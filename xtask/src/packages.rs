@@ -64,8 +64,8 @@ pub fn is_installed(set: &Set, pinned_in: &Path, root: &Path) -> bool {
 const READY: &str = "ready";
 
 fn installed(from: &Path, to: &Path, pins: &[&str]) -> bool {
-    let wanted = pinned(from, pins).ok();
-    wanted.is_some() && wanted == std::fs::read_to_string(to.join(READY)).ok()
+    let desired = pinned(from, pins).ok();
+    desired.is_some() && desired == std::fs::read_to_string(to.join(READY)).ok()
 }
 
 fn pinned(from: &Path, pins: &[&str]) -> Result<String> {

@@ -47,7 +47,7 @@ impl Converge {
         if self.format == output::Format::Json {
             output::print_json(&found, "    ")?;
         }
-        Err(Failure { text, code: status::HAS_COMPLAINTS })
+        Err(Failure { text, code: status::HAS_DIAGNOSTICS })
     }
 }
 
@@ -71,7 +71,7 @@ fn describe(found: &Value) -> String {
         }
     }
     for one in missing {
-        status::add_complaints(&mut text, &cell(&one["Name"]), &one["Complaints"]);
+        status::add_diagnostics(&mut text, &cell(&one["Name"]), &one["Complaints"]);
     }
     text
 }
@@ -82,13 +82,13 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn missing_consumers_are_named_with_their_complaints() {
+    fn missing_consumers_are_named_with_their_diagnostics() {
         let done = json!({"Index": 12, "Consumers": ["dns", "haproxy/edge"], "Missing": []});
         assert_eq!(describe(&done), "Index 12 is applied by dns, haproxy/edge");
-        let complaints =
+        let diagnostics =
             json!([{"Cause": "reload failed", "Count": 1, "Details": ["port 80 is in use"]}]);
         let missing = json!({"Index": 12, "Missing": [
-            {"Name": "haproxy/edge", "Index": 7, "BehindSeconds": 2.0, "Complaints": complaints},
+            {"Name": "haproxy/edge", "Index": 7, "BehindSeconds": 2.0, "Complaints": diagnostics},
         ]});
         let expected = "Index 12 is not applied by\n  haproxy/edge: has applied index 7, behind for 2s\n\n\
                         haproxy/edge: reload failed (1)\n  port 80 is in use";

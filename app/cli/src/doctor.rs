@@ -35,7 +35,7 @@ impl Doctor {
         let found =
             found.map_err(|why| format!("Error examining the catalog: {}", status::reason(why)))?;
         self.format.print(&found, || text(&found))?;
-        if found["Problems"] == 0 { Ok(()) } else { Err(Failure::silent(status::HAS_COMPLAINTS)) }
+        if found["Problems"] == 0 { Ok(()) } else { Err(Failure::silent(status::HAS_DIAGNOSTICS)) }
     }
 }
 

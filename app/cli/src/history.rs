@@ -127,7 +127,7 @@ impl Blame {
     /// Prints the rows with their authors.
     pub async fn run(self) -> Outcome {
         match self.common.show("blame", &self.common.query(None, self.at), text::blame).await? {
-            0 => Err(Failure::silent(status::HAS_COMPLAINTS)),
+            0 => Err(Failure::silent(status::HAS_DIAGNOSTICS)),
             _ => Ok(()),
         }
     }

@@ -100,7 +100,7 @@ fn table(sinks: &[Value]) -> String {
 
     let mut text = output::columns(&rows);
     for sink in sinks {
-        status::add_complaints(&mut text, &status::name(sink), &sink["Complaints"]);
+        status::add_diagnostics(&mut text, &status::name(sink), &sink["Complaints"]);
     }
     text
 }
@@ -111,7 +111,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn complaints_stand_below_the_table() {
+    fn diagnostics_stand_below_the_table() {
         let sinks = json!([
             {"Kind": "haproxy", "Name": "edge", "State": "current", "Index": 71,
              "BehindSeconds": null, "Complaints": []},

@@ -124,7 +124,7 @@ fn table(sources: &[Value]) -> String {
     }
     let mut text = output::columns(&rows);
     for source in sources {
-        status::add_complaints(&mut text, &status::name(source), &source["Complaints"]);
+        status::add_diagnostics(&mut text, &status::name(source), &source["Complaints"]);
     }
     text
 }
@@ -148,7 +148,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn complaints_stand_below_the_table() {
+    fn diagnostics_stand_below_the_table() {
         let sources = json!([
             {"Kind": "file", "Name": "a", "State": "current", "AgeSeconds": 61.0, "Listed": 2,
              "InCatalog": 2, "Held": 0, "Complaints": []},

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn complaints_over_the_limit_are_only_counted() {
+    fn diagnostics_over_the_limit_are_only_counted() {
         let many = (0..MAX_DIAGNOSTICS + 7).map(|n| n.to_string()).collect();
         let shown = together(many);
         assert_eq!(shown.lines().count(), MAX_DIAGNOSTICS + 1);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn complaints_caused_by_missed_keys_are_recognised() {
+    fn diagnostics_caused_by_missed_keys_are_recognised() {
         let keys = vec!["ports.http".to_owned(), "server".to_owned()];
         let missed = Missed { keys, whole_files: false };
         for (diagnostic, explained) in [

@@ -74,7 +74,7 @@ pub const BUILD_DATE: &str = "1970-01-01T00:00:00Z";
 pub const KEYRING_FILE: &str = "serf/local.keyring";
 
 /// What is wrong with one file, as far as that needs no other file and nothing of this machine. For the fuzzer.
-pub fn complaints_about(file: Tree) -> Vec<String> {
+pub fn diagnostics_about(file: Tree) -> Vec<String> {
     let reader::Contents { mut diagnostics, definitions, settings, .. } =
         reader::read_tree(file, "file");
     for definitions::Definition { defined, .. } in definitions {

@@ -7,7 +7,7 @@ use std::path::Path;
 /// Reads the definitions in a file and ignores its other keys.
 pub fn read(path: &Path) -> sources::Defined {
     let files = Inputs { paths: vec![path.to_owned()], ..Inputs::default() }.definitions();
-    let mut found = sources::Defined { services: Vec::new(), complaints: files.diagnostics };
+    let mut found = sources::Defined { services: Vec::new(), diagnostics: files.diagnostics };
     let mut alone = Vec::new();
     for (file, Definition { place, defined, .. }) in files.definitions {
         let place = format!("{file}:{}", place.line);
@@ -24,7 +24,7 @@ pub fn read(path: &Path) -> sources::Defined {
                         }
                         sidecar
                     })),
-                    Err(why) => found.complaints.push(format!("{place}: {why}")),
+                    Err(why) => found.diagnostics.push(format!("{place}: {why}")),
                 }
                 found.services.push(service.registration);
             }
@@ -36,7 +36,7 @@ pub fn read(path: &Path) -> sources::Defined {
         if let Some(service) = service {
             service.checks.push(check);
         } else {
-            found.complaints.push(format!(
+            found.diagnostics.push(format!(
                 "{place}: check {:?} belongs to no service of this file; put it into its `service` block",
                 check.id.as_str()
             ));
@@ -64,7 +64,7 @@ mod tests {
         let read = read(&path);
         let service = |is: &Registration| (is.instance.id.to_string(), is.checks.len());
         assert_eq!(read.services.iter().map(service).collect::<Vec<_>>(), [("web".to_owned(), 2)]);
-        let wrong = read.complaints.join("\n");
+        let wrong = read.diagnostics.join("\n");
         assert!(wrong.contains("a.hcl:6: service \"bad\": port must be a whole number"), "{wrong}");
         assert!(wrong.contains("a.hcl:4: check \"node\" belongs to no service"), "{wrong}");
     }

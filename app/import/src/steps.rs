@@ -14,7 +14,7 @@ use super::system::{Error, System};
 use client::failure::{Failure, Outcome};
 use client::output::{self, Format};
 use client::signals::Stop;
-use client::status::HAS_COMPLAINTS;
+use client::status::HAS_DIAGNOSTICS;
 use futures_util::future::join_all;
 use serde_json::Value;
 use std::cell::RefCell;
@@ -477,7 +477,7 @@ impl Steps {
                 );
             }
         }
-        if is_success { Ok(()) } else { Err(Failure::silent(HAS_COMPLAINTS)) }
+        if is_success { Ok(()) } else { Err(Failure::silent(HAS_DIAGNOSTICS)) }
     }
 }
 

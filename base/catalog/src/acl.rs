@@ -173,7 +173,7 @@ impl Token {
 
     /// The key that is touched when its permissions change.
     pub fn watch(&self) -> crate::Watch {
-        crate::Watch::rights(self.digest)
+        crate::Watch::permissions(self.digest)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Replaces the catalog by a backup, through the log: so all servers do it at the same position, or none does.
 //!
-//! The backup is compressed and sent in pieces, which the state collects. The last entry decodes them and replaces all
+//! The backup is compressed and sent in chunks, which the state collects. The last entry decodes them and replaces all
 //! tables. Until then nothing that a client can read has changed.
 //!
 //! | part of the state | after a restore |
@@ -28,10 +28,10 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The most bytes of all pieces of a backup. Each server holds them in memory until the restore ends.
+/// The most bytes of all chunks of a backup. Each server holds them in memory until the restore ends.
 pub const MAX_RESTORE_BYTES: usize = 1 << 30;
 
-/// After this log time without a further piece, in milliseconds, the pieces are dropped.
+/// After this log time without a further chunk, in milliseconds, the chunks are dropped.
 const ABANDONED_AFTER: u64 = 5 * 60_000;
 
 /// A step of a restore. It must be the only command of its entry.
@@ -41,7 +41,7 @@ pub struct Restore {
     pub id: Uuid,
     /// At least the format of the backup. So has the entry, and no server that cannot read the backup applies it.
     pub format: u32,
-    /// The number of pieces before this step. The first piece cancels any other restore.
+    /// The number of chunks before this step. The first chunk cancels any other restore.
     pub number: u32,
     /// What the step does.
     pub step: RestoreStep,
@@ -71,8 +71,8 @@ impl Restore {
 /// What a step of a restore does.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RestoreStep {
-    /// Adds a piece of the backup, which is compressed as one stream (RFC 1951).
-    Piece(Bytes),
+    /// Adds a chunk of the backup, which is compressed as one stream (RFC 1951).
+    Chunk(Bytes),
     /// Replaces the catalog by the backup, which the cluster with this ID has written.
     Finish(Uuid),
 }
@@ -87,12 +87,12 @@ pub struct Protection {
 }
 
 impl Protection {
-    /// That of a backup in the pieces of a restore. If it has ACLs, all its rows are loaded for a moment.
-    pub fn of_backup(contents: &Contents, pieces: &[Bytes]) -> Result<Protection, SnapshotError> {
+    /// That of a backup in the chunks of a restore. If it has ACLs, all its rows are loaded for a moment.
+    pub fn of_backup(contents: &Contents, chunks: &[Bytes]) -> Result<Protection, SnapshotError> {
         if !contents.tables.contains_key("Acl") {
             return Ok(Protection::default());
         }
-        let state = read_snapshot(&mut BufReader::new(DeflateDecoder::new(Pieces::of(pieces))))?;
+        let state = read_snapshot(&mut BufReader::new(DeflateDecoder::new(Chunks::of(chunks))))?;
         Ok(View::default().replaced_by(state).protection())
     }
 }
@@ -107,17 +107,17 @@ pub(crate) struct Restores {
     pub upload: Option<Arc<Upload>>,
 }
 
-/// The pieces of a running restore.
+/// The chunks of a running restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Upload {
     pub id: Uuid,
-    /// The time of the last piece.
+    /// The time of the last chunk.
     pub time: Timestamp,
-    pub pieces: Vec<Bytes>,
+    pub chunks: Vec<Bytes>,
 }
 
 impl Restores {
-    /// Drops the pieces of a restore whose sender is gone.
+    /// Drops the chunks of a restore whose sender is gone.
     #[inline]
     pub fn forget(&mut self, now: Timestamp) {
         self.upload.take_if(|upload| upload.time.0.saturating_add(ABANDONED_AFTER) <= now.0);
@@ -191,26 +191,26 @@ impl State {
         let Restore { id, format, number, step, authority } = restore;
         let time = self.time;
         if *number == 0 {
-            self.restores.upload = Some(Arc::new(Upload { id: *id, time, pieces: Vec::new() }));
+            self.restores.upload = Some(Arc::new(Upload { id: *id, time, chunks: Vec::new() }));
         }
-        let is_next = |it: &mut Arc<Upload>| it.id == *id && it.pieces.len() == *number as usize;
+        let is_next = |it: &mut Arc<Upload>| it.id == *id && it.chunks.len() == *number as usize;
         let Some(mut upload) = self.restores.upload.take_if(is_next) else {
             return Err(refusal("another restore has begun, or this one paused for too long"));
         };
         match step {
-            RestoreStep::Piece(bytes) => {
-                let size: usize = upload.pieces.iter().map(Bytes::len).sum();
+            RestoreStep::Chunk(bytes) => {
+                let size: usize = upload.chunks.iter().map(Bytes::len).sum();
                 if size + bytes.len() > MAX_RESTORE_BYTES {
                     return Err(refusal("it is too large"));
                 }
                 let growing = Arc::make_mut(&mut upload);
                 growing.time = time;
-                growing.pieces.push(bytes.clone());
+                growing.chunks.push(bytes.clone());
                 self.restores.upload = Some(upload);
                 Ok(false)
             }
             RestoreStep::Finish(origin) => {
-                let open = || BufReader::new(DeflateDecoder::new(Pieces::of(&upload.pieces)));
+                let open = || BufReader::new(DeflateDecoder::new(Chunks::of(&upload.chunks)));
                 // The text is part of the state, so it must not depend on the version of a library.
                 let damaged = |_: SnapshotError| refusal("its content is damaged");
                 let mut backup = read_renumbered(open, self.index, *format).map_err(damaged)?;
@@ -273,19 +273,19 @@ pub(crate) fn refusal(why: &str) -> Rejection {
     Rejection::NotRestored(why.into())
 }
 
-/// Reads pieces as one stream.
-struct Pieces<'p> {
+/// Reads chunks as one stream.
+struct Chunks<'p> {
     current: Bytes,
     rest: std::slice::Iter<'p, Bytes>,
 }
 
-impl Pieces<'_> {
-    fn of(pieces: &[Bytes]) -> Pieces<'_> {
-        Pieces { current: Bytes::new(), rest: pieces.iter() }
+impl Chunks<'_> {
+    fn of(chunks: &[Bytes]) -> Chunks<'_> {
+        Chunks { current: Bytes::new(), rest: chunks.iter() }
     }
 }
 
-impl Read for Pieces<'_> {
+impl Read for Chunks<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let read = self.fill_buf()?.read(out)?;
         self.consume(read);
@@ -293,7 +293,7 @@ impl Read for Pieces<'_> {
     }
 }
 
-impl BufRead for Pieces<'_> {
+impl BufRead for Chunks<'_> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         while self.current.is_empty()
             && let Some(next) = self.rest.next()

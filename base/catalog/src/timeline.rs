@@ -89,19 +89,21 @@ impl Subject {
                 tenant == key.tenant && only.as_ref().is_none_or(|only| only == node)
             }),
             (Subject::Node(key), _) => row.node() == Some((key.tenant, &key.node)),
-            (Subject::Key(wanted), PastRow::Kv(key, _)) => key == wanted,
+            (Subject::Key(requested), PastRow::Kv(key, _)) => key == requested,
             (Subject::Prefix(prefix), PastRow::Kv(key, _)) => key.is_below(prefix),
-            (Subject::Sessions(wanted), PastRow::Row(Before::Session((of, _), _))) => of == wanted,
-            (Subject::Everything(wanted), PastRow::Kv(key, _)) => key.tenant == *wanted,
-            (Subject::Everything(wanted), PastRow::Row(Before::ConfigEntry(key, _))) => {
-                key.tenant == *wanted
+            (Subject::Sessions(requested), PastRow::Row(Before::Session((of, _), _))) => {
+                of == requested
+            }
+            (Subject::Everything(requested), PastRow::Kv(key, _)) => key.tenant == *requested,
+            (Subject::Everything(requested), PastRow::Row(Before::ConfigEntry(key, _))) => {
+                key.tenant == *requested
             }
             (
-                Subject::Everything(wanted),
+                Subject::Everything(requested),
                 PastRow::Row(Before::Session((of, _), _) | Before::Query((of, _), _)),
-            ) => of == wanted,
-            (Subject::Everything(wanted) | Subject::Registry(wanted), _) => {
-                row.node().is_some_and(|(of, _)| of == *wanted)
+            ) => of == requested,
+            (Subject::Everything(requested) | Subject::Registry(requested), _) => {
+                row.node().is_some_and(|(of, _)| of == *requested)
             }
             _ => false,
         }

@@ -44,7 +44,7 @@ pub enum Watch {
     /// All objects of access control.
     Acl(Tenant),
     /// The permissions of a group of tokens, which a part of their digests selects.
-    Rights(u64),
+    Permissions(u64),
     /// No row: it is touched only with everything, as by a restore.
     Everything,
 }
@@ -53,8 +53,8 @@ impl Watch {
     /// The number of groups of tokens. It bounds the keys that an edit of a policy touches, however many tokens link it.
     pub(crate) const TOKEN_GROUPS: u64 = 4096;
 
-    pub(crate) fn rights(digest: model::acl::SecretDigest) -> Watch {
-        Watch::Rights(digest.0[0] as u64 % Watch::TOKEN_GROUPS)
+    pub(crate) fn permissions(digest: model::acl::SecretDigest) -> Watch {
+        Watch::Permissions(digest.0[0] as u64 % Watch::TOKEN_GROUPS)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Saves and restores the whole catalog, as archives that are streamed in pieces (decision 0026).
+//! Saves and restores the whole catalog, as archives that are streamed in chunks (decision 0026).
 
 use crate::{BoxFuture, Credential, ReadError, Reader, Subscription, WriteError};
 use bytes::Bytes;
@@ -37,7 +37,7 @@ pub struct Backup {
     /// The index of the catalog in it.
     pub index: Index,
     /// Its bytes. After an error it is incomplete.
-    pub pieces: Receiver<Result<Bytes, BackupError>>,
+    pub chunks: Receiver<Result<Bytes, BackupError>>,
 }
 
 /// Decides whether an archive with this protection is restored, and returns whether the cluster's ACL settings must remain.
@@ -46,7 +46,7 @@ pub type ProtectionCheck = Box<dyn FnOnce(Protection) -> Result<bool, BackupErro
 /// An archive to restore.
 pub struct RestoreRequest {
     /// Its bytes.
-    pub pieces: Receiver<Bytes>,
+    pub chunks: Receiver<Bytes>,
     /// Who restores it.
     pub author: Author,
     /// Their permissions.

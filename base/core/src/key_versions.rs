@@ -84,7 +84,7 @@ impl KeyVersions {
 
     fn slot(&self, watch: &Watch) -> &AtomicU64 {
         let table = match watch {
-            Watch::Node(_) | Watch::Service(_) | Watch::Kv(_) | Watch::Rights(_) => {
+            Watch::Node(_) | Watch::Service(_) | Watch::Kv(_) | Watch::Permissions(_) => {
                 let hash = usize::try_from(self.hasher.hash_one(watch)).unwrap_or_default();
                 return &self.keys[hash % SLOTS];
             }

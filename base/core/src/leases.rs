@@ -9,11 +9,11 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-/// The most complaints in a [`JobStatus`], which is sent to the leader every second.
-const MAX_COMPLAINTS: usize = 10;
+/// The most diagnostics in a [`JobStatus`], which is sent to the leader every second.
+const MAX_DIAGNOSTICS: usize = 10;
 
-/// The most bytes of each of these complaints.
-const MAX_COMPLAINT_BYTES: usize = 500;
+/// The most bytes of each of these diagnostics.
+const MAX_DIAGNOSTIC_BYTES: usize = 500;
 
 /// The kind in the owner of a sink's lease. Such an owner has no rows.
 const SINK: &str = "sink";
@@ -98,20 +98,20 @@ pub struct JobStatus {
     pub applied: Option<Index>,
     /// For a sink: how long it has been behind the catalog.
     pub behind: Option<Duration>,
-    /// The first complaints, as [`JobStatus::excerpt`] returns them.
-    pub complaints: Vec<String>,
+    /// The first diagnostics, as [`JobStatus::excerpt`] returns them.
+    pub diagnostics: Vec<String>,
 }
 
 impl JobStatus {
-    /// The first few complaints, each as one text of a limited length.
-    pub fn excerpt<'d>(complaints: impl IntoIterator<Item = &'d Diagnostic>) -> Vec<String> {
-        let as_text = |complaint: &Diagnostic| {
-            let mut text = format!("{}: {}", complaint.cause, complaint.detail);
-            text.truncate(text.floor_char_boundary(MAX_COMPLAINT_BYTES));
+    /// The first few diagnostics, each as one text of a limited length.
+    pub fn excerpt<'d>(diagnostics: impl IntoIterator<Item = &'d Diagnostic>) -> Vec<String> {
+        let as_text = |diagnostic: &Diagnostic| {
+            let mut text = format!("{}: {}", diagnostic.cause, diagnostic.detail);
+            text.truncate(text.floor_char_boundary(MAX_DIAGNOSTIC_BYTES));
             text
         };
 
-        complaints.into_iter().take(MAX_COMPLAINTS).map(as_text).collect()
+        diagnostics.into_iter().take(MAX_DIAGNOSTICS).map(as_text).collect()
     }
 }
 
@@ -165,7 +165,7 @@ impl LeaseReport {
 
     /// The report for a reader who may read the state of only some agents.
     ///
-    /// Every node has all leases. But the holder's complaints can name services and servers, and that a node has a source
+    /// Every node has all leases. But the holder's diagnostics can name services and servers, and that a node has a source
     /// of its own is a fact about that agent.
     pub fn as_seen_by(mut self, may_read_agent: impl Fn(&str) -> bool) -> Option<LeaseReport> {
         if self.holder.as_ref().is_none_or(|holder| may_read_agent(holder.as_str())) {
@@ -173,8 +173,8 @@ impl LeaseReport {
         }
 
         if let HolderState::Working(status) = &mut self.state {
-            status.complaints.truncate(1);
-            status.complaints.fill("the details need agent:read for that node".to_owned());
+            status.diagnostics.truncate(1);
+            status.diagnostics.fill("the details need agent:read for that node".to_owned());
         }
 
         self.owner.is_source_of_cluster().then_some(self)

@@ -41,7 +41,7 @@ pub trait Sink: Send {
     fn apply<'a>(&'a mut self, view: &'a Arc<View>) -> BoxFuture<'a, Applied>;
 
     /// Called before a view that shows other rows because the sink's permissions have changed, which its indexes do not say.
-    fn rights_changed(&mut self) {}
+    fn permissions_changed(&mut self) {}
 
     /// Resolves when the sink must be applied again although the catalog has not changed. Dropping the future and
     /// calling again must not lose such a change.
@@ -64,7 +64,7 @@ pub struct Applied {
     /// Whether the outside matches the view now. Otherwise a part is still being applied, or failed.
     pub is_complete: bool,
     /// What is wrong: with the rows that cannot be applied, or with the outside.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// What others can request from a running sink.
@@ -104,7 +104,7 @@ pub struct AtEdge {
     /// The proxy's last check of it; empty if there was none.
     pub last_check: String,
     /// What the sink reports about its app.
-    pub complaints: Vec<String>,
+    pub diagnostics: Vec<String>,
 }
 
 /// The answer of a sink to a request.
@@ -128,7 +128,7 @@ pub struct SinkReport {
     /// How long the outside has been behind the catalog; `None` if it matches.
     pub behind: Option<Duration>,
     /// The current errors, by cause.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// The sinks of this process.

@@ -102,7 +102,7 @@ pub struct SourceReport {
     pub is_stale: bool,
     /// The parts that have a state of their own.
     pub parts: Vec<PartReport>,
-    /// Those of its complaints that are about the name or the address of a service, each with that service.
+    /// Those of its diagnostics that are about the name or the address of a service, each with that service.
     pub faults: Vec<(Text, Diagnostic)>,
     /// Number of instances in the latest set.
     pub listed: usize,
@@ -111,7 +111,7 @@ pub struct SourceReport {
     /// Number of instances in the catalog that only the loss guard keeps.
     pub held: usize,
     /// The current errors, by cause.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// The state of a [`Part`], for operators.

@@ -302,7 +302,7 @@ impl Settings {
             return Err(vec![Diagnostic { place, what: format!("{block} must be a block") }]);
         };
         let mut settings = Settings::defaults(keys);
-        let mut complaints = Vec::new();
+        let mut diagnostics = Vec::new();
         let mut refused = Vec::new();
         for Member { key, place, tree } in members {
             let shown_as = format!("{block}: {key}");
@@ -310,20 +310,20 @@ impl Settings {
             else {
                 let nearest = spelling::nearest(&key, keys.iter().map(|known| known.name));
                 refused.extend(nearest);
-                complaints.push(Diagnostic { place, what: unknown(&shown_as, nearest) });
+                diagnostics.push(Diagnostic { place, what: unknown(&shown_as, nearest) });
                 continue;
             };
             if let Err(InvalidValue(what)) = settings.set(known, &shown_as, tree) {
                 refused.push(known.name);
-                complaints.push(Diagnostic { place, what });
+                diagnostics.push(Diagnostic { place, what });
             }
         }
         let missing = keys.iter().filter(|key| !settings.0.contains_key(key.name));
         for key in missing.filter(|key| !refused.contains(&key.name)) {
             let what = format!("{block} needs {}: {}", key.name, key.about);
-            complaints.push(Diagnostic { place, what });
+            diagnostics.push(Diagnostic { place, what });
         }
-        if complaints.is_empty() { Ok(settings) } else { Err(complaints) }
+        if diagnostics.is_empty() { Ok(settings) } else { Err(diagnostics) }
     }
 
     /// The string value of a key; empty if none is set.

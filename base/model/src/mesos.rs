@@ -73,8 +73,8 @@ impl MesosTask {
 
     /// The task's port for each service port of its app; `None` for one that the task does not have.
     pub fn app_ports(&self) -> Vec<Option<&TaskPort>> {
-        let wanted = self.app.as_deref().map_or(&[][..], |app| &app.service_ports);
-        let mut found = vec![None; wanted.len()];
+        let desired = self.app.as_deref().map_or(&[][..], |app| &app.service_ports);
+        let mut found = vec![None; desired.len()];
         let mut next = 0;
         let mut last: Option<&TaskPort> = None;
         for port in &self.ports {
@@ -85,7 +85,7 @@ impl MesosTask {
             }
             last = Some(port);
             let same = |service_port: &u16| *service_port == port.service_port;
-            if let Some(skipped) = wanted[next..].iter().position(same) {
+            if let Some(skipped) = desired[next..].iter().position(same) {
                 found[next + skipped] = Some(port);
                 next += skipped + 1;
             }

@@ -6,11 +6,11 @@
 //! dropped.
 
 mod body;
+mod chunks;
 mod dispatcher;
 mod listener;
 mod local;
 mod multiplexed;
-mod pieces;
 mod pool;
 mod presence;
 mod rejection;
@@ -23,20 +23,20 @@ mod traffic;
 mod writer;
 
 pub use body::BodyError;
+pub use chunks::{Body, CHUNK, ChunkSource, NextChunk};
 pub use local::{Local, LocalBody};
-pub use pieces::{Body, NextPiece, PIECE, PieceSource};
 pub use traffic::{Limit, Traffic};
 
 use crate::connections::{ConnectionLimit, Connections, Permit, Pool};
 use body::{BodyBudget, BodySpace, Source};
 use bytes::Bytes;
+use chunks::SendLimits;
 use dispatcher::{Dispatcher, Parked};
 use http::{HeaderValue, StatusCode, header};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use listener::Listener;
 use multiplexed::Multiplexed;
-use pieces::SendLimits;
 use presence::Presence;
 use rejection::Rejections;
 use response_budget::ResponseBudget;
@@ -88,9 +88,9 @@ pub struct Limits {
     pub write_rate: usize,
     /// The most bytes of all responses that are not sent yet; one client may have a quarter. Beyond it,
     /// requests get a 503. Responses below 16 KiB are not counted, and a single one may have any size. A body
-    /// that several clients receive counts once. Responses that are made in pieces wait for space instead.
+    /// that several clients receive counts once. Responses that are made in chunks wait for space instead.
     pub answers: usize,
-    /// The most time for a client to read a response that is made in pieces, because the data that the pieces
+    /// The most time for a client to read a response that is made in chunks, because the data that the chunks
     /// are made from stays in memory meanwhile.
     pub answer_time: Duration,
     /// The time that running requests have to finish at shutdown.
@@ -530,9 +530,9 @@ fn counted_from(smallest: usize, response: Response, client: IpAddr, shared: &Sh
                 return too_many_responses();
             }
         },
-        Err(pieces) => {
+        Err(chunks) => {
             let limits = SendLimits::new(client, &shared.answers, &shared.traffic, &shared.limits);
-            pieces.counted(limits)
+            chunks.counted(limits)
         }
     };
 

@@ -1,7 +1,7 @@
 //! Messages between servers: requests and responses over one TCP connection for each pair and direction.
 //!
 //! [`Peers`] connects to other servers and sends requests, [`serve`] answers them. Many requests share a
-//! connection. Long messages are sent in pieces, between which short ones pass, so that a heartbeat never waits
+//! connection. Long messages are sent in chunks, between which short ones pass, so that a heartbeat never waits
 //! behind a large log entry (`frames`). If keys are set, both ends first prove that they know one (`handshake`),
 //! within TLS if they have that. Then both state who they are (`identity`).
 //!

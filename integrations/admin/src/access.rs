@@ -45,7 +45,7 @@ pub fn audit(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let query = &input.call.query;
     let limit = query.given("limit").map_or(Ok(DEFAULT_ENTRIES), str::parse);
     let limit = limit.map_err(|_| Problem::bad("limit must be a whole number"))?;
-    let is = |name, value: &str| query.given(name).is_none_or(|wanted| wanted == value);
+    let is = |name, value: &str| query.given(name).is_none_or(|requested| requested == value);
     let entries = input.view.history().rev();
     let entries = entries
         .filter(|(_, it)| is("accessor", &it.author.actor) && is("request", &it.author.request));

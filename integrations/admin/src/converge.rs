@@ -38,7 +38,8 @@ struct Missing<'r> {
     /// The index up to which it has applied the catalog.
     index: Option<u64>,
     behind_seconds: Option<f64>,
-    complaints: Vec<DiagnosticJson<'r>>,
+    #[serde(rename = "Complaints")]
+    diagnostics: Vec<DiagnosticJson<'r>>,
 }
 
 /// Waits for `index`, by default the newest, for `wait` at most.
@@ -88,14 +89,14 @@ pub async fn converge(call: Call) -> Result<Answer, Problem> {
         name,
         index: position.index(newest).map(|index| index.0),
         behind_seconds: position.behind().map(seconds),
-        complaints: by_cause(diagnostics_of(&reports, name)),
+        diagnostics: by_cause(diagnostics_of(&reports, name)),
     });
     let clients = behind_clients(&call, index);
     let others = elsewhere.iter().chain(&clients).map(|it| Missing {
         name: &it.name,
         index: it.index.map(|index| index.0),
         behind_seconds: it.behind.map(seconds),
-        complaints: by_cause(&it.complaints),
+        diagnostics: by_cause(&it.diagnostics),
     });
     let missing = missing.chain(others).collect();
     let consumers = all
@@ -111,7 +112,8 @@ struct Lagging {
     name: String,
     index: Option<Index>,
     behind: Option<Duration>,
-    complaints: Vec<Diagnostic>,
+    #[serde(rename = "Complaints")]
+    diagnostics: Vec<Diagnostic>,
 }
 
 async fn behind_elsewhere(call: &Call, index: Index) -> Vec<Lagging> {
@@ -121,7 +123,7 @@ async fn behind_elsewhere(call: &Call, index: Index) -> Vec<Lagging> {
         name: leases::name(&lease.owner),
         index: leases::status(lease).and_then(|status| status.applied),
         behind: leases::status(lease).and_then(|status| status.behind),
-        complaints: leases::complaints(lease),
+        diagnostics: leases::diagnostics(lease),
     });
     lagging.collect()
 }
@@ -141,7 +143,7 @@ fn behind_clients(call: &Call, index: Index) -> Vec<Lagging> {
             name: protocol.protocol().to_owned(),
             index: clients.iter().map(|it| it.version).min().flatten(),
             behind: None,
-            complaints: clients.iter().map(diagnostic).collect(),
+            diagnostics: clients.iter().map(diagnostic).collect(),
         });
     }
 
@@ -150,5 +152,5 @@ fn behind_clients(call: &Call, index: Index) -> Vec<Lagging> {
 
 fn diagnostics_of<'r>(reports: &'r [SinkReport], name: &str) -> &'r [Diagnostic] {
     let is_it = |report: &&SinkReport| name.split_once('/') == Some((report.kind, &report.name));
-    reports.iter().find(is_it).map_or(&[], |report| &report.complaints)
+    reports.iter().find(is_it).map_or(&[], |report| &report.diagnostics)
 }

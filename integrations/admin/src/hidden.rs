@@ -81,7 +81,7 @@ fn of_endpoint(call: &Call, path: &str) -> Vec<Scope> {
         "rutter/overview" | "rutter/why" => all(&[Service, Node]),
         "rutter/instances" | "rutter/labels" | "rutter/trend" => all(&[Service, Node]),
         _ if call.endpoint.shows == [Data::Services] => all(&[Service, Node]),
-        "rutter/rows" => rows::wanted(call).iter().flatten().flat_map(of_rows).collect(),
+        "rutter/rows" => rows::requested(call).iter().flatten().flat_map(of_rows).collect(),
         "session/list" | "session/node" => all(&[Session]),
         "event/list" => match call.query.given("name") {
             Some(name) => vec![Scope::One(Event, name.to_owned())],

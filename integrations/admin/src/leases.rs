@@ -111,15 +111,15 @@ pub(super) fn name(owner: &Owner) -> String {
 }
 
 /// What is wrong with the job of a lease, for a node that does not run it.
-pub(super) fn complaints(report: &LeaseReport) -> Vec<Diagnostic> {
+pub(super) fn diagnostics(report: &LeaseReport) -> Vec<Diagnostic> {
     let holder = report.holder.as_ref().map_or("a node", NodeName::as_str);
 
-    let mut complaints = match &report.state {
+    let mut diagnostics = match &report.state {
         HolderState::Unreported => Vec::new(),
         HolderState::Working(status) => {
             let cause =
                 if status.is_failing { "its holder fails" } else { "its holder has a complaint" };
-            let mut texts = status.complaints.clone();
+            let mut texts = status.diagnostics.clone();
             if texts.is_empty() && status.is_failing {
                 texts.push("its request has no response".to_owned());
             }
@@ -146,10 +146,10 @@ pub(super) fn complaints(report: &LeaseReport) -> Vec<Diagnostic> {
     if report.has_aged {
         let detail =
             "it was not read for its stale_after, so its instances are critical".to_owned();
-        complaints.push(Diagnostic { cause: "its instances have aged", detail });
+        diagnostics.push(Diagnostic { cause: "its instances have aged", detail });
     }
 
-    complaints
+    diagnostics
 }
 
 /// What a job without a node has left behind.
@@ -194,13 +194,13 @@ pub(super) fn condition(report: &LeaseReport) -> Option<Condition> {
     };
 
     // A sink whose writes are refused keeps its lease, because another node would be refused too.
-    let is_stuck = status.behind.is_some() && !status.complaints.is_empty();
+    let is_stuck = status.behind.is_some() && !status.diagnostics.is_empty();
     if !status.is_failing && !is_stuck && !report.has_aged {
         return None;
     }
 
     let kind = if report.sink().is_some() { "sink" } else { "source" };
-    let cause = complaints(report).into_iter().next()?.detail;
+    let cause = diagnostics(report).into_iter().next()?.detail;
     let finding = ConditionKind::Failing.about("", format!("the {kind} {name} fails: {cause}"));
 
     Some(finding.with_remedy(format!("see `rutter {kind}s`")))
@@ -227,7 +227,7 @@ pub(super) async fn findings(call: &Call) -> Vec<Finding> {
         } else {
             ("source", "see `rutter sources`")
         };
-        findings.extend(complaints(&report).first().map(|Diagnostic { cause, detail }| {
+        findings.extend(diagnostics(&report).first().map(|Diagnostic { cause, detail }| {
             Finding::new(kind, format!("{}: {cause}: {detail}", name(&report.owner)), advice)
         }));
     }

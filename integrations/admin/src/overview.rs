@@ -10,7 +10,7 @@ use catalog::{Authorizer, Health, Held, Interest, NodeKey, ServiceKey, View};
 use consul_api::{blocking::with_meta, params};
 use http::StatusCode;
 use model::{Folded, Index};
-use net::http::{NextPiece, PieceSource};
+use net::http::{ChunkSource, NextChunk};
 use rutter_core::{BoxFuture, Consistency, LeaderContact};
 use rutter_http::answer::{Answer, Content, accepts_gzip, append, compressed};
 use rutter_http::blocked::{Data, reject_if};
@@ -94,8 +94,8 @@ struct Lines {
     end: BoxFuture<'static, ()>,
 }
 
-impl PieceSource for Lines {
-    fn next(mut self: Box<Self>) -> NextPiece {
+impl ChunkSource for Lines {
+    fn next(mut self: Box<Self>) -> NextChunk {
         Box::pin(async move {
             tokio::select! {
                 biased;
@@ -108,7 +108,7 @@ impl PieceSource for Lines {
             }
             let (line, index) = response(&self.call, &self.request).await.ok()?;
             self.request.since = index;
-            Some((line, self as Box<dyn PieceSource>))
+            Some((line, self as Box<dyn ChunkSource>))
         })
     }
 

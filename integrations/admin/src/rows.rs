@@ -31,16 +31,16 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
         return Ok(with_identity(&call, Answer::empty()));
     }
 
-    let wanted = wanted(&call)?;
-    for one in &wanted {
+    let requested = requested(&call)?;
+    for one in &requested {
         must_read(&call, &permissions, one)?;
     }
     let reader = &call.here().reader;
     let mut view = reader.current(Consistency::Default).await.map_err(Problem::Read)?;
     let missing =
-        |view: &View| wanted.iter().find(|one| view.require((*one).clone()).is_err()).cloned();
+        |view: &View| requested.iter().find(|one| view.require((*one).clone()).is_err()).cloned();
     // A sweep may hide what was fetched before.
-    for _ in 0..=2 * wanted.len() {
+    for _ in 0..=2 * requested.len() {
         let Some(one) = missing(&view) else { break };
         view = reader.hold(one, FETCH_LIMIT).await.map_err(Problem::Read)?;
     }
@@ -52,7 +52,7 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
             Position::default(),
             None,
             &Interests::default(),
-            &wanted,
+            &requested,
         )
     };
     let bytes = tokio::task::spawn_blocking(move || encode_changes(&changes())).await;
@@ -97,7 +97,7 @@ fn must_read(call: &Call, permissions: &Authorizer, interest: &Interest) -> Resu
 }
 
 /// The interests of a request.
-pub fn wanted(call: &Call) -> Result<Vec<Interest>, Problem> {
+pub fn requested(call: &Call) -> Result<Vec<Interest>, Problem> {
     call.query.all("interest").map(interest).collect()
 }
 

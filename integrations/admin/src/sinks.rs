@@ -33,7 +33,8 @@ struct SinkShape<'r> {
     /// For such a sink: the time since any node has written successfully.
     #[serde(skip_serializing_if = "Option::is_none")]
     age_seconds: Option<f64>,
-    complaints: Vec<DiagnosticJson<'r>>,
+    #[serde(rename = "Complaints")]
+    diagnostics: Vec<DiagnosticJson<'r>>,
 }
 
 /// A sink, as this agent or its writer has reported it.
@@ -43,7 +44,8 @@ struct Sink {
     label: String,
     index: Option<Index>,
     behind: Option<Duration>,
-    complaints: Vec<Diagnostic>,
+    #[serde(rename = "Complaints")]
+    diagnostics: Vec<Diagnostic>,
     lease: Option<LeaseReport>,
 }
 
@@ -66,7 +68,7 @@ pub async fn sinks(call: Call) -> Result<Answer, Problem> {
             let status = leases::status(&lease);
             sink.index = status.and_then(|status| status.applied);
             sink.behind = status.and_then(|status| status.behind);
-            sink.complaints = leases::complaints(&lease);
+            sink.diagnostics = leases::diagnostics(&lease);
         }
         sink.lease = Some(lease);
     }
@@ -76,9 +78,9 @@ pub async fn sinks(call: Call) -> Result<Answer, Problem> {
 
 impl From<SinkReport> for Sink {
     fn from(report: SinkReport) -> Sink {
-        let SinkReport { kind, name, index, behind, complaints } = report;
+        let SinkReport { kind, name, index, behind, diagnostics } = report;
 
-        Sink { label: format!("{kind}/{name}"), index, behind, complaints, lease: None }
+        Sink { label: format!("{kind}/{name}"), index, behind, diagnostics, lease: None }
     }
 }
 
@@ -100,7 +102,7 @@ fn shape(sink: &Sink) -> SinkShape<'_> {
         holder: lease.and_then(|lease| lease.holder.as_ref()).map(|holder| holder.as_str()),
         holder_state: lease.map(leases::state_word),
         age_seconds: lease.and_then(|lease| lease.since_success).map(seconds),
-        complaints: by_cause(&sink.complaints),
+        diagnostics: by_cause(&sink.diagnostics),
     }
 }
 
@@ -151,7 +153,7 @@ mod tests {
                 name: "edge".to_owned(),
                 index: index.map(Index),
                 behind: behind.map(Duration::from_millis),
-                complaints: Vec::new(),
+                diagnostics: Vec::new(),
             })
         };
         let expected = json!({

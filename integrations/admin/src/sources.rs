@@ -35,7 +35,8 @@ struct SourceShape<'r> {
     listed: usize,
     in_catalog: usize,
     held: usize,
-    complaints: Vec<DiagnosticJson<'r>>,
+    #[serde(rename = "Complaints")]
+    diagnostics: Vec<DiagnosticJson<'r>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     parts: Vec<PartShape<'r>>,
 }
@@ -44,7 +45,8 @@ struct SourceShape<'r> {
 struct Source {
     own: Option<SourceReport>,
     lease: Option<LeaseReport>,
-    complaints: Vec<Diagnostic>,
+    #[serde(rename = "Complaints")]
+    diagnostics: Vec<Diagnostic>,
 }
 
 #[derive(Serialize)]
@@ -70,18 +72,18 @@ pub async fn sources(call: Call) -> Result<Answer, Problem> {
 
         // The leader cannot tell more about a source that this node reads for itself.
         let lease = lease.filter(|lease| lease.owner.is_source_of_cluster());
-        let mut complaints = own.complaints.clone();
+        let mut diagnostics = own.diagnostics.clone();
         if let Some(lease) = lease.as_ref().filter(|lease| !leases::is_held_here(&call, lease)) {
-            complaints.extend(leases::complaints(lease));
+            diagnostics.extend(leases::diagnostics(lease));
         }
 
-        sources.push(Source { own: Some(own), lease, complaints });
+        sources.push(Source { own: Some(own), lease, diagnostics });
     }
 
     for lease in of_cluster {
         sources.push(Source {
             own: None,
-            complaints: leases::complaints(&lease),
+            diagnostics: leases::diagnostics(&lease),
             lease: Some(lease),
         });
     }
@@ -92,7 +94,7 @@ pub async fn sources(call: Call) -> Result<Answer, Problem> {
 impl Source {
     fn shape(&self) -> SourceShape<'_> {
         let mut shape = self.own.as_ref().map(shape).unwrap_or_default();
-        shape.complaints = by_cause(&self.complaints);
+        shape.diagnostics = by_cause(&self.diagnostics);
 
         let Some(lease) = &self.lease else { return shape };
         shape.holder = lease.holder.as_ref().map(|holder| holder.as_str());
@@ -149,7 +151,7 @@ fn shape(report: &SourceReport) -> SourceShape<'_> {
         listed: report.listed,
         in_catalog: report.in_catalog,
         held: report.held,
-        complaints: by_cause(&report.complaints),
+        diagnostics: by_cause(&report.diagnostics),
         parts: parts.collect(),
     }
 }
@@ -197,11 +199,11 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn complaints_are_counted_by_cause() {
+    fn diagnostics_are_counted_by_cause() {
         let diagnostic = |cause, n| Diagnostic { cause, detail: format!("{n}") };
-        let mut complaints: Vec<_> =
+        let mut diagnostics: Vec<_> =
             (0..12).map(|n| diagnostic("line cannot be read", n)).collect();
-        complaints.push(diagnostic("file is no text", 12));
+        diagnostics.push(diagnostic("file is no text", 12));
         let report = SourceReport {
             is_stale: false,
             parts: Vec::new(),
@@ -215,7 +217,7 @@ mod tests {
             listed: 3,
             in_catalog: 2,
             held: 1,
-            complaints,
+            diagnostics,
         };
         let details: Vec<String> = (0..10).map(|n| format!("{n}")).collect();
         let expected = json!({

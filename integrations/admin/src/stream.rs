@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::Index;
-use net::http::{NextPiece, PieceSource};
+use net::http::{ChunkSource, NextChunk};
 use rutter_core::{BoxFuture, LeaderContact};
 use rutter_http::answer::{Answer, Content, Encoding, Stream};
 use rutter_http::call::Call;
@@ -75,7 +75,7 @@ pub async fn begin(call: &mut Call) -> BoxFuture<'static, ()> {
 }
 
 /// Such a response.
-pub fn answer(kind: &'static str, source: impl PieceSource + 'static) -> Answer {
+pub fn answer(kind: &'static str, source: impl ChunkSource + 'static) -> Answer {
     Answer::new(StatusCode::OK, Content::Stream(Stream::new(source)))
         .with(CONTENT_TYPE, HeaderValue::from_static(kind))
         .with(CACHE_CONTROL, HeaderValue::from_static("no-store"))
@@ -160,7 +160,7 @@ enum Step {
     /// The data of a large event.
     Data(Bytes),
     /// The rest of the data of a long list.
-    Pieces(Box<dyn PieceSource>),
+    Chunks(Box<dyn ChunkSource>),
     /// The empty line that ends a large event.
     EndOfEvent,
     Nothing,
@@ -179,9 +179,9 @@ impl Events {
                 self.step = Step::EndOfEvent;
                 data
             }
-            Step::Pieces(list) => match list.next().await {
+            Step::Chunks(list) => match list.next().await {
                 Some((chunk, rest)) => {
-                    self.step = Step::Pieces(rest);
+                    self.step = Step::Chunks(rest);
                     chunk
                 }
                 None => Bytes::from_static(b"\n\n"),
@@ -243,19 +243,19 @@ impl Events {
             Body::NothingBelow => return whole(b"[]"),
             Body::Json(data) => Step::Data(data),
             Body::Long(list) => {
-                Step::Pieces(Box::new(list.send(Encoding { pretty: false, gzip: false })))
+                Step::Chunks(Box::new(list.send(Encoding { pretty: false, gzip: false })))
             }
         };
         head.into()
     }
 }
 
-impl PieceSource for Events {
-    fn next(mut self: Box<Self>) -> NextPiece {
-        Box::pin(async move { Some((self.chunk().await?, self as Box<dyn PieceSource>)) })
+impl ChunkSource for Events {
+    fn next(mut self: Box<Self>) -> NextChunk {
+        Box::pin(async move { Some((self.chunk().await?, self as Box<dyn ChunkSource>)) })
     }
 
     fn waits(&self) -> bool {
-        !matches!(self.step, Step::Data(_) | Step::Pieces(_))
+        !matches!(self.step, Step::Data(_) | Step::Chunks(_))
     }
 }

@@ -74,7 +74,7 @@ pub struct AccessKey {
     pub token: Option<String>,
     /// From when on the key is rejected.
     pub expires: Option<Timestamp>,
-    /// The token whose rights requests with this key have; `None` for the agent's default token.
+    /// The token whose permissions requests with this key have; `None` for the agent's default token.
     pub acl_token: Option<catalog::Token>,
 }
 

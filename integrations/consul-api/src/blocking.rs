@@ -31,7 +31,7 @@ pub enum ReadKind {
 }
 
 /// Parameters that do not change the result: its encoding, the consistency, the waiting time, and the token,
-/// whose rights are part of the cache key.
+/// whose permissions are part of the cache key.
 const IGNORED_PARAMETERS: &[&str] =
     &["cached", "consistent", "index", "leader", "max_stale", "pretty", "stale", "token", "wait"];
 

@@ -67,8 +67,8 @@ impl Ring {
     }
 
     fn named(&self, name: Option<&str>) -> Vec<Arc<Event>> {
-        let wanted = |event: &&Arc<Event>| name.is_none_or(|name| event.name == name);
-        self.events.iter().filter(wanted).cloned().collect()
+        let desired = |event: &&Arc<Event>| name.is_none_or(|name| event.name == name);
+        self.events.iter().filter(desired).cloned().collect()
     }
 }
 

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use http::StatusCode;
-use net::http::{NextPiece, PieceSource};
+use net::http::{ChunkSource, NextChunk};
 use rutter_core::{BoxFuture, LogLevel, LogLines};
 use rutter_http::answer::{Answer, Content, Stream};
 use rutter_http::call::Call;
@@ -41,15 +41,15 @@ struct Monitor {
     end: BoxFuture<'static, ()>,
 }
 
-impl PieceSource for Monitor {
-    fn next(mut self: Box<Self>) -> NextPiece {
+impl ChunkSource for Monitor {
+    fn next(mut self: Box<Self>) -> NextChunk {
         Box::pin(async move {
             let lines = tokio::select! {
                 biased;
                 lines = self.lines.next() => lines,
                 () = &mut self.end => return None,
             };
-            Some((Bytes::from(lines), self as Box<dyn PieceSource>))
+            Some((Bytes::from(lines), self as Box<dyn ChunkSource>))
         })
     }
 

@@ -2,7 +2,7 @@
 //!
 //! It is that of other reads, except for two kinds of bodies. `Absent` has a text and an index, so that a client can
 //! wait for an object to be created. `Raw` is JSON that is never shared with other tokens, even if they have the same
-//! rights.
+//! permissions.
 
 use super::blocking::ReadKind;
 use rutter_core::{CatalogAccess, Reader};

@@ -270,8 +270,8 @@ fn tagged_addresses(
     path: &FieldPath,
     json: &Json,
 ) -> Result<Option<BTreeMap<Text, ServiceAddress>>, Problem> {
-    let wanted = "map[string]structs.ServiceAddress";
-    let Some(tags) = path.object("TaggedAddresses", json, wanted)? else { return Ok(None) };
+    let expected = "map[string]structs.ServiceAddress";
+    let Some(tags) = path.object("TaggedAddresses", json, expected)? else { return Ok(None) };
     let inside = path.inside("TaggedAddresses", "ServiceAddress");
     let mut addresses = BTreeMap::new();
     for (tag, json) in tags {

@@ -32,11 +32,11 @@ pub async fn save(call: Call) -> Result<Answer, Problem> {
     let request = SaveRequest { credential: call.credential(), is_stale, secret: secret(&call)? };
     let mut backup = backups.save(request).await?;
 
-    // Until the first piece, an error can still be the response.
-    let first = backup.pieces.recv().await.transpose()?;
+    // Until the first chunk, an error can still be the response.
+    let first = backup.chunks.recv().await.transpose()?;
     let index = backup.index;
     let contact = options.contact(&*call.here().reader);
-    let stream = Stream::received(first, backup.pieces);
+    let stream = Stream::received(first, backup.chunks);
     let answer = Answer::new(StatusCode::OK, Content::Stream(stream));
     let answer = answer.with(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
     Ok(with_meta(answer, index, contact, false))
@@ -65,9 +65,9 @@ pub async fn restore(mut call: Call) -> Result<Answer, Problem> {
         let _ = report.send(exposure);
         if force { Ok(keeps_settings) } else { Err(BackupError::Refused(exposure.refusal())) }
     });
-    let (sender, pieces) = mpsc::channel(2);
+    let (sender, chunks) = mpsc::channel(2);
     let restoring = backups.restore(RestoreRequest {
-        pieces,
+        chunks,
         author: call.author(),
         credential: call.credential(),
         force,

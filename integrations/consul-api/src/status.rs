@@ -1,4 +1,4 @@
-//! `/v1/status/`: the leader and the servers. No rights are required.
+//! `/v1/status/`: the leader and the servers. No permissions are required.
 //!
 //! Source: Consul, "Status HTTP API"
 

@@ -10,7 +10,7 @@ use rutter_http::routes::{PathMatch, Routes};
 use rutter_http::target::{decode, is_clean};
 
 /// Whether the end of a path is the name of a key, a prefix of keys, a node, a service, or an instance or
-/// check of this agent. The endpoint checks the caller's rights.
+/// check of this agent. The endpoint checks the caller's permissions.
 pub fn names_stored_object(routes: &Routes, context: &Context, path: &str) -> bool {
     if !is_clean(path) {
         return false;

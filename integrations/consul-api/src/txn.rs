@@ -41,8 +41,8 @@ pub const MAX_OPERATIONS: usize = 128;
 pub async fn txn(mut call: Call) -> Result<Answer, Problem> {
     let (ops, fingerprint) = read(&mut call).await?;
     let is_of_one_key = |op: &Op| matches!(op.subject, Subject::Kv(_)) && op.verb != "get-tree";
-    let reads_all = |rights: Authorizer| {
-        rights.reads_registry() && rights.allows_all(Resource::Key, "", Access::Read)
+    let reads_all = |permissions: Authorizer| {
+        permissions.reads_registry() && permissions.allows_all(Resource::Key, "", Access::Read)
     };
     if call.here().reader.view().is_filtered()
         && !ops.iter().all(is_of_one_key)
@@ -299,7 +299,7 @@ fn errors(ops: &[Op], failures: &[Failure]) -> Vec<OperationError> {
 }
 
 /// The rows of the response in the order of the operations, and whether rows were omitted because of the
-/// token's rights. For a missing key, `get-or-empty` returns the values from the request.
+/// token's permissions. For a missing key, `get-or-empty` returns the values from the request.
 fn results(ops: &[Op], shown: Vec<Shown>, auth: &Authorizer) -> (Vec<AnyRow>, bool) {
     let all = shown.len();
     let mut shown = shown.into_iter().peekable();

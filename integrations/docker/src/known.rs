@@ -162,7 +162,7 @@ impl Known {
             return Item::default();
         };
         let mut item = Item {
-            complaints: diagnostics.clone(),
+            diagnostics: diagnostics.clone(),
             faults: fault.iter().cloned().collect(),
             ..Item::default()
         };
@@ -177,7 +177,7 @@ impl Known {
                     let detail = format!(
                         "container {name}: {claimed} is the id of container {first}; give it another SERVICE_ID"
                     );
-                    item.complaints.push(Diagnostic { cause: "id is listed twice", detail });
+                    item.diagnostics.push(Diagnostic { cause: "id is listed twice", detail });
                 }
             }
         }

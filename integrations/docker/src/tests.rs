@@ -85,12 +85,13 @@ fn shown(listed: &Listed) -> String {
     words.join(" ")
 }
 
-/// Compares the instances, and then the complaints, which begin with `!`. Each line must begin as expected.
+/// Compares the instances, and then the diagnostics, which begin with `!`. Each line must begin as expected.
 #[track_caller]
 fn check_all(rules: &Rules, inspections: &[Value], expected: &[&str]) {
     let set = set_of(rules, inspections);
-    let complaints = set.complaints().into_iter().map(|complaint| format!("!{}", complaint.detail));
-    let found: Vec<String> = set.instances().map(shown).chain(complaints).collect();
+    let diagnostics =
+        set.diagnostics().into_iter().map(|diagnostic| format!("!{}", diagnostic.detail));
+    let found: Vec<String> = set.instances().map(shown).chain(diagnostics).collect();
     let fits = |(found, expected): (&String, &&str)| match expected.strip_suffix('…') {
         Some(start) => found.starts_with(start),
         None => found == expected,
@@ -285,7 +286,7 @@ fn a_faulty_container_is_reported_by_name() {
     check_all(&rules(), &[new, old], &["app x :2", "!container a: X is the id of container b…"]);
     let range: String = (1..=300).map(|port| format!("{port}/tcp>:{port} ")).collect();
     let set = set_of(&rules(), &[inspection("c", &range)]);
-    assert_eq!((set.listed(), set.complaints()[0].cause), (256, "container has too many ports"));
+    assert_eq!((set.listed(), set.diagnostics()[0].cause), (256, "container has too many ports"));
 }
 
 /// A daemon with the containers `a` and `b`.
@@ -345,12 +346,13 @@ async fn faults_of_a_daemon_remove_nothing() {
     let source = Box::new(Containers { daemon, rules: rules(), interval, timeout: limit });
     let _running = tokio_util::task::AbortOnDropHandle::new(tokio::spawn(source.run(publisher)));
     let names_a =
-        |set: &Set| set.complaints().iter().any(|is| is.detail.starts_with("container a: "));
+        |set: &Set| set.diagnostics().iter().any(|is| is.detail.starts_with("container a: "));
     let both = ["n1:a:80", "n1:b:80"];
 
     becomes(&mut published, &both[1..], |_, set| set.is_partial() && names_a(set)).await;
     fake.lock().unwrap().hanging = "";
-    becomes(&mut published, &both, |_, set| !set.is_partial() && set.complaints().is_empty()).await;
+    becomes(&mut published, &both, |_, set| !set.is_partial() && set.diagnostics().is_empty())
+        .await;
     fake.lock().unwrap().hanging = "a";
     becomes(&mut published, &both, |_, set| !set.is_partial() && names_a(set)).await;
 

@@ -144,7 +144,7 @@ fn of_task(
         phase = Phase::Staging;
         if of.task.last_status == "RUNNING" {
             explain(mapper, of, addresses, &mapped.port);
-            let fault = mapper.item.complaints.pop().map(|it| (mapped.service.key().1, it));
+            let fault = mapper.item.diagnostics.pop().map(|it| (mapped.service.key().1, it));
             mapper.item.faults.extend(fault);
         }
     }
@@ -192,7 +192,7 @@ fn sink_labels(mapper: &mut Mapper<'_, '_>, of: Described<'_>) -> Attributes {
         let why = format!(
             "it has more than {MAX_SINK_LABELS} labels for HAProxy and virtual IPs; remove some"
         );
-        mapper.complain(of, "labels for HAProxy are ignored", &why);
+        mapper.diagnose(of, "labels for HAProxy are ignored", &why);
         return Vec::new();
     }
     found.into_iter().collect()
@@ -204,7 +204,7 @@ fn explain(mapper: &mut Mapper<'_, '_>, of: Described<'_>, addresses: Addresses,
         && let Port::OfContainer(_, port) = port
     {
         let why = format!("no port of the host leads to the container's port {port}");
-        return mapper.complain(of, "task has no port", &why);
+        return mapper.diagnose(of, "task has no port", &why);
     }
     let why = match of.definition.network {
         Network::Awsvpc => "ECS reports no network interface".to_owned(),
@@ -214,7 +214,7 @@ fn explain(mapper: &mut Mapper<'_, '_>, of: Described<'_>, addresses: Addresses,
             mapper.rules.host_attribute
         ),
     };
-    mapper.complain(of, "task has no address", &why);
+    mapper.diagnose(of, "task has no address", &why);
 }
 
 /// A row for each address of a load balancer. The ports of tasks mean nothing there.

@@ -104,7 +104,7 @@ async fn tagged_tasks(
         Some(name) => vec![name.into()],
         None => aws.list_clusters().await?,
     };
-    let is_wanted = |task: &&Task| {
+    let is_requested = |task: &&Task| {
         family.is_none() || last_segment(&task.task_definition_arn).split(':').next() == family
     };
     let mut found = Vec::new();
@@ -114,7 +114,7 @@ async fn tagged_tasks(
             found.extend(
                 tasks
                     .iter()
-                    .filter(is_wanted)
+                    .filter(is_requested)
                     .filter_map(|task| Some(task.own_addresses().v4?.to_string())),
             );
         }

@@ -161,13 +161,13 @@ impl Mapper<'_, '_> {
             return Ok(Some(Mapped { service: ServiceRef::Named(twin), port }));
         }
         let fix = "use the ARN of a service of rutter, or set registries or read_cloud_map";
-        self.complain(of, "registry is unknown", &format!("there is no service {id}; {fix}"));
+        self.diagnose(of, "registry is unknown", &format!("there is no service {id}; {fix}"));
         Ok(None)
     }
 
     fn by_labels(&mut self, of: Described<'_>) -> Option<Mapped> {
         let mapped = self.read_labels(of, &Labels::of(of));
-        mapped.map_err(|why| self.complain(of, "label cannot be used", &why)).ok()?
+        mapped.map_err(|why| self.diagnose(of, "label cannot be used", &why)).ok()?
     }
 
     fn read_labels(
@@ -232,7 +232,7 @@ impl Mapper<'_, '_> {
                     let why = format!(
                         "{alias} is outside of its namespace, and is served as {alias}.{namespace}"
                     );
-                    self.complain(of, "name of Service Connect differs", &why);
+                    self.diagnose(of, "name of Service Connect differs", &why);
                 }
             }
         }
@@ -241,7 +241,7 @@ impl Mapper<'_, '_> {
                 of.definition.ports().find(|(_, port)| port.name == *port_name)
             else {
                 let why = format!("its definition has no port mapping named {port_name:?}");
-                self.complain(of, "Service Connect cannot be used", &why);
+                self.diagnose(of, "Service Connect cannot be used", &why);
                 continue;
             };
             let namespace = self.namespace_of(connect)?;
@@ -303,9 +303,9 @@ impl Mapper<'_, '_> {
     }
 
     /// Complains once for all tasks of a group.
-    pub fn complain(&mut self, of: Described<'_>, cause: &'static str, why: &str) {
+    pub fn diagnose(&mut self, of: Described<'_>, cause: &'static str, why: &str) {
         let detail = format!("{} in cluster {}: {why}", of.task.group, self.cluster);
-        self.item.complaints.push(Diagnostic { cause, detail });
+        self.item.diagnostics.push(Diagnostic { cause, detail });
     }
 }
 

@@ -391,8 +391,8 @@ impl Block<'_> {
         parse: fn(&[String]) -> Result<T, &'static str>,
     ) -> BTreeMap<Text, T> {
         let parsed = self.settings.texts_by_name(key).iter().filter_map(|(name, texts)| {
-            let complain = |why| self.wrong.push(format!("{}: {name:?} {why}", key.name));
-            Some((Text::new(name), parse(texts).map_err(complain).ok()?))
+            let diagnose = |why| self.wrong.push(format!("{}: {name:?} {why}", key.name));
+            Some((Text::new(name), parse(texts).map_err(diagnose).ok()?))
         });
         parsed.collect()
     }

@@ -40,14 +40,14 @@ pub struct Apps {
     /// By id, which apps of several sources can share. An app whose tasks get no traffic now is among them.
     pub apps: Vec<App>,
     /// What is wrong with others.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// The apps of a view. If it does not hold them, the configuration must stay as it is.
 pub fn apps(view: &View, options: &Options) -> Held<Apps> {
     let tenant = Tenant::DEFAULT;
     let mut drafts: BTreeMap<Key, Draft<'_>> = BTreeMap::new();
-    let mut complaints = Vec::new();
+    let mut diagnostics = Vec::new();
     let known = unlisted::KnownApps::of(view);
 
     for node in view.nodes(tenant)?.value {
@@ -75,7 +75,7 @@ pub fn apps(view: &View, options: &Options) -> Held<Apps> {
                 _ => host.endpoints(row),
             };
             if standing != Standing::Out && endpoints.iter().all(Option::is_none) {
-                complaints.extend(host.why_unreachable(row));
+                diagnostics.extend(host.why_unreachable(row));
             }
             let host = host.name.clone();
             let condition = Condition::default();
@@ -89,15 +89,15 @@ pub fn apps(view: &View, options: &Options) -> Held<Apps> {
                 .add(row, standing, task);
         }
     }
-    complaints.truncate(MAX_UNREACHABLE);
+    diagnostics.truncate(MAX_UNREACHABLE);
 
     let mut members = Vec::with_capacity(drafts.len());
     for row in view.apps(tenant)? {
         let key = Key { id: row.app.id.clone(), source: Some(row.owner.clone()) };
         let mut member = match drafts.remove(&key) {
-            Some(draft) => draft.finish(key, &mut complaints),
+            Some(draft) => draft.finish(key, &mut diagnostics),
             None if is_for_all(options) || !row.labels.is_empty() => {
-                without_tasks(row, &mut complaints)
+                without_tasks(row, &mut diagnostics)
             }
             None => continue,
         };
@@ -108,12 +108,12 @@ pub fn apps(view: &View, options: &Options) -> Held<Apps> {
         members.push(member);
     }
     for (key, draft) in drafts {
-        members.push(draft.finish(key, &mut complaints));
+        members.push(draft.finish(key, &mut diagnostics));
     }
 
     members.sort_by(|one, other| one.app.id.cmp(&other.app.id));
-    let apps = groups::join(members, &mut complaints);
-    Ok(Apps { apps, complaints })
+    let apps = groups::join(members, &mut diagnostics);
+    Ok(Apps { apps, diagnostics })
 }
 
 /// What the tasks of one app have in common.
@@ -129,10 +129,10 @@ fn is_for_all(options: &Options) -> bool {
 
 fn without_tasks<'v>(
     row: &'v Row<DefinedApp>,
-    complaints: &mut Vec<Diagnostic>,
+    diagnostics: &mut Vec<Diagnostic>,
 ) -> groups::Member<'v> {
     let pairs = row.labels.pairs().iter().map(|(name, value)| (name.as_str(), value.as_str()));
-    let labels = labels_of(&row.app.id, pairs, complaints);
+    let labels = labels_of(&row.app.id, pairs, diagnostics);
 
     let app = App {
         id: row.app.id.clone(),
@@ -169,11 +169,11 @@ fn own_labels(row: &Instance) -> impl Iterator<Item = (&str, &str)> {
 fn labels_of<'l>(
     app: &str,
     pairs: impl Iterator<Item = (&'l str, &'l str)>,
-    complaints: &mut Vec<Diagnostic>,
+    diagnostics: &mut Vec<Diagnostic>,
 ) -> TextMap {
     let mut ignored = Vec::new();
     let labels = labels::normalised(pairs, &mut ignored);
-    complaints.extend(ignored.into_iter().map(|why| Diagnostic {
+    diagnostics.extend(ignored.into_iter().map(|why| Diagnostic {
         cause: "label has no effect",
         detail: format!("app {}: {why}", app.escape_debug()),
     }));
@@ -256,7 +256,7 @@ impl<'v> Draft<'v> {
     fn finish(
         mut self,
         Key { id, source }: Key,
-        complaints: &mut Vec<Diagnostic>,
+        diagnostics: &mut Vec<Diagnostic>,
     ) -> groups::Member<'v> {
         let is_ready = |(at, task): (usize, &Task)| {
             task.condition == Condition::Ready && self.yielding.binary_search(&at).is_err()
@@ -271,7 +271,7 @@ impl<'v> Draft<'v> {
         }
 
         let (_, row) = self.defining;
-        let labels = labels_of(&id, own_labels(row), complaints);
+        let labels = labels_of(&id, own_labels(row), diagnostics);
         let marathon = marathon_app(row);
         let definition = match marathon {
             Some(app) => marathon_definition(app, labels),

@@ -73,9 +73,9 @@ pub fn view(case: &str) -> View {
 pub fn routed(case: &str) -> Vec<Route> {
     let options = options(case);
     let apps = apps(&view(case), &options).expect("a server holds all rows");
-    assert_eq!(apps.complaints, [], "{case}");
+    assert_eq!(apps.diagnostics, [], "{case}");
     let routed = routes(&apps.apps, &options, &Memory::default());
-    assert_eq!(routed.complaints, [], "{case}");
+    assert_eq!(routed.diagnostics, [], "{case}");
     routed.routes
 }
 

@@ -76,7 +76,7 @@ pub struct Deployed {
     pub configuration: Configuration,
 
     /// What else is wrong, such as ports that another process uses.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
     /// How long it took, without the time until the reload was allowed.
     pub took: Duration,
 }

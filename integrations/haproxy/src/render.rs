@@ -26,7 +26,7 @@ use shared::SharedFrontends;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The cause of complaints about an app whose port cannot be written.
+/// The cause of diagnostics about an app whose port cannot be written.
 const CAUSE: &str = "a port of an app is not published";
 
 /// The most labels without effect that are reported.
@@ -42,12 +42,12 @@ pub struct Rendered {
     /// The labels that have no effect.
     pub unused: Vec<Diagnostic>,
     /// What is wrong with the templates of all apps, or with the limits of this machine.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// Renders the routes, which are sorted by app and port.
 pub fn render(routes: &[Route], options: &Options) -> Rendered {
-    let (templates, mut complaints) = Templates::of(options);
+    let (templates, mut diagnostics) = Templates::of(options);
     let mut refused = Vec::new();
     let mut unused = Vec::new();
     let mut shared = SharedFrontends::new(options, &templates);
@@ -84,19 +84,19 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
     sections.retain(|section| !section.text.is_empty());
     let sections: Vec<Arc<Section>> = sections.into_iter().map(Arc::new).collect();
     let (maxconn, too_low) = limits::maxconn(options, binds.len(), &sections);
-    complaints.extend(too_low);
+    diagnostics.extend(too_low);
     let maps = Arc::new(maps);
     let binds = Arc::new(binds);
     let name = options.name.clone();
     let has_whole_head = options.is_standalone();
     let configuration = Configuration { name, maxconn, has_whole_head, sections, maps, binds };
-    Rendered { configuration, refused, unused, complaints }
+    Rendered { configuration, refused, unused, diagnostics }
 }
 
 /// Renders the backends of these routes again and takes over the rest: the result of [`render`] if only the servers of
 /// these routes have changed since. `None` if HAProxy would need a reload.
 pub fn update(before: &Configuration, routes: &[Route], options: &Options) -> Option<Rendered> {
-    let (templates, mut complaints) = Templates::of(options);
+    let (templates, mut diagnostics) = Templates::of(options);
     let backend = |route: &Route| {
         let port = Port::new(route, options, &templates).ok()?;
         let section = backend::section(&port, &port.values()).ok()?;
@@ -115,8 +115,8 @@ pub fn update(before: &Configuration, routes: &[Route], options: &Options) -> Op
     let ports = configuration.binds.len();
     let (maxconn, too_low) = limits::maxconn(options, ports, &configuration.sections);
     configuration.maxconn = maxconn;
-    complaints.extend(too_low);
-    new.is_empty().then_some(Rendered { configuration, complaints, ..Rendered::default() })
+    diagnostics.extend(too_low);
+    new.is_empty().then_some(Rendered { configuration, diagnostics, ..Rendered::default() })
 }
 
 /// Adds the ports that a section opens. Those without a number are HAProxy's own sockets.

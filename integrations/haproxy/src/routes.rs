@@ -40,7 +40,7 @@ pub struct Routed {
     /// By app, then port.
     pub routes: Vec<Route>,
     /// What is wrong with apps: they are left out, or an earlier definition is used.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
     /// The apps that are published, by id.
     used: Vec<Used>,
     /// The apps that are not published because something is wrong with them.
@@ -133,7 +133,7 @@ fn distribute(
     staying: &BTreeSet<Text>,
 ) -> Routed {
     let absent = if options.keep_empty { memory.absent(apps) } else { Vec::new() };
-    let mut router = Router { options, memory, complaints: Vec::new(), left_out: BTreeSet::new() };
+    let mut router = Router { options, memory, diagnostics: Vec::new(), left_out: BTreeSet::new() };
     let is_own = |app: &&App| is_router(&app.id, options);
     let mut listed: Vec<&App> = apps.iter().chain(&absent).filter(|app| !is_own(app)).collect();
     listed.sort_by(|one, other| one.id.cmp(&other.id));
@@ -157,7 +157,7 @@ fn is_router(id: &str, options: &Options) -> bool {
 struct Router<'a> {
     options: &'a Options,
     memory: &'a Memory,
-    complaints: Vec<Diagnostic>,
+    diagnostics: Vec<Diagnostic>,
     left_out: BTreeSet<Text>,
 }
 
@@ -171,7 +171,7 @@ impl Router<'_> {
             Ok(plan) => Some(plan).filter(|plan| !plan.is_empty()),
             Err(why) => {
                 let plan = self.last_good(app);
-                self.complain(app, why, plan.is_some());
+                self.diagnose(app, why, plan.is_some());
                 plan
             }
         }
@@ -209,13 +209,13 @@ impl Router<'_> {
     }
 
     /// Reports why the newest definition of an app is not used.
-    fn complain(&mut self, app: &App, why: Diagnostic, is_published: bool) {
+    fn diagnose(&mut self, app: &App, why: Diagnostic, is_published: bool) {
         let result = match is_published {
             true => "until this is fixed, its last good definition is used",
             false => "until this is fixed, it is not published",
         };
         let detail = format!("app {}: {}; {result}", app.id.escape_debug(), why.detail);
-        self.complaints.push(Diagnostic { cause: why.cause, detail });
+        self.diagnostics.push(Diagnostic { cause: why.cause, detail });
         if !is_published {
             self.left_out.insert(app.id.clone());
         }
@@ -269,10 +269,10 @@ impl Router<'_> {
             conflict.detail.extend(claims::label_with_bind(&given.0, &conflict));
             let good = self.last_good(app).map(|plan| self.with_ports(plan, holders));
             let good = good.filter(|(_, claims)| holders.conflict(&app.id, claims).is_none());
-            self.complain(app, conflict, good.is_some());
+            self.diagnose(app, conflict, good.is_some());
             given = good?;
         }
-        self.complaints.extend(holders.shared(&app.id, &given.1));
+        self.diagnostics.extend(holders.shared(&app.id, &given.1));
         given.1.iter().for_each(|(claim, _)| holders.give(&app.id, claim));
         Some(given)
     }
@@ -288,7 +288,7 @@ impl Router<'_> {
 
     /// The routes with their servers.
     fn finish(self, given: Vec<Given<'_>>) -> Routed {
-        let Router { options, mut complaints, left_out, .. } = self;
+        let Router { options, mut diagnostics, left_out, .. } = self;
         let mut routed = Routed { left_out, ..Routed::default() };
         let mut ignored = 0;
         for (plan, claims) in given {
@@ -296,7 +296,7 @@ impl Router<'_> {
                 ignored += 1;
                 if ignored <= MAX_IGNORED {
                     let detail = format!("app {}: {label}", plan.app.id.escape_debug());
-                    complaints.push(Diagnostic { cause: label.cause(), detail });
+                    diagnostics.push(Diagnostic { cause: label.cause(), detail });
                 }
             }
             let held = Arc::new(Held::new(&plan, claims));
@@ -319,8 +319,8 @@ impl Router<'_> {
                 lacks_routes: routed.routes.len() < before + planned,
             });
         }
-        complaints.sort();
-        routed.complaints = complaints;
+        diagnostics.sort();
+        routed.diagnostics = diagnostics;
         routed
     }
 }

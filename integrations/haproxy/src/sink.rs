@@ -93,13 +93,13 @@ impl Sink for HaproxySink {
         Box::pin(async move {
             match self.edge() {
                 Ok(edge) => edge.apply(view).await,
-                Err(diagnostic) => Applied { is_complete: false, complaints: vec![diagnostic] },
+                Err(diagnostic) => Applied { is_complete: false, diagnostics: vec![diagnostic] },
             }
         })
     }
 
-    fn rights_changed(&mut self) {
-        self.edge.iter_mut().for_each(Edge::rights_changed);
+    fn permissions_changed(&mut self) {
+        self.edge.iter_mut().for_each(Edge::permissions_changed);
     }
 
     fn changed(&mut self) -> BoxFuture<'_, ()> {
@@ -167,25 +167,25 @@ impl Block {
 /// The files of a directory whose names begin with `HAPROXY_`, and what cannot be read of it.
 pub fn template_files(directory: &Path) -> (BTreeMap<String, String>, Vec<Diagnostic>) {
     let mut files = BTreeMap::new();
-    let mut complaints = Vec::new();
-    let mut complain = |path: &Path, error: io::Error| {
+    let mut diagnostics = Vec::new();
+    let mut diagnose = |path: &Path, error: io::Error| {
         let detail = format!(
             "{}: {error}; it is ignored until it is corrected and /_mlb_signal/hup is requested",
             path.display()
         );
-        complaints.push(Diagnostic { cause: templates::CAUSE, detail });
+        diagnostics.push(Diagnostic { cause: templates::CAUSE, detail });
     };
-    let entries = std::fs::read_dir(directory).map_err(|error| complain(directory, error));
+    let entries = std::fs::read_dir(directory).map_err(|error| diagnose(directory, error));
     for entry in entries.into_iter().flatten().flatten() {
         let Ok(name) = entry.file_name().into_string() else { continue };
         if name.starts_with("HAPROXY_") {
             match read_template(&entry.path()) {
                 Ok(text) => drop(files.insert(name, text)),
-                Err(error) => complain(&entry.path(), error),
+                Err(error) => diagnose(&entry.path(), error),
             }
         }
     }
-    (files, complaints)
+    (files, diagnostics)
 }
 
 fn read_template(path: &Path) -> io::Result<String> {

@@ -21,7 +21,7 @@ use rutter_core::Diagnostic;
 use std::collections::BTreeMap;
 
 const PREFIX: &str = "HAPROXY_";
-/// The cause of complaints about templates.
+/// The cause of diagnostics about templates.
 pub const CAUSE: &str = "a template cannot be used";
 
 /// The name of the template that the label `HAPROXY_{n}_NAME` replaces; `None` if labels cannot replace it.
@@ -70,7 +70,7 @@ impl Templates {
         replacements: &BTreeMap<String, String>,
         accepts_any_head: bool,
     ) -> (Templates, Vec<Diagnostic>) {
-        let mut complaints = Vec::new();
+        let mut diagnostics = Vec::new();
         let built_in = TEMPLATES.iter().map(|template| {
             let pattern = Pattern::parse(template.text, template.placeholders);
             (template.name, pattern.expect("a test parses all built-in templates"))
@@ -91,11 +91,11 @@ impl Templates {
                 }
                 Err(what) => {
                     let detail = format!("template {PREFIX}{}: {what}", name.escape_debug());
-                    complaints.push(Diagnostic { cause: CAUSE, detail });
+                    diagnostics.push(Diagnostic { cause: CAUSE, detail });
                 }
             }
         }
-        (templates, complaints)
+        (templates, diagnostics)
     }
 
     /// The template of this name.

@@ -2,7 +2,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `split`, `loose`, `objects` | JSON: large documents in pieces, values of any type, the objects of both APIs |
+//! | `split`, `loose`, `objects` | JSON: large documents in chunks, values of any type, the objects of both APIs |
 //! | `state`, `records`, `task`, `members` | what is read: the whole state, the stream of events |
 //! | `cluster`, `tasks` | what is known, changed by both |
 //! | `listing`, `masters`, `ids` | from there to the set that is published |

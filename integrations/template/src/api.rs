@@ -205,10 +205,12 @@ async fn write(
     command: impl FnOnce(KvKey) -> Command,
 ) -> Result<(), Problem> {
     let key = format!("bamboo/{}", gocompat::url::query_escape(id));
-    let rights = call.authorizer();
+    let permissions = call.authorizer();
     reject_if(call.context.settings.blocked(Data::Keys).has(&key))?;
-    Problem::unless(rights.key_write(&key), "key:write", &key)?;
-    call.write(call.here(), &rights, vec![command(KvKey::new(key.as_bytes()))], "").await.map(drop)
+    Problem::unless(permissions.key_write(&key), "key:write", &key)?;
+    call.write(call.here(), &permissions, vec![command(KvKey::new(key.as_bytes()))], "")
+        .await
+        .map(drop)
 }
 
 /// As in bamboo, the id is that of the body, also if the path has one.

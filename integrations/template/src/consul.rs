@@ -147,13 +147,13 @@ fn sort_near<T>(reading: &Reading, near: &str, rows: &mut [T], node: impl Fn(&T)
 }
 
 fn service(reading: &Reading, query: &Query<'_>, is_mesh: bool) -> Result<Value, String> {
-    let wanted: Vec<&str> =
+    let requested: Vec<&str> =
         query.filter.split([',', '|']).map(str::trim).filter(|one| !one.is_empty()).collect();
     let known = ["any", "passing", "warning", "critical", "maintenance"];
-    if let Some(other) = wanted.iter().find(|one| !known.contains(one)) {
+    if let Some(other) = requested.iter().find(|one| !known.contains(one)) {
         return Err(format!("invalid filter {other:?}; use {}", known.join(", ")));
     }
-    let wanted = if wanted.is_empty() { vec!["passing"] } else { wanted };
+    let requested = if requested.is_empty() { vec!["passing"] } else { requested };
     let (tag, name) = query.name.rsplit_once('.').unwrap_or(("", query.name));
     let view = &reading.view;
     let key = ServiceKey::new(TENANT, &name.into());
@@ -167,7 +167,8 @@ fn service(reading: &Reading, query: &Query<'_>, is_mesh: bool) -> Result<Value,
     offers.retain(|Offer { instance, .. }| {
         let has_tag =
             tag.is_empty() || instance.tags.iter().any(|own| own.eq_ignore_ascii_case(tag));
-        let has_status = || wanted.contains(&"any") || wanted.contains(&status(view, instance));
+        let has_status =
+            || requested.contains(&"any") || requested.contains(&status(view, instance));
         has_tag && view.served_instead(TENANT, instance).is_none() && has_status()
     });
     offers.sort_by_key(|offer| (offer.node.name.as_str(), offer.instance.id.as_str()));

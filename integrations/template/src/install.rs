@@ -18,7 +18,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-/// The causes of complaints.
+/// The causes of diagnostics.
 pub const NOT_WRITTEN: &str = "file cannot be written";
 pub const REJECTED: &str = "check rejected the new file";
 pub const NOT_RELOADED: &str = "reload failed";

@@ -19,7 +19,7 @@ use gocompat::template::{Dialect, JsonStyle, Value, time};
 use rutter_core::{BoxFuture, Diagnostic, Page, SinkAccess};
 use serde_json::json;
 use sinks::outside::{Follows, Outside};
-use sinks::permissions::Rights;
+use sinks::permissions::Permissions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -35,7 +35,7 @@ const BUCKETS: [f64; 10] = [0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6]
 pub struct Pages {
     options: Arc<Options>,
     shared: SinkContext,
-    pub rights: Rights,
+    pub permissions: Permissions,
     outside: Outside,
     /// Where its API is served.
     address: Option<SocketAddr>,
@@ -109,7 +109,7 @@ impl Pages {
         name: &str,
         options: &Arc<Options>,
         shared: &SinkContext,
-        rights: Rights,
+        permissions: Permissions,
         outside: Outside,
     ) -> Pages {
         let mut apis = shared.agent.apis.iter();
@@ -122,7 +122,7 @@ impl Pages {
         Pages {
             options,
             shared,
-            rights,
+            permissions,
             outside,
             address,
             status: Mutex::default(),
@@ -160,7 +160,7 @@ impl Pages {
         };
         let sources = self.shared.agent.sources.iter().flat_map(|sources| sources.reports());
         let endpoints = sources.filter(|source| source.kind == "marathon").map(|source| {
-            let failure = if source.is_failing { source.complaints.first() } else { None };
+            let failure = if source.is_failing { source.diagnostics.first() } else { None };
             let mut endpoint = part(failure);
             endpoint["Endpoint"] = format!("marathon/{}", source.name).into();
             endpoint
@@ -186,7 +186,7 @@ impl Pages {
             Reading::new(view, &self.options, &self.shared.agent.identity, reading::now());
         let follows = &mut Follows::new(self.outside.clone());
         let rendered =
-            sink::with_rows(&self.shared, &self.rights, follows, reading, move |reading| {
+            sink::with_rows(&self.shared, &self.permissions, follows, reading, move |reading| {
                 let text = gocompat::template::json(
                     &value(reading),
                     JsonStyle { is_pretty: false, escapes_html: true },

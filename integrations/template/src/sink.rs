@@ -13,7 +13,7 @@ use catalog::{Interest, View, Watch};
 use gocompat::settings::Settings;
 use rutter_core::{Applied, BoxFuture, Diagnostic, Sink, SinkAccess};
 use sinks::outside::{self, Follows, Outside};
-use sinks::permissions::Rights;
+use sinks::permissions::Permissions;
 use sinks::{Metrics, Reload, Tools, Way};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -53,7 +53,7 @@ struct TemplateSink {
     is_due: bool,
     installed_at: Option<Instant>,
     retry: Backoff,
-    complaints: Vec<Diagnostic>,
+    diagnostics: Vec<Diagnostic>,
 }
 
 pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
@@ -82,14 +82,14 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
         is_due: true,
         installed_at: None,
         retry: RETRY,
-        complaints: Vec::new(),
+        diagnostics: Vec::new(),
     })
 }
 
 /// Evaluates a function of the catalog, and on a client agent again with the rows that it lacked.
 pub async fn with_rows(
     shared: &SinkContext,
-    rights: &Rights,
+    permissions: &Permissions,
     follows: &mut Follows,
     mut reading: Reading,
     function: impl Fn(&Reading) -> Rendered + Clone + Send + 'static,
@@ -99,11 +99,11 @@ pub async fn with_rows(
     loop {
         let function = function.clone();
         let mut given = reading.clone();
-        let rights = rights.clone();
+        let permissions = permissions.clone();
         let render = move || {
-            let authorizer = given.view.authorizer(&rights.token());
-            let denied = rights.of(&given.view, true).err();
-            given.view = rights.visible(&given.view, &authorizer);
+            let authorizer = given.view.authorizer(&permissions.token());
+            let denied = permissions.of(&given.view, true).err();
+            given.view = permissions.visible(&given.view, &authorizer);
             let mut rendered = function(&given);
             if let Some(denied) = denied
                 && !rendered.reads.rows.is_empty()
@@ -175,11 +175,11 @@ impl Sink for TemplateSink {
                 self.update(view).await;
             }
             let is_complete = self.since.is_none() && lock(&self.pages.status).failure.is_none();
-            Applied { is_complete, complaints: self.complaints.clone() }
+            Applied { is_complete, diagnostics: self.diagnostics.clone() }
         })
     }
 
-    fn rights_changed(&mut self) {
+    fn permissions_changed(&mut self) {
         self.follows.restart();
     }
 
@@ -267,7 +267,7 @@ impl TemplateSink {
             .warnings
             .iter()
             .map(|(cause, detail)| Diagnostic { cause, detail: detail.clone() });
-        self.complaints =
+        self.diagnostics =
             status.failure.iter().cloned().chain(warnings).chain(self.pages.unserved()).collect();
     }
 
@@ -281,7 +281,7 @@ impl TemplateSink {
         );
         let Rendered { text, reads } = with_rows(
             &self.shared,
-            &self.pages.rights,
+            &self.pages.permissions,
             &mut self.follows,
             reading,
             move |reading| source.render(reading),

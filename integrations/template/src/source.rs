@@ -16,7 +16,7 @@ const BUILT_IN: &[(&str, &str)] = &[
     ("nginx-streams", include_str!("builtin/nginx-streams.conf.j2")),
 ];
 
-/// The causes of complaints about the template itself.
+/// The causes of diagnostics about the template itself.
 pub const INVALID: &str = "template cannot be loaded";
 pub const FAILED: &str = "template failed";
 pub const WAITS: &str = "template waits for a key";

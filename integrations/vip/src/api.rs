@@ -41,7 +41,8 @@ struct ListShape<'v> {
     ranges: Vec<String>,
     /// The names without instances that still have an address.
     held: Vec<HeldShape>,
-    complaints: Vec<DiagnosticJson<'v>>,
+    #[serde(rename = "Complaints")]
+    diagnostics: Vec<DiagnosticJson<'v>>,
 }
 
 #[derive(Serialize)]
@@ -114,7 +115,7 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
         vips: listing.shapes().map(|(_, shape)| shape).collect(),
         ranges: listing.local.ranges.iter().map(Range::to_string).collect(),
         held: held.collect(),
-        complaints: by_cause(&findings),
+        diagnostics: by_cause(&findings),
     }))
 }
 

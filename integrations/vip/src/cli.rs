@@ -132,7 +132,7 @@ fn list(found: &Value) -> String {
     for error in vips.iter().map(|vip| &vip["Error"]).filter(|error| !error.is_null()) {
         text += &format!("\n\nNot served: {}", cell(error));
     }
-    status::add_complaints(&mut text, "Catalog", &found["Complaints"]);
+    status::add_diagnostics(&mut text, "Catalog", &found["Complaints"]);
     text
 }
 

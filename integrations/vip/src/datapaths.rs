@@ -20,7 +20,7 @@ use tracing::{info, warn};
 /// The name of the table in nftables.
 const TABLE: &str = "rutter";
 
-const RIGHTS: &str =
+const PRIVILEGES: &str =
     "give the agent CAP_NET_ADMIN, or set range = \"127.0.0.0/8\", which needs no rights";
 
 /// The datapaths of a sink.
@@ -101,7 +101,7 @@ impl Datapaths {
             }),
             Some(Err(error)) => Err(Diagnostic {
                 cause: "kernel datapath cannot be used",
-                detail: format!("nftables: {error}; {RIGHTS}"),
+                detail: format!("nftables: {error}; {PRIVILEGES}"),
             }),
         };
         if result.is_ok() {
@@ -164,7 +164,7 @@ impl Datapaths {
                 _ if self.options.datapath == Datapath::None => ("none", None),
                 Some(kernel) if self.is_in_kernel(front) => (
                     "kernel",
-                    kernel.as_ref().err().map(|error| format!("nftables: {error}; {RIGHTS}")),
+                    kernel.as_ref().err().map(|error| format!("nftables: {error}; {PRIVILEGES}")),
                 ),
                 _ => ("user", None),
             };
@@ -245,7 +245,7 @@ impl Datapaths {
 
 fn explain(error: &io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::PermissionDenied => format!("{error}; {RIGHTS}"),
+        io::ErrorKind::PermissionDenied => format!("{error}; {PRIVILEGES}"),
         _ => error.to_string(),
     }
 }

@@ -122,14 +122,14 @@ impl Service {
         Declaration { label, value, read }: Declaration,
         endpoint: impl Fn(SocketAddr) -> Option<Endpoint>,
     ) {
-        let mut complain = |cause, why: &dyn std::fmt::Display| {
+        let mut diagnose = |cause, why: &dyn std::fmt::Display| {
             let service = offer.instance.service.text().clone();
             let detail = format!("service {service:?}: {label} = {value:?}: {why}");
             self.findings.push(Finding { cause, service, detail });
         };
         let (key, port) = match read {
             Ok(read) => read,
-            Err(why) => return complain("label is ignored", &why),
+            Err(why) => return diagnose("label is ignored", &why),
         };
         let mut addresses = addresses(offer.node, offer.instance, port);
         if let Host::Address(own) = key.host {
@@ -137,7 +137,7 @@ impl Service {
         }
         if addresses.is_empty() && offer.instance.phase == Phase::Running {
             let why = format!("the instance on {} has no IP address for it", offer.node.name);
-            complain("instance has no address", &why);
+            diagnose("instance has no address", &why);
         }
         self.vips.entry(key).or_default().extend(addresses.into_iter().filter_map(endpoint));
     }

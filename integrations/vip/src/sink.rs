@@ -101,7 +101,7 @@ impl Sink for VipSink {
         Box::pin(self.follow(view))
     }
 
-    fn rights_changed(&mut self) {
+    fn permissions_changed(&mut self) {
         self.planner.forget_view();
     }
 
@@ -129,7 +129,7 @@ impl VipSink {
     async fn follow(&mut self, view: &Arc<View>) -> Applied {
         let has_ranges =
             self.options.ranges.iter().all(|own| view.vip_ranges(TENANT).any(|(it, _)| it == *own));
-        let mut complaints = Vec::from_iter(self.add_ranges(view).await.err());
+        let mut diagnostics = Vec::from_iter(self.add_ranges(view).await.err());
         let now = Instant::now();
         let repairs = std::mem::take(&mut self.is_table_foreign);
         let checks = repairs || now >= self.checked + CHECK;
@@ -166,20 +166,20 @@ impl VipSink {
         }
         let (_, result, of_fronts) = self.last.clone();
         let is_complete = has_ranges && result.is_ok();
-        complaints.extend(result.err().into_iter().chain(of_fronts));
+        diagnostics.extend(result.err().into_iter().chain(of_fronts));
         if is_due {
-            let next = if complaints.is_empty() { self.checked + CHECK } else { now + RETRY };
+            let next = if diagnostics.is_empty() { self.checked + CHECK } else { now + RETRY };
             self.next = planned.leaving.values().map(|(_, until)| *until).fold(next, Instant::min);
         }
-        complaints
+        diagnostics
             .extend(planned.refused.iter().map(|(_, it)| it).chain(&planned.diagnostics).cloned());
         if self.repaired.is_some_and(|at| now < at + CHECK) {
             let detail =
                 "another program changed the table `inet rutter`, and it was written again"
                     .to_owned();
-            complaints.push(Diagnostic { cause: "kernel's table was changed", detail });
+            diagnostics.push(Diagnostic { cause: "kernel's table was changed", detail });
         }
-        Applied { is_complete, complaints }
+        Applied { is_complete, diagnostics }
     }
 
     /// Adds the ranges that the catalog lacks, and sets their hold time once.

@@ -62,11 +62,11 @@ impl Sink for Webhook {
         // No traffic depends on an alert, so a receiver that fails must not hold up `converge` or `drain`.
         Box::pin(std::future::ready(Applied {
             is_complete: true,
-            complaints: sender.diagnostics(),
+            diagnostics: sender.diagnostics(),
         }))
     }
 
-    fn rights_changed(&mut self) {
+    fn permissions_changed(&mut self) {
         // A service that the token may no longer read has not gone down.
         self.0.tracker.send_replace(tracker::Tracker::default());
     }

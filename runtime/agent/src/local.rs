@@ -232,7 +232,7 @@ impl Local {
         // A check begins as critical, so its first failure changes only the output.
         let is_first_cause =
             status != Status::Passing && held.check.output.is_empty() && !output.is_empty();
-        let news = if held.check.status != status || held.unproven || is_first_cause {
+        let changes = if held.check.status != status || held.unproven || is_first_cause {
             Observed::Status
         } else if held.check.output != output {
             Observed::Output
@@ -245,7 +245,7 @@ impl Local {
         held.expires = expires.or(held.expires);
         held.unproven = false;
         self.checks.insert(id.clone(), Arc::new(held));
-        news
+        changes
     }
 
     /// Must be called after the store was read. Checks without a valid result become critical until

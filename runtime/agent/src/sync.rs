@@ -144,12 +144,12 @@ impl Syncer {
         if self.running.is_some() {
             return None;
         }
-        let wanted = if self.pending.is_empty() {
+        let desired = if self.pending.is_empty() {
             self.delayed.next().map_or(self.full_due, |due| due.min(self.full_due))
         } else {
             Moment::default()
         };
-        Some(self.retry_at.map_or(wanted, |retry| retry.max(wanted)))
+        Some(self.retry_at.map_or(desired, |retry| retry.max(desired)))
     }
 
     /// Starts the next pass, if it is due.

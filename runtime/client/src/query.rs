@@ -36,9 +36,9 @@ impl Query {
         self
     }
 
-    /// Adds a parameter without a value if `wanted`.
-    pub fn with_flag(self, name: &'static str, wanted: bool) -> Query {
-        if wanted { self.with(name, "") } else { self }
+    /// Adds a parameter without a value if `desired`.
+    pub fn with_flag(self, name: &'static str, desired: bool) -> Query {
+        if desired { self.with(name, "") } else { self }
     }
 
     /// Adds a parameter unless its value is missing or empty.

@@ -7,12 +7,12 @@ use serde_json::Value;
 use std::time::Duration;
 
 /// The exit code if something is wrong that the output explains.
-pub const HAS_COMPLAINTS: u8 = 2;
+pub const HAS_DIAGNOSTICS: u8 = 2;
 
-/// Fails if one of these has complaints.
+/// Fails if one of these has diagnostics.
 pub fn outcome(all: &[Value]) -> Outcome {
     let is_well = |one: &Value| items(&one["Complaints"]).is_empty();
-    if all.iter().all(is_well) { Ok(()) } else { Err(Failure::silent(HAS_COMPLAINTS)) }
+    if all.iter().all(is_well) { Ok(()) } else { Err(Failure::silent(HAS_DIAGNOSTICS)) }
 }
 
 /// `KIND/NAME`.
@@ -20,13 +20,13 @@ pub fn name(one: &Value) -> String {
     format!("{}/{}", cell(&one["Kind"]), cell(&one["Name"]))
 }
 
-/// Appends the complaints about something, by cause.
-pub fn add_complaints(text: &mut String, name: &str, complaints: &Value) {
-    for complaint in items(complaints) {
-        let cause = cell(&complaint["Cause"]);
-        let count = cell(&complaint["Count"]);
+/// Appends the diagnostics about something, by cause.
+pub fn add_diagnostics(text: &mut String, name: &str, diagnostics: &Value) {
+    for diagnostic in items(diagnostics) {
+        let cause = cell(&diagnostic["Cause"]);
+        let count = cell(&diagnostic["Count"]);
         text.push_str(&format!("\n\n{name}: {cause} ({count})"));
-        for detail in items(&complaint["Details"]) {
+        for detail in items(&diagnostic["Details"]) {
             text.push_str(&format!("\n  {}", cell(detail)));
         }
     }

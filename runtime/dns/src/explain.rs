@@ -330,7 +330,7 @@ fn of_query(
     let rows = |offer, health| encoder.rows_of(view, offer, Ok(health));
     let has_addresses = LazyCell::new(|| {
         let mut served = result.served.iter();
-        served.any(|(offer, health)| Chunk::new(rows(*offer, *health)).wanted(Want::Ip) != 0)
+        served.any(|(offer, health)| Chunk::new(rows(*offer, *health)).matching(Want::Ip) != 0)
     });
     let served = result.served.iter().map(|(offer, health)| {
         let mut causes = Causes::default();
@@ -382,7 +382,8 @@ impl<'v> OfService<'v> {
             return;
         }
         let want = self.want(qtype);
-        let has = |chunk: &Chunk| chunk.wanted(want) != 0 || want.may_be_alias() && chunk.host != 0;
+        let has =
+            |chunk: &Chunk| chunk.matching(want) != 0 || want.may_be_alias() && chunk.host != 0;
         if !self.has_served(has) {
             self.uses_fallback = true;
             self.uses_fallback = self.has_served(has);
@@ -410,7 +411,7 @@ impl<'v> OfService<'v> {
     /// The records that the response has. In zones other than Consul's a name has addresses or SRV records, and ANY
     /// returns what it has.
     fn want(&self, qtype: u16) -> Want {
-        let has = |want: Want| self.has_served(|chunk| chunk.wanted(want) != 0);
+        let has = |want: Want| self.has_served(|chunk| chunk.matching(want) != 0);
         match Want::of(qtype, self.scheme) {
             Want::Ip if self.scheme != CONSUL && !has(Want::Ip) && has(Want::Srv) => Want::Srv,
             want => want,
@@ -420,7 +421,8 @@ impl<'v> OfService<'v> {
     /// Every instance, perhaps only those on one node, with all reasons why the response does not have it.
     fn instances(&self, qtype: u16, on: Option<&str>) -> Vec<(NodeName, InstanceId, Causes)> {
         let want = self.want(qtype);
-        let has_addresses = LazyCell::new(|| self.has_served(|chunk| chunk.wanted(Want::Ip) != 0));
+        let has_addresses =
+            LazyCell::new(|| self.has_served(|chunk| chunk.matching(Want::Ip) != 0));
         let judge = self.encoder.judge(self.view);
         let mut judged = Vec::new();
         let mut explained = 0;
@@ -487,7 +489,7 @@ fn cause_of_records(
 ) -> Option<Cause> {
     let served = rows.into_iter().filter(|row| row.is_served);
     let chunks: Vec<Chunk> = served.map(|row| Chunk::new(vec![row])).collect();
-    if want != Want::Host && chunks.iter().any(|chunk| chunk.wanted(want) != 0) {
+    if want != Want::Host && chunks.iter().any(|chunk| chunk.matching(want) != 0) {
         return None;
     }
 
@@ -506,7 +508,7 @@ fn cause_of_records(
 
 /// What instances with these rows do not have.
 fn missing(chunks: &[Chunk], want: Want) -> Family {
-    let has = |want: Want| chunks.iter().any(|chunk| chunk.wanted(want) != 0 || chunk.host != 0);
+    let has = |want: Want| chunks.iter().any(|chunk| chunk.matching(want) != 0 || chunk.host != 0);
     match want {
         Want::Srv if has(Want::Ip) => Family::Service,
         Want::V4 | Want::V6 | Want::Ip | Want::Host if !has(Want::Ip) && has(Want::Srv) => {

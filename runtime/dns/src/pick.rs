@@ -119,7 +119,7 @@ pub(crate) struct Selected {
     /// Served rows that have the tag.
     pub served: u32,
     /// Those of them that have the wanted records.
-    pub wanted: u32,
+    pub matching: u32,
     /// Those of the served rows whose address is a host name.
     pub hosts: u32,
 }
@@ -179,13 +179,13 @@ impl Scratch {
         let selected = match tag {
             None => Selected {
                 served: service.served(),
-                wanted: service.wanted(want),
-                hosts: service.wanted(Want::Host),
+                matching: service.matching(want),
+                hosts: service.matching(Want::Host),
             },
             Some(tag) => self.select_tagged(service, tag, want),
         };
         self.untagged = tag.is_none().then_some(want);
-        self.total = selected.wanted;
+        self.total = selected.matching;
         let known = self.order.len() as u32;
         self.order.extend(known..self.total.max(known));
         selected
@@ -196,12 +196,12 @@ impl Scratch {
         let mut selected = Selected::default();
         for chunk in service.chunks.iter() {
             let served = chunk.served_with(Some(tag));
-            let wanted = served & chunk.wanted(want);
+            let matching = served & chunk.matching(want);
             selected.served += served.count_ones();
             selected.hosts += (served & chunk.host).count_ones();
-            selected.wanted += wanted.count_ones();
-            self.sums.push(selected.wanted);
-            self.masks.push(wanted);
+            selected.matching += matching.count_ones();
+            self.sums.push(selected.matching);
+            self.masks.push(matching);
         }
         selected
     }
@@ -218,10 +218,10 @@ impl Scratch {
         self.clear_masks();
         self.untagged = None;
         self.untagged_near = tag.is_none().then_some(want);
-        let wanted = |chunk: &Chunk| chunk.served_with(tag) & chunk.wanted(want);
-        self.masks.extend(service.chunks.iter().map(|chunk| wanted(chunk) & chunk.near));
+        let matching = |chunk: &Chunk| chunk.served_with(tag) & chunk.matching(want);
+        self.masks.extend(service.chunks.iter().map(|chunk| matching(chunk) & chunk.near));
         if with_far {
-            self.masks.extend(service.chunks.iter().map(|chunk| wanted(chunk) & !chunk.near));
+            self.masks.extend(service.chunks.iter().map(|chunk| matching(chunk) & !chunk.near));
         }
         self.sum_near_first(service);
     }
@@ -290,7 +290,7 @@ impl Scratch {
         let (chunk, row) = match self.untagged {
             Some(want) => {
                 let (chunk, nth) = service.nth(want, self.shuffle(step, self.total));
-                (chunk, nth_bit(service.chunks[chunk].wanted(want), nth))
+                (chunk, nth_bit(service.chunks[chunk].matching(want), nth))
             }
             None => {
                 let nth = self.shuffle(step, if step < self.near { self.near } else { self.total });

@@ -8,8 +8,8 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{self, HeaderName, HeaderValue};
 use http::{HeaderMap, StatusCode};
-use net::http::NextPiece;
-use net::http::{Body, PieceSource, Response};
+use net::http::NextChunk;
+use net::http::{Body, ChunkSource, Response};
 use rutter_core::BackupError;
 use serde::Serialize;
 use std::io::Write;
@@ -59,10 +59,10 @@ struct Received {
     has_failed: bool,
 }
 
-impl PieceSource for Received {
-    fn next(mut self: Box<Self>) -> NextPiece {
+impl ChunkSource for Received {
+    fn next(mut self: Box<Self>) -> NextChunk {
         Box::pin(async move {
-            let piece = match self.first.take() {
+            let chunk = match self.first.take() {
                 Some(first) => first,
                 None => self.rest.recv().await?.unwrap_or_else(|error| {
                     tracing::warn!(%error, "response not sent completely");
@@ -70,7 +70,7 @@ impl PieceSource for Received {
                     Bytes::new()
                 }),
             };
-            Some((piece, self as Box<dyn PieceSource>))
+            Some((chunk, self as Box<dyn ChunkSource>))
         })
     }
 
@@ -81,11 +81,11 @@ impl PieceSource for Received {
 
 impl Stream {
     /// The text that this source makes.
-    pub fn new(source: impl PieceSource + 'static) -> Stream {
-        Stream(Arc::new(Mutex::new(Some(Body::pieces(source)))))
+    pub fn new(source: impl ChunkSource + 'static) -> Stream {
+        Stream(Arc::new(Mutex::new(Some(Body::chunks(source)))))
     }
 
-    /// The bytes that another task sends, after a first piece. After an error the client sees an incomplete response.
+    /// The bytes that another task sends, after a first chunk. After an error the client sees an incomplete response.
     pub fn received(first: Option<Bytes>, rest: Receiver<Result<Bytes, BackupError>>) -> Stream {
         Stream::new(Received { first, rest, has_failed: false })
     }
@@ -171,7 +171,7 @@ impl Answer {
         }
     }
 
-    /// Whether the content can be sent as it is, or in pieces, without indenting or compressing all of it.
+    /// Whether the content can be sent as it is, or in chunks, without indenting or compressing all of it.
     pub fn is_ready_to_send(&self, encoding: Encoding) -> bool {
         match &self.content {
             Content::Encoded(..) => true,
@@ -217,7 +217,7 @@ impl Content {
             Content::Long(list) => {
                 let body = match list.whole(encoding) {
                     Some(text) => Body::whole(text),
-                    None => Body::pieces(list.send(encoding)),
+                    None => Body::chunks(list.send(encoding)),
                 };
                 return (Some(JSON), body, encoding.gzip);
             }

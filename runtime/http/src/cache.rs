@@ -296,7 +296,7 @@ impl ResponseCache {
         self.hasher.hash_one(body)
     }
 
-    /// A hasher for bodies that are rendered in pieces.
+    /// A hasher for bodies that are rendered in chunks.
     pub fn hasher(&self) -> impl Hasher + use<> {
         self.hasher.build_hasher()
     }

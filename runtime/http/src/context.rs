@@ -174,10 +174,10 @@ pub struct Settings {
     pub hold_limit: Duration,
     /// The size of the cache of rendered responses, and that of the cache of rows, in bytes.
     pub cache_bytes: usize,
-    /// The size from which on a list is rendered in pieces while it is sent, in bytes.
+    /// The size from which on a list is rendered in chunks while it is sent, in bytes.
     pub whole_bytes: usize,
-    /// The approximate size of such a piece, in bytes.
-    pub piece_bytes: usize,
+    /// The approximate size of such a chunk, in bytes.
+    pub chunk_bytes: usize,
     /// Whether network coordinates are enabled.
     pub coordinates: bool,
     /// Whether `agent/self` has the member `xDS`, as in a Consul that serves proxies. No proxies are
@@ -234,7 +234,7 @@ impl Default for Settings {
             hold_limit: Duration::from_secs(5),
             cache_bytes: 16 << 20,
             whole_bytes: 4 << 20,
-            piece_bytes: net::http::PIECE,
+            chunk_bytes: net::http::CHUNK,
             coordinates: true,
             xds: true,
             printable_paths: true,

@@ -1,4 +1,4 @@
-//! Complaints in responses, grouped by cause.
+//! Diagnostics in responses, grouped by cause.
 
 use crate::problem::Problem;
 use http::StatusCode;
@@ -6,10 +6,10 @@ use rutter_core::Diagnostic;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// The most complaints with the same cause that are listed.
+/// The most diagnostics with the same cause that are listed.
 const MAX_DETAILS: usize = 10;
 
-/// All complaints with the same cause.
+/// All diagnostics with the same cause.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DiagnosticJson<'r> {
@@ -18,11 +18,11 @@ pub struct DiagnosticJson<'r> {
     details: Vec<&'r str>,
 }
 
-/// Groups complaints by cause.
-pub fn by_cause(complaints: &[Diagnostic]) -> Vec<DiagnosticJson<'_>> {
+/// Groups diagnostics by cause.
+pub fn by_cause(diagnostics: &[Diagnostic]) -> Vec<DiagnosticJson<'_>> {
     let mut causes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for complaint in complaints {
-        causes.entry(complaint.cause).or_default().push(&complaint.detail);
+    for diagnostic in diagnostics {
+        causes.entry(diagnostic.cause).or_default().push(&diagnostic.detail);
     }
     let shape = |(cause, mut details): (_, Vec<_>)| {
         let count = details.len();

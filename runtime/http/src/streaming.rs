@@ -2,7 +2,7 @@
 //!
 //! | size of the text | what happens |
 //! |---|---|
-//! | up to `piece_bytes` | it is one text, like any other response |
+//! | up to `chunk_bytes` | it is one text, like any other response |
 //! | up to `whole_bytes` | all chunks are rendered at once, and joined for the response |
 //! | more | the rows stay in memory, and each chunk is rendered under a permit when a client needs it |
 //!
@@ -26,7 +26,7 @@ use crate::read::Body;
 use crate::scheduler::{OnOverload, RequestInfo};
 use algorithms::sync::lock;
 use bytes::Bytes;
-use net::http::{PIECE, PieceSource};
+use net::http::{CHUNK, ChunkSource};
 use outline::Origin;
 use send::ListStream;
 use std::fmt;
@@ -49,7 +49,7 @@ pub struct LongList {
     source: Source,
     readers: AtomicUsize,
     /// Whether its chunks are likely to be needed again.
-    is_wanted: AtomicBool,
+    is_desired: AtomicBool,
     rendering: Mutex<()>,
 }
 
@@ -85,7 +85,7 @@ struct Rendering {
 
 impl Rendering {
     fn of(list: &dyn List, from: &Position, shared: &Shared) -> Rendering {
-        let max_bytes = shared.context.settings.piece_bytes;
+        let max_bytes = shared.context.settings.chunk_bytes;
         let cut = Cut { hasher: shared.cache.chunks.hasher(), max_bytes };
 
         let mut text = Vec::with_capacity(1024);
@@ -105,14 +105,14 @@ impl Rendering {
 
 /// Renders a list. Of a very long one, only the beginning is rendered.
 pub fn body(call: &Call, list: impl List + 'static) -> Body {
-    let Settings { whole_bytes, piece_bytes, .. } = call.context.settings;
+    let Settings { whole_bytes, chunk_bytes, .. } = call.context.settings;
 
     let first = Rendering::of(&list, &Position::default(), &call.shared);
     let Some(second) = first.next.clone() else { return whole(first.text) };
     let estimate = first.text.len() / second.rows * list.count();
 
     // If the estimate is far above the limit, the rest need not be rendered.
-    let limit = if estimate > 2 * whole_bytes { piece_bytes } else { whole_bytes.max(piece_bytes) };
+    let limit = if estimate > 2 * whole_bytes { chunk_bytes } else { whole_bytes.max(chunk_bytes) };
     let mut size = first.text.len();
     let mut renderings = vec![first];
     let mut next = Some(second);
@@ -124,7 +124,7 @@ pub fn body(call: &Call, list: impl List + 'static) -> Body {
     }
 
     match next {
-        None if size <= piece_bytes => {
+        None if size <= chunk_bytes => {
             whole(renderings.into_iter().flat_map(|it| it.text).collect())
         }
         None => long(call, Box::new(list), renderings, size),
@@ -169,7 +169,7 @@ impl LongList {
             outline,
             source,
             readers: AtomicUsize::new(0),
-            is_wanted: AtomicBool::new(false),
+            is_desired: AtomicBool::new(false),
             rendering: Mutex::default(),
         })
     }
@@ -185,20 +185,20 @@ impl LongList {
             return None;
         }
 
-        self.is_wanted.store(true, Ordering::Relaxed);
+        self.is_desired.store(true, Ordering::Relaxed);
         Some(Arc::clone(&self.outline))
     }
 
     /// A hash of the list's text. The first call renders the whole list, and keeps its chunks if clients are
     /// going to get them.
     pub async fn fingerprint(&self, recipients: Recipients) -> u64 {
-        let is_wanted = match recipients {
+        let is_desired = match recipients {
             Recipients::None => false,
             Recipients::One => self.size() <= MAX_KEPT_FOR_ONE,
             Recipients::Many => true,
         };
-        if is_wanted {
-            self.is_wanted.store(true, Ordering::Relaxed);
+        if is_desired {
+            self.is_desired.store(true, Ordering::Relaxed);
         }
 
         let hash_chunks = async || {
@@ -243,7 +243,7 @@ impl LongList {
     }
 
     /// The response's body in this encoding, chunk by chunk.
-    pub fn send(self: Arc<LongList>, encoding: Encoding) -> impl PieceSource + 'static {
+    pub fn send(self: Arc<LongList>, encoding: Encoding) -> impl ChunkSource + 'static {
         ListStream::new(self, encoding)
     }
 
@@ -256,7 +256,7 @@ impl LongList {
 
         let from = self.outline.start_of(number)?;
         if let Some(chunk) = self.outline.chunk(number) {
-            self.keep_if_wanted(&chunk);
+            self.keep_if_desired(&chunk);
             return Some(chunk);
         }
         Some(self.under_permit(|| self.render(list, number, &from)).await)
@@ -273,13 +273,13 @@ impl LongList {
         self.shared.cache.count_rendered(rendering.text.len());
 
         let chunk = rendering.share(number, list.depth(), &self.outline, &self.shared);
-        self.keep_if_wanted(&chunk);
+        self.keep_if_desired(&chunk);
         chunk
     }
 
     /// A single download of a very long list must not evict the chunks of all other lists.
-    fn keep_if_wanted(&self, chunk: &Arc<Chunk>) {
-        if self.is_wanted.load(Ordering::Relaxed) || self.readers.load(Ordering::Relaxed) > 1 {
+    fn keep_if_desired(&self, chunk: &Arc<Chunk>) {
+        if self.is_desired.load(Ordering::Relaxed) || self.readers.load(Ordering::Relaxed) > 1 {
             self.shared.cache.chunks.keep(chunk);
         }
     }
@@ -298,7 +298,7 @@ impl LongList {
         let request =
             RequestInfo { client: *client, class: Class::Bulk, endpoint: *endpoint, path };
 
-        let done = self.shared.scheduler.make(request, PIECE, OnOverload::Proceed, &work).await;
+        let done = self.shared.scheduler.make(request, CHUNK, OnOverload::Proceed, &work).await;
         done.unwrap_or_else(|_| work())
     }
 }

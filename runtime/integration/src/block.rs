@@ -58,9 +58,9 @@ pub fn read<T>(
     if errors.0.is_empty() {
         return Ok((settings, resolved));
     }
-    let complaint = |(key, why): (Key, String)| {
+    let diagnostic = |(key, why): (Key, String)| {
         let place = places.get(key.name).copied().unwrap_or(place);
         Diagnostic { place, what: format!("{block}: {}: {why}", key.name) }
     };
-    Err(errors.0.into_iter().map(complaint).collect())
+    Err(errors.0.into_iter().map(diagnostic).collect())
 }

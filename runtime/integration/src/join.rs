@@ -65,10 +65,10 @@ pub fn lookup(entry: &str) -> Option<Result<Lookup, String>> {
 
 fn of_provider(entry: &str) -> Result<Lookup, String> {
     let arguments = pairs(entry).ok_or("an entry with provider= must consist of KEY=VALUE; put values with spaces in double quotes")?;
-    let wanted = arguments.get("provider").map_or("", String::as_str);
-    let name = format!("provider={wanted}");
+    let requested = arguments.get("provider").map_or("", String::as_str);
+    let name = format!("provider={requested}");
     let mut providers = crate::each(|it| it.join_providers).chain([&SRV]);
-    let Some(provider) = providers.find(|it| it.name == wanted) else {
+    let Some(provider) = providers.find(|it| it.name == requested) else {
         return Err(format!(
             "{name} has no effect in this version; list addresses or DNS names, or use exec=COMMAND"
         ));

@@ -33,7 +33,7 @@ const GAUGES: [Gauge; 4] = [
         },
     ),
     ("sink_complaints", "What is wrong with a sink", None, |sink| {
-        sink.report.complaints.len() as f64
+        sink.report.diagnostics.len() as f64
     }),
 ];
 

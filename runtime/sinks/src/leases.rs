@@ -43,7 +43,7 @@ impl Job for SinkJob {
         JobStatus {
             applied,
             behind: self.position.behind(),
-            complaints: JobStatus::excerpt(&self.progress.borrow().diagnostics),
+            diagnostics: JobStatus::excerpt(&self.progress.borrow().diagnostics),
             ..status
         }
     }

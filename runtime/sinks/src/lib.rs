@@ -1,7 +1,7 @@
 //! What follows the catalog outside of it.
 //!
 //! A sink makes something outside match the newest view ([`rutter_core::Sink`]); `running` has the loop that all sinks use. To
-//! add a sink: a crate in `integrations` with its [`SinkFactory`]; the configuration, its complaints and `rutter sinks`
+//! add a sink: a crate in `integrations` with its [`SinkFactory`]; the configuration, its diagnostics and `rutter sinks`
 //! follow.
 //!
 //! How far each sink and the DNS table have applied the catalog is recorded in `core/consumers`, which `rutter

@@ -8,7 +8,7 @@ mod datacenters;
 pub mod hosts;
 
 use crate::Tools;
-use crate::permissions::Rights;
+use crate::permissions::Permissions;
 use catalog::{Interest, View};
 use gocompat::settings::Settings;
 use rutter_core::{Certificates, Datacenters, Diagnostic};
@@ -61,7 +61,7 @@ pub struct Known {
 pub struct Outside {
     datacenters: Option<Datacenters>,
     certificates: Option<Arc<dyn Certificates>>,
-    permissions: Rights,
+    permissions: Permissions,
     /// The sink, as the holder of its token.
     label: String,
     /// Whether the sink has had all that it needs once, so that a new host name must not hold it up.
@@ -80,7 +80,7 @@ pub struct Follows {
 struct Slot(Need, watch::Sender<Arc<Found>>);
 
 impl Need {
-    /// The cause of a complaint about it.
+    /// The cause of a diagnostic about it.
     pub fn cause(&self) -> &'static str {
         match self {
             Need::Datacenters | Need::Rows(_) => "datacenter cannot be read",
@@ -231,7 +231,7 @@ impl Follows {
     }
 
     /// Why values are missing or old.
-    pub fn complaints(&self) -> Vec<Diagnostic> {
+    pub fn diagnostics(&self) -> Vec<Diagnostic> {
         let found = self.found.borrow();
         found
             .iter()

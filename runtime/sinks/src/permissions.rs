@@ -26,7 +26,7 @@ pub struct Tokens {
 
 /// The permissions of one sink.
 #[derive(Clone, Default)]
-pub struct Rights {
+pub struct Permissions {
     tokens: Tokens,
     own: Token,
 }
@@ -38,12 +38,12 @@ impl Tokens {
     }
 
     /// The permissions of the sink with these settings.
-    pub fn of_sink(&self, settings: &Settings) -> Rights {
-        Rights { tokens: self.clone(), own: Token::new(settings.text(&TOKEN)) }
+    pub fn of_sink(&self, settings: &Settings) -> Permissions {
+        Permissions { tokens: self.clone(), own: Token::new(settings.text(&TOKEN)) }
     }
 }
 
-impl Rights {
+impl Permissions {
     /// The token in the sink's settings.
     pub fn own(&self) -> &Token {
         &self.own

@@ -254,7 +254,7 @@ impl RunningSink {
             name: self.configured.name.clone(),
             index,
             behind: self.position.behind(),
-            complaints: diagnostics,
+            diagnostics,
         };
         let lag = newest.0 - index.map_or(0, |index| index.0);
         SinkState { label: label(&self.configured), report, lag, succeeded: progress.succeeded }
@@ -266,7 +266,7 @@ struct Runner {
     label: String,
     reader: Arc<dyn Reader>,
     watches: Vec<Watch>,
-    permissions: crate::permissions::Rights,
+    permissions: crate::permissions::Permissions,
     /// The permissions with which the last view was applied.
     applied_with: Option<Authorizer>,
     /// Whether its token may read nothing, so that it is not applied.
@@ -309,7 +309,7 @@ impl Runner {
             rutter_core::introduce(&*self.reader, &self.permissions.token()).await;
             let view = self.whole_view().await;
             self.progress.send_modify(|progress| progress.began = Some(began));
-            let Applied { is_complete, complaints: diagnostics } = self.apply(&view).await;
+            let Applied { is_complete, diagnostics } = self.apply(&view).await;
 
             let may_have_missed = self.resubscribe(&mut subscription, &view);
             self.position.applied(view.index(), began, is_complete && !may_have_missed);
@@ -412,14 +412,14 @@ impl Runner {
             Ok(permissions) => permissions,
             Err(diagnostic) => {
                 self.is_denied = true;
-                return Applied { is_complete: false, complaints: vec![diagnostic] };
+                return Applied { is_complete: false, diagnostics: vec![diagnostic] };
             }
         };
         self.is_denied = false;
 
         let previous = self.applied_with.replace(permissions.clone());
         if previous.is_some_and(|before| before != permissions) {
-            self.sink.rights_changed();
+            self.sink.permissions_changed();
         }
 
         let mut view = Arc::clone(view);

@@ -21,7 +21,7 @@ const GAUGES: [Gauge; 4] = [
     ("source_held", "Instances that a source no longer lists and the loss guard keeps", |report| {
         report.held as u64
     }),
-    ("source_complaints", "What is wrong with a source", |report| report.complaints.len() as u64),
+    ("source_complaints", "What is wrong with a source", |report| report.diagnostics.len() as u64),
 ];
 
 impl Running {

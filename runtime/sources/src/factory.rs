@@ -63,7 +63,7 @@ pub struct Defined {
     /// Services with their checks.
     pub services: Vec<Registration>,
     /// The errors, each with file and line.
-    pub complaints: Vec<String>,
+    pub diagnostics: Vec<String>,
 }
 
 /// A source as configured by its block.

@@ -182,7 +182,7 @@ impl SetWriter {
         let mut restores = rutter_core::Restores::of(&self.access.reader);
         loop {
             let published = self.published.borrow_and_update().clone();
-            let mut has_news = true;
+            let mut has_changes = true;
             if let Some(set) = &published.set {
                 let set = handover.filter(set, published.reads, Instant::now());
                 let earlier = self.applied.take();
@@ -191,14 +191,14 @@ impl SetWriter {
                     None => false,
                 };
                 if is_quick {
-                    has_news = published.failure.is_some()
+                    has_changes = published.failure.is_some()
                         || earlier.is_some_and(|it| diagnostics::differ(&it, &set));
                     self.applied = Some(set);
                 } else if self.full_pass(set, published.reads).await.is_break() {
                     return;
                 }
             }
-            if has_news {
+            if has_changes {
                 self.log(&published, &mut logged);
             }
             let step = self.review.as_ref().map(|it| it.due);
@@ -559,7 +559,7 @@ impl SetWriter {
     /// Logs the diagnostics that are new since the last call.
     fn log(&self, published: &Published, logged: &mut LoggedDiagnostics) {
         let progress = self.progress.borrow();
-        let wrong = published.set.as_deref().map(Set::complaints).unwrap_or_default();
+        let wrong = published.set.as_deref().map(Set::diagnostics).unwrap_or_default();
         let all = published.failure.iter().chain(&wrong).chain(&progress.diagnostics);
         let (new, is_over) = logged.update(all);
         for Diagnostic { cause, detail } in new {

@@ -227,7 +227,7 @@ impl Job for SourceJob {
         let set = published.set.as_ref().map(Arc::downgrade).unwrap_or_default();
         if !summary.of.ptr_eq(&set) {
             let listed = published.set.as_deref().map_or(0, Set::listed);
-            let diagnostics = published.set.as_deref().map(Set::complaints).unwrap_or_default();
+            let diagnostics = published.set.as_deref().map(Set::diagnostics).unwrap_or_default();
             *summary = Summary { of: set, listed, diagnostics };
         }
 
@@ -243,7 +243,7 @@ impl Job for SourceJob {
             confirms_rows: is_recent && progress.is_written,
             listed: summary.listed,
             held: progress.held,
-            complaints: JobStatus::excerpt(diagnostics),
+            diagnostics: JobStatus::excerpt(diagnostics),
             ..JobStatus::default()
         }
     }

@@ -236,7 +236,7 @@ impl Followed {
         let published = self.published.borrow().clone();
         let progress = self.progress.borrow().clone();
         let set = published.set.as_deref();
-        let wrong = set.map(Set::complaints).unwrap_or_default();
+        let wrong = set.map(Set::diagnostics).unwrap_or_default();
         let obstacle = self.runs_on.borrow().obstacle().cloned();
         let failure = published.failure_or_delay();
         let faults: BTreeSet<_> =
@@ -260,7 +260,7 @@ impl Followed {
             listed: set.map_or(0, |set| set.listed()),
             in_catalog: owned.map_or(0, |owned| owned.instances),
             held: progress.held,
-            complaints: diagnostics.cloned().collect(),
+            diagnostics: diagnostics.cloned().collect(),
         })
     }
 }

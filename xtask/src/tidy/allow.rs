@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unused_exception_is_a_complaint() {
+    fn an_unused_exception_is_a_diagnostic() {
         check("file-length a.rs a table\nfile-length b.rs it was long once", &["allow"]);
     }
 }

@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_missing_in_the_table_is_a_complaint() {
+    fn an_edge_missing_in_the_table_is_a_diagnostic() {
         let good: &[(&str, &[&str])] =
             &[("model", &[]), ("dns", &["net", "model"]), ("cmd", &["dns", "model"])];
         assert_eq!(messages(&edges_match_the_table(&checkout(good, TABLE))), [""; 0]);

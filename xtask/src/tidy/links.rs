@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decision_missing_in_the_index_is_a_complaint() {
+    fn a_decision_missing_in_the_index_is_a_diagnostic() {
         let decision = ("docs/decisions/0009-x.md", "");
         check(&[(INDEX, "- [nine](0009-x.md)\n"), decision], &[]);
         let message = "docs/decisions/README.md:1: decision 0009-x.md is not in the index [links]";

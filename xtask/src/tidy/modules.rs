@@ -25,9 +25,9 @@ pub(super) fn reached(checkout: &Checkout) -> BTreeMap<String, bool> {
             Some(true) if is_test => continue,
             _ => reached.insert(path.clone(), is_test),
         };
-        let mut wanted = Vec::new();
-        declared(&file.items, &directory, directory_of(&path), is_test, &mut wanted);
-        for (candidates, is_test) in wanted {
+        let mut desired = Vec::new();
+        declared(&file.items, &directory, directory_of(&path), is_test, &mut desired);
+        for (candidates, is_test) in desired {
             let found = candidates.into_iter().find(|(path, _)| syntax.contains_key(path.as_str()));
             if let Some((path, directory)) = found {
                 queue.push((path, directory, is_test));
@@ -39,25 +39,25 @@ pub(super) fn reached(checkout: &Checkout) -> BTreeMap<String, bool> {
 
 /// For each `mod` line: the files that it may mean, each with the directory of its own modules, and whether it is for
 /// tests.
-type Wanted = Vec<(Vec<(String, String)>, bool)>;
+type Desired = Vec<(Vec<(String, String)>, bool)>;
 
-fn declared(items: &[Item], children: &str, beside: &str, is_test: bool, wanted: &mut Wanted) {
+fn declared(items: &[Item], children: &str, beside: &str, is_test: bool, desired: &mut Desired) {
     for item in items {
         let Item::Mod(module) = item else { continue };
         let is_test = is_test || has_cfg_test(&module.attrs);
         let name = module.ident.to_string();
         let own = format!("{children}/{name}");
         match (&module.content, path_attribute(&module.attrs)) {
-            (Some((_, items)), _) => declared(items, &own, beside, is_test, wanted),
+            (Some((_, items)), _) => declared(items, &own, beside, is_test, desired),
             (None, Some(path)) => {
                 let path = normal(&format!("{beside}/{path}"));
                 let directory = directory_of(&path).to_owned();
-                wanted.push((vec![(path, directory)], is_test));
+                desired.push((vec![(path, directory)], is_test));
             }
             (None, None) => {
                 let flat = (format!("{own}.rs"), own.clone());
                 let nested = (format!("{own}/mod.rs"), own);
-                wanted.push((vec![flat, nested], is_test));
+                desired.push((vec![flat, nested], is_test));
             }
         }
     }

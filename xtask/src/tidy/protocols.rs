@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_without_a_test_is_a_complaint() {
+    fn a_row_without_a_test_is_a_diagnostic() {
         check("| `GET x` | same | | – |", Some("the row has no test"));
         check("| `GET x` | same | | |", Some("the row has no test"));
         check("| `GET x` | same | | `it_was_so` |", Some("there is no test `it_was_so`"));

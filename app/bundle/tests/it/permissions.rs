@@ -109,7 +109,7 @@ fn returns_nothing(reply: &Reply) -> bool {
 }
 
 #[tokio::test]
-async fn without_rights_every_endpoint_rejects_or_returns_nothing() {
+async fn without_permissions_every_endpoint_rejects_or_returns_nothing() {
     let face = deny_all();
 
     // The agent does not find an unknown id before it considers permissions, so it must have the samples.

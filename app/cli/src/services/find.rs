@@ -61,7 +61,7 @@ impl Find {
 
         if instances.is_empty() {
             let text = format!("{name} has no healthy instance; `rutter why` shows the cause");
-            return Err(Failure { text, code: status::HAS_COMPLAINTS });
+            return Err(Failure { text, code: status::HAS_DIAGNOSTICS });
         }
         Ok(())
     }

@@ -64,7 +64,7 @@ impl Port {
             [own, ..] => self.format.print(own, || cell(&own["Port"])),
             [] => Err(Failure {
                 text: format!("{name} has no service port"),
-                code: status::HAS_COMPLAINTS,
+                code: status::HAS_DIAGNOSTICS,
             }),
         }
     }

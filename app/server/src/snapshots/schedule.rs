@@ -130,7 +130,7 @@ impl Scheduled {
         let now = Timestamp::now();
         os::files::create_directory(directory)?;
         let mut file = Unverified::beside(&directory.join(format!(".{}", self.node)))?;
-        while let Some(chunk) = backup.pieces.blocking_recv() {
+        while let Some(chunk) = backup.chunks.blocking_recv() {
             file.write_all(&chunk?)?;
         }
         let archive = file.verify()?;

@@ -80,9 +80,9 @@ pub fn exceeded(quota: &Quota, limit: &'static str, most: u64, used: Option<u64>
 }
 
 /// What a quota counts in a view; 0 for the amounts that are not wanted.
-pub fn usage(view: &View, tenant: Tenant, quota: &Quota, wanted: [bool; 3]) -> Held<Amounts> {
+pub fn usage(view: &View, tenant: Tenant, quota: &Quota, desired: [bool; 3]) -> Held<Amounts> {
     let mut used = Amounts::default();
-    if wanted[0] || wanted[1] {
+    if desired[0] || desired[1] {
         let prefix = KvRowKey::new(tenant, quota.key_prefix.as_bytes());
         view.require(Interest::Kv(prefix.clone()))?;
         for (key, row) in view.kv_below(&prefix, None) {
@@ -90,7 +90,7 @@ pub fn usage(view: &View, tenant: Tenant, quota: &Quota, wanted: [bool; 3]) -> H
             used[1] += (key.as_bytes().len() + row.value.len()) as u64;
         }
     }
-    if wanted[2] {
+    if desired[2] {
         used[2] = view.instances_with_prefix(tenant, &quota.service_prefix)?;
     }
     Ok(used)

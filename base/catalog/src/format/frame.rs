@@ -38,7 +38,7 @@ impl Table {
     /// Entries of the history. The rows of each follow it as [`Table::PAST_ROWS`].
     pub(super) const HISTORY: Table = Table(12);
     pub(super) const PAST_ROWS: Table = Table(13);
-    /// The pieces of a running restore.
+    /// The chunks of a running restore.
     pub(super) const UPLOAD: Table = Table(254);
     pub(super) const END: Table = Table(255);
 

@@ -50,10 +50,10 @@ pub fn write_snapshot(view: &View, out: &mut dyn io::Write) -> io::Result<()> {
     }
     write_history(state, &mut frames)?;
     if let Some(upload) = &state.restores.upload {
-        for bytes in upload.pieces.iter().cloned() {
+        for bytes in upload.chunks.iter().cloned() {
             let id = wire::uuid_bytes(&upload.id);
             let time = upload.time.0;
-            frames.record(Table::UPLOAD, &wire::restore::Piece { id, time, bytes })?;
+            frames.record(Table::UPLOAD, &wire::restore::Chunk { id, time, bytes })?;
         }
     }
     let end = wire::End { records: frames.records() };
@@ -166,7 +166,7 @@ impl Loader {
             Table::REQUESTS => self.request(next_record(records)?),
             Table::HISTORY => self.history(next_record(records)?),
             Table::PAST_ROWS => self.past_row(next_record(records)?),
-            Table::UPLOAD => self.piece(next_record(records)?),
+            Table::UPLOAD => self.chunk(next_record(records)?),
             Table::END => self.end(next_record(records)?),
             _ => {
                 let mut record = next_record(records)?;
@@ -216,13 +216,13 @@ impl Loader {
         Ok(())
     }
 
-    fn piece(&mut self, piece: wire::restore::Piece) -> Result<(), Fault> {
-        let id = wire::uuid(&piece.id)?;
-        let time = Timestamp(piece.time);
-        let first = || Arc::new(Upload { id, time, pieces: Vec::new() });
+    fn chunk(&mut self, chunk: wire::restore::Chunk) -> Result<(), Fault> {
+        let id = wire::uuid(&chunk.id)?;
+        let time = Timestamp(chunk.time);
+        let first = || Arc::new(Upload { id, time, chunks: Vec::new() });
         Arc::make_mut(self.state.restores.upload.get_or_insert_with(first))
-            .pieces
-            .push(piece.bytes);
+            .chunks
+            .push(chunk.bytes);
         Ok(())
     }
 

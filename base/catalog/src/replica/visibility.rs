@@ -35,11 +35,11 @@ pub struct Visibility {
     pub(crate) exposure: Exposure,
     /// Its own node, if it has proved to be that one.
     pub(super) node: Option<Folded>,
-    /// The different rights of its tokens.
+    /// The different permissions of its tokens.
     pub(super) readers: Arc<Vec<Authorizer>>,
     /// The queries that it executes.
     pub(crate) queries: OrdSet<QueryId>,
-    /// The services of those that have a token, with its rights.
+    /// The services of those that have a token, with its permissions.
     pub(super) executions: Arc<Vec<(Folded, Authorizer)>>,
     /// The objects that it gets besides those of its exposure.
     pub(super) objects: OrdMap<ObjectKey, Stored>,
@@ -72,7 +72,7 @@ impl Visibility {
         new
     }
 
-    /// Is equal on all servers for the same rights; 0 if nothing is left out or added.
+    /// Is equal on all servers for the same permissions; 0 if nothing is left out or added.
     pub fn fingerprint(&self) -> u64 {
         self.fingerprint
     }
@@ -82,8 +82,8 @@ impl Visibility {
         self.exposure < Exposure::AllButSecrets
     }
 
-    /// The different rights of the agent's tokens.
-    pub fn rights(&self) -> &[Authorizer] {
+    /// The different permissions of the agent's tokens.
+    pub fn permissions(&self) -> &[Authorizer] {
         &self.readers
     }
 
@@ -102,17 +102,17 @@ impl Visibility {
             return;
         }
         self.digests.insert(token.digest());
-        let rights = view.authorizer(token);
-        if rights.is_unknown() {
+        let permissions = view.authorizer(token);
+        if permissions.is_unknown() {
             return;
         }
         if let Some(row) = view.acl(TENANT).presented(token) {
             self.add_object(view, row.key());
         }
-        if !self.readers.contains(&rights) {
+        if !self.readers.contains(&permissions) {
             self.lists_all_keys |= view.acl_settings().is_none_or(|it| !it.checks_key_lists)
-                || rights.allows_all(Resource::Key, "", Access::List);
-            Arc::make_mut(&mut self.readers).push(rights);
+                || permissions.allows_all(Resource::Key, "", Access::List);
+            Arc::make_mut(&mut self.readers).push(permissions);
         }
     }
 
@@ -187,7 +187,7 @@ impl Visibility {
         if self.is_filtered() { Token::alias(secret) } else { Token::older_alias(secret) }
     }
 
-    /// The rights that only one of both has; `None` if they show the same rows.
+    /// The permissions that only one of both has; `None` if they show the same rows.
     pub(super) fn difference(&self, other: &Visibility) -> Option<Visibility> {
         fn either<T: Clone + PartialEq>(one: &[T], other: &[T]) -> Arc<Vec<T>> {
             let common = one.iter().zip(other).take_while(|(one, other)| one == other).count();

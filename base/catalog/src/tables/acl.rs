@@ -87,9 +87,9 @@ impl Tables {
         let mut watches = vec![Watch::Acl(key.0)];
         if affected.len() < limit {
             let tokens = affected.into_iter().chain(row).filter_map(|row| row.token());
-            watches.extend(tokens.map(|token| Watch::rights(token.digest)));
+            watches.extend(tokens.map(|token| Watch::permissions(token.digest)));
         } else {
-            watches.extend((0..Watch::TOKEN_GROUPS).map(Watch::Rights));
+            watches.extend((0..Watch::TOKEN_GROUPS).map(Watch::Permissions));
         }
         watches
     }

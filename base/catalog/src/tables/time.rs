@@ -6,7 +6,7 @@
 //! | the creation of a token | moved back with its expiry, so its lifetime stays; older tokens keep their end |
 //! | entries of the history | moved back, but not before an earlier entry |
 //! | operations of Cloud Map, whose ids contain the time | removed |
-//! | checks of flap damping, the pieces of a running restore | removed |
+//! | checks of flap damping, the chunks of a running restore | removed |
 //!
 //! Decision 0038.
 

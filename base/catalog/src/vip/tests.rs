@@ -74,9 +74,9 @@ fn an_agent_that_holds_the_registry_has_the_addresses() {
     let mut rig = rig();
     let mut replica = Replica::default();
     rig.run([Command::PutVipRange(range(), HOLD), put("a", 1, "a:80")]);
-    let wanted = [Interest::Registry(TENANT)];
-    let changes = rig.view.changes(Position::default(), None, &Interests::default(), &wanted);
-    replica.apply(changes, &wanted);
+    let desired = [Interest::Registry(TENANT)];
+    let changes = rig.view.changes(Position::default(), None, &Interests::default(), &desired);
+    replica.apply(changes, &desired);
     rig.does(put("b", 2, "b:80"));
     replica.apply(rig.view.changes(replica.position(), None, replica.interests(), &[]), &[]);
     assert_eq!(

@@ -83,10 +83,10 @@ fn an_edit_of_a_policy_with_many_tokens_reaches_them_all_and_no_other_view() {
     // The three views share the token's entry, and must not share its rules.
     let widened = after(&original, [Change::Update(rules("write"))]);
     for _ in 0..2 {
-        assert!(rights(&widened, 7).key_write("a"));
-        assert!(!rights(&denied.view, 7).key_read("a"));
-        assert!(rights(&original, 7).key_read("a"));
-        assert!(!rights(&original, 7).key_write("a"));
+        assert!(permissions(&widened, 7).key_write("a"));
+        assert!(!permissions(&denied.view, 7).key_read("a"));
+        assert!(permissions(&original, 7).key_read("a"));
+        assert!(!permissions(&original, 7).key_write("a"));
     }
 }
 
@@ -358,7 +358,7 @@ proptest! {
     }
 
     #[test]
-    fn rights_are_the_same_after_a_snapshot_and_on_an_agent_and_their_changes_wake(
+    fn permissions_are_the_same_after_a_snapshot_and_on_an_agent_and_their_changes_wake(
         batches in proptest::collection::vec(proptest::collection::vec(changes(), 1..6), 1..12),
     ) {
         let mut view = after(&View::default(), [enabled(false)]);

@@ -82,7 +82,7 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
     let mut answer = Answer::default();
     match watch {
         // `acl.rs` has their test.
-        Watch::Acl(_) | Watch::Rights(_) => {}
+        Watch::Acl(_) | Watch::Permissions(_) => {}
         Watch::Nodes(tenant) => {
             let nodes = view.nodes(*tenant).expect(HELD);
             answer.nodes = nodes.value.into_iter().cloned().collect();

@@ -156,12 +156,12 @@ fn a_reconciler_does_not_remove_a_node_with_rows_of_others() {
     assert_eq!(owners(&gone.view), [None, None, None]);
 }
 
-fn wanted(dice: &mut Dice, node: &str) -> DesiredNode {
+fn desired(dice: &mut Dice, node: &str) -> DesiredNode {
     let name = NodeName::from(node);
-    let mut wanted = DesiredNode { name: name.clone(), ..DesiredNode::default() };
+    let mut desired = DesiredNode { name: name.clone(), ..DesiredNode::default() };
     for id in ["web-1", "web-2", "cache"] {
         if !dice.one_in(3) {
-            wanted.instances.push(Instance {
+            desired.instances.push(Instance {
                 node: name.clone(),
                 id: InstanceId::from(id),
                 service: ServiceName::from(dice.pick(&["web", "cache"])),
@@ -170,10 +170,10 @@ fn wanted(dice: &mut Dice, node: &str) -> DesiredNode {
             });
         }
     }
-    let watched = wanted.instances.first().map(|instance| instance.id.clone());
+    let watched = desired.instances.first().map(|instance| instance.id.clone());
     for (id, instance) in [("alive", InstanceId::default()), ("ttl", watched.unwrap_or_default())] {
         if !dice.one_in(3) {
-            wanted.checks.push(Check {
+            desired.checks.push(Check {
                 node: name.clone(),
                 id: CheckId::from(id),
                 status: Status::parse(dice.pick(&["passing", "critical"])),
@@ -182,7 +182,7 @@ fn wanted(dice: &mut Dice, node: &str) -> DesiredNode {
             });
         }
     }
-    wanted
+    desired
 }
 
 /// The instances and node checks of all other owners. Checks of instances are omitted, because they are
@@ -220,12 +220,12 @@ fn reconciling_converges_in_one_pass_and_keeps_rows_of_others() {
         let mut dice = Dice::new(seed);
         let owner = Owner::new(dice.pick(&[AGENT, SOURCE]));
         let nodes = if owner.is_source() { &NODES[..] } else { &["n1"] };
-        let nodes = nodes.iter().map(|node| wanted(&mut dice, node)).collect();
-        let wanted = Desired { nodes };
+        let nodes = nodes.iter().map(|node| desired(&mut dice, node)).collect();
+        let desired = Desired { nodes };
         let before = of_others(&view, &owner);
-        let found = reconcile(&view, Tenant::DEFAULT, &owner, &wanted).expect("held");
+        let found = reconcile(&view, Tenant::DEFAULT, &owner, &desired).expect("held");
         execute(&mut view, &owner, &found);
-        let again = reconcile(&view, Tenant::DEFAULT, &owner, &wanted).expect("held");
+        let again = reconcile(&view, Tenant::DEFAULT, &owner, &desired).expect("held");
         let is_anothers = |conflict: &&Conflict| conflict.owner != owner;
         match found.conflicts.iter().filter(is_anothers).count() {
             0 => {
@@ -251,27 +251,27 @@ fn reconciling_converges_in_one_pass_and_keeps_rows_of_others() {
 #[test]
 fn a_reconciler_without_changes_proposes_nothing() {
     let mut dice = Dice::new(1);
-    let mut here = wanted(&mut dice, "n1");
+    let mut here = desired(&mut dice, "n1");
     while here.instances.is_empty() || here.checks.is_empty() {
-        here = wanted(&mut dice, "n1");
+        here = desired(&mut dice, "n1");
     }
     let taken = Command::RemoveInstance(here.name.clone(), here.instances[0].id.clone());
     let owner = Owner::new(AGENT);
-    let wanted = Desired { nodes: vec![here] };
+    let desired = Desired { nodes: vec![here] };
     let compare =
-        |view: &View, wanted| reconcile(view, Tenant::DEFAULT, &owner, wanted).expect("held");
+        |view: &View, desired| reconcile(view, Tenant::DEFAULT, &owner, desired).expect("held");
     let mut view = View::default();
-    let found = compare(&view, &wanted);
+    let found = compare(&view, &desired);
     execute(&mut view, &owner, &found);
     let bytes = save(&view);
-    assert_eq!(compare(&view, &wanted), Difference::default());
+    assert_eq!(compare(&view, &desired), Difference::default());
 
     // A row that a client removed is written again.
     view = step(&view, entry(CLIENT, Claim::Explicit, vec![taken])).view;
-    let found = compare(&view, &wanted);
+    let found = compare(&view, &desired);
     assert!(!found.writes.is_empty());
     execute(&mut view, &owner, &found);
-    assert_eq!(compare(&view, &wanted), Difference::default());
+    assert_eq!(compare(&view, &desired), Difference::default());
     assert!(save(&view) != bytes, "the rows are new ones");
 
     let found = compare(&view, &Desired::default());

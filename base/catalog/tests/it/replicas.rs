@@ -105,14 +105,14 @@ fn follow(
     replica: &mut Replica,
     server: &View,
     last: Option<&View>,
-    wanted: &[Interest],
+    requested: &[Interest],
 ) -> Touched {
     let read = |one| decode_interest(&encode_interest(one)).expect("what was written is read");
-    let sent: Vec<Interest> = wanted.iter().map(read).collect();
+    let sent: Vec<Interest> = requested.iter().map(read).collect();
     let changes = server.changes(replica.position(), last, replica.interests(), &sent);
     let received = decode_changes(&encode_changes(&changes)).expect("what was written is read");
     assert_eq!(received, changes);
-    replica.apply(received, wanted)
+    replica.apply(received, requested)
 }
 
 /// The replica of an agent that requests these interests now.
@@ -138,10 +138,10 @@ fn an_agent_answers_as_its_server_and_holds_no_other_rows() {
             let released = replica.interests().iter().filter(|_| dice.one_in(6));
             replica.release(&released.cloned().collect::<Vec<_>>());
             let before = view_of(&replica);
-            let wanted = Vec::from_iter(dice.one_in(2).then(|| interest(&mut dice, server)));
+            let requested = Vec::from_iter(dice.one_in(2).then(|| interest(&mut dice, server)));
             *(if server.continues(replica.position()) { &mut continued } else { &mut repeated }) +=
                 1;
-            let touched = follow(&mut replica, server, last.as_ref(), &wanted);
+            let touched = follow(&mut replica, server, last.as_ref(), &requested);
             let view = view_of(&replica);
             assert_eq!((view.index(), view.tables()), (server.index(), server.tables()));
             for interest in replica.interests().iter() {

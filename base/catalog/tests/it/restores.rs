@@ -30,16 +30,16 @@ fn put(key: &str) -> Entry {
     entry(Command::KvPut(KvWrite { key, value, flags: 0, condition: KvCondition::Always }))
 }
 
-/// The entries that restore these bytes, in three pieces. They are not compressed, so no library decides their bytes.
+/// The entries that restore these bytes, in three chunks. They are not compressed, so no library decides their bytes.
 fn steps(id: u128, snapshot: &[u8]) -> Vec<Entry> {
     let mut stored = DeflateEncoder::new(Vec::new(), Compression::none());
     stored.write_all(snapshot).expect("memory takes every byte");
     let stored = stored.finish().expect("memory takes every byte");
-    let pieces =
-        stored.chunks(stored.len().div_ceil(3)).map(|it| RestoreStep::Piece(it.to_vec().into()));
+    let chunks =
+        stored.chunks(stored.len().div_ceil(3)).map(|it| RestoreStep::Chunk(it.to_vec().into()));
     let id = Uuid::from_u128(id);
     let format = format_of(snapshot);
-    let steps = (0..).zip(pieces.chain([RestoreStep::Finish(ORIGIN)]));
+    let steps = (0..).zip(chunks.chain([RestoreStep::Finish(ORIGIN)]));
     steps
         .map(|(number, step)| {
             entry(Command::Restore(Box::new(Restore {

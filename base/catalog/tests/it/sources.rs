@@ -26,14 +26,14 @@ impl World {
         self.0 = applied.view;
     }
 
-    fn compare(&self, owner: &Owner, wanted: &Desired) -> Difference {
-        reconcile(&self.0, Tenant::DEFAULT, owner, wanted).expect("a server holds everything")
+    fn compare(&self, owner: &Owner, desired: &Desired) -> Difference {
+        reconcile(&self.0, Tenant::DEFAULT, owner, desired).expect("a server holds everything")
     }
 
     /// Reconciles the catalog with a source's wanted rows; returns the conflicts.
     #[track_caller]
-    fn reads(&mut self, owner: &Owner, wanted: &Desired) -> Vec<Conflict> {
-        let found = self.compare(owner, wanted);
+    fn reads(&mut self, owner: &Owner, desired: &Desired) -> Vec<Conflict> {
+        let found = self.compare(owner, desired);
         self.write(owner, [found.writes, found.removals].concat());
         found.conflicts
     }
@@ -100,9 +100,9 @@ fn a_node_that_two_sources_share_is_removed_when_neither_uses_it() {
             _ => (&other, (&main, &a, "10.0.0.9 10.0.0.9 source/file/main: a")),
         };
         world.reads(first, &Desired::default());
-        let (last, wanted, left) = last;
+        let (last, desired, left) = last;
         assert_eq!(world.nodes(), [left]);
-        assert_eq!(world.compare(last, wanted), Difference::default());
+        assert_eq!(world.compare(last, desired), Difference::default());
         assert_eq!(world.0.owned(Tenant::DEFAULT, first).unwrap(), Owned::default());
         world.reads(last, &Desired::default());
         assert_eq!(world.nodes(), [""; 0]);
@@ -131,7 +131,7 @@ fn a_source_does_not_change_a_node_of_another_owner() {
     };
     let agent = Owner::agent(&model::Folded::new("n1"));
     let main = source("main");
-    let wanted = Desired {
+    let desired = Desired {
         nodes: vec![DesiredNode {
             name: "n1".into(),
             address: ADDRESS.into(),
@@ -143,7 +143,7 @@ fn a_source_does_not_change_a_node_of_another_owner() {
         [(&agent, true), (&agent, false), (&Owner::http(), true), (&Owner::http(), false)]
     {
         let mut world = World::default();
-        let planned = world.compare(&main, &wanted).writes;
+        let planned = world.compare(&main, &desired).writes;
         if is_first {
             world.write(owner, vec![node("10.0.0.1")]);
             world.write(&main, planned);
@@ -152,7 +152,7 @@ fn a_source_does_not_change_a_node_of_another_owner() {
             world.write(owner, vec![node("10.0.0.1")]);
         }
         assert_eq!(world.nodes(), [format!("n1 10.0.0.1 {owner}: a")]);
-        assert_eq!(world.compare(&main, &wanted), Difference::default());
+        assert_eq!(world.compare(&main, &desired), Difference::default());
         world.reads(&main, &Desired::default());
         assert_eq!(world.nodes(), [format!("n1 10.0.0.1 {owner}: ")]);
     }

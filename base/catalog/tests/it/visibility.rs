@@ -88,7 +88,7 @@ fn follow(
     replica: &mut Replica,
     server: &View,
     last: Option<&View>,
-    wanted: &[Interest],
+    requested: &[Interest],
     before: Option<&Visibility>,
     now: &Visibility,
 ) {
@@ -96,13 +96,13 @@ fn follow(
         replica.position(),
         last,
         replica.interests(),
-        wanted,
+        requested,
         before,
         now,
     ));
     let text = String::from_utf8_lossy(&bytes);
     assert!(!text.contains(OF_QUERY) && !text.contains("credential"), "a secret was sent");
-    replica.apply(decode_changes(&bytes).expect("it is read"), wanted);
+    replica.apply(decode_changes(&bytes).expect("it is read"), requested);
 }
 
 /// The rows of a view, each with whether one of these permissions may read it or it is on the agent's node.
@@ -240,9 +240,10 @@ fn check(seed: u64) -> usize {
         replica.release(&released.cloned().collect::<Vec<_>>());
         let server = &writer.view;
         let executes = step >= 40;
-        let wanted = if step == 40 { of_query.to_vec() } else { vec![interest(&mut dice, server)] };
+        let requested =
+            if step == 40 { of_query.to_vec() } else { vec![interest(&mut dice, server)] };
         let now = visibility(server, &tokens, executes);
-        follow(&mut replica, server, last.as_ref(), &wanted, before.as_ref(), &now);
+        follow(&mut replica, server, last.as_ref(), &requested, before.as_ref(), &now);
 
         let view = view_of(&replica);
         let mut fresh = Replica::default();

@@ -48,7 +48,7 @@ pub struct Item {
     /// Its instances in services of Cloud Map.
     pub services: Vec<ServiceInstances>,
     /// What was skipped, and why.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
     /// What is wrong with the name or the address of a service, each with that service.
     pub faults: Vec<(Text, Diagnostic)>,
 }
@@ -146,11 +146,11 @@ impl Set {
     }
 
     /// All errors, each once.
-    pub fn complaints(&self) -> Vec<Diagnostic> {
+    pub fn diagnostics(&self) -> Vec<Diagnostic> {
         let mut seen = BTreeSet::new();
         self.notes
             .iter()
-            .chain(self.items().flat_map(Item::all_complaints))
+            .chain(self.items().flat_map(Item::all_diagnostics))
             .filter(|it| seen.insert(*it))
             .cloned()
             .collect()
@@ -222,9 +222,9 @@ impl Item {
             .chain(members)
     }
 
-    /// Its complaints and its faults.
-    pub fn all_complaints(&self) -> impl Iterator<Item = &Diagnostic> {
-        self.faults.iter().map(|(_, it)| it).chain(&self.complaints)
+    /// Its diagnostics and its faults.
+    pub fn all_diagnostics(&self) -> impl Iterator<Item = &Diagnostic> {
+        self.faults.iter().map(|(_, it)| it).chain(&self.diagnostics)
     }
 }
 

@@ -25,7 +25,7 @@ const FREE: usize = 8 << 10;
 /// Bodies up to this size are small: the largest usual value of a key, with some margin.
 const SMALL: usize = (512 << 10) + (64 << 10);
 
-/// The longest time between two pieces of a body that is streamed.
+/// The longest time between two chunks of a body that is streamed.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
 
 /// The limits for bodies that are larger than [`FREE`].
@@ -194,7 +194,7 @@ impl Request {
         self.given = Some(body.into());
     }
 
-    /// Sends a body of at most `most` bytes in pieces, as they arrive. It needs no space, so the server's own limit does
+    /// Sends a body of at most `most` bytes in chunks, as they arrive. It needs no space, so the server's own limit does
     /// not apply.
     ///
     /// If the receiver is dropped, the rest is read but not kept, so that the client can read the error response.

@@ -68,11 +68,11 @@ pub struct LocalBody {
 impl LocalBody {
     /// Reads this many bytes; less only at the end.
     pub async fn read(&mut self, length: usize) -> std::io::Result<Bytes> {
-        // Each piece is copied, which returns its room to the server.
+        // Each chunk is copied, which returns its room to the server.
         while self.unread.len() < length
             && let Some(frame) = self.body.frame().await
         {
-            self.unread.extend_from_slice(frame?.data_ref().map_or(&[], |piece| piece));
+            self.unread.extend_from_slice(frame?.data_ref().map_or(&[], |chunk| chunk));
         }
         Ok(self.unread.split_to(length.min(self.unread.len())).freeze())
     }

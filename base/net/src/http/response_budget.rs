@@ -2,7 +2,7 @@
 //!
 //! Several connections may send the same body, which is in memory only once. So it counts once in total, and
 //! once for each client. Bodies are identified by their address in memory, which is unique and unchanged while
-//! they are held. Responses that are made in pieces wait for space before each piece, instead of being
+//! they are held. Responses that are made in chunks wait for space before each chunk, instead of being
 //! rejected.
 
 use crate::counts::Counts;
@@ -78,7 +78,7 @@ impl ResponseBudget {
     }
 }
 
-/// Space reserved for a piece that is not made yet; released when dropped.
+/// Space reserved for a chunk that is not made yet; released when dropped.
 pub(super) struct Reservation {
     answers: Arc<ResponseBudget>,
     client: IpAddr,
@@ -86,7 +86,7 @@ pub(super) struct Reservation {
 }
 
 impl Reservation {
-    /// Replaces the reservation with the piece's actual size.
+    /// Replaces the reservation with the chunk's actual size.
     pub fn fill(self, bytes: Bytes) -> Bytes {
         self.answers.lock().add(self.client, body_id(&bytes));
         Bytes::from_owner(Sending {
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_piece_waits_for_space_and_counts_with_its_actual_size() {
+    async fn a_chunk_waits_for_space_and_counts_with_its_actual_size() {
         let answers = ResponseBudget::new(10, 6);
         let first = answers.send(A, body(5)).expect("its share");
         let mut waiting = Box::pin(answers.reserve(A, 2));
@@ -236,11 +236,11 @@ mod tests {
         assert!(waiting.as_mut().poll(&mut context).is_pending());
         assert!(answers.reserve(B, 2).now_or_never().is_some(), "another client has its own");
         drop(first);
-        let piece = waiting.await.fill(body(6));
+        let chunk = waiting.await.fill(body(6));
         assert_eq!(answers.lock().all, 6);
-        let shared = answers.reserve(B, 4).now_or_never().expect("room").fill(piece.clone());
+        let shared = answers.reserve(B, 4).now_or_never().expect("room").fill(chunk.clone());
         assert_eq!(answers.lock().all, 6, "what many are sent counts once");
-        drop((piece, shared));
+        drop((chunk, shared));
         let held = answers.lock();
         assert_eq!((held.all, held.by_client.len()), (0, 0));
     }

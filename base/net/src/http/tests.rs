@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 /// | `/hold` | the same, after it has read the body |
 /// | `/slow` | echoes; notifies `began` before it reads the body |
 /// | `/large`, `/shared` | a large body; on `/shared` always the same one |
-/// | `/pieces` | a large body in pieces |
+/// | `/chunks` | a large body in chunks |
 /// | `/news` | waits until `news` is notified, and counts in `polls` how often it is polled |
 struct Echo {
     ending: CancellationToken,
@@ -32,7 +32,7 @@ struct Echo {
 }
 
 /// More than a gigabyte in total.
-const MANY_PIECES: usize = 5000;
+const MANY_CHUNKS: usize = 5000;
 
 /// More than the sockets' buffers hold.
 const LARGE: usize = 32 << 20;
@@ -89,8 +89,8 @@ impl Service for Echo {
                 return text(200, vec![b'x'; LARGE].into());
             }
             if request.head.uri.path() == "/pieces" {
-                let left = std::iter::repeat_n(large.slice(..PIECE), MANY_PIECES).collect();
-                return Response::new(Body::pieces(Pieces { left, made: polls }));
+                let left = std::iter::repeat_n(large.slice(..CHUNK), MANY_CHUNKS).collect();
+                return Response::new(Body::chunks(Chunks { left, made: polls }));
             }
             if request.head.uri.path() == "/shared" {
                 return text(200, large);
@@ -114,30 +114,30 @@ impl Service for Echo {
     }
 }
 
-/// A text with the URL, in pieces if the query string has `pieces`.
+/// A text with the URL, in chunks if the query string has `chunks`.
 fn news_of(uri: &http::Uri) -> Response {
     let news = format!("news of {uri}");
     match uri.query().is_some_and(|query| query.contains("pieces")) {
         false => text(200, news.into()),
         true => {
             let words = news.split_inclusive(' ').map(|word| word.to_owned().into());
-            Response::new(Body::pieces(Pieces { left: words.collect(), made: Arc::default() }))
+            Response::new(Body::chunks(Chunks { left: words.collect(), made: Arc::default() }))
         }
     }
 }
 
-/// Pieces that are ready, with a counter of those that were taken.
-struct Pieces {
+/// Chunks that are ready, with a counter of those that were taken.
+struct Chunks {
     left: VecDeque<Bytes>,
     made: Arc<AtomicUsize>,
 }
 
-impl PieceSource for Pieces {
-    fn next(mut self: Box<Self>) -> NextPiece {
+impl ChunkSource for Chunks {
+    fn next(mut self: Box<Self>) -> NextChunk {
         Box::pin(async move {
-            let piece = self.left.pop_front()?;
+            let chunk = self.left.pop_front()?;
             self.made.fetch_add(1, Ordering::SeqCst);
-            Some((piece, self as Box<dyn PieceSource>))
+            Some((chunk, self as Box<dyn ChunkSource>))
         })
     }
 }
@@ -416,19 +416,19 @@ async fn a_client_that_does_not_read_is_disconnected_and_its_space_released() {
     assert!(running.traffic.refused(Limit::WriteTime) > 0);
 }
 
-/// Reads a number of pieces.
-async fn take(client: &mut TcpStream, pieces: usize) -> std::io::Result<()> {
-    let mut room = vec![0; PIECE];
-    for _ in 0..pieces {
+/// Reads a number of chunks.
+async fn take(client: &mut TcpStream, chunks: usize) -> std::io::Result<()> {
+    let mut room = vec![0; CHUNK];
+    for _ in 0..chunks {
         client.read_exact(&mut room).await?;
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn pieces_are_made_only_as_fast_as_the_client_reads() {
+async fn chunks_are_made_only_as_fast_as_the_client_reads() {
     let write_timeout = Duration::from_secs(1);
-    let running = start(Limits { write_timeout, answers: 2 * PIECE, ..Limits::default() }, 100);
+    let running = start(Limits { write_timeout, answers: 2 * CHUNK, ..Limits::default() }, 100);
     let made = || running.polls.load(Ordering::SeqCst);
     let (mut client, status) = read_status(&running, "/pieces").await;
     assert_eq!(status, "HTTP/1.1 200");
@@ -443,11 +443,11 @@ async fn pieces_are_made_only_as_fast_as_the_client_reads() {
     };
     tokio::time::timeout(Duration::from_secs(30), given_up).await.expect("an end");
     assert!((200..300).contains(&made()), "{}", made());
-    assert!(take(&mut client, MANY_PIECES).await.is_err(), "it is broken off and does not end");
+    assert!(take(&mut client, MANY_CHUNKS).await.is_err(), "it is broken off and does not end");
 }
 
 #[tokio::test]
-async fn a_client_that_reads_pieces_for_too_long_is_disconnected() {
+async fn a_client_that_reads_chunks_for_too_long_is_disconnected() {
     let limits = Limits { answer_time: Duration::from_millis(100), ..Limits::default() };
     let running = start(limits, 100);
     let (mut client, _) = read_status(&running, "/pieces").await;
@@ -455,7 +455,7 @@ async fn a_client_that_reads_pieces_for_too_long_is_disconnected() {
         take(&mut client, 1).await.expect("more, until it is broken off");
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    assert!(take(&mut client, MANY_PIECES).await.is_err());
+    assert!(take(&mut client, MANY_CHUNKS).await.is_err());
 }
 
 #[tokio::test]

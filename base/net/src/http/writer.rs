@@ -66,10 +66,10 @@ impl ResponseFormat {
         async move {
             match body.into_whole() {
                 Ok(body) => stream.write_all_buf(&mut head.chain(body)).await?,
-                Err(pieces) => {
+                Err(chunks) => {
                     stream.write_all(&head).await?;
                     drop(head);
-                    self.write_pieces(stream, pieces).await?;
+                    self.write_chunks(stream, chunks).await?;
                 }
             }
 
@@ -81,15 +81,15 @@ impl ResponseFormat {
         }
     }
 
-    /// Writes a body in pieces, with chunked encoding for HTTP/1.1.
-    async fn write_pieces(self, stream: &mut Stream, mut pieces: Body) -> Result<()> {
-        while let Some(frame) = pieces.frame().await {
-            let Ok(piece) = frame?.into_data() else { continue };
+    /// Writes a body in chunks, with chunked encoding for HTTP/1.1.
+    async fn write_chunks(self, stream: &mut Stream, mut chunks: Body) -> Result<()> {
+        while let Some(frame) = chunks.frame().await {
+            let Ok(chunk) = frame?.into_data() else { continue };
             if self.is_http_10 {
-                stream.write_all_buf(&mut piece.clone()).await?;
+                stream.write_all_buf(&mut chunk.clone()).await?;
             } else {
-                let length = Bytes::from(format!("{:X}\r\n", piece.len()));
-                stream.write_all_buf(&mut length.chain(piece).chain(&b"\r\n"[..])).await?;
+                let length = Bytes::from(format!("{:X}\r\n", chunk.len()));
+                stream.write_all_buf(&mut length.chain(chunk).chain(&b"\r\n"[..])).await?;
             }
             // Resets the time limit for slow clients.
             stream.flush().await?;

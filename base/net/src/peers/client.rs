@@ -1,7 +1,7 @@
 //! Requests to other servers. A task for each server owns its connection and connects again when it is needed.
 
 use super::dial::{self, Proven};
-use super::frames::{Frame, MAX_MESSAGE_BYTES, PIECE_BYTES};
+use super::frames::{CHUNK_BYTES, Frame, MAX_MESSAGE_BYTES};
 use super::handshake::Rejection;
 use super::link::{Event, Link, REST};
 use super::{BUDGET, BoxFuture, Secrets, Target, cost};
@@ -197,7 +197,7 @@ impl Peer {
         is_patient: bool,
     ) -> io::Result<Bytes> {
         let gone = || io::Error::new(io::ErrorKind::ConnectionAborted, "connection closed");
-        let budget = if body.len() > PIECE_BYTES { &self.long } else { &self.short };
+        let budget = if body.len() > CHUNK_BYTES { &self.long } else { &self.short };
         // At most `MAX_MESSAGE_BYTES`. Released after `waiting` is dropped, so after the cancellation is sent.
         let _permit = budget.acquire_many(cost(body.len()) as u32).await.map_err(|_| gone())?;
         let (response, received) = oneshot::channel();

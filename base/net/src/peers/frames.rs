@@ -14,7 +14,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 pub const MAX_MESSAGE_BYTES: usize = 24 << 20;
 
 /// The most bytes of a message in one frame. Messages of at most this length are short: they pass longer ones.
-pub(super) const PIECE_BYTES: usize = 32 << 10;
+pub(super) const CHUNK_BYTES: usize = 32 << 10;
 
 const HEADER_BYTES: usize = 18;
 
@@ -62,7 +62,7 @@ pub enum Violation {
 #[derive(Debug, Default)]
 pub struct Outgoing {
     short: VecDeque<Frame>,
-    /// Each sends a piece in turn.
+    /// Each sends a chunk in turn.
     long: VecDeque<Unsent>,
     bytes: BytesMut,
     waiting_bytes: usize,
@@ -79,7 +79,7 @@ struct Unsent {
 impl Outgoing {
     pub fn push(&mut self, frame: Frame) {
         match frame {
-            Frame::Message { request, kind, body } if body.len() > PIECE_BYTES => {
+            Frame::Message { request, kind, body } if body.len() > CHUNK_BYTES => {
                 self.waiting_bytes += body.len();
                 self.long.push_back(Unsent { request, kind, total: body.len(), rest: body });
             }
@@ -127,13 +127,13 @@ impl Outgoing {
     pub fn next_bytes(&mut self) -> &mut BytesMut {
         if self.bytes.is_empty() {
             self.encode_short();
-            self.encode_piece();
+            self.encode_chunk();
         }
         &mut self.bytes
     }
 
     fn encode_short(&mut self) {
-        while self.bytes.len() < PIECE_BYTES
+        while self.bytes.len() < CHUNK_BYTES
             && let Some(frame) = self.short.pop_front()
         {
             self.waiting_bytes -= body_length(&frame);
@@ -148,11 +148,11 @@ impl Outgoing {
         }
     }
 
-    fn encode_piece(&mut self) {
+    fn encode_chunk(&mut self) {
         let Some(mut unsent) = self.long.pop_front() else { return };
-        let piece = unsent.rest.split_to(PIECE_BYTES.min(unsent.rest.len()));
-        self.waiting_bytes -= piece.len();
-        put_frame(&mut self.bytes, MESSAGE, unsent.kind, unsent.request, unsent.total, &piece);
+        let chunk = unsent.rest.split_to(CHUNK_BYTES.min(unsent.rest.len()));
+        self.waiting_bytes -= chunk.len();
+        put_frame(&mut self.bytes, MESSAGE, unsent.kind, unsent.request, unsent.total, &chunk);
         if !unsent.rest.is_empty() {
             self.long.push_back(unsent);
         }
@@ -172,19 +172,19 @@ fn put_frame(
     kind: u8,
     request: u64,
     total: usize,
-    piece: &[u8],
+    chunk: &[u8],
 ) {
-    out.reserve(HEADER_BYTES + piece.len());
+    out.reserve(HEADER_BYTES + chunk.len());
     out.put_u8(kind_of_frame);
     out.put_u8(kind);
     out.put_u64(request);
     // At most `MAX_MESSAGE_BYTES`, which callers check.
     out.put_u32(total as u32);
-    out.put_u32(piece.len() as u32);
-    out.put_slice(piece);
+    out.put_u32(chunk.len() as u32);
+    out.put_slice(chunk);
 }
 
-/// Received bytes, and messages of which pieces are missing.
+/// Received bytes, and messages of which chunks are missing.
 #[derive(Debug, Default)]
 pub struct Incoming {
     /// The caller appends what it reads.
@@ -211,17 +211,17 @@ impl Incoming {
             let total = header.get_u32() as usize;
             let length = header.get_u32() as usize;
             let is_message = kind_of_frame == MESSAGE;
-            if length > PIECE_BYTES || (!is_message && length > 0) || total > MAX_MESSAGE_BYTES {
+            if length > CHUNK_BYTES || (!is_message && length > 0) || total > MAX_MESSAGE_BYTES {
                 return Err(Violation::TooLong(total.max(length)));
             }
             if self.bytes.len() < HEADER_BYTES + length {
                 return Ok(None);
             }
             self.bytes.advance(HEADER_BYTES);
-            let piece = self.bytes.split_to(length);
+            let chunk = self.bytes.split_to(length);
             match kind_of_frame {
                 MESSAGE => {
-                    if let Some(body) = self.piece(request, kind, total, &piece, budget)? {
+                    if let Some(body) = self.chunk(request, kind, total, &chunk, budget)? {
                         return Ok(Some(Frame::Message { request, kind, body }));
                     }
                 }
@@ -238,40 +238,40 @@ impl Incoming {
         Ok(None)
     }
 
-    /// Adds a piece to its message. Returns the message when it is complete.
-    fn piece(
+    /// Adds a chunk to its message. Returns the message when it is complete.
+    fn chunk(
         &mut self,
         request: u64,
         kind: u8,
         total: usize,
-        piece: &[u8],
+        chunk: &[u8],
         budget: usize,
     ) -> Result<Option<Bytes>, Violation> {
         let Some(incomplete) = self.incomplete.get_mut(&request) else {
-            return self.first_piece(request, kind, total, piece, budget);
+            return self.first_chunk(request, kind, total, chunk, budget);
         };
-        let length = incomplete.body.len() + piece.len();
-        if piece.is_empty()
+        let length = incomplete.body.len() + chunk.len();
+        if chunk.is_empty()
             || (incomplete.total, incomplete.kind) != (total, kind)
             || length > total
         {
             return Err(Violation::Order);
         }
-        incomplete.body.extend_from_slice(piece);
+        incomplete.body.extend_from_slice(chunk);
         Ok(if length == total { self.forget(request) } else { None })
     }
 
-    fn first_piece(
+    fn first_chunk(
         &mut self,
         request: u64,
         kind: u8,
         total: usize,
-        piece: &[u8],
+        chunk: &[u8],
         budget: usize,
     ) -> Result<Option<Bytes>, Violation> {
-        match piece.len() {
+        match chunk.len() {
             // Copied, so that a short message does not keep the memory of the whole buffer.
-            length if length == total => return Ok(Some(Bytes::copy_from_slice(piece))),
+            length if length == total => return Ok(Some(Bytes::copy_from_slice(chunk))),
             length if length > total || length == 0 => return Err(Violation::Order),
             _ => {}
         }
@@ -279,7 +279,7 @@ impl Incoming {
             return Err(Violation::TooMany);
         }
         self.announced += total;
-        self.incomplete.insert(request, Incomplete { total, kind, body: BytesMut::from(piece) });
+        self.incomplete.insert(request, Incomplete { total, kind, body: BytesMut::from(chunk) });
         Ok(None)
     }
 
@@ -335,11 +335,11 @@ mod tests {
         let frames = [
             Frame::Ping,
             message(1, 0),
-            message(2, PIECE_BYTES),
+            message(2, CHUNK_BYTES),
             Frame::Cancel(9),
             Frame::Refuse(u64::MAX),
             Frame::Pong,
-            message(3, PIECE_BYTES * 3 + 1),
+            message(3, CHUNK_BYTES * 3 + 1),
         ];
         let bytes = encode(frames.clone());
         for part in [1, 17, 4096, bytes.len()] {
@@ -350,8 +350,8 @@ mod tests {
     #[test]
     fn a_short_message_passes_long_ones() {
         let mut outgoing = Outgoing::default();
-        outgoing.push(message(1, 8 * PIECE_BYTES));
-        outgoing.push(message(2, 4 * PIECE_BYTES));
+        outgoing.push(message(1, 8 * CHUNK_BYTES));
+        outgoing.push(message(2, 4 * CHUNK_BYTES));
         let mut bytes = outgoing.next_bytes().split().to_vec();
         outgoing.push(message(3, 100));
         bytes.extend_from_slice(&sent(&mut outgoing));
@@ -369,10 +369,10 @@ mod tests {
     #[test]
     fn a_cancelled_message_is_not_sent_further() {
         let mut outgoing = Outgoing::default();
-        outgoing.push(message(1, 3 * PIECE_BYTES));
+        outgoing.push(message(1, 3 * CHUNK_BYTES));
         let mut bytes = outgoing.next_bytes().split().to_vec();
         outgoing.push(message(2, 10));
-        outgoing.push(message(3, 2 * PIECE_BYTES));
+        outgoing.push(message(3, 2 * CHUNK_BYTES));
         [1, 2, 3].into_iter().for_each(|request| outgoing.cancel(request));
         bytes.extend_from_slice(&sent(&mut outgoing));
         // Nothing of the others was sent.
@@ -383,9 +383,9 @@ mod tests {
 
     #[test]
     fn a_violation_of_the_protocol_is_detected() {
-        let frame = |kind_of_frame, request, total: usize, piece: usize| {
+        let frame = |kind_of_frame, request, total: usize, chunk: usize| {
             let mut bytes = BytesMut::new();
-            put_frame(&mut bytes, kind_of_frame, 7, request, total, &vec![0; piece]);
+            put_frame(&mut bytes, kind_of_frame, 7, request, total, &vec![0; chunk]);
             bytes.to_vec()
         };
         let too_long = MAX_MESSAGE_BYTES + 1;
@@ -394,7 +394,7 @@ mod tests {
             (frame(6, 0, 0, 0), Violation::Type(6)),
             (frame(PING, 0, 0, 1), Violation::TooLong(1)),
             (frame(MESSAGE, 1, too_long, 1), Violation::TooLong(too_long)),
-            (frame(MESSAGE, 1, 1 << 20, PIECE_BYTES + 1), Violation::TooLong(1 << 20)),
+            (frame(MESSAGE, 1, 1 << 20, CHUNK_BYTES + 1), Violation::TooLong(1 << 20)),
             (frame(MESSAGE, 1, 1, 2), Violation::Order),
             (frame(MESSAGE, 1, 1, 0), Violation::Order),
             ([frame(MESSAGE, 1, 4, 2), frame(MESSAGE, 1, 4, 3)].concat(), Violation::Order),

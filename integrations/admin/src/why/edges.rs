@@ -14,10 +14,11 @@ pub struct EdgeShape {
     served: bool,
     state: String,
     last_check: String,
-    complaints: Vec<String>,
+    #[serde(rename = "Complaints")]
+    diagnostics: Vec<String>,
 }
 
-/// The states of these instances. Complaints can name other apps, so they need the right to read the agent.
+/// The states of these instances. Diagnostics can name other apps, so they need the right to read the agent.
 pub fn of(
     input: &ReadInput,
     instances: &BTreeSet<InstanceKey>,
@@ -43,7 +44,7 @@ pub fn of(
                 served: edge.is_served,
                 state: edge.state,
                 last_check: edge.last_check,
-                complaints: if may_read { edge.complaints } else { Vec::new() },
+                diagnostics: if may_read { edge.diagnostics } else { Vec::new() },
             });
         }
     }

@@ -42,7 +42,7 @@ pub async fn test(input: Input) -> Output {
 
 /// Whether the caller may read the service that a name of the zone belongs to, as its own or as that of an instance.
 ///
-/// The DNS server has the rights of its own token, which may be more than the caller's.
+/// The DNS server has the permissions of its own token, which may be more than the caller's.
 fn may_read(input: &Input, namespace: &Namespace, name: &str) -> Result<bool, Problem> {
     let directory = input.directory()?;
     let below = name.strip_suffix(&namespace.domain()).unwrap_or(name).trim_end_matches('.');

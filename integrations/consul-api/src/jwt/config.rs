@@ -178,6 +178,6 @@ fn string(name: &str, value: Value) -> Result<String, String> {
     }
 }
 
-fn wrong(name: &str, wanted: &str) -> String {
-    format!("error decoding config: '{name}' expected {wanted}")
+fn wrong(name: &str, expected: &str) -> String {
+    format!("error decoding config: '{name}' expected {expected}")
 }

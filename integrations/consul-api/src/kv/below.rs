@@ -35,7 +35,7 @@ pub struct Below {
 }
 
 impl Below {
-    /// The list, and whether keys were omitted because of the caller's rights.
+    /// The list, and whether keys were omitted because of the caller's permissions.
     pub fn of(input: &ReadInput, prefix: KvRowKey, returns: Return) -> (Below, bool) {
         let view = Arc::clone(input.view);
         let auth = input.auth.clone();

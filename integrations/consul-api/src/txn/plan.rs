@@ -1,6 +1,6 @@
 //! Translates a client's operations into those of the catalog, and the catalog's errors into Consul's texts.
 //!
-//! Invalid operations and missing rights are reported before the transaction is sent to the catalog. If there
+//! Invalid operations and missing permissions are reported before the transaction is sent to the catalog. If there
 //! is any such error, nothing is carried out.
 
 use super::ops::{Kv, Op, Subject};
@@ -19,7 +19,7 @@ use model::{Check, Index, Instance, InstanceId, KvKey, Node, NodeName, SessionId
 use rutter_http::context::Settings;
 use rutter_http::problem::Problem;
 
-/// Checks that a view holds the rows whose rights an operation needs.
+/// Checks that a view holds the rows whose permissions an operation needs.
 pub fn holds_replaced(op: &Op, view: &View, auth: &Authorizer) -> catalog::Held<()> {
     let on = |node| view.node(&NodeKey::new(auth.tenant(), node)).map(drop);
     match &op.subject {

@@ -1,4 +1,4 @@
-//! Lists that are rendered in pieces have the same content as those that are rendered at once.
+//! Lists that are rendered in chunks have the same content as those that are rendered at once.
 
 use crate::support::{Reply, TestServer, ask_bytes, start, start_with, until, with_metrics};
 use catalog::{Acl, Command, KvCondition, KvWrite};
@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 const ROWS: usize = 60;
 
-/// Each is longer than a piece of the servers below.
+/// Each is longer than a chunk of the servers below.
 const LISTS: &[&str] = &[
     "/v1/kv/p/?recurse",
     "/v1/kv/?keys",
@@ -82,15 +82,15 @@ fn rows(n: usize) -> Vec<Command> {
     ]
 }
 
-/// Renders lists of more than 500 bytes in pieces.
-fn in_pieces(settings: &mut Settings) {
+/// Renders lists of more than 500 bytes in chunks.
+fn in_chunks(settings: &mut Settings) {
     settings.whole_bytes = 0;
-    settings.piece_bytes = 500;
+    settings.chunk_bytes = 500;
 }
 
 fn face() -> TestServer {
     start_with(Acl::Off, |context| {
-        in_pieces(&mut context.settings);
+        in_chunks(&mut context.settings);
         with_metrics(context);
     })
 }
@@ -110,7 +110,7 @@ fn fill(face: &TestServer) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_long_list_in_pieces_has_the_same_content_in_every_encoding() {
+async fn a_long_list_in_chunks_has_the_same_content_in_every_encoding() {
     let whole = start();
     fill(&whole);
     for n in 0..ROWS {
@@ -120,7 +120,7 @@ async fn a_long_list_in_pieces_has_the_same_content_in_every_encoding() {
         whole.must("/v1/agent/service/register", &body).await;
     }
     let long = start_with(Acl::Off, |context| {
-        in_pieces(&mut context.settings);
+        in_chunks(&mut context.settings);
         context.datacenters = whole.catalog.datacenters();
         context.registrar = Arc::<doubles::FakeAgent>::clone(&whole.agent);
     });

@@ -111,7 +111,7 @@ const TOKEN: &str = "X-Consul-Token: secret\r\n";
 const WEB: &str = "/v1/health/service/web";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_large_response_is_made_once_for_clients_with_equal_rights() {
+async fn a_large_response_is_made_once_for_clients_with_equal_permissions() {
     made_once(Settings::default().cache_bytes).await;
 }
 
@@ -143,7 +143,7 @@ async fn made_once(cache_bytes: usize) {
     };
     let waiting: Vec<_> = (0..WAITERS).map(|_| wait(TOKEN)).collect();
     let denied: Vec<_> = (0..WAITERS).map(|_| wait("")).collect();
-    // Each waits for its rows and for the rights of its token.
+    // Each waits for its rows and for the permissions of its token.
     until("all wait", || face.catalog.waiters().waiting() == 4 * WAITERS).await;
     let before = rows_rendered(&face).await;
     face.catalog.write(vec![put_web("node-0007", 9999)]);

@@ -131,8 +131,8 @@ fn visible((reply, text): (Reply, String)) -> (u16, bool, String) {
     (reply.status, reply.header("X-Consul-Results-Filtered-By-Acls").is_some(), text)
 }
 
-async fn compare_with_unshared(policies: Vec<String>, piece_bytes: usize) {
-    let sharing = start_with(Acl::DENY, |context| context.settings.piece_bytes = piece_bytes);
+async fn compare_with_unshared(policies: Vec<String>, chunk_bytes: usize) {
+    let sharing = start_with(Acl::DENY, |context| context.settings.chunk_bytes = chunk_bytes);
     fill(&sharing);
     let secrets: Vec<_> = policies
         .iter()
@@ -169,10 +169,10 @@ proptest! {
     #[test]
     fn each_token_gets_what_it_would_get_alone(
         policies in prop::collection::vec(rules(), 6),
-        piece_bytes in prop::sample::select(&[64, 2000, 1 << 18][..]),
+        chunk_bytes in prop::sample::select(&[64, 2000, 1 << 18][..]),
     ) {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-        runtime.expect("a runtime").block_on(compare_with_unshared(policies, piece_bytes));
+        runtime.expect("a runtime").block_on(compare_with_unshared(policies, chunk_bytes));
     }
 }
 
@@ -187,7 +187,7 @@ const READS_ALL: &str = r#"node_prefix "" { policy = "read" } service_prefix "" 
 /// A server with 1,000 instances of `web`, whose list has about a hundred chunks.
 fn with_long_service(whole_bytes: usize) -> TestServer {
     let server = start_with(Acl::DENY, |context| {
-        context.settings.piece_bytes = 32 << 10;
+        context.settings.chunk_bytes = 32 << 10;
         context.settings.whole_bytes = whole_bytes;
         with_metrics(context);
     });

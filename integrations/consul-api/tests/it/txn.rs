@@ -448,7 +448,7 @@ async fn a_read_obtains_missing_data_and_writes_no_entry() {
     assert_eq!(face.put("/v1/txn?stale", &set).await.body, "No cluster leader");
 }
 
-/// A server without any rights for clients, and a catalog with a key and a service.
+/// A server without any permissions for clients, and a catalog with a key and a service.
 fn deny_all() -> TestServer {
     let face = start_with(Acl::DENY, |_| {});
     let key = KvKey::new(b"k");
@@ -464,7 +464,7 @@ fn deny_all() -> TestServer {
 }
 
 #[tokio::test]
-async fn missing_rights_are_reported_for_each_operation() {
+async fn missing_permissions_are_reported_for_each_operation() {
     let face = deny_all();
     let index = rutter_core::Reader::view(&*face.catalog).index();
     let denied = |n: usize, right: &str, name: &str| {
@@ -506,7 +506,7 @@ async fn missing_rights_are_reported_for_each_operation() {
 
 /// Not even whether the object exists.
 #[tokio::test]
-async fn without_read_rights_the_results_are_empty() {
+async fn without_read_permissions_the_results_are_empty() {
     let face = deny_all();
     let ops = json!([
         kv("get", "k"),

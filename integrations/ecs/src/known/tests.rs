@@ -103,7 +103,7 @@ impl Case {
     }
 }
 
-/// The instances and the complaints of a set, such as `web.prod [A] 10.0.0.1:80 Running`.
+/// The instances and the diagnostics of a set, such as `web.prod [A] 10.0.0.1:80 Running`.
 fn shown(set: &Set) -> String {
     let mut services: Vec<_> = set.items().flat_map(|item| &item.services).collect();
     services.sort_by_key(|it| it.service.key());
@@ -122,7 +122,7 @@ fn shown(set: &Set) -> String {
         })
     });
     instances
-        .chain(set.complaints().iter().map(|one| one.cause.to_owned()))
+        .chain(set.diagnostics().iter().map(|one| one.cause.to_owned()))
         .collect::<Vec<_>>()
         .join("; ")
 }

@@ -46,19 +46,19 @@ impl Datacenters {
             self.names.iter().filter_map(|name| Some((name.clone(), Arc::clone(view(name)?)))),
         );
         places.sort_by_key(|(name, _)| known(name).is_some_and(|it| it.error.is_some()));
-        match self.complaints().pop() {
+        match self.diagnostics().pop() {
             Some(diagnostic) if places.is_empty() => Err(diagnostic),
             _ => Ok(places),
         }
     }
 
     /// Why some are missing or old.
-    pub fn complaints(&self) -> Vec<Diagnostic> {
-        self.follows.complaints()
+    pub fn diagnostics(&self) -> Vec<Diagnostic> {
+        self.follows.diagnostics()
     }
 
     /// Reads them again with the sink's token.
-    pub fn rights_changed(&mut self) {
+    pub fn permissions_changed(&mut self) {
         self.follows.restart();
     }
 
@@ -77,14 +77,14 @@ pub fn distant(node: &Folded, datacenter: &str) -> Folded {
 pub fn apps(places: &[Place], options: &Options) -> Held<Apps> {
     let mut all = Apps::default();
     for (distance, (name, view)) in places.iter().enumerate() {
-        let Apps { mut apps, complaints } = super::apps(view, options)?;
+        let Apps { mut apps, diagnostics } = super::apps(view, options)?;
         if let Some(name) = name {
             apps.iter_mut()
                 .flat_map(|app| &mut app.tasks)
                 .for_each(|task| task.instance.node = distant(&task.instance.node, name));
         }
         all.apps.extend(apps.into_iter().map(|app| App { distance, ..app }));
-        all.complaints.extend(complaints);
+        all.diagnostics.extend(diagnostics);
     }
     let is_idle = |app: &App| app.tasks.iter().all(|task| task.condition != Condition::Ready);
     all.apps.sort_by(|one, other| {

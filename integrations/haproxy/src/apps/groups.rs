@@ -34,14 +34,14 @@ impl Member<'_> {
     }
 
     /// How many tasks the app should have.
-    fn wanted(&self) -> usize {
-        let wanted = self.marathon.map_or(0, |app| app.instances);
-        usize::try_from(wanted).unwrap_or(usize::MAX)
+    fn desired(&self) -> usize {
+        let desired = self.marathon.map_or(0, |app| app.instances);
+        usize::try_from(desired).unwrap_or(usize::MAX)
     }
 }
 
 /// The apps by id, with those of a group as one.
-pub fn join(members: Vec<Member<'_>>, complaints: &mut Vec<Diagnostic>) -> Vec<App> {
+pub fn join(members: Vec<Member<'_>>, diagnostics: &mut Vec<Diagnostic>) -> Vec<App> {
     let mut groups: BTreeMap<(Text, Option<Owner>), Vec<Member<'_>>> = BTreeMap::new();
     let mut apps = Vec::with_capacity(members.len());
     for member in members {
@@ -64,7 +64,7 @@ pub fn join(members: Vec<Member<'_>>, complaints: &mut Vec<Diagnostic>) -> Vec<A
             let id = id.escape_debug();
             let detail =
                 format!("app {first}: label {GROUP}: there is an app {id}; use another name");
-            complaints.push(Diagnostic { cause: "label cannot be used", detail });
+            diagnostics.push(Diagnostic { cause: "label cannot be used", detail });
             continue;
         }
         // The stable sort keeps the order of ids.
@@ -91,7 +91,7 @@ fn replace<'v>(mut old: Member<'v>, mut new: Member<'v>) -> Member<'v> {
     };
     let is_ready = |task: &&Task| task.condition == Condition::Ready;
     let ready = new.app.tasks.iter().filter(is_ready).count().saturating_sub(new.unhealthy);
-    let drained = ready.min((ready + old.wanted()).saturating_sub(target));
+    let drained = ready.min((ready + old.desired()).saturating_sub(target));
     let tasks = &mut old.app.tasks;
     // Always the same tasks.
     tasks.sort_by(|one, other| one.instance.id.cmp(&other.instance.id));

@@ -10,22 +10,22 @@ use std::sync::Arc;
 
 /// The apps with the tasks that may get traffic: all, or with `health_check` the healthy ones.
 pub fn apps(listed: &[BalancedApp], health_check: bool) -> Apps {
-    let mut complaints = Vec::new();
+    let mut diagnostics = Vec::new();
     let mut members: Vec<Member<'_>> =
-        listed.iter().map(|app| member(app, health_check, &mut complaints)).collect();
+        listed.iter().map(|app| member(app, health_check, &mut diagnostics)).collect();
     members.sort_by(|one, other| one.app.id.cmp(&other.app.id));
     members.dedup_by(|later, first| later.app.id == first.app.id);
-    Apps { apps: groups::join(members, &mut complaints), complaints }
+    Apps { apps: groups::join(members, &mut diagnostics), diagnostics }
 }
 
 fn member<'l>(
     listed: &'l BalancedApp,
     health_check: bool,
-    complaints: &mut Vec<Diagnostic>,
+    diagnostics: &mut Vec<Diagnostic>,
 ) -> Member<'l> {
     let BalancedApp { app, settings, tasks } = listed;
     let pairs = settings.pairs().iter().map(|(name, value)| (name.as_str(), value.as_str()));
-    let definition = marathon_definition(app, labels_of(&app.id, pairs, complaints));
+    let definition = marathon_definition(app, labels_of(&app.id, pairs, diagnostics));
     let used = || tasks.iter().filter(|task| task.is_healthy || !health_check);
     Member {
         app: App {

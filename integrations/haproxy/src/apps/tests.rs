@@ -228,7 +228,7 @@ fn instances_with_labels_are_an_app() {
             .flat_map(|app| &app.definition.labels)
             .map(|(name, value)| (name.as_str(), value.as_str()))
             .collect();
-        assert_eq!((labels, found.complaints), (expected.to_vec(), vec![]));
+        assert_eq!((labels, found.diagnostics), (expected.to_vec(), vec![]));
     }
     let group = ("HAPROXY_GROUP", "external");
     check(|_| {}, &[group]);
@@ -313,7 +313,7 @@ fn an_instance_that_cannot_be_reached_is_reported() {
     #[track_caller]
     fn check(change: impl FnOnce(&mut Instance), expected: &str) {
         let found = found(vec![instance("web-1", change)], &options());
-        let details: Vec<&str> = found.complaints.iter().map(|it| it.detail.as_str()).collect();
+        let details: Vec<&str> = found.diagnostics.iter().map(|it| it.detail.as_str()).collect();
         assert_eq!(details, [expected]);
     }
     check(|row| row.port = 0, "instance web-1 on n1: it has no port");
@@ -330,11 +330,11 @@ fn an_instance_that_cannot_be_reached_is_reported() {
 
 #[test]
 fn as_many_old_tasks_are_drained_as_new_ones_replace() {
-    let app = |colour: &str, wanted: u32, tasks: usize, labels: &[(&str, &str)]| {
+    let app = |colour: &str, desired: u32, tasks: usize, labels: &[(&str, &str)]| {
         let id = format!("/pay-{colour}");
         let row = |number: usize| {
             let mut row = task(&format!("{colour}{number}"));
-            row.app = model::App { instances: wanted, ..app(&id, colour) };
+            row.app = model::App { instances: desired, ..app(&id, colour) };
             let group =
                 [("HAPROXY_DEPLOYMENT_GROUP", "pay"), ("HAPROXY_DEPLOYMENT_STARTED_AT", colour)];
             let labels = group.iter().chain(labels);

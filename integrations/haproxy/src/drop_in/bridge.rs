@@ -87,9 +87,9 @@ async fn sections(servers: &[String]) -> Result<String, String> {
         return Err("name at least one server of Marathon, such as localhost:8080".to_owned());
     }
     let read = values::client(servers, Account::None, None)?.tasks(bridge::sections).await;
-    let (text, complaints) = read.map_err(|why| format!("Marathon cannot be read: {why}"))?;
+    let (text, diagnostics) = read.map_err(|why| format!("Marathon cannot be read: {why}"))?;
     let (text, unresolved) = bridge::with_unresolved(&text).await;
-    complaints.iter().chain(&unresolved).for_each(|it| warn!("{}: {}", it.cause, it.detail));
+    diagnostics.iter().chain(&unresolved).for_each(|it| warn!("{}: {}", it.cause, it.detail));
     Ok(text)
 }
 
@@ -105,8 +105,8 @@ async fn refresh(own: &OwnFlags, servers: &[String]) -> Result<(), String> {
         info!("Found changes. Sending reload request to HAProxy...");
     }
     let installed = bridge::install(&sections, &mut Destination::new(&config, validation, reload));
-    let (outcome, complaints) = installed.map_err(|error| error.to_string())?;
-    complaints.iter().for_each(|it| warn!("{}: {}", it.cause, it.detail));
+    let (outcome, diagnostics) = installed.map_err(|error| error.to_string())?;
+    diagnostics.iter().for_each(|it| warn!("{}: {}", it.cause, it.detail));
     if outcome == standalone::Outcome::Written {
         warn!("{} is written, but there is no HAProxy to reload", config.display());
     }

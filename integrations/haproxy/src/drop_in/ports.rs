@@ -61,7 +61,7 @@ impl Service for Admin {
                 let pids = processes(&self.config).into_iter().rev().map(|pid| pid.to_string());
                 pids.collect::<Vec<_>>().join(" ") + "\n"
             }
-            "/_haproxy_getcomplaints" => self.shared.complaints(),
+            "/_haproxy_getcomplaints" => self.shared.diagnostics(),
             _ => return Box::pin(async { text(StatusCode::NOT_FOUND, "Not found\n".to_owned()) }),
         };
         Box::pin(async { text(StatusCode::OK, page) })

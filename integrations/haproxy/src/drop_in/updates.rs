@@ -49,7 +49,7 @@ pub enum Request {
 pub struct UpdateState {
     requests: Mutex<BTreeSet<Request>>,
     requested: Notify,
-    complaints: Mutex<BTreeSet<Diagnostic>>,
+    diagnostics: Mutex<BTreeSet<Diagnostic>>,
 }
 
 /// Marathon, and the router that follows it.
@@ -85,16 +85,16 @@ impl UpdateState {
     }
 
     /// What is wrong with apps, a line for each cause.
-    pub fn complaints(&self) -> String {
-        let complaints = lock(&self.complaints);
-        complaints.iter().map(|it| format!("{}: {}\n", it.cause, it.detail)).collect()
+    pub fn diagnostics(&self) -> String {
+        let diagnostics = lock(&self.diagnostics);
+        diagnostics.iter().map(|it| format!("{}: {}\n", it.cause, it.detail)).collect()
     }
 
-    /// Logs the complaints that are new.
-    fn report(&self, complaints: BTreeSet<Diagnostic>) {
-        let mut known = lock(&self.complaints);
-        complaints.difference(&known).for_each(|new| warn!("{}: {}", new.cause, new.detail));
-        *known = complaints;
+    /// Logs the diagnostics that are new.
+    fn report(&self, diagnostics: BTreeSet<Diagnostic>) {
+        let mut known = lock(&self.diagnostics);
+        diagnostics.difference(&known).for_each(|new| warn!("{}: {}", new.cause, new.detail));
+        *known = diagnostics;
     }
 
     /// Requests a read after each event, for ever. The waits between connections grow up to `longest`.
@@ -142,10 +142,10 @@ impl Updates {
 
     /// Prints the configuration, unless the file has it already.
     pub async fn print(&mut self) -> Result<(), String> {
-        let (apps, complaints) = self.marathon.apps(self.configured).await.map_err(unread)?;
+        let (apps, diagnostics) = self.marathon.apps(self.configured).await.map_err(unread)?;
         let mut router = lock(&self.router);
         let text = router.preview(&apps).map_err(|error| error.to_string())?;
-        self.shared.report(complaints.iter().chain(router.complaints()).cloned().collect());
+        self.shared.report(diagnostics.iter().chain(router.diagnostics()).cloned().collect());
         match text {
             Some(text) => output::print_bytes(text.as_bytes()),
             None => info!("configuration unchanged"),
@@ -156,12 +156,12 @@ impl Updates {
     /// Reads Marathon and updates HAProxy.
     pub async fn update(&mut self) -> Result<(), String> {
         let began = Instant::now();
-        let (apps, complaints) = self.marathon.apps(self.configured).await.map_err(unread)?;
+        let (apps, diagnostics) = self.marathon.apps(self.configured).await.map_err(unread)?;
         let shared = Arc::clone(&self.shared);
         let count = apps.len();
         let updated = self.with_router(move |router| {
             let outcome = router.update(&apps);
-            shared.report(complaints.iter().chain(router.complaints()).cloned().collect());
+            shared.report(diagnostics.iter().chain(router.diagnostics()).cloned().collect());
             outcome
         });
         let outcome = updated.await?;

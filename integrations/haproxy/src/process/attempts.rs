@@ -49,7 +49,7 @@ impl<'a> Attempts<'a> {
 
     /// Prepares the newest configuration that HAProxy accepts.
     pub fn isolate(mut self, subject: &mut dyn Subject) -> Result<Candidate, Diagnostic> {
-        let complaint = match self.trials.isolate(subject, &mut |it, trials| {
+        let diagnostic = match self.trials.isolate(subject, &mut |it, trials| {
             self.trials = trials;
             self.run(it)
         }) {
@@ -60,7 +60,7 @@ impl<'a> Attempts<'a> {
             Err(Failure::Other(detail)) => Diagnostic { cause: self.cause, detail },
         };
         self.target.discard(&self.last.files);
-        Err(complaint)
+        Err(diagnostic)
     }
 
     /// Tries one, without the ports and certificates that cannot be used.

@@ -10,7 +10,7 @@ use model::Text;
 use rutter_core::Diagnostic;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The longest line that is quoted in a complaint, in bytes.
+/// The longest line that is quoted in a diagnostic, in bytes.
 const MAX_LINE: usize = 200;
 
 /// The texts of the configuration file and of its maps.
@@ -73,7 +73,7 @@ impl Candidate {
     }
 
     /// What is missing in the files, and why.
-    pub fn complaints(&self) -> Vec<Diagnostic> {
+    pub fn diagnostics(&self) -> Vec<Diagnostic> {
         let apps: BTreeMap<&str, &Text> = self
             .configuration
             .binds

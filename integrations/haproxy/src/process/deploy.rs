@@ -33,18 +33,18 @@ impl Inner {
         let began = Instant::now();
         lock(&self.pace).begin(began);
         let running = reload::find_started(&self.launch.config);
-        let result = self.load(subject, running.as_ref()).map_err(|mut complaint| {
+        let result = self.load(subject, running.as_ref()).map_err(|mut diagnostic| {
             match self.start_last(running.is_some()) {
                 None => {}
                 Some(Ok(())) => {
-                    complaint.detail += "; HAProxy was started with the last configuration";
+                    diagnostic.detail += "; HAProxy was started with the last configuration";
                 }
-                Some(Err(why)) => complaint.detail += &format!("; HAProxy does not run: {why}"),
+                Some(Err(why)) => diagnostic.detail += &format!("; HAProxy does not run: {why}"),
             }
-            complaint
+            diagnostic
         });
         let took = began.elapsed();
-        let outcome = result.as_ref().map(|_| ()).map_err(|complaint| complaint.detail.clone());
+        let outcome = result.as_ref().map(|_| ()).map_err(|diagnostic| diagnostic.detail.clone());
         lock(&self.state).last = Some(LastReload { reason, at: SystemTime::now(), took, outcome });
         result.map(|deployed| Deployed { took, ..deployed })
     }
@@ -55,7 +55,7 @@ impl Inner {
         let text = std::fs::read_to_string(&self.launch.config).ok()?;
         let is_needed = self.start && (had_it || file::is_ours(&text));
         (is_needed && running::find(&self.launch.config).is_none()).then(|| {
-            self.restore_run_directory().map_err(|complaint| complaint.detail)?;
+            self.restore_run_directory().map_err(|diagnostic| diagnostic.detail)?;
             self.launch.start(None)
         })
     }
@@ -140,35 +140,35 @@ impl Inner {
             let kept = kept.display();
             warn!(%file, %kept, "a configuration file that rutter did not write was replaced");
         }
-        let mut complaints = candidate.complaints();
-        complaints.extend(running.and_then(|running| self.superfluous(running)));
+        let mut diagnostics = candidate.diagnostics();
+        diagnostics.extend(running.and_then(|running| self.superfluous(running)));
         // A failure is reported after the reload, when all are copied.
         let _ = self.copies.keep_new(&candidate.certificates, &candidate.unusable.certificates);
         match self.apply(running, previous.as_ref()) {
-            Ok(complaint) => {
-                lock(&self.state).is_missing = complaint.is_some();
-                complaints.extend(complaint);
+            Ok(diagnostic) => {
+                lock(&self.state).is_missing = diagnostic.is_some();
+                diagnostics.extend(diagnostic);
             }
             Err(why) => {
-                let complaint = restore(&target, previous, running.is_some(), why);
+                let diagnostic = restore(&target, previous, running.is_some(), why);
                 self.has_written();
                 // The next deploy finds out whether an app is the cause.
                 lock(&self.state).trials = Trials::All;
-                return Err(complaint);
+                return Err(diagnostic);
             }
         }
         if let Err(error) =
             self.copies.keep(&candidate.certificates, &candidate.unusable.certificates)
         {
             let detail = format!("{}: {error}", self.launch.run_directory.display());
-            complaints.push(Diagnostic { cause: "certificates not copied", detail });
+            diagnostics.push(Diagnostic { cause: "certificates not copied", detail });
         }
         self.has_written();
         let mut state = lock(&self.state);
         state.unusable = Some(candidate.unusable);
         state.certificates = Some(candidate.versions);
         drop(state);
-        Ok(Deployed { configuration: candidate.configuration, complaints, took: Duration::ZERO })
+        Ok(Deployed { configuration: candidate.configuration, diagnostics, took: Duration::ZERO })
     }
 
     /// The path of the runtime socket and another notation of it, if its file is gone.

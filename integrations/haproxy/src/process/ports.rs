@@ -83,8 +83,8 @@ fn user(address: SocketAddr, listening: &[(SocketAddr, u64)]) -> Option<String> 
 }
 
 /// The process that has one of these sockets, and its name.
-fn owner(wanted: &[u64]) -> Option<(i32, String)> {
-    let has_one = |pid: &i32| sockets(*pid).iter().any(|socket| wanted.contains(socket));
+fn owner(desired: &[u64]) -> Option<(i32, String)> {
+    let has_one = |pid: &i32| sockets(*pid).iter().any(|socket| desired.contains(socket));
     let pid = running::all_ids().find(has_one)?;
     Some((pid, fs::read_to_string(format!("/proc/{pid}/comm")).ok()?.trim_end().to_owned()))
 }

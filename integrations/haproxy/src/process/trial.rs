@@ -31,7 +31,7 @@ pub enum Trials {
 }
 
 impl Trials {
-    /// None, unless a trial would have the place and the rights of this HAProxy, or of the one that this process `starts`.
+    /// None, unless a trial would have the place and the privileges of this HAProxy, or of the one that this process `starts`.
     pub fn beside(self, running: Option<&Running>, starts: bool) -> Trials {
         let own = nix::unistd::geteuid();
         let is_alike = |it: &Running| {

@@ -3,7 +3,7 @@
 /// The name of HAProxy's own user and group, which its packages create.
 pub const NAME: &str = "haproxy";
 
-/// The rights to change the group and the user, as bits (capabilities(7)).
+/// The privileges to change the group and the user, as bits (capabilities(7)).
 const CHANGES_USER: u64 = 1 << 6 | 1 << 7;
 
 /// Whether workers that this process starts can have the user.
@@ -29,14 +29,16 @@ fn contains(ids: &str, id: u32) -> bool {
     ids.lines().any(|line| has(line).unwrap_or_default())
 }
 
-/// Whether a process is one of root that can change its user; in a container, it may lack the rights.
+/// Whether a process is one of root that can change its user; in a container, it may lack the privileges.
 fn is_root(status: &str) -> bool {
     let value = |key: &str| {
         let line = status.lines().find_map(|line| line.strip_prefix(key))?;
         line.split_ascii_whitespace().next()
     };
-    let rights = value("CapEff:").and_then(|rights| u64::from_str_radix(rights, 16).ok());
-    value("Uid:") == Some("0") && rights.is_some_and(|rights| rights & CHANGES_USER == CHANGES_USER)
+    let privileges =
+        value("CapEff:").and_then(|privileges| u64::from_str_radix(privileges, 16).ok());
+    value("Uid:") == Some("0")
+        && privileges.is_some_and(|privileges| privileges & CHANGES_USER == CHANGES_USER)
 }
 
 #[cfg(test)]
@@ -44,9 +46,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_process_of_root_with_all_rights_can_change_its_user() {
-        let check = |user: &str, rights: &str, expected: bool| {
-            let status = format!("Name:\thaproxy\nUid:\t{user}\t{user}\nCapEff:\t{rights}\n");
+    fn only_a_process_of_root_with_all_privileges_can_change_its_user() {
+        let check = |user: &str, privileges: &str, expected: bool| {
+            let status = format!("Name:\thaproxy\nUid:\t{user}\t{user}\nCapEff:\t{privileges}\n");
             assert_eq!(is_root(&status), expected, "{status}");
         };
         check("0", "000001ffffffffff", true);

@@ -66,7 +66,7 @@ fn nginx2() -> Route {
 #[test]
 fn an_app_without_labels_has_exactly_these_lines() {
     let rendered = render(&[nginx2()], &options());
-    assert_eq!((rendered.refused, rendered.complaints), (vec![], vec![]));
+    assert_eq!((rendered.refused, rendered.diagnostics), (vec![], vec![]));
     let text = rendered.configuration.text();
     let from = text.find("frontend nginx2_10000").unwrap();
     assert_eq!(

@@ -71,14 +71,14 @@ fn backends(routed: &Routed) -> Vec<&str> {
 }
 
 fn details(routed: &Routed) -> Vec<&str> {
-    routed.complaints.iter().map(|diagnostic| diagnostic.detail.as_str()).collect()
+    routed.diagnostics.iter().map(|diagnostic| diagnostic.detail.as_str()).collect()
 }
 
-/// Checks the names of the backends, and the complaints.
+/// Checks the names of the backends, and the diagnostics.
 #[track_caller]
-fn check(apps: &[App], memory: &Memory, names: &[&str], complaints: &[&str]) -> Routed {
+fn check(apps: &[App], memory: &Memory, names: &[&str], diagnostics: &[&str]) -> Routed {
     let routed = routes(apps, &options(), memory);
-    assert_eq!((backends(&routed), details(&routed)), (names.to_vec(), complaints.to_vec()));
+    assert_eq!((backends(&routed), details(&routed)), (names.to_vec(), diagnostics.to_vec()));
     routed
 }
 
@@ -418,5 +418,5 @@ fn ports_are_chosen_for_apps_with_an_address_for_each_task() {
     assert_eq!(found, (10050..=10100).collect::<Vec<u16>>());
     let routed = routes(&many, &options(), &Memory::default());
     let why = "app /59: port 0: all ports from 10050 to 10100 belong to other apps";
-    assert_eq!((routed.complaints.len(), details(&routed)[8]), (9, why));
+    assert_eq!((routed.diagnostics.len(), details(&routed)[8]), (9, why));
 }

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_that_is_no_longer_wanted_is_forgotten() {
+    async fn a_server_that_is_no_longer_desired_is_forgotten() {
         let address = "127.0.0.1:1".parse().unwrap();
         let arrival =
             |backend: &str| Arrival { backend: backend.into(), server: "s".into(), address };

@@ -75,7 +75,7 @@ pub struct Followed {
     /// How many commands have succeeded, and how many have failed.
     pub commands: (u64, u64),
     /// What is wrong with servers.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 impl Live {
@@ -168,7 +168,7 @@ impl Live {
             Some(running) => followed.structure = running.identity.structure.clone(),
             None => followed.error = Some("it does not respond to a change".to_owned()),
         }
-        followed.complaints =
+        followed.diagnostics =
             self.arrivals.overdue().map(|(arrival, error)| late(arrival, error)).collect();
         followed
     }

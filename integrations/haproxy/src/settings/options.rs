@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_default_lacks_is_no_complaint() {
+    fn what_a_default_lacks_is_no_diagnostic() {
         let diagnostic = |cause, detail: &str| Diagnostic { cause, detail: detail.to_owned() };
         let port = "shared port *:443: it has no certificate: /etc/ssl/cert.pem cannot be used";
         let cases = [

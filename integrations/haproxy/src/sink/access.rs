@@ -39,7 +39,7 @@ pub struct Snapshot {
     pub process: Process,
     pub options: Arc<Options>,
     pub configuration: Arc<Configuration>,
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
     pub left_out: Vec<Text>,
     pub apps: Arc<Apps>,
     pub servers: Vec<ServerState>,
@@ -109,7 +109,7 @@ impl SinkAccess for Access {
                 }
                 _ => match self.snapshot() {
                     Ok(snapshot) => snapshot.page(page).await.map(Ok),
-                    Err(complaint) => Some(Err(complaint)),
+                    Err(diagnostic) => Some(Err(diagnostic)),
                 },
             }
         })
@@ -191,7 +191,7 @@ impl Snapshot {
             "_haproxy_getrender" => Page::Text(self.configuration.text()),
             "_haproxy_getcomplaints" => {
                 let mut text = String::new();
-                for Diagnostic { cause, detail } in &self.complaints {
+                for Diagnostic { cause, detail } in &self.diagnostics {
                     let _ = writeln!(text, "{cause}: {detail}");
                 }
                 Page::Text(text)

@@ -36,7 +36,7 @@ pub struct Built {
     pub structure: String,
     /// The routes; the servers in them may be older.
     pub routed: Arc<Routed>,
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
     /// The apps that are left out because something is wrong with them.
     pub left_out: Vec<Text>,
 }
@@ -94,10 +94,10 @@ impl Inputs {
                 return Built::new(self, Arc::new(routed), rendered, structure);
             }
             let memory = Arc::make_mut(&mut self.memory);
-            for (app, complaint) in &rendered.refused {
+            for (app, diagnostic) in &rendered.refused {
                 let app_itself = format!("app {}: ", app.escape_debug());
-                let reason = complaint.detail.strip_prefix(&app_itself);
-                memory.refuse(&routed, app, reason.unwrap_or(&complaint.detail));
+                let reason = diagnostic.detail.strip_prefix(&app_itself);
+                memory.refuse(&routed, app, reason.unwrap_or(&diagnostic.detail));
             }
             round += 1;
         }
@@ -110,11 +110,11 @@ impl Built {
         let has_refused = !left_out.is_empty();
         left_out.extend(routed.left_out.iter().cloned());
         let others = routed
-            .complaints
+            .diagnostics
             .iter()
             .cloned()
             .chain(rendered.unused.clone())
-            .chain(rendered.complaints)
+            .chain(rendered.diagnostics)
             .chain(refused);
         Built {
             inputs: inputs.clone(),
@@ -122,7 +122,7 @@ impl Built {
             has_refused,
             configuration: Arc::new(rendered.configuration),
             structure,
-            complaints: inputs.apps.complaints.iter().cloned().chain(others).collect(),
+            diagnostics: inputs.apps.diagnostics.iter().cloned().chain(others).collect(),
             left_out,
             routed,
         }

@@ -46,7 +46,7 @@ pub struct Edge {
     loaded: Option<(Arc<Configuration>, String)>,
     deploying: Option<Deploying>,
     /// What the last deploy had to leave out, or why it has failed.
-    deploy_complaints: Vec<Diagnostic>,
+    deploy_diagnostics: Vec<Diagnostic>,
     retry: Retry,
     check: Check,
     /// Why a reload is needed although nothing has changed.
@@ -78,7 +78,7 @@ impl Edge {
             built: None,
             loaded: None,
             deploying: None,
-            deploy_complaints: Vec::new(),
+            deploy_diagnostics: Vec::new(),
             retry: Retry::new(),
             check: Check::new(),
             forced: None,
@@ -102,7 +102,9 @@ impl Edge {
         self.finish_deploy();
         let built = match self.build(view).await {
             Ok(built) => built,
-            Err(complaint) => return Applied { is_complete: false, complaints: vec![complaint] },
+            Err(diagnostic) => {
+                return Applied { is_complete: false, diagnostics: vec![diagnostic] };
+            }
         };
         let followed = self.follow(&built.configuration).await;
         let servers = self.servers(&built.configuration);
@@ -118,25 +120,25 @@ impl Edge {
             self.forced = None;
             self.deploy(&built, reason);
         }
-        let mut complaints = built.complaints.clone();
-        complaints.extend(self.unread_templates.iter().cloned());
-        complaints.extend(self.deploy_complaints.iter().cloned());
-        complaints.extend(followed.complaints.iter().cloned());
+        let mut diagnostics = built.diagnostics.clone();
+        diagnostics.extend(self.unread_templates.iter().cloned());
+        diagnostics.extend(self.deploy_diagnostics.iter().cloned());
+        diagnostics.extend(followed.diagnostics.iter().cloned());
         if let (Some(detail), true) = (&followed.error, self.loaded.is_some()) {
             // Not at the first start, when it cannot run yet.
-            complaints.push(Diagnostic {
+            diagnostics.push(Diagnostic {
                 cause: "HAProxy does not run or respond",
                 detail: detail.clone(),
             });
         }
-        complaints.extend(self.files.complaint.clone());
-        complaints.extend(self.datacenters.complaints());
+        diagnostics.extend(self.files.diagnostic.clone());
+        diagnostics.extend(self.datacenters.diagnostics());
         let is_complete = reason.is_none() && followed.is_done;
         self.access.publish(Snapshot {
             process: self.process.clone(),
             options: Arc::clone(&self.options),
             configuration: Arc::clone(&built.configuration),
-            complaints: complaints.clone(),
+            diagnostics: diagnostics.clone(),
             left_out: built.left_out.clone(),
             apps: Arc::clone(&built.inputs.apps),
             servers,
@@ -146,8 +148,8 @@ impl Edge {
             is_complete,
         });
         let redirects = built.routed.routes.iter().any(|route| route.redirects_to_https);
-        complaints.retain(|complaint| !self.options.has_expected(complaint, redirects));
-        Applied { is_complete, complaints }
+        diagnostics.retain(|diagnostic| !self.options.has_expected(diagnostic, redirects));
+        Applied { is_complete, diagnostics }
     }
 
     /// Changes the servers and maps of the running HAProxy.
@@ -180,8 +182,8 @@ impl Edge {
     }
 
     /// The sink may read other rows now.
-    pub fn rights_changed(&mut self) {
-        self.datacenters.rights_changed();
+    pub fn permissions_changed(&mut self) {
+        self.datacenters.permissions_changed();
         self.forget_index();
     }
 
@@ -302,15 +304,15 @@ impl Edge {
                 } else {
                     self.retry = Retry::new();
                 }
-                self.deploy_complaints = deployed.complaints;
+                self.deploy_diagnostics = deployed.diagnostics;
                 self.live.loaded(Arc::clone(&configuration));
                 let structure = configuration.structure();
                 self.loaded = Some((configuration, structure));
                 self.built = None;
             }
-            Err(complaint) => {
+            Err(diagnostic) => {
                 metrics.reloaded(Reload::Failed);
-                self.deploy_complaints = vec![complaint];
+                self.deploy_diagnostics = vec![diagnostic];
                 self.retry.postpone();
             }
         }

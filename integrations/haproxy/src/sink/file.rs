@@ -34,7 +34,7 @@ pub struct Files {
     earliest: Instant,
     writing: Option<JoinHandle<(Contents, Result<bool, Diagnostic>)>>,
     /// Why the last attempt has failed.
-    pub complaint: Option<Diagnostic>,
+    pub diagnostic: Option<Diagnostic>,
 }
 
 /// `None` before the first.
@@ -63,7 +63,7 @@ impl Files {
             due: None,
             earliest: Instant::now(),
             writing: None,
-            complaint: None,
+            diagnostic: None,
         }
     }
 
@@ -102,24 +102,24 @@ impl Files {
         }
     }
 
-    /// Returns whether there is another complaint.
+    /// Returns whether there is another diagnostic.
     fn ended(&mut self, ended: Option<(Contents, Result<bool, Diagnostic>)>) -> bool {
-        let complaint = match ended {
+        let diagnostic = match ended {
             Some((contents, Ok(is_written))) => {
                 if is_written {
                     self.written = contents;
                 }
                 None
             }
-            Some((_, Err(complaint))) => Some(complaint),
-            None => self.complaint.clone(),
+            Some((_, Err(diagnostic))) => Some(diagnostic),
+            None => self.diagnostic.clone(),
         };
         if !self.newest.is(&self.written) {
-            let delay = if complaint.is_some() { RETRY } else { DELAY };
+            let delay = if diagnostic.is_some() { RETRY } else { DELAY };
             self.due.get_or_insert_with(|| Instant::now() + delay);
         }
-        let is_new = complaint != self.complaint;
-        self.complaint = complaint;
+        let is_new = diagnostic != self.diagnostic;
+        self.diagnostic = diagnostic;
         is_new
     }
 }

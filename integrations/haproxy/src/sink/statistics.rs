@@ -49,31 +49,31 @@ pub fn explain(
         node: datacenter.map_or(key.node.clone(), |it| distant(&key.node, it)),
         ..key.clone()
     };
-    let wanted = BTreeMap::from_iter(instances.iter().map(|key| (as_here(key), key)));
+    let requested = BTreeMap::from_iter(instances.iter().map(|key| (as_here(key), key)));
     let stat = std::cell::LazyCell::new(|| snapshot.process.query(SERVERS));
     let mut found = Vec::new();
     for app in snapshot
         .apps
         .apps
         .iter()
-        .filter(|app| app.tasks.iter().any(|it| wanted.contains_key(&it.instance)))
+        .filter(|app| app.tasks.iter().any(|it| requested.contains_key(&it.instance)))
     {
         let start = format!("app {}: ", app.id.escape_debug());
-        let complaints = Vec::from_iter(
+        let diagnostics = Vec::from_iter(
             snapshot
-                .complaints
+                .diagnostics
                 .iter()
                 .filter_map(|it| it.detail.strip_prefix(&start).map(str::to_owned)),
         );
         let mut add =
             |key: &InstanceKey, state: AtEdge| {
-                found.extend(wanted.get(key).map(|key| {
-                    ((*key).clone(), AtEdge { complaints: complaints.clone(), ..state })
+                found.extend(requested.get(key).map(|key| {
+                    ((*key).clone(), AtEdge { diagnostics: diagnostics.clone(), ..state })
                 }));
             };
         let backends =
             Vec::from_iter(snapshot.configuration.backends().filter(|it| it.app == app.id));
-        if backends.is_empty() && !complaints.is_empty() {
+        if backends.is_empty() && !diagnostics.is_empty() {
             for task in &app.tasks {
                 add(&task.instance, AtEdge { state: "not published".into(), ..AtEdge::default() });
             }
@@ -81,7 +81,7 @@ pub fn explain(
         for backend in backends {
             let rows = stat.as_ref().map(|stat| rows(stat, &backend.name));
             let by_address = snapshot.options.runtime == Runtime::Slots && !backend.is_static;
-            for server in backend.servers.iter().filter(|it| wanted.contains_key(&it.instance)) {
+            for server in backend.servers.iter().filter(|it| requested.contains_key(&it.instance)) {
                 let unknown = |state| AtEdge {
                     server: format!("{}/{}", backend.name, server.name),
                     state,
@@ -111,6 +111,6 @@ fn state(backend: &Backend, row: &Row<'_>) -> AtEdge {
         is_served: field("status").starts_with("UP") || field("status") == "no check",
         state: field("status").to_owned(),
         last_check: Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty())).join(", "),
-        complaints: Vec::new(),
+        diagnostics: Vec::new(),
     }
 }

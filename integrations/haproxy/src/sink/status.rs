@@ -27,7 +27,8 @@ struct Status {
     servers_in_maintenance: usize,
     servers_with_last_connections: usize,
     apps_left_out: Vec<App>,
-    complaints: Vec<Diagnostic>,
+    #[serde(rename = "complaints")]
+    diagnostics: Vec<Diagnostic>,
     old_workers: Vec<Worker>,
 }
 
@@ -80,12 +81,12 @@ pub fn json(snapshot: &Snapshot) -> String {
         servers_in_maintenance: count(ServerState::Maintenance),
         servers_with_last_connections: snapshot.removals,
         apps_left_out: snapshot.left_out.iter().map(|app| App { app: app.to_string() }).collect(),
-        complaints: snapshot
-            .complaints
+        diagnostics: snapshot
+            .diagnostics
             .iter()
-            .map(|complaint| Diagnostic {
-                cause: complaint.cause,
-                detail: complaint.detail.clone(),
+            .map(|diagnostic| Diagnostic {
+                cause: diagnostic.cause,
+                detail: diagnostic.detail.clone(),
             })
             .collect(),
         old_workers: found

@@ -199,9 +199,9 @@ async fn templates_that_cannot_be_read_are_reported_and_haproxy_runs() {
     router.restart();
     let mut reported = async || {
         router.sink.access().page("hup").await;
-        let complaints = router.apply(&view(&[])).await.complaints.into_iter();
-        let of_templates = complaints.filter(|complaint| complaint.cause == templates::CAUSE);
-        of_templates.map(|complaint| complaint.detail).collect::<String>()
+        let diagnostics = router.apply(&view(&[])).await.diagnostics.into_iter();
+        let of_templates = diagnostics.filter(|diagnostic| diagnostic.cause == templates::CAUSE);
+        of_templates.map(|diagnostic| diagnostic.detail).collect::<String>()
     };
     assert!(reported().await.contains("/templates: No such file"));
     std::fs::create_dir(&directory).unwrap();

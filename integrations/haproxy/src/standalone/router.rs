@@ -25,7 +25,7 @@ pub struct Router {
     /// The last good definition of each app, and those that HAProxy has rejected.
     memory: Arc<Memory>,
     /// What is wrong with the apps of the last update.
-    complaints: Vec<Diagnostic>,
+    diagnostics: Vec<Diagnostic>,
     last: Option<Installed>,
 }
 
@@ -41,7 +41,7 @@ struct Installed {
 impl Router {
     /// A router that has written nothing yet.
     pub fn new(setup: Setup, destination: Destination) -> Router {
-        Router { setup, destination, memory: Arc::default(), complaints: Vec::new(), last: None }
+        Router { setup, destination, memory: Arc::default(), diagnostics: Vec::new(), last: None }
     }
 
     /// The text for these apps, without validation; `None` if the files are up to date. Changes no file.
@@ -49,7 +49,7 @@ impl Router {
         let (built, has_default_head) = self.build(apps)?;
         let mut attempts = Attempts::new(&mut self.destination, has_default_head);
         attempts.write(Configuration::clone(&built.configuration));
-        self.complaints = complaints(&built, &attempts.last);
+        self.diagnostics = diagnostics(&built, &attempts.last);
         let files = attempts.last.files;
         Ok((!self.destination.has(&files)).then_some(files.text))
     }
@@ -61,7 +61,7 @@ impl Router {
         let mut attempts = Attempts::new(&mut self.destination, has_default_head);
         let outcome = attempts.deploy(&mut selection);
         let built = selection.built;
-        self.complaints = complaints(&built, &attempts.last);
+        self.diagnostics = diagnostics(&built, &attempts.last);
         let unchanged = self.last.take().filter(|last| last.built.structure == built.structure);
         let outcome = outcome?;
         self.memory = Arc::clone(&built.inputs.memory);
@@ -107,8 +107,8 @@ impl Router {
     }
 
     /// What is wrong with the apps of the last update or preview.
-    pub fn complaints(&self) -> &[Diagnostic] {
-        &self.complaints
+    pub fn diagnostics(&self) -> &[Diagnostic] {
+        &self.diagnostics
     }
 
     fn build(&self, apps: &[BalancedApp]) -> Result<(Built, bool), UpdateError> {
@@ -128,7 +128,7 @@ impl Router {
 }
 
 /// What is wrong with apps and ports. No one has chosen the default of `maxconn`.
-fn complaints(built: &Built, candidate: &Candidate) -> Vec<Diagnostic> {
-    let of_apps = built.complaints.iter().filter(|it| it.cause != LIMIT_TOO_LOW);
-    of_apps.cloned().chain(candidate.complaints()).collect()
+fn diagnostics(built: &Built, candidate: &Candidate) -> Vec<Diagnostic> {
+    let of_apps = built.diagnostics.iter().filter(|it| it.cause != LIMIT_TOO_LOW);
+    of_apps.cloned().chain(candidate.diagnostics()).collect()
 }

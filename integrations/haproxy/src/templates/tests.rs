@@ -41,13 +41,13 @@ fn the_environment_replaces_files() {
 
 #[test]
 fn a_global_template_that_cannot_be_used_is_reported_and_the_built_in_one_stays() {
-    let (templates, complaints) = Templates::new(&map(&[
+    let (templates, diagnostics) = Templates::new(&map(&[
         ("HEAP", "global\n"),
         ("HTTPS_FRONTEND_HEAD", "frontend x\n  bind *:443 ssl {certs}\n"),
         ("FRONTEND_BACKEND_GLUE", "  default_backend {backend}\n"),
     ]));
     let details: Vec<&str> =
-        complaints.iter().map(|diagnostic| diagnostic.detail.as_str()).collect();
+        diagnostics.iter().map(|diagnostic| diagnostic.detail.as_str()).collect();
     assert_eq!(
         details,
         [

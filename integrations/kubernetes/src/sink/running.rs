@@ -145,7 +145,7 @@ impl Running {
         let diagnostics = runs_on.obstacle().into_iter().chain(&progress.diagnostics);
         Applied {
             is_complete: is_standby || is_written,
-            complaints: diagnostics.cloned().collect(),
+            diagnostics: diagnostics.cloned().collect(),
         }
     }
 }
@@ -178,15 +178,15 @@ impl Sink for Running {
 
             self.reported =
                 Running::outcome(&runs_on, &self.progress.borrow(), &self.selection.exports);
-            let diagnostics = self.reported.complaints.iter().chain(self.selection.diagnostics());
+            let diagnostics = self.reported.diagnostics.iter().chain(self.selection.diagnostics());
             Applied {
-                complaints: diagnostics.take(MAX_DIAGNOSTICS).cloned().collect(),
+                diagnostics: diagnostics.take(MAX_DIAGNOSTICS).cloned().collect(),
                 ..self.reported
             }
         })
     }
 
-    fn rights_changed(&mut self) {
+    fn permissions_changed(&mut self) {
         self.selection = Selection::default();
     }
 

@@ -124,7 +124,7 @@ pub fn convert(input: &Input<'_>, config: &Config) -> Converted {
         Converted { is_derived: annotations.name == Annotated::Absent, ..Converted::default() };
     for error in &annotations.errors {
         let what = format!("{ANNOTATIONS}{error}");
-        converted.item.complaints.push(diagnostic("annotation is invalid", &what));
+        converted.item.diagnostics.push(diagnostic("annotation is invalid", &what));
     }
 
     let Some(name) = catalog_name(input, config, &annotations) else { return converted };
@@ -138,7 +138,7 @@ pub fn convert(input: &Input<'_>, config: &Config) -> Converted {
         let why = format!(
             "service_names does not give the name {name} to its namespace, so it is left out"
         );
-        converted.item.complaints.push(diagnostic("name is not allowed", &why));
+        converted.item.diagnostics.push(diagnostic("name is not allowed", &why));
         return converted;
     }
 
@@ -165,7 +165,7 @@ pub fn convert(input: &Input<'_>, config: &Config) -> Converted {
     }
 
     for why in builder.skipped {
-        converted.item.complaints.push(diagnostic("endpoints are left out", why));
+        converted.item.diagnostics.push(diagnostic("endpoints are left out", why));
     }
     converted.item.instances = builder.instances;
     converted.item.instances.shrink_to_fit();

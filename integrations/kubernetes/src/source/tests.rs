@@ -97,7 +97,7 @@ fn lines(set: &Set) -> Vec<String> {
             is.port
         )
     });
-    instances.chain(set.complaints().into_iter().map(|it| it.cause.to_owned())).collect()
+    instances.chain(set.diagnostics().into_iter().map(|it| it.cause.to_owned())).collect()
 }
 
 #[track_caller]

@@ -38,7 +38,7 @@ pub fn service(input: &ReadInput) -> Result<ReadOutput, Stop> {
     for record in &records {
         let RecordData::Service { port, target, .. } = &record.data else { continue };
         let addresses = addresses(&records_of(input, target));
-        let first = |is_wanted: fn(&IpAddr) -> bool| addresses.iter().copied().find(is_wanted);
+        let first = |is_desired: fn(&IpAddr) -> bool| addresses.iter().copied().find(is_desired);
         let both = [first(IpAddr::is_ipv4), first(IpAddr::is_ipv6)];
         shapes.extend(both.into_iter().flatten().map(|ip| ServiceShape {
             service: &service,

@@ -30,7 +30,7 @@ pub struct Reading {
     /// Those that can be read.
     pub apps: Vec<ReadApp>,
     /// What is wrong with them and the others.
-    pub complaints: Vec<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// An app of a response.
@@ -80,7 +80,7 @@ pub fn parse(body: &[u8], configured: Configured) -> Result<Reading, serde_json:
             Ok(_) => wrong.push("it has no id".to_owned()),
             Err(error) => wrong.push(reason(&error)),
         }
-        read.complaints.extend(wrong.into_iter().map(|why| Diagnostic {
+        read.diagnostics.extend(wrong.into_iter().map(|why| Diagnostic {
             cause: "app cannot be read completely",
             detail: format!("app {}: {why}", others().id.escape_debug()),
         }));
@@ -151,7 +151,7 @@ impl Reading {
         hosts: &mut Hosts,
         healthy: &mut BTreeSet<Text>,
     ) -> (Vec<BalancedApp>, Vec<Diagnostic>) {
-        let Reading { apps, mut complaints } = self;
+        let Reading { apps, mut diagnostics } = self;
         let before = std::mem::take(healthy);
         let mut finish = |task: ReadTask, has_checks: bool| {
             let ReadTask { id, host, address, ports, is_alive } = task;
@@ -170,10 +170,10 @@ impl Reading {
             BalancedApp { app, settings, tasks }
         });
         let apps = apps.collect();
-        complaints.extend(hosts.unresolved().map(|(host, why)| Diagnostic {
+        diagnostics.extend(hosts.unresolved().map(|(host, why)| Diagnostic {
             cause: "host name cannot be resolved",
             detail: format!("host {}: {why}", host.escape_debug()),
         }));
-        (apps, complaints)
+        (apps, diagnostics)
     }
 }

@@ -87,7 +87,7 @@ impl MarathonClient {
     ) -> Result<(Vec<BalancedApp>, Vec<Diagnostic>), MarathonError> {
         let parse = |body: &[u8]| {
             let read = balanced::parse(body, configured).map_err(|error| explained(&error))?;
-            match read.complaints.first() {
+            match read.diagnostics.first() {
                 Some(first) if read.apps.is_empty() => Err(first.detail.clone()),
                 _ => Ok(read),
             }
@@ -111,10 +111,10 @@ impl MarathonClient {
     pub async fn subscribe(
         &mut self,
         callback: &str,
-        is_wanted: bool,
+        is_desired: bool,
     ) -> Result<(), MarathonError> {
         let path = format!("/v2/eventSubscriptions?callbackUrl={}", query_escape(callback));
-        let method = if is_wanted { Method::POST } else { Method::DELETE };
+        let method = if is_desired { Method::POST } else { Method::DELETE };
         self.first(method, &path, "application/json", TASKS, |_| Ok(())).await
     }
 

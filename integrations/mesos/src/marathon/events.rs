@@ -204,9 +204,9 @@ mod tests {
             let number = position + 1;
             assert_eq!(event.kind, expected["event"].as_str().unwrap(), "event {number}");
             // An app is "held" by changing nothing.
-            let wanted =
+            let expected =
                 expected["effect"].as_str().unwrap().replace("hold last known state", "none");
-            assert_eq!(effect(&event.kind, &action), wanted, "event {number}: {event:?}");
+            assert_eq!(effect(&event.kind, &action), expected, "event {number}: {event:?}");
         }
     }
 }

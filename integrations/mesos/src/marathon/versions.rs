@@ -36,12 +36,12 @@ pub async fn look_up(
     settled: &BTreeSet<Text>,
     deadline: &Deadline,
 ) {
-    let mut wanted = BTreeSet::new();
+    let mut missing = BTreeSet::new();
     for (position, app) in list.apps.iter().enumerate() {
         let old = app.tasks.iter().filter(|task| task.is_older_than(&app.definition));
 
         for task in old.filter(|task| !settled.contains(&task.id)) {
-            wanted.insert(MissingVersion {
+            missing.insert(MissingVersion {
                 position,
                 app: app.id.clone(),
                 version: task.version.clone(),
@@ -49,10 +49,10 @@ pub async fn look_up(
         }
     }
 
-    let one = |wanted: MissingVersion| async move {
-        (request(upstream, &wanted, deadline).await, wanted)
+    let one = |missing: MissingVersion| async move {
+        (request(upstream, &missing, deadline).await, missing)
     };
-    let mut lookups = futures_util::stream::iter(wanted).map(one).buffer_unordered(MAX_LOOKUPS);
+    let mut lookups = futures_util::stream::iter(missing).map(one).buffer_unordered(MAX_LOOKUPS);
 
     while let Some((result, MissingVersion { position, app: id, version })) = lookups.next().await {
         let app = &mut list.apps[position];
@@ -72,11 +72,11 @@ pub async fn look_up(
 
 async fn request(
     upstream: &Upstream,
-    wanted: &MissingVersion,
+    missing: &MissingVersion,
     deadline: &Deadline,
 ) -> Result<OldVersion, String> {
-    let app = path_escape(wanted.app.trim_start_matches('/'));
-    let path = format!("/v2/apps/{app}/versions/{}", path_escape(&wanted.version));
+    let app = path_escape(missing.app.trim_start_matches('/'));
+    let path = format!("/v2/apps/{app}/versions/{}", path_escape(&missing.version));
 
     let (url, body) = match upstream.read(&path, MAX_RESPONSE, deadline).await {
         Ok(response) => response,
@@ -86,7 +86,7 @@ async fn request(
 
     let app: types::App =
         serde_json::from_slice(&body).map_err(|error| format!("{url}: {}", explained(&error)))?;
-    if app.id != wanted.app.as_str() {
+    if app.id != missing.app.as_str() {
         return Err(format!("{url}: the response is not that app"));
     }
 

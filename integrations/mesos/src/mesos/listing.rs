@@ -19,7 +19,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The most agents, tasks and hosts that complaints name.
+/// The most agents, tasks and hosts that diagnostics name.
 const MAX_NAMED: usize = 20;
 
 /// The key of the item with the agents, frameworks and masters, after those of all tasks.
@@ -122,22 +122,22 @@ impl Listing {
 
     fn list_members(&mut self, cluster: &Cluster, hosts: &mut Hosts) {
         let mut instances = Vec::new();
-        let mut complaints = Vec::new();
+        let mut diagnostics = Vec::new();
         // A node has the address of the first instance on it: that of its agent, if it has one.
         let agents = cluster.agents.values().filter(|agent| !agent.is_gone);
         instances.extend(agents.map(|is| agent(is, hosts.addresses(&is.reached_at))));
         let frameworks = cluster.frameworks.values();
         instances.extend(frameworks.map(|is| framework(is, hosts.addresses(framework_host(is)))));
         instances.extend(self.masters.list(hosts).into_iter().map(|(at, is)| master(&at.host, is)));
-        complaints.extend(unresolved(cluster, hosts));
-        complaints.extend(
+        diagnostics.extend(unresolved(cluster, hosts));
+        diagnostics.extend(
             cluster
                 .unreadable
                 .iter()
                 .map(|what| Diagnostic { cause: "object cannot be read", detail: what.clone() }),
         );
         hosts.forget_unused();
-        self.set.put(&MEMBERS.into(), Item { instances, complaints, ..Item::default() });
+        self.set.put(&MEMBERS.into(), Item { instances, diagnostics, ..Item::default() });
         let may_return = |returned: &BTreeSet<Text>, row: &Instance| {
             row.task().is_none_or(|task| {
                 !returned.contains(&task.agent) || !returned.contains(&task.framework)
@@ -191,14 +191,16 @@ impl Listing {
             };
             match listed(task, place, framework, std::mem::replace(&mut is_second, true)) {
                 Some(listed) => item.instances.push(listed),
-                None => item.complaints.push(Diagnostic {
+                None => item.diagnostics.push(Diagnostic {
                     cause: "task has no usable name",
                     detail: format!("{:?} of {id}: it needs a letter or digit", task.known_as()),
                 }),
             }
-            item.complaints.extend(task.wrong_ports.iter().take(MAX_NAMED).map(|why| Diagnostic {
-                cause: "port cannot be read",
-                detail: format!("task {}: {why}", id.escape_debug()),
+            item.diagnostics.extend(task.wrong_ports.iter().take(MAX_NAMED).map(|why| {
+                Diagnostic {
+                    cause: "port cannot be read",
+                    detail: format!("task {}: {why}", id.escape_debug()),
+                }
             }));
         }
         item.instances.shrink_to_fit();

@@ -1,4 +1,4 @@
-//! Splits a large JSON document into pieces while it arrives, so that it is never in memory as a whole.
+//! Splits a large JSON document into chunks while it arrives, so that it is never in memory as a whole.
 //!
 //! A [`Plan`] says which values are delivered alone, such as each task, and which are skipped, such as completed
 //! tasks, which are most of the state of a busy cluster. What is left over is small and is parsed at the end.
@@ -8,7 +8,7 @@ use algorithms::json::Scanner;
 use std::mem;
 
 /// The largest value that is delivered alone.
-const MAX_PIECE: usize = 16 << 20;
+const MAX_CHUNK: usize = 16 << 20;
 /// The most that may be left over.
 const MAX_REST: usize = 64 << 20;
 
@@ -29,7 +29,7 @@ pub enum Plan<K: 'static> {
 
 /// A value that is delivered alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Piece<'b, K> {
+pub struct Chunk<'b, K> {
     /// What it is, as the plan has it.
     pub kind: K,
     /// The position of the element that it is in, in the innermost array around the array of the value itself.
@@ -114,11 +114,11 @@ impl<K: Copy> Splitter<K> {
         }
     }
 
-    /// Reads the next part, and delivers each piece that ends in it.
+    /// Reads the next part, and delivers each chunk that ends in it.
     pub fn push(
         &mut self,
         part: &[u8],
-        deliver: &mut impl FnMut(Piece<'_, K>),
+        deliver: &mut impl FnMut(Chunk<'_, K>),
     ) -> Result<(), SplitError> {
         let mut at = 0;
         while at < part.len() {
@@ -231,7 +231,7 @@ impl<K: Copy> Splitter<K> {
     }
 
     /// Reads on in a value.
-    fn value(&mut self, part: &[u8], way: Way<K>, deliver: &mut impl FnMut(Piece<'_, K>)) -> usize {
+    fn value(&mut self, part: &[u8], way: Way<K>, deliver: &mut impl FnMut(Chunk<'_, K>)) -> usize {
         let (used, is_whole) = self.value.end(part);
         let read = &part[..used];
         match way {
@@ -239,7 +239,7 @@ impl<K: Copy> Splitter<K> {
             Way::Nowhere => {}
             // One byte more than the limit marks a value as too large.
             Way::Out(_) if !is_whole || !self.held.is_empty() => {
-                let room = (MAX_PIECE + 1).saturating_sub(self.held.len());
+                let room = (MAX_CHUNK + 1).saturating_sub(self.held.len());
                 self.held.extend_from_slice(&read[..used.min(room)]);
             }
             Way::Out(_) => {}
@@ -250,8 +250,8 @@ impl<K: Copy> Splitter<K> {
         if let Way::Out(kind) = way {
             let held = mem::take(&mut self.held);
             let json = if held.is_empty() { read } else { &held };
-            let json = Some(json).filter(|json| json.len() <= MAX_PIECE);
-            deliver(Piece { kind, parent: self.parent(), json });
+            let json = Some(json).filter(|json| json.len() <= MAX_CHUNK);
+            deliver(Chunk { kind, parent: self.parent(), json });
             self.held = held;
             self.held.clear();
         }

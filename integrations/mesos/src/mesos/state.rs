@@ -6,7 +6,7 @@
 use super::loose;
 use super::members::{Agent, Framework};
 use super::objects;
-use super::split::{Piece, Plan, SplitError, Splitter};
+use super::split::{Chunk, Plan, SplitError, Splitter};
 use super::task::{State, Task};
 use foldhash::fast::RandomState;
 use model::Text;
@@ -24,7 +24,7 @@ const SHOWN: usize = 100;
 /// The most completed tasks whose ids are read. A master keeps 1,000 for each framework.
 const MAX_COMPLETED: usize = 500_000;
 
-/// What a piece of the JSON is.
+/// What a chunk of the JSON is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Kind {
     /// An agent.
@@ -167,7 +167,7 @@ impl Reader {
     /// Reads the next part.
     pub fn push(&mut self, part: &[u8]) -> Result<(), ReadError> {
         let parts = &mut self.parts;
-        Ok(self.splitter.push(part, &mut |piece| parts.add(piece))?)
+        Ok(self.splitter.push(part, &mut |chunk| parts.add(chunk))?)
     }
 
     /// Ends the state of a master.
@@ -214,16 +214,16 @@ impl Parts {
         Snapshot { tasks, completed, agents, frameworks, is_recovering, unreadable, state: None }
     }
 
-    /// Adds what a piece describes; one that cannot be read costs no more than itself.
-    fn add(&mut self, piece: Piece<'_, Kind>) {
-        let Piece { kind, parent, json } = piece;
+    /// Adds what a chunk describes; one that cannot be read costs no more than itself.
+    fn add(&mut self, chunk: Chunk<'_, Kind>) {
+        let Chunk { kind, parent, json } = chunk;
         if kind == Kind::CompletedTask {
             if self.completed.len() < MAX_COMPLETED {
                 self.completed.extend(json.and_then(id_of));
             }
             return;
         }
-        let Some(json) = json else { return self.complain(kind, "it is too large", b"") };
+        let Some(json) = json else { return self.diagnose(kind, "it is too large", b"") };
         let text = || text(json);
         let added = match kind {
             Kind::Agent => loose::parse(&text()).map(|agent| self.agents.push(Agent::new(&agent))),
@@ -236,7 +236,7 @@ impl Parts {
             }
         };
         if let Err(error) = added {
-            self.complain(kind, &error.to_string(), json);
+            self.diagnose(kind, &error.to_string(), json);
         }
     }
 
@@ -257,7 +257,7 @@ impl Parts {
         Ok(())
     }
 
-    fn complain(&mut self, kind: Kind, why: &str, json: &[u8]) {
+    fn diagnose(&mut self, kind: Kind, why: &str, json: &[u8]) {
         if self.unreadable.len() < MAX_UNREADABLE {
             let shown = String::from_utf8_lossy(&json[..json.len().min(SHOWN)]);
             self.unreadable.push(format!("{}: {why}: {}", kind.name(), model::escaped(&shown)));

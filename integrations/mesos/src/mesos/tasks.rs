@@ -97,8 +97,8 @@ impl Tasks {
         *self = Tasks::new(more);
     }
 
-    fn find(&self, wanted: Key<'_>) -> Result<usize, usize> {
-        self.0.binary_search_by(|task| key(task).cmp(&wanted))
+    fn find(&self, desired: Key<'_>) -> Result<usize, usize> {
+        self.0.binary_search_by(|task| key(task).cmp(&desired))
     }
 }
 

@@ -32,7 +32,7 @@ pub struct Tracker {
     hosts: Hosts,
     /// The masters, which the session finds.
     pub masters: Masters,
-    /// Complaints about the source itself.
+    /// Diagnostics about the source itself.
     pub notes: Vec<Diagnostic>,
     publisher: Publisher,
     began: Instant,

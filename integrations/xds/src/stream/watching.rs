@@ -53,7 +53,9 @@ impl Watching {
     pub fn mark<T>(&self, session: &mut Session<T>) {
         for Watched { datacenter, subscription } in &self.0 {
             match subscription.take_changed() {
-                Changed::Keys(keys) if keys.iter().any(|key| matches!(key, Watch::Rights(_))) => {
+                Changed::Keys(keys)
+                    if keys.iter().any(|key| matches!(key, Watch::Permissions(_))) =>
+                {
                     session.mark_all();
                 }
                 Changed::Keys(keys) => {

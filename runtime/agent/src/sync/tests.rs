@@ -418,14 +418,14 @@ impl World {
         let lost: BTreeSet<Folded> = lost.iter().map(|row| row.id.fold()).collect();
         let found: Vec<&Instance> =
             rest.iter().filter(|row| row.owner == mine()).map(|row| &row.claim).collect();
-        let wanted = self.local.instances().filter(|(id, _)| !lost.contains(*id));
-        assert_eq!(found, wanted.map(|(_, held)| &**held).collect::<Vec<_>>());
+        let desired = self.local.instances().filter(|(id, _)| !lost.contains(*id));
+        assert_eq!(found, desired.map(|(_, held)| &**held).collect::<Vec<_>>());
         let checks = self.view.checks_on(&node).unwrap().value.into_iter();
         let found: Vec<&Check> =
             checks.filter(|row| row.owner == mine()).map(|row| &row.claim).collect();
-        let wanted = self.local.checks().map(|(_, held)| &held.check);
-        let wanted = wanted.filter(|check| !lost.contains(&check.instance.fold()));
-        assert_eq!(found, wanted.collect::<Vec<_>>());
+        let desired = self.local.checks().map(|(_, held)| &held.check);
+        let desired = desired.filter(|check| !lost.contains(&check.instance.fold()));
+        assert_eq!(found, desired.collect::<Vec<_>>());
     }
 }
 

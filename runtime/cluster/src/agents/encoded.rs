@@ -98,9 +98,9 @@ mod tests {
     fn the_same_rows_share_their_bytes_and_another_version_does_not() {
         let catalog = FakeCatalog::new(Acl::Off);
         let encoded = EncodingCache::default();
-        let wanted = [Interest::Key(KvRowKey::new(Tenant::DEFAULT, b"k"))];
+        let requested = [Interest::Key(KvRowKey::new(Tenant::DEFAULT, b"k"))];
         let changes =
-            || catalog.view().changes(Position::default(), None, &Interests::default(), &wanted);
+            || catalog.view().changes(Position::default(), None, &Interests::default(), &requested);
         for value in [b"1", b"2"] {
             let write = KvWrite {
                 key: KvKey::new(b"k"),

@@ -198,8 +198,8 @@ impl Agents {
 
         let index = self.access.reader.view().index();
         let has_more = rest.is_some();
-        if let Some(pieces) = rest {
-            self.backups.pages.keep(id, Backup { index, pieces });
+        if let Some(chunks) = rest {
+            self.backups.pages.keep(id, Backup { index, chunks });
         }
 
         let status = status.into();

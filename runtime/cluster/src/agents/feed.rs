@@ -159,7 +159,7 @@ impl Feed {
         let added = decode_interests(&request.added)?;
         let mut released = decode_interests(&request.released)?;
         let kept = if request.is_first { 0 } else { self.interests.len() };
-        if kept + added.len() + request.wanted.len() > MAX_INTERESTS + released.len() {
+        if kept + added.len() + request.requested.len() > MAX_INTERESTS + released.len() {
             let text = format!("the agent has more than {MAX_INTERESTS} interests");
             return Err(Failure::new(Cause::Unavailable, text));
         }

@@ -315,7 +315,7 @@ impl Feeds {
 
     /// Takes the changes from the history if that is enough, and otherwise collects whole interests.
     async fn deliver(&self, mut serving: Serving<'_>) -> Result<Delivery, Failure> {
-        let requested = decode_interests(&serving.request.wanted)?;
+        let requested = decode_interests(&serving.request.requested)?;
         if requested.is_empty()
             && let Some(changes) = self.next_changes(&mut serving).await?
         {

@@ -256,7 +256,7 @@ impl Subscriber {
         for owner in self.owners(view, &node) {
             let rows = view.rows_of(Tenant::DEFAULT, &owner).unwrap_or_default();
             for row in rows.instances {
-                if visibility.rights().iter().any(|it| it.require_for_instance(row).is_ok()) {
+                if visibility.permissions().iter().any(|it| it.require_for_instance(row).is_ok()) {
                     continue;
                 }
 

@@ -99,7 +99,7 @@ async fn changes_overtake_a_fetch_that_waits_for_its_turn() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_wanted_rows_arrive_in_several_responses() {
+async fn many_requested_rows_arrive_in_several_responses() {
     const LIMIT: Duration = Duration::from_secs(20);
     let mut world = World::start(0);
     let reader = world.agents[0].reader();

@@ -94,7 +94,7 @@ impl Exchange {
 
         let status = self.consensus.status();
         let request =
-            &RootKey { wanted: name.to_owned(), by: status.node_id, ..RootKey::default() };
+            &RootKey { requested: name.to_owned(), by: status.node_id, ..RootKey::default() };
         let others = all(&status).filter(|server| server.id != status.node_id).cloned();
         let call = |to: Server| async move { (self.call(&to, request).await, to.address) };
         let mut calls: FuturesUnordered<_> = others.map(call).collect();
@@ -115,7 +115,7 @@ impl Exchange {
 
     /// Stores the key that a request carries, or sends the key that it names to the requesting server.
     async fn execute(&self, request: RootKey) -> u8 {
-        if request.wanted.is_empty() {
+        if request.requested.is_empty() {
             let Ok(key) = Key::from_pem(request.key.as_bytes()) else { return FAILED };
             return match self.store(key).await {
                 Ok(()) => DONE,
@@ -126,7 +126,7 @@ impl Exchange {
             };
         }
 
-        let Some(key) = self.keys.get(&request.wanted) else { return MISSING };
+        let Some(key) = self.keys.get(&request.requested) else { return MISSING };
         let to = all(&self.consensus.status()).find(|server| server.id == request.by).cloned();
         match to {
             Some(to) => self.call(&to, &RootKey { key, ..RootKey::default() }).await,

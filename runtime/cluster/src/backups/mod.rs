@@ -131,7 +131,7 @@ impl ServerBackups {
             drop(permit);
         });
 
-        Ok(Backup { index, pieces: chunks })
+        Ok(Backup { index, chunks })
     }
 
     /// The value of [`Archive::sealed_key`]. If the key is lost, the catalog is saved without it.

@@ -40,7 +40,7 @@ impl Pages {
             return Err(refused("the server has cancelled the snapshot"));
         };
 
-        let chunk = backup.pieces.recv().await.transpose()?;
+        let chunk = backup.chunks.recv().await.transpose()?;
         if chunk.is_some() {
             self.keep(id, backup);
         }

@@ -64,7 +64,7 @@ impl Restorer {
     /// Restores an archive if the destination accepts the cluster that has written it.
     pub async fn restore(
         &self,
-        RestoreRequest { pieces: chunks, author, credential, force, secret, check }: RestoreRequest,
+        RestoreRequest { chunks, author, credential, force, secret, check }: RestoreRequest,
         destination: &impl Destination,
     ) -> Result<Index, BackupError> {
         let _running = self.running.try_acquire().map_err(|_| BackupError::Busy)?;
@@ -90,7 +90,7 @@ impl Restorer {
             if keeps_settings { stored.max(Restore::KEEPS_SETTINGS) } else { stored };
 
         let mut steps =
-            chunks.into_iter().map(RestoreStep::Piece).chain([RestoreStep::Finish(origin)]);
+            chunks.into_iter().map(RestoreStep::Chunk).chain([RestoreStep::Finish(origin)]);
         let step = steps.next().expect("the last step exists");
         let best =
             Restore { id: Uuid::new_v4(), format: with_settings, number: 0, step, authority };

@@ -46,7 +46,7 @@ impl ClientBackups {
 
         let (sender, chunks) = mpsc::channel(1);
         tokio::spawn(pass_chunks(shared, server, id, sender));
-        Ok(Backup { index, pieces: chunks })
+        Ok(Backup { index, chunks })
     }
 }
 

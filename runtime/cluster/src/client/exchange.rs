@@ -52,7 +52,7 @@ impl Feed {
             changed: position.changed.0,
             changed_at: position.changed_at.0,
             added,
-            wanted: encode_interests(requested),
+            requested: encode_interests(requested),
             visibility: replica.visibility(),
             ..Follow::default()
         }

@@ -164,7 +164,7 @@ pub(crate) struct Follow {
     pub released: Vec<Vec<u8>>,
     /// New interests whose rows it lacks.
     #[prost(bytes = "vec", repeated, tag = "10")]
-    pub wanted: Vec<Vec<u8>>,
+    pub requested: Vec<Vec<u8>>,
     /// An index that the changes should reach.
     #[prost(uint64, tag = "11")]
     pub at_least: u64,
@@ -210,7 +210,7 @@ impl Follow {
 
     /// Whether it adds or releases any interest.
     pub fn changes_interests(&self) -> bool {
-        !self.wanted.is_empty() || !self.added.is_empty() || !self.released.is_empty()
+        !self.requested.is_empty() || !self.added.is_empty() || !self.released.is_empty()
     }
 
     /// The position in the history that the agent's rows are from.

@@ -95,7 +95,7 @@ pub(crate) struct Status {
     #[prost(uint64, optional, tag = "7")]
     behind_ms: Option<u64>,
     #[prost(string, repeated, tag = "8")]
-    complaints: Vec<String>,
+    diagnostics: Vec<String>,
 }
 
 /// A [`LeaseReport`].
@@ -136,7 +136,7 @@ impl From<JobStatus> for Status {
             held: status.held as u64,
             applied: status.applied.map(|index| index.0),
             behind_ms: status.behind.map(millis),
-            complaints: status.complaints,
+            diagnostics: status.diagnostics,
         }
     }
 }
@@ -151,7 +151,7 @@ impl From<Status> for JobStatus {
             held: count(status.held),
             applied: status.applied.map(Index),
             behind: status.behind_ms.map(Duration::from_millis),
-            complaints: status.complaints,
+            diagnostics: status.diagnostics,
         }
     }
 }

@@ -29,7 +29,7 @@ pub(crate) struct RootKey {
     #[prost(string, tag = "1")]
     pub key: String,
     #[prost(string, tag = "2")]
-    pub wanted: String,
+    pub requested: String,
     #[prost(uint64, tag = "3")]
     pub by: u64,
 }

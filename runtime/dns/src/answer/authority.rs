@@ -109,12 +109,12 @@ impl<'a> Answer<'a, '_, '_> {
     /// Answers for the name server that the zone names itself.
     fn own_name_server(mut self, server: &NameServer) -> Reply {
         let qtype = self.question.qtype;
-        let is_wanted = |ip: &&IpAddr| match qtype {
+        let is_matching = |ip: &&IpAddr| match qtype {
             rtype::A => ip.is_ipv4(),
             rtype::AAAA => ip.is_ipv6(),
             qtype => qtype == rtype::ANY,
         };
-        for ip in server.addresses.iter().filter(is_wanted) {
+        for ip in server.addresses.iter().filter(is_matching) {
             if !self.put_address(Section::Answer, Owner::Question, *ip, self.apex.min_ttl) {
                 self.overflow(Cut::Size);
                 break;
@@ -208,7 +208,7 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// Writes one NS record for `ns` below the apex, as in the SOA record, with some servers' addresses.
     fn put_name_server(&mut self, section: Section, servers: &ServiceRow) {
-        if servers.wanted(Want::Ip) == 0 {
+        if servers.matching(Want::Ip) == 0 {
             return;
         }
         let at = self.domain_at();

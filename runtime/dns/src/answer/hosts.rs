@@ -222,11 +222,11 @@ impl<'a> Answer<'a, '_, '_> {
     ) {
         let want = output.want();
         let (service, selected) = self.select(service, tag, want);
-        if want == Want::Nothing || selected.wanted == 0 {
+        if want == Want::Nothing || selected.matching == 0 {
             return;
         }
 
-        self.prefer_near(service, tag, want, selected.wanted);
+        self.prefer_near(service, tag, want, selected.matching);
         if self.scratch.obey_weights(service) {
             self.shorten_uncounted(Cut::Weights);
         }

@@ -133,7 +133,7 @@ impl<'a> Answer<'a, '_, '_> {
 
         // A host name would not be returned beside addresses, even if its instance were healthy.
         let hides_hosts =
-            want.may_be_alias() && self.scratch.select(service, tag, Want::Ip).wanted > 0;
+            want.may_be_alias() && self.scratch.select(service, tag, Want::Ip).matching > 0;
         let count = self.count_withheld(service, |chunk| {
             let hidden = if hides_hosts { chunk.withheld_making(Want::Host, tag) } else { 0 };
             chunk.withheld_making(want, tag) & !hidden

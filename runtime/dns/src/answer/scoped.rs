@@ -88,7 +88,7 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// Answers for a name that has served rows.
     fn routed(mut self, service: &'a ServiceRow) -> Reply {
-        let has = |want: Want| service.answering(want).wanted(want) > 0;
+        let has = |want: Want| service.answering(want).matching(want) > 0;
         let want = match self.question.qtype {
             rtype::A => Want::V4,
             rtype::AAAA => Want::V6,
@@ -101,7 +101,7 @@ impl<'a> Answer<'a, '_, '_> {
             _ => Want::Nothing,
         };
         let rows = service.answering(want);
-        self.candidates = self.scratch.select(rows, None, want).wanted;
+        self.candidates = self.scratch.select(rows, None, want).matching;
         let mut absence = match want {
             Want::V4 if has(Want::Ip) => Absence::NoIpv4,
             Want::V6 if has(Want::Ip) => Absence::NoIpv6,
@@ -138,7 +138,7 @@ impl<'a> Answer<'a, '_, '_> {
         chain: Chain<'a>,
     ) -> Option<Link<'a>> {
         let ttl = rows.ttl();
-        if want == Want::Host || self.scratch.select(rows, tag, want).wanted == 0 {
+        if want == Want::Host || self.scratch.select(rows, tag, want).matching == 0 {
             self.scratch.select(rows, tag, Want::Host);
             let (chunk, row) = self.scratch.pick(rows)?.find(rows);
             if rows.has_several_hosts(tag) {

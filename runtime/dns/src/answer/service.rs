@@ -59,7 +59,7 @@ impl<'a> Answer<'a, '_, '_> {
         let names_port = port_of(tag).is_some();
         let (service, tag) = encoded.selected(service, tag);
         let (service, selected) = self.select(service, tag, want);
-        self.candidates = selected.wanted;
+        self.candidates = selected.matching;
 
         if selected.served == 0 {
             // An empty row stands for a service that DNS clients may not read, or that an agent knows to be absent.
@@ -83,20 +83,20 @@ impl<'a> Answer<'a, '_, '_> {
         }
 
         match want {
-            Want::V4 | Want::V6 | Want::Ip if selected.wanted > 0 => {
-                self.candidates = self.prefer_near(service, tag, want, selected.wanted);
+            Want::V4 | Want::V6 | Want::Ip if selected.matching > 0 => {
+                self.candidates = self.prefer_near(service, tag, want, selected.matching);
                 self.put_addresses(service, want);
                 self.put_apex_records_for_any();
             }
-            Want::Srv if selected.wanted > 0 => match encoded.enough_near {
+            Want::Srv if selected.matching > 0 => match encoded.enough_near {
                 None => self.put_targets(service),
                 Some(_) => self.put_targets_near_first(service, tag),
             },
             // If this guard holds, `put_one_alias` has written the response.
             _ if selected.hosts > 0 && self.put_one_alias(service, tag, selected.hosts) => {}
             // Outside of Consul's zone, a name without addresses answers with its SRV records instead.
-            Want::Ip if scheme != CONSUL && service.wanted(Want::Srv) > 0 => {
-                self.candidates = self.scratch.select(service, tag, Want::Srv).wanted;
+            Want::Ip if scheme != CONSUL && service.matching(Want::Srv) > 0 => {
+                self.candidates = self.scratch.select(service, tag, Want::Srv).matching;
                 self.put_targets(service);
             }
             _ => {
@@ -111,9 +111,9 @@ impl<'a> Answer<'a, '_, '_> {
     /// Answers for a service whose instances have only host names; returns false if one has an address.
     #[inline(never)]
     fn put_one_alias(&mut self, service: &'a ServiceRow, tag: Option<u64>, hosts: u32) -> bool {
-        let wanted = std::mem::replace(&mut self.candidates, hosts);
+        let matching = std::mem::replace(&mut self.candidates, hosts);
         let Some(alias) = self.alias_of(Known::Service(service, tag)) else {
-            self.candidates = wanted;
+            self.candidates = matching;
             return false;
         };
 
@@ -129,11 +129,11 @@ impl<'a> Answer<'a, '_, '_> {
         want: Want,
     ) -> Absence {
         let addresses = self.scratch.select(service, tag, Want::Ip);
-        let has_addresses = addresses.wanted > 0 || addresses.hosts > 0;
+        let has_addresses = addresses.matching > 0 || addresses.hosts > 0;
         match want {
             Want::Nothing => Absence::NoSuchType,
             Want::Srv if has_addresses => Absence::OnlyAddresses,
-            _ if !has_addresses && self.scratch.select(service, tag, Want::Srv).wanted > 0 => {
+            _ if !has_addresses && self.scratch.select(service, tag, Want::Srv).matching > 0 => {
                 Absence::OnlyServices
             }
             Want::V4 => Absence::NoIpv4,

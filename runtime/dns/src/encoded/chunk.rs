@@ -327,8 +327,8 @@ impl Chunk {
             hosts.all(|host| first.is_some_and(|first| first.eq_ignore_ascii_case(host)))
         };
         let different = REPEATABLE.map(|want| self.first_of_each(want));
-        let wanted = REPEATABLE.map(|want| self.wanted(want));
-        self.different = (different != wanted).then(|| Box::new(different));
+        let matching = REPEATABLE.map(|want| self.matching(want));
+        self.different = (different != matching).then(|| Box::new(different));
     }
 
     /// Sets the row's bit in the masks of the records that it has.
@@ -366,15 +366,15 @@ impl Chunk {
 
     /// The wanted rows without those that repeat an earlier row's record. Near and far rows are compared apart.
     fn first_of_each(&self, want: Want) -> u64 {
-        let wanted = self.wanted(want);
+        let matching = self.matching(want);
         let same = |one: &Row, other: &Row| match want {
             Want::V4 => one.v4 == other.v4,
             Want::V6 => one.v6 == other.v6,
             Want::Ip => one.any() == other.any(),
             _ => one.identity == other.identity,
         };
-        let mut first = wanted;
-        for (at, row) in self.rows.iter().enumerate().filter(|(at, _)| wanted >> at & 1 == 1) {
+        let mut first = matching;
+        for (at, row) in self.rows.iter().enumerate().filter(|(at, _)| matching >> at & 1 == 1) {
             let before = self.rows[..at].iter().enumerate();
             let mut before = before.filter(|(at, _)| first >> at & 1 == 1);
             if before.any(|(_, other)| same(row, other) && row.is_near == other.is_near) {
@@ -389,7 +389,7 @@ impl Chunk {
         let at = REPEATABLE.iter().position(|kind| *kind == want);
         match (&self.different, at) {
             (Some(different), Some(at)) => different[at],
-            _ => self.wanted(want),
+            _ => self.matching(want),
         }
     }
 
@@ -454,7 +454,7 @@ impl Chunk {
     }
 
     /// The rows that are served and have the wanted records.
-    pub fn wanted(&self, want: Want) -> u64 {
+    pub fn matching(&self, want: Want) -> u64 {
         match want {
             Want::V4 => self.v4,
             Want::V6 => self.v6,

@@ -70,7 +70,7 @@ type Sums = [u32; Want::ALL.len()];
 fn mask(chunk: &Chunk, want: Want) -> u64 {
     match want {
         Want::Nothing => chunk.served,
-        _ => chunk.wanted(want),
+        _ => chunk.matching(want),
     }
 }
 
@@ -121,7 +121,7 @@ impl ServiceRow {
 
     /// Whether a served row has the wanted records, or a CNAME that can replace them.
     fn has(&self, want: Want) -> bool {
-        self.wanted(want) > 0 || want.may_be_alias() && self.wanted(Want::Host) > 0
+        self.matching(want) > 0 || want.may_be_alias() && self.matching(Want::Host) > 0
     }
 
     fn ports(&self) -> &[(Folded, ServiceRow)] {
@@ -155,7 +155,7 @@ impl ServiceRow {
     }
 
     /// Number of rows with the wanted records.
-    pub fn wanted(&self, want: Want) -> u32 {
+    pub fn matching(&self, want: Want) -> u32 {
         if want == Want::Nothing { 0 } else { self.count(want) }
     }
 
@@ -175,9 +175,9 @@ impl ServiceRow {
     pub fn nearness(&self, tag: Option<u64>, want: Want, enough: NonZeroU32) -> Nearness {
         let mut nearness = Nearness { near: 0, far: 0, enough: enough.get() };
         for chunk in self.chunks.iter() {
-            let wanted = chunk.served_with(tag) & chunk.wanted(want);
-            nearness.near += (wanted & chunk.near).count_ones();
-            nearness.far += (wanted & !chunk.near).count_ones();
+            let matching = chunk.served_with(tag) & chunk.matching(want);
+            nearness.near += (matching & chunk.near).count_ones();
+            nearness.far += (matching & !chunk.near).count_ones();
         }
         nearness
     }

@@ -98,13 +98,13 @@ impl ZoneName {
     pub fn endpoints(&self, permissions: &Authorizer, port: Option<u16>) -> Vec<Endpoint> {
         let rows = self.encoded.rows(self.scheme);
         let Some(service) = rows.service(self.key.as_str().as_bytes()) else { return Vec::new() };
-        let has_srv = service.answering(Want::Srv).wanted(Want::Srv) > 0;
+        let has_srv = service.answering(Want::Srv).matching(Want::Srv) > 0;
         let want = if has_srv { Want::Srv } else { Want::Ip };
 
         let mut endpoints = Vec::new();
         for chunk in service.answering(want).chunks.iter() {
-            let wanted = chunk.wanted(want);
-            let rows = chunk.rows().iter().enumerate().filter(|(at, _)| wanted >> at & 1 == 1);
+            let matching = chunk.matching(want);
+            let rows = chunk.rows().iter().enumerate().filter(|(at, _)| matching >> at & 1 == 1);
             for (_, row) in rows {
                 let endpoint = if has_srv { of_srv(chunk, row) } else { of_address(row, port) };
                 endpoints.extend(self.completed(endpoint, row, permissions));

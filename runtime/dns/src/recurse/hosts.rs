@@ -134,14 +134,14 @@ impl Recursion {
 }
 
 /// The records of this type and the CNAME records in a response; `None` if it is malformed.
-fn read(response: &Response, wanted: u16, age: Age) -> Option<Vec<HostRecord>> {
+fn read(response: &Response, requested: u16, age: Age) -> Option<Vec<HostRecord>> {
     let message = Message::from_octets(response.message()).ok()?;
 
     let mut records = Vec::new();
     for record in message.answer().ok()?.limit_to::<AllRecordData<_, _>>() {
         let record = record.ok()?;
         let rtype = record.rtype().to_int();
-        if rtype != wanted && rtype != rtype::CNAME {
+        if rtype != requested && rtype != rtype::CNAME {
             continue;
         }
 

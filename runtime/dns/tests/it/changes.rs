@@ -180,7 +180,7 @@ proptest! {
         let world = twelve_nodes(Config::default());
         let names = service_names();
         let key = |service| ServiceKey::new(Tenant::DEFAULT, &format!("s{service}").as_str().into());
-        let mut wanted: Vec<_> = (0..4).map(|service| Interest::Service(key(service))).collect();
+        let mut desired: Vec<_> = (0..4).map(|service| Interest::Service(key(service))).collect();
         let table = dns::table(&world.config);
         let mut replica = Replica::default();
 
@@ -188,9 +188,9 @@ proptest! {
             query_all(&world, &table, &names);
             write(&world, lines);
 
-            let wanted = std::mem::take(&mut wanted);
-            let changes = world.catalog.view().changes(replica.position(), None, replica.interests(), &wanted);
-            let touched = replica.apply(changes, &wanted);
+            let desired = std::mem::take(&mut desired);
+            let changes = world.catalog.view().changes(replica.position(), None, replica.interests(), &desired);
+            let touched = replica.apply(changes, &desired);
             table.publish(&Arc::new(replica.view(Acl::Off, replica.interests().clone())), &touched);
         }
 
@@ -286,8 +286,8 @@ fn a_renamed_node_keeps_its_services() {
     let mut followed = Responder::new(&world.config, &world.table).expect("a domain");
     for name in ["old.node.consul", "new.node.consul", "web.service.consul"] {
         let got = answer(&mut followed, name, "SRV");
-        let wanted = answer(&mut fresh, name, "SRV");
-        assert_eq!(got, wanted, "{name}");
+        let desired = answer(&mut fresh, name, "SRV");
+        assert_eq!(got, desired, "{name}");
     }
 }
 

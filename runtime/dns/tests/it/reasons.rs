@@ -338,7 +338,7 @@ impl Fixture {
             "SRV" => "ANY",
             other => other,
         };
-        let is_wanted = |rtype: &str| {
+        let is_desired = |rtype: &str| {
             followed == "ANY" || rtype == "cname" || rtype.eq_ignore_ascii_case(followed)
         };
 
@@ -351,7 +351,7 @@ impl Fixture {
                 rtype == "cname" && (target == end || owners.contains(target.as_str()))
             };
             let beyond = records(&beyond, "answer");
-            beyond.iter().any(|record| record.0 == *end && is_wanted(&record.1) && !back(record))
+            beyond.iter().any(|record| record.0 == *end && is_desired(&record.1) && !back(record))
         })
     }
 

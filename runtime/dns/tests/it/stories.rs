@@ -131,7 +131,7 @@ fn replay(path: &Path) -> Vec<String> {
 /// Checks that a response has the known difference, and no other.
 fn check_difference(why: &str, step: &Value, mut got: Value, here: &str) {
     let count = |section: &Value| section.as_array().expect("records").len();
-    let wanted = &step["response"];
+    let desired = &step["response"];
     match why {
         HAS_NAMES_BELOW => {
             assert_eq!(got["rcode"], "NOERROR", "{here}");
@@ -157,16 +157,16 @@ fn check_difference(why: &str, step: &Value, mut got: Value, here: &str) {
             got["answer"] = json!([]);
         }
         FOLLOWED_WITH_TYPE => {
-            assert_eq!(got["answer"], json!([wanted["answer"][0]]), "{here}");
-            got["answer"] = wanted["answer"].clone();
+            assert_eq!(got["answer"], json!([desired["answer"][0]]), "{here}");
+            got["answer"] = desired["answer"].clone();
         }
         OPT_KEPT => {
             assert_eq!(got["edns"]["udp"], step["query"]["options"]["bufsize"], "{here}");
             got["edns"] = Value::Null;
         }
         ADDRESS_REMOVED => {
-            assert_eq!(count(&got["answer"]), count(&wanted["answer"]), "{here}");
-            assert_eq!(count(&got["additional"]), count(&wanted["additional"]) - 1, "{here}");
+            assert_eq!(count(&got["answer"]), count(&desired["answer"]), "{here}");
+            assert_eq!(count(&got["additional"]), count(&desired["additional"]) - 1, "{here}");
             assert_eq!(got["edns"]["options"][0]["code"], 15, "{here}");
             return;
         }
@@ -235,19 +235,19 @@ fn config(settings: &Value) -> Config {
 }
 
 fn fits(step: &Value, got: &Value) -> bool {
-    let wanted = &step["response"];
+    let desired = &step["response"];
     let heads = ["rcode", "opcode", "flags", "question", "edns"];
     let sections = ["answer", "authority", "additional"];
-    heads.iter().all(|key| wanted[*key] == got[*key])
-        && sections.iter().all(|key| section_fits(step, key, &wanted[*key], &got[*key]))
+    heads.iter().all(|key| desired[*key] == got[*key])
+        && sections.iter().all(|key| section_fits(step, key, &desired[*key], &got[*key]))
 }
 
-fn section_fits(step: &Value, key: &str, wanted: &Value, got: &Value) -> bool {
+fn section_fits(step: &Value, key: &str, desired: &Value, got: &Value) -> bool {
     let texts = |records: &Value| -> Vec<String> {
         let records = records.as_array().expect("a list");
         records.iter().map(|record| plain(record).to_string()).collect()
     };
-    let mut wanted = texts(wanted);
+    let mut desired = texts(desired);
     let mut got = texts(got);
     if let Some(pool) = step["sampled"].get(key) {
         let pool = texts(pool);
@@ -256,14 +256,14 @@ fn section_fits(step: &Value, key: &str, wanted: &Value, got: &Value) -> bool {
             let at = left.iter().position(|other| other == record);
             at.map(|at| left.swap_remove(at)).is_some()
         });
-        return drawn && got.len() == wanted.len();
+        return drawn && got.len() == desired.len();
     }
     let shuffled = step["shuffled"].as_array().into_iter().flatten();
     if shuffled.into_iter().any(|section| section == key) {
-        wanted.sort();
+        desired.sort();
         got.sort();
     }
-    wanted == got
+    desired == got
 }
 
 /// A record without the values that differ each time: the SOA's serial, the server's port and version.

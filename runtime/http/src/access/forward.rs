@@ -78,8 +78,8 @@ const OF_ROWS: [&str; 6] = [
     "/v1/internal/ui/",
 ];
 
-/// A response of a server is passed on in pieces of about this size.
-const PIECE_BYTES: usize = 1 << 20;
+/// A response of a server is passed on in chunks of about this size.
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// Whether the ACL settings of this node refuse more than those of its cluster.
 fn has_stricter_acl(view: &View) -> bool {
@@ -243,17 +243,17 @@ impl ServerApi for ForAgents {
             if self.ending.is_cancelled() {
                 return Err(WriteError::Stopped);
             }
-            let (head, mut pieces) =
+            let (head, mut chunks) =
                 self.local.send_from(request, agent, Some(client)).await.into_parts();
-            let body = pieces
-                .read(PIECE_BYTES)
+            let body = chunks
+                .read(CHUNK_BYTES)
                 .await
                 .map_err(|error| WriteError::Unknown(error.to_string()))?;
             // The agent continues a blocking query at another server.
             if self.ending.is_cancelled() && method == "GET" {
                 return Err(WriteError::Stopped);
             }
-            let rest = (body.len() >= PIECE_BYTES).then(|| read_ahead(pieces));
+            let rest = (body.len() >= CHUNK_BYTES).then(|| read_ahead(chunks));
             Ok(ApiResponse {
                 status: head.status.as_u16(),
                 headers: passed(&head.headers),
@@ -264,14 +264,14 @@ impl ServerApi for ForAgents {
     }
 }
 
-/// Makes each further piece of a response when the one before is taken.
+/// Makes each further chunk of a response when the one before is taken.
 fn read_ahead(mut body: LocalBody) -> mpsc::Receiver<Result<Bytes, BackupError>> {
-    let (pieces, rest) = mpsc::channel(1);
+    let (chunks, rest) = mpsc::channel(1);
     tokio::spawn(async move {
-        while let Ok(room) = pieces.reserve().await {
-            match body.read(PIECE_BYTES).await {
-                Ok(piece) if piece.is_empty() => return,
-                Ok(piece) => room.send(Ok(piece)),
+        while let Ok(room) = chunks.reserve().await {
+            match body.read(CHUNK_BYTES).await {
+                Ok(chunk) if chunk.is_empty() => return,
+                Ok(chunk) => room.send(Ok(chunk)),
                 Err(error) => return room.send(Err(BackupError::Refused(error.to_string()))),
             }
         }

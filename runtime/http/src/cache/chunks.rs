@@ -109,11 +109,15 @@ impl Chunks {
     }
 
     /// A chunk in an encoding, if that needs no work.
-    pub fn find_encoded(&self, chunk: &Arc<Chunk>, wanted: Encoding) -> Option<Arc<EncodedChunk>> {
-        self.store.find(self.hasher.hash_one((chunk.hash, wanted)), |kept| match kept {
+    pub fn find_encoded(
+        &self,
+        chunk: &Arc<Chunk>,
+        requested: Encoding,
+    ) -> Option<Arc<EncodedChunk>> {
+        self.store.find(self.hasher.hash_one((chunk.hash, requested)), |kept| match kept {
             // The weak pointer reserves the address, so no other chunk can have it.
             Kept::Encoded { of, encoding, encoded }
-                if of.as_ptr() == Arc::as_ptr(chunk) && *encoding == wanted =>
+                if of.as_ptr() == Arc::as_ptr(chunk) && *encoding == requested =>
             {
                 Some(Arc::clone(encoded))
             }

@@ -6,7 +6,7 @@ use crate::answer::Encoding;
 use crate::cache::{Chunk, Chunks};
 use bytes::Bytes;
 use flate2::Crc;
-use net::http::{NextPiece, PieceSource};
+use net::http::{ChunkSource, NextChunk};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -68,9 +68,9 @@ impl ListStream {
     }
 }
 
-impl PieceSource for ListStream {
-    fn next(mut self: Box<Self>) -> NextPiece {
-        Box::pin(async move { Some((self.next_bytes().await?, self as Box<dyn PieceSource>)) })
+impl ChunkSource for ListStream {
+    fn next(mut self: Box<Self>) -> NextChunk {
+        Box::pin(async move { Some((self.next_bytes().await?, self as Box<dyn ChunkSource>)) })
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-/// The cause of complaints.
+/// The cause of diagnostics.
 pub const CAUSE: &str = "host name does not resolve";
 
 /// The time until a name is looked up again.

@@ -131,7 +131,7 @@ fn control(name: &str, permits: usize) -> Arc<Control> {
         opened: watch::Sender::new(0),
         permits: Semaphore::new(permits),
         again: Notify::new(),
-        result: Mutex::new(Applied { is_complete: true, complaints: Vec::new() }),
+        result: Mutex::new(Applied { is_complete: true, diagnostics: Vec::new() }),
     });
     CONTROLS.lock().expect("no panic").insert(name.to_owned(), Arc::clone(&control));
     control
@@ -203,19 +203,19 @@ async fn an_idle_sink_has_acknowledged_changes_that_do_not_concern_it() {
 async fn a_part_that_is_not_applied_is_not_acknowledged() {
     let rig = Rig::new();
     let control = control("partly", 1);
-    let complaint = Diagnostic { cause: "app is wrong", detail: "/web".to_owned() };
-    let partly = Applied { is_complete: false, complaints: vec![complaint.clone()] };
+    let diagnostic = Diagnostic { cause: "app is wrong", detail: "/web".to_owned() };
+    let partly = Applied { is_complete: false, diagnostics: vec![diagnostic.clone()] };
     *control.result.lock().expect("no panic") = partly;
     let index = rig.put("mine");
     rig.running.follow(&[configured("partly", 1)]);
     control.saw(&[index]).await;
-    while rig.report().complaints.is_empty() {
+    while rig.report().diagnostics.is_empty() {
         tokio::task::yield_now().await;
     }
-    assert_eq!(rig.report().complaints, [complaint]);
+    assert_eq!(rig.report().diagnostics, [diagnostic]);
     assert_eq!(rig.report().index, None);
     *control.result.lock().expect("no panic") =
-        Applied { is_complete: true, complaints: Vec::new() };
+        Applied { is_complete: true, diagnostics: Vec::new() };
     control.permits.add_permits(1);
     control.again.notify_one();
     reached(&rig, index).await;
@@ -228,11 +228,11 @@ async fn a_sink_that_hangs_or_panics_is_reported() {
     let control = control("stuck", 0);
     rig.running.follow(&[configured("stuck", 1)]);
     control.saw(&[Index(0)]).await;
-    assert_eq!(rig.report().complaints, []);
+    assert_eq!(rig.report().diagnostics, []);
     tokio::time::sleep(MAX_APPLY + Duration::from_secs(1)).await;
-    assert_eq!(rig.report().complaints[0].cause, "sink does not respond");
+    assert_eq!(rig.report().diagnostics[0].cause, "sink does not respond");
     control.permits.close();
-    while rig.report().complaints[0].cause != "sink has ended" {
+    while rig.report().diagnostics[0].cause != "sink has ended" {
         tokio::task::yield_now().await;
     }
 }
@@ -244,12 +244,12 @@ async fn a_sink_waits_for_the_first_reads_of_the_sources() {
     rig.are_read.send_replace(false);
     rig.running.follow(&[configured("first", 1)]);
     let imported = rig.put("mine");
-    while rig.report().complaints.is_empty() {
+    while rig.report().diagnostics.is_empty() {
         tokio::task::yield_now().await;
     }
     let report = rig.report();
     assert_eq!(
-        (report.index, report.complaints[0].cause),
+        (report.index, report.diagnostics[0].cause),
         (None, "sources have not been read yet")
     );
     rig.are_read.send_replace(true);

@@ -107,7 +107,7 @@ impl Directory {
                 &name,
                 Item {
                     instances: file.instances.clone(),
-                    complaints: file.diagnostics.clone(),
+                    diagnostics: file.diagnostics.clone(),
                     faults: file.instances.iter().filter_map(|it| list::doubt(path, it)).collect(),
                     ..Item::default()
                 },
@@ -232,7 +232,7 @@ fn definitions(defined: Defined) -> File {
     let diagnostic = |detail| Diagnostic { cause: "definition cannot be read", detail };
     File {
         instances: defined.services.into_iter().map(listed).collect(),
-        diagnostics: defined.complaints.into_iter().map(diagnostic).collect(),
+        diagnostics: defined.diagnostics.into_iter().map(diagnostic).collect(),
         was_whole: false,
     }
 }

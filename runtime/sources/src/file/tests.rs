@@ -12,7 +12,7 @@ fn definitions(path: &Path) -> Defined {
     let text = std::fs::read_to_string(path).unwrap_or_default();
     match text.strip_prefix("service ") {
         None => {
-            Defined { complaints: vec![format!("{}:1: no", path.display())], ..Defined::default() }
+            Defined { diagnostics: vec![format!("{}:1: no", path.display())], ..Defined::default() }
         }
         Some(name) => {
             let mut service = model::Registration::default();
@@ -27,7 +27,7 @@ fn shown(set: &Set) -> (Vec<String>, Vec<String>, bool) {
         |one: &rutter_core::Listed| format!("{}@{}", one.registration.instance.id, one.host);
     let diagnostic = |one: &Diagnostic| one.cause.to_owned();
     let instances = set.instances().map(instance).collect();
-    (instances, set.complaints().iter().map(diagnostic).collect(), set.is_partial())
+    (instances, set.diagnostics().iter().map(diagnostic).collect(), set.is_partial())
 }
 
 fn read(directory: &mut Directory) -> Result<Set, Diagnostic> {

@@ -67,7 +67,7 @@ pub fn of_rows<'r>(rows: impl Iterator<Item = &'r model::Instance> + Clone) -> V
 /// Whether two sets may have different diagnostics.
 pub fn differ(earlier: &Set, set: &Set) -> bool {
     fn of(item: Option<&Item>) -> impl Iterator<Item = &Diagnostic> {
-        item.into_iter().flat_map(Item::all_complaints)
+        item.into_iter().flat_map(Item::all_diagnostics)
     }
     earlier.notes != set.notes || set.changes(earlier).any(|(_, old, new)| of(old).ne(of(new)))
 }

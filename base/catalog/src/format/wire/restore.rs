@@ -24,14 +24,14 @@ pub(in crate::format) struct Restore {
 #[derive(Clone, PartialEq, Oneof)]
 pub(in crate::format) enum Step {
     #[prost(bytes = "bytes", tag = "4")]
-    Piece(Bytes),
+    Chunk(Bytes),
     #[prost(bytes = "vec", tag = "5")]
     Finish(Vec<u8>),
 }
 
-/// A piece of a running restore, in a snapshot.
+/// A chunk of a running restore, in a snapshot.
 #[derive(Clone, PartialEq, Message)]
-pub(in crate::format) struct Piece {
+pub(in crate::format) struct Chunk {
     #[prost(bytes = "vec", tag = "1")]
     pub id: Vec<u8>,
     #[prost(uint64, tag = "2")]
@@ -43,7 +43,7 @@ pub(in crate::format) struct Piece {
 impl From<&crate::Restore> for Restore {
     fn from(restore: &crate::Restore) -> Restore {
         let step = match &restore.step {
-            RestoreStep::Piece(bytes) => Step::Piece(bytes.clone()),
+            RestoreStep::Chunk(bytes) => Step::Chunk(bytes.clone()),
             RestoreStep::Finish(origin) => Step::Finish(uuid_bytes(origin)),
         };
         let authority = match restore.authority {
@@ -69,7 +69,7 @@ impl TryFrom<Restore> for crate::Restore {
         Restore { id, format, number, step, authority }: Restore,
     ) -> Result<crate::Restore, Fault> {
         let step = match step.ok_or(Fault::Unknown("step of a restore"))? {
-            Step::Piece(bytes) => RestoreStep::Piece(bytes),
+            Step::Chunk(bytes) => RestoreStep::Chunk(bytes),
             Step::Finish(origin) => RestoreStep::Finish(uuid(&origin)?),
         };
         let authority = match authority {

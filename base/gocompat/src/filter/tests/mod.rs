@@ -1,6 +1,6 @@
 //! Tests of filter expressions, with a row type that has a field of every type.
 
-mod complaints;
+mod diagnostics;
 mod meaning;
 mod random;
 mod work;

@@ -164,20 +164,20 @@ struct Sender<'a> {
 
 impl Sender<'_> {
     async fn send_body(&mut self, body: Body) -> Result<(), Abandoned> {
-        let mut pieces = match body.into_whole() {
+        let mut chunks = match body.into_whole() {
             Ok(whole) => return self.send_bytes(whole, true).await,
-            Err(pieces) => pieces,
+            Err(chunks) => chunks,
         };
 
         loop {
             let frame = tokio::select! {
-                frame = pieces.frame() => frame,
+                frame = chunks.frame() => frame,
                 _ = poll_fn(|context| self.stream.poll_reset(context)) => return Err(Abandoned),
             };
             let Some(frame) = frame else { return Ok(self.stream.send_data(Bytes::new(), true)?) };
 
-            if let Ok(piece) = frame.map_err(|_| Abandoned)?.into_data() {
-                self.send_bytes(piece, false).await?;
+            if let Ok(chunk) = frame.map_err(|_| Abandoned)?.into_data() {
+                self.send_bytes(chunk, false).await?;
             }
         }
     }

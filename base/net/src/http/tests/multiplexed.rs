@@ -12,7 +12,7 @@ const CERTIFICATE: &str = include_str!("../../../../../testing/fixtures/tls/serv
 const KEY: &str = include_str!("../../../../../testing/fixtures/tls/server_key.pem");
 
 /// The longest time for something that must happen.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn start_secure(limits: Limits) -> Running {
     let chain = Certificates { origin: "the fixture".to_owned(), pem: CERTIFICATE.to_owned() };
@@ -88,7 +88,7 @@ async fn wait_until(what: &str, is_reached: impl Fn() -> bool) {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, waiting).await.expect(what);
+    tokio::time::timeout(TIMEOUT, waiting).await.expect(what);
 }
 
 async fn wait_for_blocked(running: &Running, count: usize) {
@@ -124,10 +124,10 @@ async fn bodies_of_every_form_arrive_whole() {
     assert_eq!(echoed.headers()[header::CONTENT_LENGTH], "3000000");
     assert!(*echoed.body() == large);
 
-    let in_pieces = client.get("/news?pieces").await;
+    let in_chunks = client.get("/news?pieces").await;
     running.began.notified().await;
     running.news.notify_one();
-    assert_eq!(read(in_pieces).await.unwrap().body(), b"news of /news?pieces");
+    assert_eq!(read(in_chunks).await.unwrap().body(), b"news of /news?pieces");
 
     let head = client.send(request(Method::HEAD, "/news?now"), Bytes::new()).await;
     let head = read(head).await.unwrap();
@@ -233,7 +233,7 @@ async fn a_connection_without_requests_is_closed() {
 
 #[tokio::test]
 async fn waiting_requests_are_answered_at_shutdown() {
-    let shutdown_grace = PATIENCE;
+    let shutdown_grace = TIMEOUT;
     let running = start_secure(Limits { shutdown_grace, ..Limits::default() });
     let client = Client::connect(&running).await;
     let waiting = client.get("/wait").await;

@@ -35,9 +35,9 @@ async fn deploy_on(disk: &str) {
     let good = fs::read(edge.config()).unwrap();
     let files = edge.files();
     let check = async |expected: &str| {
-        let complaint = edge.deploy().await.unwrap_err();
-        assert_eq!(complaint.cause, "configuration file not written");
-        assert!(complaint.detail.contains(expected), "{complaint:?}");
+        let diagnostic = edge.deploy().await.unwrap_err();
+        assert_eq!(diagnostic.cause, "configuration file not written");
+        assert!(diagnostic.detail.contains(expected), "{diagnostic:?}");
         assert_eq!((fs::read(edge.config()).unwrap(), edge.files()), (good.clone(), files.clone()));
         assert_eq!(get(edge.port("/a")), "/a");
     };

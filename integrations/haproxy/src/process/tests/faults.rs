@@ -50,9 +50,9 @@ async fn a_fault_of_the_shared_part_changes_nothing() {
     let wrong_head = "  nonsense\n";
     edge.state.lock().unwrap().head = wrong_head.into();
     edge.set(vec![App::new("/a")]);
-    let complaint = edge.deploy().await.unwrap_err();
-    assert_eq!(complaint.cause, "HAProxy rejects the configuration");
-    assert!(complaint.detail.contains("'nonsense'"), "{complaint:?}");
+    let diagnostic = edge.deploy().await.unwrap_err();
+    assert_eq!(diagnostic.cause, "HAProxy rejects the configuration");
+    assert!(diagnostic.detail.contains("'nonsense'"), "{diagnostic:?}");
     assert_eq!(edge.files(), ["run"]);
 
     edge.state.lock().unwrap().head.clear();
@@ -78,8 +78,8 @@ async fn after_a_restart_of_the_machine_haproxy_starts_with_the_last_configurati
 
     end(&edge.config());
     edge.state.lock().unwrap().head = "  nonsense\n".into();
-    let complaint = edge.deploy().await.unwrap_err();
-    assert!(complaint.detail.contains("'nonsense'"), "{complaint:?}");
+    let diagnostic = edge.deploy().await.unwrap_err();
+    assert!(diagnostic.detail.contains("'nonsense'"), "{diagnostic:?}");
     assert_eq!(get(edge.port("/a")), "/a");
 }
 
@@ -90,16 +90,16 @@ async fn a_port_in_use_is_opened_when_it_is_free() {
     edge.set(vec![App::new("/a"), App::new("/b")]);
     let other = TcpListener::bind(("127.0.0.1", edge.port("/b"))).unwrap();
     let deployed = edge.deploy().await.unwrap();
-    let complaint = &deployed.complaints[0];
-    assert_eq!(complaint.cause, "port not opened");
+    let diagnostic = &deployed.diagnostics[0];
+    assert_eq!(diagnostic.cause, "port not opened");
     let own_id = format!("(process {})", std::process::id());
-    assert!(complaint.detail.starts_with("app /b: port 127.0.0.1:"), "{complaint:?}");
-    assert!(complaint.detail.contains(&own_id), "{complaint:?}");
+    assert!(diagnostic.detail.starts_with("app /b: port 127.0.0.1:"), "{diagnostic:?}");
+    assert!(diagnostic.detail.contains(&own_id), "{diagnostic:?}");
     assert_eq!(get(edge.port("/a")), "/a");
     assert!(edge.process.outdated().is_none());
     drop(other);
     assert!(edge.process.outdated().is_some());
-    assert_eq!(edge.deploy().await.unwrap().complaints, []);
+    assert_eq!(edge.deploy().await.unwrap().diagnostics, []);
     assert_eq!(get(edge.port("/b")), "/b");
 }
 
@@ -114,26 +114,26 @@ async fn a_certificate_that_is_missing_costs_only_its_port() {
 
     // It never existed.
     let deployed = edge.deploy().await.unwrap();
-    assert!(deployed.complaints[0].detail.contains("it has no certificate"), "{deployed:?}");
+    assert!(deployed.diagnostics[0].detail.contains("it has no certificate"), "{deployed:?}");
     assert_eq!((get(edge.port("/a")).as_str(), opened(&edge)), ("/a", false));
     assert!(edge.process.outdated().is_none());
 
     fs::write(&certificate, edge::certificate(&["server", "server_key"])).unwrap();
     assert!(edge.process.outdated().is_some());
-    assert_eq!(edge.deploy().await.unwrap().complaints, []);
+    assert_eq!(edge.deploy().await.unwrap().diagnostics, []);
     assert!(opened(&edge));
 
     // It disappears.
     fs::remove_file(&certificate).unwrap();
     let deployed = edge.deploy().await.unwrap();
-    assert_eq!(deployed.complaints[0].cause, "certificate cannot be used");
+    assert_eq!(deployed.diagnostics[0].cause, "certificate cannot be used");
     assert!(opened(&edge));
 
     // It is only half written.
     fs::write(&certificate, edge::certificate(&["server"])).unwrap();
     assert!(edge.process.outdated().is_some());
     let deployed = edge.deploy().await.unwrap();
-    assert!(deployed.complaints[0].detail.ends_with("a copy of its last good version is in use"));
+    assert!(deployed.diagnostics[0].detail.ends_with("a copy of its last good version is in use"));
     assert!(edge.refused().is_empty() && opened(&edge) && edge.process.outdated().is_none());
 }
 
@@ -155,9 +155,9 @@ async fn a_haproxy_that_was_killed_is_started_again() {
 async fn a_master_that_hangs_is_reported_and_its_worker_goes_on() {
     let edge = Edge::serving("/a").await;
     edge.signal(Signal::SIGSTOP);
-    let complaint = edge.deploy().await.unwrap_err();
-    assert_eq!(complaint.cause, "HAProxy does not respond");
-    assert!(complaint.detail.ends_with("no response within 5s; restart it"), "{complaint:?}");
+    let diagnostic = edge.deploy().await.unwrap_err();
+    assert_eq!(diagnostic.cause, "HAProxy does not respond");
+    assert!(diagnostic.detail.ends_with("no response within 5s; restart it"), "{diagnostic:?}");
     assert_eq!(get(edge.port("/a")), "/a");
     edge.signal(Signal::SIGCONT);
     wait("it can be deployed again", || edge.process.outdated().is_some());
@@ -212,8 +212,8 @@ async fn a_failed_reload_restores_the_last_files() {
     // Validation does not open the socket.
     edge.state.lock().unwrap().head =
         format!("  stats socket {}/no/socket\n", edge.place.path().display());
-    let complaint = edge.deploy().await.unwrap_err();
-    assert_eq!(complaint.cause, "HAProxy not reloaded");
+    let diagnostic = edge.deploy().await.unwrap_err();
+    assert_eq!(diagnostic.cause, "HAProxy not reloaded");
     assert_eq!(fs::read(edge.config()).unwrap(), good);
     assert_eq!(get(edge.port("/a")), "/a");
     edge.state.lock().unwrap().head.clear();
@@ -226,8 +226,8 @@ async fn a_configuration_that_ends_haproxy_is_replaced_by_the_last_one() {
     let edge = Edge::serving("/a").await;
     // Validation does not try it, and the master ends with its worker.
     edge.state.lock().unwrap().head = "  chroot /no/such/directory\n".into();
-    let complaint = edge.deploy().await.unwrap_err();
-    assert!(complaint.detail.ends_with("started with the last configuration"), "{complaint:?}");
+    let diagnostic = edge.deploy().await.unwrap_err();
+    assert!(diagnostic.detail.ends_with("started with the last configuration"), "{diagnostic:?}");
     assert_eq!(get(edge.port("/a")), "/a");
 }
 
@@ -238,9 +238,9 @@ async fn a_file_that_cannot_be_replaced_is_reported_and_left_alone() {
         edge.set(vec![App::new("/a")]);
         prepare(&edge.config());
         let before = edge.files();
-        let complaint = edge.deploy().await.unwrap_err();
-        assert_eq!(complaint.cause, "configuration file not written");
-        assert!(complaint.detail.contains(expected), "{complaint:?}");
+        let diagnostic = edge.deploy().await.unwrap_err();
+        assert_eq!(diagnostic.cause, "configuration file not written");
+        assert!(diagnostic.detail.contains(expected), "{diagnostic:?}");
         assert_eq!(edge.files(), before);
     };
     check(&|config| fs::create_dir(config).unwrap(), "it is a directory").await;
@@ -257,15 +257,15 @@ async fn haproxy_is_not_reloaded_while_too_many_old_workers_are_alive() {
     let edge = Edge::new();
     edge.set(vec![App::echo("/echo")]);
     let mut connections = Vec::new();
-    let complaint = loop {
+    let diagnostic = loop {
         match edge.deploy().await {
             Ok(_) => connections.push(connect(edge.port("/echo")).unwrap()),
-            Err(complaint) => break complaint,
+            Err(diagnostic) => break diagnostic,
         }
         connections.iter_mut().for_each(echo);
     };
     assert_eq!(connections.len(), super::pace::MAX_OLD_WORKERS + 1);
-    assert!(complaint.detail.contains("20 old workers still have connections"), "{complaint:?}");
+    assert!(diagnostic.detail.contains("20 old workers still have connections"), "{diagnostic:?}");
     connections.iter_mut().for_each(echo);
     assert!(edge.process.outdated().is_none());
     connections.clear();
@@ -304,7 +304,7 @@ async fn a_file_of_somebody_else_is_kept_and_three_older_versions() {
         edge.set(vec![App { rule: rule.clone(), ..app }]);
         // The second time nothing changes, so no version is added.
         for _ in 0..2 {
-            assert_eq!(edge.deploy().await.unwrap().complaints, []);
+            assert_eq!(edge.deploy().await.unwrap().diagnostics, []);
         }
     }
     assert_eq!(fs::read_to_string(kept).unwrap(), "# mine\n");
@@ -325,8 +325,8 @@ async fn a_file_that_publishes_something_else_is_replaced_only_where_it_was_chos
     edge.set(vec![App::new("/a")]);
     let setup = edge::setup(edge.place.path(), true);
     let process = Process::open(Setup { replaces_others: false, ..setup }).unwrap();
-    let complaint = edge.deploy_with(&process).await.unwrap_err();
-    assert!(complaint.detail.contains("it has `frontend mysite`"), "{complaint:?}");
+    let diagnostic = edge.deploy_with(&process).await.unwrap_err();
+    assert!(diagnostic.detail.contains("it has `frontend mysite`"), "{diagnostic:?}");
     assert_eq!(fs::read_to_string(edge.config()).unwrap(), site);
     assert!(process.status().pid.is_none());
     edge.deploy().await.unwrap();

@@ -45,15 +45,15 @@ async fn a_renewed_certificate_is_used_without_a_reload() {
     fs::write(&file, old.clone() + &"# comment\n".repeat(2000)).unwrap();
     assert_eq!(edge.process.renew_certificates(), Vec::<std::path::PathBuf>::new());
     assert!(edge.process.outdated().is_some());
-    assert_eq!(edge.deploy().await.unwrap().complaints, []);
+    assert_eq!(edge.deploy().await.unwrap().diagnostics, []);
     assert!(!has_authority(&edge, &file) && edge.process.outdated().is_none());
 
     // So does one that is invalid: its last good version is kept.
     fs::write(&file, "nonsense").unwrap();
     assert_eq!(edge.process.renew_certificates(), Vec::<std::path::PathBuf>::new());
     assert!(edge.process.outdated().is_some());
-    let complaint = edge.deploy().await.unwrap().complaints.remove(0);
-    assert!(complaint.detail.ends_with("a copy of its last good version is in use"));
+    let diagnostic = edge.deploy().await.unwrap().diagnostics.remove(0);
+    assert!(diagnostic.detail.ends_with("a copy of its last good version is in use"));
 }
 
 #[tokio::test]

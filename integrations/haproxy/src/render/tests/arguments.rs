@@ -90,8 +90,8 @@ fn haproxy_reads_any_text_of_a_label_as_one_argument() {
     options.appid_bind = format!("unix@{}", directory.path().join("app").display());
     options.admin_bind = format!("unix@{}", directory.path().join("admin").display());
     let routes = routes(&texts);
-    let Rendered { configuration, refused, complaints, .. } = render(&routes, &options);
-    assert_eq!((refused, complaints), (vec![], vec![]));
+    let Rendered { configuration, refused, diagnostics, .. } = render(&routes, &options);
+    assert_eq!((refused, diagnostics), (vec![], vec![]));
 
     let file = directory.write(&configuration);
     let mut command = Command::new("haproxy");

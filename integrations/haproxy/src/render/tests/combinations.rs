@@ -55,8 +55,8 @@ fn haproxy_accepts_all_combinations_without_a_warning() {
     for (number, change) in variants.into_iter().enumerate() {
         let mut options = directory.options();
         change(&mut options);
-        let Rendered { configuration, refused, complaints, .. } = render(&routes(), &options);
-        assert_eq!((refused, complaints), (vec![], vec![]), "variant {number}");
+        let Rendered { configuration, refused, diagnostics, .. } = render(&routes(), &options);
+        assert_eq!((refused, diagnostics), (vec![], vec![]), "variant {number}");
         let said = directory.validate(&configuration);
         assert_eq!(said, "", "variant {number}\n{}", configuration.text());
     }

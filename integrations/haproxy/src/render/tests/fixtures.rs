@@ -23,7 +23,7 @@ fn check(case: &str, change: impl Fn(&mut Options)) {
     };
     change(&mut options);
     let mut rendered = render(&routed(case), &options);
-    assert_eq!((&rendered.refused, &rendered.complaints), (&vec![], &vec![]), "{case}");
+    assert_eq!((&rendered.refused, &rendered.diagnostics), (&vec![], &vec![]), "{case}");
 
     let file = directory.write(&rendered.configuration);
     let verify = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testing/fixtures/haproxy/verify.py");

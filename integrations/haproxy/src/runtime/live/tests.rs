@@ -33,7 +33,7 @@ async fn no_request_fails_while_servers_change() {
         let new = Origin::start().await;
         let desired = edge.configuration(&[(&origins[1], Draining), (&new, Ready)]);
         let followed = settle(&mut live, desired).await;
-        assert_eq!((&followed.reload, &followed.complaints[..]), (&None, &[][..]), "{round}");
+        assert_eq!((&followed.reload, &followed.diagnostics[..]), (&None, &[][..]), "{round}");
         let desired = edge.configuration(&[(&origins[1], Ready), (&new, Ready)]);
         settle(&mut live, desired).await;
         load.wait_for(200).await;

@@ -127,7 +127,7 @@ proptest! {
                 app.tasks = tasks.map(|(number, condition)| task(number, condition)).collect();
                 app.since = Index(change.since);
             }
-            let now = Apps { apps: apps.values().cloned().collect(), complaints: Vec::new() };
+            let now = Apps { apps: apps.values().cloned().collect(), diagnostics: Vec::new() };
             let mut inputs = Inputs {
                 apps: Arc::new(now),
                 options: Arc::clone(&options),
@@ -138,7 +138,7 @@ proptest! {
             if let Some(updated) = &updated {
                 prop_assert_eq!(&updated.configuration, &whole.configuration);
                 prop_assert_eq!(&updated.structure, &whole.structure);
-                prop_assert_eq!(&updated.complaints, &whole.complaints);
+                prop_assert_eq!(&updated.diagnostics, &whole.diagnostics);
                 prop_assert_eq!(&updated.left_out, &whole.left_out);
             }
             memory = inputs.memory;

@@ -33,11 +33,11 @@ impl Known {
         let mut item = Item { app: self.defined_app(id), ..Item::default() };
         let Some(app) = self.apps.get_mut(id) else { return item };
 
-        item.complaints.clone_from(&app.diagnostics);
+        item.diagnostics.clone_from(&app.diagnostics);
         for KnownTask { task, definition, listed, .. } in app.tasks.values_mut() {
             let make = || list(task, definition, &self.framework, &mut self.hosts);
             item.instances.extend(listed.get_or_insert_with(make).clone());
-            item.complaints.extend(self.hosts.error(&task.host).map(|why| {
+            item.diagnostics.extend(self.hosts.error(&task.host).map(|why| {
                 let detail =
                     format!("app {}: host {}: {why}", id.escape_debug(), task.host.escape_debug());
                 Diagnostic { cause: "host name cannot be resolved", detail }

@@ -17,17 +17,17 @@ impl Known {
                 claims.entry(port.service_port).or_default().insert((&app.definition.since, id));
             }
         }
-        let mut complaints = Vec::new();
+        let mut diagnostics = Vec::new();
         for (port, claims) in claims {
             let mut apps = claims.into_iter().map(|(_, id)| id.escape_debug());
             let oldest = apps.next().expect("a port has a claim");
-            complaints.extend(apps.map(|app| Diagnostic {
+            diagnostics.extend(apps.map(|app| Diagnostic {
                 cause: "several apps have one service port",
                 detail: format!(
                     "app {app}: service port {port} is also that of {oldest}; give one of them another port"
                 ),
             }));
         }
-        complaints
+        diagnostics
     }
 }

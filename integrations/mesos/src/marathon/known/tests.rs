@@ -111,7 +111,7 @@ fn each_task_becomes_an_instance_in_its_phase() {
         "redis-tutorial app.1 10.0.1.95 :24936 Running",
     ];
     assert_eq!(lines(&set), expected);
-    assert_eq!(set.complaints(), []);
+    assert_eq!(set.diagnostics(), []);
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn the_apps_of_old_versions_are_read() {
         "oldest 00001 192.168.59.2 :31600 Running",
     ];
     assert_eq!(lines(&set), expected);
-    assert_eq!(set.complaints(), []);
+    assert_eq!(set.diagnostics(), []);
 }
 
 /// Row M8: both sources know the same of a task.
@@ -318,7 +318,7 @@ fn what_cannot_be_read_costs_only_itself() {
     assert_eq!(read(&mut known, apps.to_string().as_bytes()), 0);
     assert_eq!(ids(&mut known), (vec!["f".into(), "a".into(), "b".into()], vec![]));
     let set = known.set();
-    let details: Vec<String> = set.complaints().into_iter().map(|one| one.detail).collect();
+    let details: Vec<String> = set.diagnostics().into_iter().map(|one| one.detail).collect();
     let expected = [
         "app /broken: invalid type: list, expected an object",
         "app /fine: task f: 70000 is no port",
@@ -337,11 +337,11 @@ fn what_cannot_be_read_costs_only_itself() {
 fn a_host_name_that_cannot_be_resolved_is_reported_with_its_app() {
     let mut known =
         known(&web(&["a"], json!({"tasks": [{"id": "a", "host": "db1", "ports": [1]}]})));
-    assert_eq!(known.set().complaints(), []);
+    assert_eq!(known.set().diagnostics(), []);
     assert_eq!(known.hosts_due(Duration::ZERO), ["db1"]);
     assert!(known.set_host(&"db1".into(), Err("no such host".to_owned()), Duration::ZERO));
     let set = known.set();
-    assert_eq!(set.complaints()[0].detail, "app /web: host db1: no such host");
+    assert_eq!(set.diagnostics()[0].detail, "app /web: host db1: no such host");
     assert_eq!(task_of(set.instances().next().unwrap()).host_addresses, [] as [IpAddr; 0]);
     let later = known.hosts_due(Duration::from_secs(60));
     assert_eq!(later, ["db1"]);
@@ -349,7 +349,7 @@ fn a_host_name_that_cannot_be_resolved_is_reported_with_its_app() {
     assert!(known.set_host(&"db1".into(), Ok(found.clone()), Duration::from_secs(60)));
     let set = known.set();
     assert_eq!(
-        (task_of(set.instances().next().unwrap()).host_addresses.clone(), set.complaints()),
+        (task_of(set.instances().next().unwrap()).host_addresses.clone(), set.diagnostics()),
         (found, vec![])
     );
 }
@@ -368,7 +368,7 @@ fn a_service_port_of_two_apps_is_reported_without_an_owner() {
     let ports = |known: &mut Known| {
         let set = known.set();
         let port = |listed: &Listed| task_of(listed).ports[0].service_port;
-        (set.instances().map(port).collect::<Vec<_>>(), set.complaints())
+        (set.instances().map(port).collect::<Vec<_>>(), set.diagnostics())
     };
     let (given, diagnostics) = ports(&mut known);
     assert_eq!(given, [10000, 10000], "a load balancer decides who gets it");
@@ -421,8 +421,8 @@ fn the_health_of_a_task_follows_events() {
         assert_eq!(phase(&mut known), Phase::Unhealthy, "no result yet");
         let mut health = |kind, field: &str, is: Value| {
             let fields = json!({"appId": "/web", "instanceId": instance, field: is});
-            let wanted = event(&mut known, kind, fields);
-            (phase(&mut known), wanted.len())
+            let desired = event(&mut known, kind, fields);
+            (phase(&mut known), desired.len())
         };
         // Of several health checks, the event does not say which, so the app is read.
         let (alive, reads) = match checks["healthChecks"].as_array().unwrap().len() {
@@ -459,7 +459,7 @@ fn a_pod_that_cannot_be_read_is_reported_until_it_can() {
     let mut causes = |status: &[u8]| {
         known.replace(&Scope::Pods, pods::many(status).unwrap(), Instant::now());
         read(&mut known, &web(&["a"], json!({})));
-        known.set().complaints().iter().map(|diagnostic| diagnostic.cause).collect::<Vec<_>>()
+        known.set().diagnostics().iter().map(|diagnostic| diagnostic.cause).collect::<Vec<_>>()
     };
     assert_eq!(causes(br#"[{"id": "/pod", "instances": 1}]"#), ["pod cannot be read"]);
     assert_eq!(causes(br#"[{"id": "/pod", "instances": []}]"#), [""; 0]);

@@ -76,7 +76,7 @@ redis-tutorial 10.0.1.95 "":24936 Running marathon
 report-batch 192.168.59.2 "":31990 Killing marathon [critical: the task is being killed]"#;
     assert_eq!(lines.join("\n"), expected.trim_start());
     assert!(!set.is_partial());
-    let diagnostics: Vec<String> = set.complaints().into_iter().map(|is| is.detail).collect();
+    let diagnostics: Vec<String> = set.diagnostics().into_iter().map(|is| is.detail).collect();
     assert_eq!(
         diagnostics,
         ["d34d0b5b-c3b1-4020-9bb2-bb8582252bf3-S9: 1 of its tasks wait for it, such as \
@@ -135,9 +135,9 @@ fn a_host_that_cannot_be_resolved_has_no_addresses_and_is_reported() {
             _ => None,
         });
     assert_eq!(addresses.collect::<Vec<_>>(), [0, 1]);
-    assert_eq!(set.complaints().len(), 1);
+    assert_eq!(set.diagnostics().len(), 1);
     assert_eq!(
-        set.complaints()[0].detail,
+        set.diagnostics()[0].detail,
         "nowhere: no such host; its tasks, such as 0, have no addresses"
     );
 }
@@ -152,7 +152,7 @@ fn a_port_that_is_none_is_left_out_and_reported() {
     for _ in 0..2 {
         let set = set(&mut listing, &mut cluster);
         assert_eq!(set.instances().next().unwrap().registration.instance.port, 80);
-        let diagnostics: Vec<String> = set.complaints().into_iter().map(|is| is.detail).collect();
+        let diagnostics: Vec<String> = set.diagnostics().into_iter().map(|is| is.detail).collect();
         let expected = [
             "task 0: port \"http\": 70000 is no port",
             "task 0: port \"b\" has no number",
@@ -168,7 +168,7 @@ fn the_name_that_cannot_be_used_is_reported() {
         {"id":"0","name":"*","slave_id":"a"},
         {"id":"1","name":"fine","slave_id":"a","discovery":{"name":"…"}}]}]}"#;
     let set = set(&mut Listing::default(), &mut cluster(json.as_bytes()));
-    let diagnostics: Vec<String> = set.complaints().into_iter().map(|is| is.detail).collect();
+    let diagnostics: Vec<String> = set.diagnostics().into_iter().map(|is| is.detail).collect();
     let expected =
         [r#""*" of 0: it needs a letter or digit"#, r#""…" of 1: it needs a letter or digit"#];
     assert_eq!(diagnostics, expected);

@@ -12,22 +12,22 @@ const PLAN: Plan<char> = Plan::Object(&[
     ("old", Plan::Skip),
 ]);
 
-/// The pieces, as kind, parent and JSON, and what is left over.
+/// The chunks, as kind, parent and JSON, and what is left over.
 type Split = (Vec<(char, usize, String)>, String);
 
 fn split(json: &str, cuts: &[usize]) -> Result<Split, SplitError> {
     let mut splitter = Splitter::new(&PLAN);
-    let mut pieces = Vec::new();
+    let mut chunks = Vec::new();
     let mut from = 0;
     for to in cuts.iter().copied().chain([json.len()]) {
-        splitter.push(&json.as_bytes()[from..to], &mut |piece| {
-            let json = piece.json.expect("it is small");
-            pieces.push((piece.kind, piece.parent, String::from_utf8_lossy(json).into_owned()));
+        splitter.push(&json.as_bytes()[from..to], &mut |chunk| {
+            let json = chunk.json.expect("it is small");
+            chunks.push((chunk.kind, chunk.parent, String::from_utf8_lossy(json).into_owned()));
         })?;
         from = to;
     }
     let rest = splitter.finish()?;
-    Ok((pieces, String::from_utf8(rest).expect("it was text")))
+    Ok((chunks, String::from_utf8(rest).expect("it was text")))
 }
 
 /// The same as literals.
@@ -35,10 +35,10 @@ type Expected<'e> = (&'e [(char, usize, &'e str)], &'e str);
 
 #[track_caller]
 fn check(json: &str, expected: Result<Expected<'_>, SplitError>) {
-    let expected = expected.map(|(pieces, rest)| {
-        let piece =
+    let expected = expected.map(|(chunks, rest)| {
+        let chunk =
             |(kind, parent, json): &(char, usize, &str)| (*kind, *parent, (*json).to_owned());
-        (pieces.iter().map(piece).collect::<Vec<_>>(), rest.to_owned())
+        (chunks.iter().map(chunk).collect::<Vec<_>>(), rest.to_owned())
     });
     assert_eq!(split(json, &[]), expected, "{json}");
     let all: Vec<usize> = (1..json.len()).collect();
@@ -48,8 +48,8 @@ fn check(json: &str, expected: Result<Expected<'_>, SplitError>) {
 #[test]
 fn values_are_delivered_skipped_or_left_over() {
     check(r#"{"a":[1,"x",{"y":[2]}],"b":[3]}"#, {
-        let pieces = &[('a', 0, "1"), ('a', 0, r#""x""#), ('a', 0, r#"{"y":[2]}"#)];
-        Ok((pieces, r#"{"a":[null,null,null],"b":[3]}"#))
+        let chunks = &[('a', 0, "1"), ('a', 0, r#""x""#), ('a', 0, r#"{"y":[2]}"#)];
+        Ok((chunks, r#"{"a":[null,null,null],"b":[3]}"#))
     });
     check(
         r#" { "groups" : [ { "id" : 1 , "b" : [ true ] } , { "b" : [ ] , "old" : { "a":[1] } } , {"b":[[]]} ] } "#,
@@ -88,11 +88,11 @@ fn a_value_that_is_too_large_is_not_kept() {
     let mut splitter = Splitter::new(&PLAN);
     let mut seen = Vec::new();
     let mut push = |part: &[u8]| {
-        splitter.push(part, &mut |piece| seen.push(piece.json.map(<[u8]>::len))).expect("valid");
+        splitter.push(part, &mut |chunk| seen.push(chunk.json.map(<[u8]>::len))).expect("valid");
     };
     push(br#"{"a":[""#);
     let part = vec![b'x'; 1 << 20];
-    for _ in 0..=MAX_PIECE >> 20 {
+    for _ in 0..=MAX_CHUNK >> 20 {
         push(&part);
     }
     push(br#"",1]}"#);
@@ -119,10 +119,10 @@ proptest! {
         let json = document.to_string();
         let mut cuts: Vec<usize> = cuts.iter().map(|cut| cut.index(json.len())).collect();
         cuts.sort_unstable();
-        let (pieces, rest) = split(&json, &cuts).expect("valid JSON");
-        let pieces: Vec<serde_json::Value> =
-            pieces.iter().map(|(_, _, json)| serde_json::from_str(json).expect("valid")).collect();
-        prop_assert_eq!(&pieces, &values);
+        let (chunks, rest) = split(&json, &cuts).expect("valid JSON");
+        let chunks: Vec<serde_json::Value> =
+            chunks.iter().map(|(_, _, json)| serde_json::from_str(json).expect("valid")).collect();
+        prop_assert_eq!(&chunks, &values);
         let nulls = vec![serde_json::Value::Null; values.len()];
         let expected = serde_json::json!({ "x": &values, "a": nulls, "old": null });
         prop_assert_eq!(serde_json::from_str::<serde_json::Value>(&rest).expect("valid"), expected);

@@ -84,7 +84,7 @@ pub fn request(number: i32, operation: Operation, path: &str, is_watched: bool) 
     message(&body)
 }
 
-/// Adds the rights of a user to the session.
+/// Adds the permissions of a user to the session.
 pub fn login(credentials: &str) -> Vec<u8> {
     const NUMBER: i32 = -4;
     const OPERATION: i32 = 100;

@@ -62,8 +62,8 @@ impl Log {
         compressed.write_all(&snapshot).unwrap();
 
         let before = self.view();
-        let piece = RestoreStep::Piece(compressed.finish().unwrap().into());
-        for (number, step) in (0..).zip([piece, RestoreStep::Finish(Uuid::from_u128(CLUSTER))]) {
+        let chunk = RestoreStep::Chunk(compressed.finish().unwrap().into());
+        for (number, step) in (0..).zip([chunk, RestoreStep::Finish(Uuid::from_u128(CLUSTER))]) {
             self.append(vec![Command::Restore(Box::new(Restore {
                 id: Uuid::from_u128(before.index().0.into()),
                 format: format::format_of(&snapshot),

@@ -26,14 +26,14 @@ pub fn random(dice: &mut Rng, step: u64, tokens: Tokens) -> (Operation, bool) {
 }
 
 /// The first request of an agent.
-pub fn follow(agent: u64, wanted: &[Interest], tokens: Tokens) -> Operation {
-    let wanted = encode_interests(wanted);
+pub fn follow(agent: u64, requested: &[Interest], tokens: Tokens) -> Operation {
+    let requested = encode_interests(requested);
     let tokens = Some(tokens);
     Operation::Follow(Follow {
         agent,
         sequence: 1,
         is_first: true,
-        wanted,
+        requested,
         tokens,
         ..Follow::default()
     })

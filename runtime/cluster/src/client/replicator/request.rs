@@ -97,7 +97,7 @@ impl Replicator {
         server: &Target,
         request: Follow,
     ) -> Option<Result<Response, Failure>> {
-        let is_fetch = request.is_first || !request.wanted.is_empty();
+        let is_fetch = request.is_first || !request.requested.is_empty();
         let limit = if is_fetch { FETCH_LIMIT } else { CHANGES_LIMIT };
 
         // After a restart thousands of first requests wait for their turn, and their pings would delay it.

@@ -121,10 +121,10 @@ impl<'a> Answer<'a, '_, '_> {
     /// A name has only one CNAME record (RFC 1034 §3.6.2), so one of the host names is selected at random.
     fn alias_of_service(&mut self, service: &'a ServiceRow, tag: Option<u64>) -> Option<Alias<'a>> {
         let (service, selected) = self.select(service, tag, Want::Ip);
-        if selected.wanted > 0 || selected.hosts == 0 {
+        if selected.matching > 0 || selected.hosts == 0 {
             return None;
         }
-        let has_other_records = self.scratch.select(service, tag, Want::Srv).wanted > 0;
+        let has_other_records = self.scratch.select(service, tag, Want::Srv).matching > 0;
 
         self.scratch.select(service, tag, Want::Host);
         let hosts = self.prefer_near(service, tag, Want::Host, selected.hosts);

@@ -3,14 +3,14 @@
 use super::*;
 
 #[track_caller]
-fn check(text: &str, complaint: &str) {
+fn check(text: &str, diagnostic: &str) {
     let error = Filter::compile(text, &TOY).expect_err(text);
-    assert_eq!(error.to_string(), complaint, "{text}");
+    assert_eq!(error.to_string(), diagnostic, "{text}");
 }
 
 #[test]
 fn a_syntax_error_names_the_furthest_position_and_what_was_expected() {
-    for (text, complaint) in [
+    for (text, diagnostic) in [
         (
             "Name",
             r#"1:5 (4): no match found, expected: "!=", ".", "==", "[", [ \t\r\n] or [a-zA-Z0-9_]"#,
@@ -64,7 +64,7 @@ fn a_syntax_error_names_the_furthest_position_and_what_was_expected() {
             r#"1:10 (9): no match found, expected: "contains", "in", "matches" or [ \t\r\n]"#,
         ),
     ] {
-        check(text, complaint);
+        check(text, diagnostic);
     }
 }
 
@@ -79,7 +79,7 @@ fn a_position_counts_lines_characters_and_bytes() {
 
 #[test]
 fn some_rules_report_their_own_errors() {
-    for (text, complaint) in [
+    for (text, diagnostic) in [
         ("Port == 0x50", r#"1:10 (9): rule "number": Invalid number literal"#),
         ("Port == 1.", r#"1:10 (9): rule "number": Invalid number literal"#),
         ("Port == 05", r#"1:10 (9): rule "number": Invalid number literal"#),
@@ -97,13 +97,13 @@ fn some_rules_report_their_own_errors() {
         ),
         ("Name == \"a\\qb\"", r#"1:9 (8): rule "string": invalid syntax"#),
     ] {
-        check(text, complaint);
+        check(text, diagnostic);
     }
 }
 
 #[test]
 fn unknown_fields_are_errors_without_any_row() {
-    for (text, complaint) in [
+    for (text, diagnostic) in [
         ("Nope == 1", r#"Selector "Nope" is not valid"#),
         ("Name.Nope == 1", r#"Selector "Name.Nope" is not valid"#),
         ("Self.Nope.More == 1", r#"Selector "Self.Nope" is not valid"#),
@@ -114,7 +114,7 @@ fn unknown_fields_are_errors_without_any_row() {
         ("Nope is nope", r#"1:9 (8): no match found, expected: "empty", "not" or [ \t\r\n]"#),
         ("Name == web1 or Nope == 1", r#"Selector "Nope" is not valid"#),
     ] {
-        check(text, complaint);
+        check(text, diagnostic);
     }
 }
 
@@ -147,9 +147,9 @@ fn each_type_has_its_operators() {
                 Err(error) => {
                     assert!(!allowed.contains(&operator), "{text}: {error}");
                     let name = operator.name();
-                    let wanted =
+                    let desired =
                         format!("Invalid match operator \"{name}\" for selector \"{selector}\"");
-                    assert_eq!(error.to_string(), wanted);
+                    assert_eq!(error.to_string(), desired);
                 }
             }
         }
@@ -158,7 +158,7 @@ fn each_type_has_its_operators() {
 
 #[test]
 fn a_value_is_converted_to_the_type_of_its_field() {
-    for (text, complaint) in [
+    for (text, diagnostic) in [
         (
             "Port == abc",
             r#"Failed to coerce value "abc" for selector "Port": strconv.ParseInt: parsing "abc": invalid syntax"#,
@@ -184,13 +184,13 @@ fn a_value_is_converted_to_the_type_of_its_field() {
             "Failed to compile regular expression \"[\": error parsing regexp: missing closing ]: `[`",
         ),
     ] {
-        check(text, complaint);
+        check(text, diagnostic);
     }
 }
 
 #[test]
 fn invalid_patterns_have_the_errors_of_go() {
-    for (pattern, complaint) in [
+    for (pattern, diagnostic) in [
         ("a[b", "missing closing ]: `[b`"),
         ("(a", "missing closing ): `(a`"),
         ("a)", "unexpected ): `a)`"),
@@ -217,7 +217,7 @@ fn invalid_patterns_have_the_errors_of_go() {
     ] {
         let error = Filter::compile(&format!("Name matches `{pattern}`"), &TOY).expect_err(pattern);
         let FilterError::Pattern { reason, .. } = &error else { panic!("{pattern}: {error}") };
-        assert_eq!(reason, &format!("error parsing regexp: {complaint}"), "{pattern}");
+        assert_eq!(reason, &format!("error parsing regexp: {diagnostic}"), "{pattern}");
     }
 }
 

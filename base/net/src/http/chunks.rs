@@ -1,7 +1,7 @@
-//! Response bodies: complete ones, and those that are made in pieces while the client reads.
+//! Response bodies: complete ones, and those that are made in chunks while the client reads.
 //!
-//! A piece is made once there is space for it (see `response_budget`) and the client has read most of the
-//! previous ones. So a response of any length needs memory for two or three pieces, and the data that it is
+//! A chunk is made once there is space for it (see `response_budget`) and the client has read most of the
+//! previous ones. So a response of any length needs memory for two or three chunks, and the data that it is
 //! made from is held no longer than [`Limits::answer_time`].
 
 use super::response_budget::{Reservation, ResponseBudget};
@@ -16,28 +16,28 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// The approximate size of a piece in bytes; its last row may exceed it.
-pub const PIECE: usize = 256 << 10;
+/// The approximate size of a chunk in bytes; its last row may exceed it.
+pub const CHUNK: usize = 256 << 10;
 
-/// Makes the pieces of a body one by one; dropped if the client disconnects.
-pub trait PieceSource: Send {
-    /// Makes the next piece, and returns it with the source of the remaining ones.
-    fn next(self: Box<Self>) -> NextPiece;
+/// Makes the chunks of a body one by one; dropped if the client disconnects.
+pub trait ChunkSource: Send {
+    /// Makes the next chunk, and returns it with the source of the remaining ones.
+    fn next(self: Box<Self>) -> NextChunk;
 
     /// Whether the rest cannot be made. The connection is then closed, so that the client sees an incomplete response.
     fn has_failed(&self) -> bool {
         false
     }
 
-    /// Whether the next piece may take any time. No space is reserved for such a piece, because thousands of clients
+    /// Whether the next chunk may take any time. No space is reserved for such a chunk, because thousands of clients
     /// may wait for one. So it must be small, or the same bytes for all of them.
     fn waits(&self) -> bool {
         false
     }
 }
 
-/// The future of the next piece; `None` at the end.
-pub type NextPiece = Pin<Box<dyn Future<Output = Option<(Bytes, Box<dyn PieceSource>)>> + Send>>;
+/// The future of the next chunk; `None` at the end.
+pub type NextChunk = Pin<Box<dyn Future<Output = Option<(Bytes, Box<dyn ChunkSource>)>> + Send>>;
 
 /// The body of a response.
 pub struct Body(State);
@@ -45,12 +45,12 @@ pub struct Body(State);
 enum State {
     Whole(Bytes),
     /// Not started, and not counted against the limits yet.
-    Ready(Box<dyn PieceSource>),
-    Counted(CountedPiece),
+    Ready(Box<dyn ChunkSource>),
+    Counted(CountedChunk),
     Ended,
 }
 
-type CountedPiece = Pin<Box<dyn Future<Output = Result<Option<(Bytes, Transfer)>>> + Send>>;
+type CountedChunk = Pin<Box<dyn Future<Output = Result<Option<(Bytes, Transfer)>>> + Send>>;
 
 impl Body {
     /// A complete body.
@@ -58,8 +58,8 @@ impl Body {
         Body(State::Whole(bytes.into()))
     }
 
-    /// A body that is made in pieces while it is sent.
-    pub fn pieces(source: impl PieceSource + 'static) -> Body {
+    /// A body that is made in chunks while it is sent.
+    pub fn chunks(source: impl ChunkSource + 'static) -> Body {
         Body(State::Ready(Box::new(source)))
     }
 
@@ -72,7 +72,7 @@ impl Body {
         }
     }
 
-    /// The length in bytes; `None` if it is made in pieces.
+    /// The length in bytes; `None` if it is made in chunks.
     pub(super) fn length(&self) -> Option<usize> {
         match &self.0 {
             State::Whole(bytes) => Some(bytes.len()),
@@ -81,7 +81,7 @@ impl Body {
         }
     }
 
-    /// The same body, with its pieces counted against the limits.
+    /// The same body, with its chunks counted against the limits.
     pub(super) fn counted(self, limits: SendLimits) -> Body {
         match self.0 {
             State::Ready(source) => {
@@ -134,7 +134,7 @@ impl Frames for Body {
     }
 }
 
-/// The limits for sending pieces to a client.
+/// The limits for sending chunks to a client.
 #[derive(Clone)]
 pub(super) struct SendLimits {
     pub client: IpAddr,
@@ -168,10 +168,10 @@ impl SendLimits {
         self.longest.min(self.grace + earned)
     }
 
-    /// Waits for space for a piece.
+    /// Waits for space for a chunk.
     async fn reserve(&self) -> Result<Reservation> {
         // By then, a client that does not read at all has been disconnected.
-        let room = timeout(2 * self.grace, self.answers.reserve(self.client, PIECE)).await;
+        let room = timeout(2 * self.grace, self.answers.reserve(self.client, CHUNK)).await;
         room.map_err(|_| self.disconnect(Limit::Answers, "too many responses are being sent"))
     }
 
@@ -181,12 +181,12 @@ impl SendLimits {
     }
 }
 
-/// A client that reads a body in pieces.
+/// A client that reads a body in chunks.
 struct Transfer {
-    source: Box<dyn PieceSource>,
+    source: Box<dyn ChunkSource>,
     limits: SendLimits,
     sent: u64,
-    /// The time that the client took to read, without the time for making the pieces.
+    /// The time that the client took to read, without the time for making the chunks.
     took: Duration,
     since: Option<Instant>,
 }

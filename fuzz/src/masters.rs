@@ -8,7 +8,7 @@ use mesos::mesos::listing::Listing;
 use mesos::mesos::loose;
 use mesos::mesos::masters::Masters;
 use mesos::mesos::records::{Received, Records};
-use mesos::mesos::state::{Reader, STATE, Snapshot};
+use mesos::mesos::state::{STATE, Snapshot, StateReader};
 use rutter_core::Set;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub fn mesos(bytes: &[u8]) {
 
 /// The set of a state; `None` if it cannot be read.
 fn state(parts: &[&[u8]]) -> Option<Set> {
-    let mut reader = Reader::new(&STATE, Arc::default());
+    let mut reader = StateReader::new(&STATE, Arc::default());
     for part in parts {
         reader.push(part).ok()?;
     }

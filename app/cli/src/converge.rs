@@ -1,6 +1,6 @@
 //! `rutter converge`: waits until everything that follows the catalog has applied it.
 
-use super::failure::{Failure, Outcome};
+use super::failure::{CommandFailure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, cell, items};
 use super::status;
@@ -47,7 +47,7 @@ impl Converge {
         if self.format == output::Format::Json {
             output::print_json(&found, "    ")?;
         }
-        Err(Failure { text, code: status::HAS_DIAGNOSTICS })
+        Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS })
     }
 }
 

@@ -1,6 +1,6 @@
 //! `rutter doctor`: lists registrations and clocks that are wrong.
 
-use super::failure::{Failure, Outcome};
+use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
 use super::local_time;
 use super::output::{Format, cell, items};
@@ -35,7 +35,11 @@ impl Doctor {
         let found =
             found.map_err(|why| format!("Error examining the catalog: {}", status::reason(why)))?;
         self.format.print(&found, || text(&found))?;
-        if found["Problems"] == 0 { Ok(()) } else { Err(Failure::silent(status::HAS_DIAGNOSTICS)) }
+        if found["Problems"] == 0 {
+            Ok(())
+        } else {
+            Err(CommandFailure::silent(status::HAS_DIAGNOSTICS))
+        }
     }
 }
 

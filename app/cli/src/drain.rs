@@ -1,6 +1,6 @@
 //! `rutter drain`: takes the instances of a service on a node out of use in order.
 
-use super::failure::{Failure, Outcome};
+use super::failure::{CommandFailure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, cell, items};
 use super::status;
@@ -97,7 +97,7 @@ impl Drain {
                 let text = format!(
                     "The checks of {name} have not passed within {timeout:?}, so it is still draining"
                 );
-                return Err(Failure { text, code: status::HAS_DIAGNOSTICS });
+                return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
             }
             tokio::time::sleep(RECHECK_PAUSE).await;
         }
@@ -123,7 +123,7 @@ impl Drain {
             }
             if left.is_zero() {
                 let text = format!("Still in use after {:?}:{}", self.timeout, lines(uses));
-                return Err(Failure { text, code: status::HAS_DIAGNOSTICS });
+                return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
             }
             let name = |one: &Value| format!("{}:{}", cell(&one["By"]), cell(&one["State"]));
             let names: Vec<String> = uses.iter().map(name).collect();

@@ -4,7 +4,7 @@
 
 mod text;
 
-use super::failure::{Failure, Outcome};
+use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
 use super::output::{self, Format, items};
 use super::{local_time, status};
@@ -119,7 +119,7 @@ impl Diff {
     pub async fn run(self) -> Outcome {
         let query = self.common.query(Some(self.since), self.until);
         let rows = self.common.show("diff", &query, text::diff).await?;
-        if self.exit_code && rows > 0 { Err(Failure::silent(DIFFERS)) } else { Ok(()) }
+        if self.exit_code && rows > 0 { Err(CommandFailure::silent(DIFFERS)) } else { Ok(()) }
     }
 }
 
@@ -127,7 +127,7 @@ impl Blame {
     /// Prints the rows with their authors.
     pub async fn run(self) -> Outcome {
         match self.common.show("blame", &self.common.query(None, self.at), text::blame).await? {
-            0 => Err(Failure::silent(status::HAS_DIAGNOSTICS)),
+            0 => Err(CommandFailure::silent(status::HAS_DIAGNOSTICS)),
             _ => Ok(()),
         }
     }
@@ -153,7 +153,7 @@ impl Common {
         endpoint: &str,
         query: &Query,
         text: fn(&Value, &TimeZone) -> String,
-    ) -> Result<usize, Failure> {
+    ) -> Result<usize, CommandFailure> {
         let client = self.connection.client()?;
         let path =
             path(&format!("/v1/rutter/{endpoint}/"), self.name.as_deref().unwrap_or_default());

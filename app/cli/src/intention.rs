@@ -3,7 +3,7 @@
 //! Source: Consul, "Consul Intention" and its subcommands.
 
 use clap::{Args, Subcommand};
-use client::failure::{Failure, Outcome};
+use client::failure::{CommandFailure, Outcome};
 use client::flags::ConnectionFlags;
 use client::output::{self, items, text};
 use client::{Client, ClientError, Query, path};
@@ -112,10 +112,12 @@ impl Intention {
     pub async fn run(self) -> Outcome {
         match self.command {
             Command::Check(names) => {
-                let is_allowed =
-                    names.is_allowed().await.map_err(|failure| Failure { code: 2, ..failure })?;
+                let is_allowed = names
+                    .is_allowed()
+                    .await
+                    .map_err(|failure| CommandFailure { code: 2, ..failure })?;
                 output::print(if is_allowed { "Allowed" } else { "Denied" });
-                if is_allowed { Ok(()) } else { Err(Failure::silent(1)) }
+                if is_allowed { Ok(()) } else { Err(CommandFailure::silent(1)) }
             }
             Command::Create(command) => command.run().await,
             Command::Delete(names) => names.delete().await,
@@ -144,14 +146,14 @@ fn summary(intention: &Value) -> String {
 }
 
 impl Names {
-    fn pair(&self) -> Result<(&str, &str), Failure> {
+    fn pair(&self) -> Result<(&str, &str), CommandFailure> {
         match &self.names[..] {
             [source, destination] => Ok((source, destination)),
             _ => Err("Error: command requires exactly two arguments: src and dst".into()),
         }
     }
 
-    fn target(&self, query: Query) -> Result<(String, Query), Failure> {
+    fn target(&self, query: Query) -> Result<(String, Query), CommandFailure> {
         match &self.names[..] {
             [id] => Ok((path("/v1/connect/intentions/", id), query)),
             [source, destination] => Ok((EXACT.to_owned(), between(query, source, destination))),
@@ -159,7 +161,7 @@ impl Names {
         }
     }
 
-    async fn is_allowed(&self) -> Result<bool, Failure> {
+    async fn is_allowed(&self) -> Result<bool, CommandFailure> {
         let (source, destination) = self.pair()?;
         let query = between(self.connection.query(), source, destination);
         let result =
@@ -232,7 +234,7 @@ impl Create {
         Ok(())
     }
 
-    fn intentions(&self) -> Result<Vec<Value>, Failure> {
+    fn intentions(&self) -> Result<Vec<Value>, CommandFailure> {
         if self.file {
             let read = |file| {
                 anyhow::Ok(Value::Object(serde_json::from_str(&gocompat::text::decode(
@@ -315,7 +317,7 @@ async fn list(connection: &ConnectionFlags, format: output::Format) -> Outcome {
     }
 
     if items(&all).is_empty() {
-        return Err(Failure { text: "There are no intentions.".to_owned(), code: 2 });
+        return Err(CommandFailure { text: "There are no intentions.".to_owned(), code: 2 });
     }
     let mut rows = vec![COLUMNS.map(|key| key.trim_end_matches("Name").to_owned()).to_vec()];
     rows.extend(

@@ -1,6 +1,6 @@
 //! `rutter members`.
 
-use super::failure::{Failure, Outcome};
+use super::failure::{CommandFailure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, Format, cell};
 use clap::Args;
@@ -59,7 +59,7 @@ impl Members {
         };
         members.retain(|member| status.is_match(status_of(member)));
         if members.is_empty() {
-            return Err(Failure::silent(2));
+            return Err(CommandFailure::silent(2));
         }
         members.sort_by_key(|member| (tag(member, "role") != "consul", cell(&member["Name"])));
         match self.format {

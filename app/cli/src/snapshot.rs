@@ -1,6 +1,6 @@
 //! `rutter snapshot`: saves, inspects and restores backups of the catalog.
 
-use super::failure::{Failure, Outcome};
+use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
 use super::output::{self, Format, items};
 use super::{local_time, progress};
@@ -141,7 +141,7 @@ impl Save {
         Ok(())
     }
 
-    async fn save_to_file(&self, client: &Client) -> Result<Archive, Failure> {
+    async fn save_to_file(&self, client: &Client) -> Result<Archive, CommandFailure> {
         let path = self.path(client).await?;
         let unwritten = |error: io::Error| {
             let why = output::file_error(&error);
@@ -157,7 +157,7 @@ impl Save {
     }
 
     /// A pipe cannot be read back, so a thread verifies a copy of what is written.
-    async fn save_to_stdout(&self, client: &Client) -> Result<Archive, Failure> {
+    async fn save_to_stdout(&self, client: &Client) -> Result<Archive, CommandFailure> {
         if io::stdout().is_terminal() {
             return Err(
                 "Nothing was saved: a snapshot is binary, so redirect the output or give a file"
@@ -198,7 +198,7 @@ impl Save {
     }
 
     /// The file's path, with the parts of `-append-filename` before its extension.
-    async fn path(&self, client: &Client) -> Result<PathBuf, Failure> {
+    async fn path(&self, client: &Client) -> Result<PathBuf, CommandFailure> {
         if self.append_filename.is_empty() {
             return Ok(self.file.clone());
         }
@@ -281,7 +281,10 @@ impl List {
 }
 
 /// The client, which sends the secret in a file if there is one.
-fn client(connection: &ConnectionFlags, secret_file: Option<&Path>) -> Result<Client, Failure> {
+fn client(
+    connection: &ConnectionFlags,
+    secret_file: Option<&Path>,
+) -> Result<Client, CommandFailure> {
     let client = connection.client()?;
     let Some(path) = secret_file else { return Ok(client) };
 

@@ -65,7 +65,7 @@ impl Weight {
         })
     }
 
-    async fn send(&self, method: Method) -> Result<Value, super::failure::Failure> {
+    async fn send(&self, method: Method) -> Result<Value, super::failure::CommandFailure> {
         let path = path("/v1/rutter/weights/", self.service.as_deref().unwrap_or_default());
         let query = Query::new()
             .with_some("id", self.id.as_deref())

@@ -4,7 +4,7 @@
 
 mod explanation;
 
-use super::failure::{Failure, Outcome};
+use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
 use super::local_time;
 use super::output::{self, Format, items};
@@ -107,7 +107,7 @@ impl Why {
                 output::print_bytes(text.to_string().trim_end().as_bytes());
             }
         }
-        if is_served(&found) { Ok(()) } else { Err(Failure::silent(NOTHING_SERVED)) }
+        if is_served(&found) { Ok(()) } else { Err(CommandFailure::silent(NOTHING_SERVED)) }
     }
 }
 

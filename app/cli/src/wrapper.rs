@@ -6,7 +6,7 @@
 mod program;
 mod registration;
 
-use crate::failure::{Failure, Outcome};
+use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
 use crate::services::check_flags::CheckFlags;
 use crate::services::register::parse_meta;
@@ -173,7 +173,7 @@ impl Run {
             match event {
                 Event::StopRequested(signal) => program.send(signal),
                 Event::Ended(0) => return Ok(()),
-                Event::Ended(code) => return Err(Failure::silent(code)),
+                Event::Ended(code) => return Err(CommandFailure::silent(code)),
             }
             event = program.next_event().await;
         }

@@ -11,7 +11,7 @@ use super::report::{Report, Topic};
 use super::round::{Import, Progress};
 use super::row::{Id, Part, text};
 use super::system::{Error, System};
-use client::failure::{Failure, Outcome};
+use client::failure::{CommandFailure, Outcome};
 use client::output::{self, Format};
 use client::signals::Stop;
 use client::status::HAS_DIAGNOSTICS;
@@ -79,12 +79,12 @@ impl AclMode {
 }
 
 /// The failure of a step that has changed nothing.
-pub fn unchanged(error: impl std::fmt::Display) -> Failure {
+pub fn unchanged(error: impl std::fmt::Display) -> CommandFailure {
     format!("Error: {error}. Nothing was changed.").into()
 }
 
 /// The failure of a step that may have copied some rows.
-fn interrupted(error: Error) -> Failure {
+fn interrupted(error: Error) -> CommandFailure {
     format!("Error: {error}. What was copied so far stays; repeat the command to continue.").into()
 }
 
@@ -204,7 +204,11 @@ impl Steps {
     }
 
     /// The parts that may be copied in the chosen direction, which are put into its phase.
-    async fn begin(&self, datacenter: &str, report: &mut Report) -> Result<Vec<Part>, Failure> {
+    async fn begin(
+        &self,
+        datacenter: &str,
+        report: &mut Report,
+    ) -> Result<Vec<Part>, CommandFailure> {
         let (parts, why) = match self.import.direction {
             Direction::In => (
                 self.parts_in(|phase| self.force || phase != Some(Phase::Switched)).await,
@@ -477,7 +481,7 @@ impl Steps {
                 );
             }
         }
-        if is_success { Ok(()) } else { Err(Failure::silent(HAS_DIAGNOSTICS)) }
+        if is_success { Ok(()) } else { Err(CommandFailure::silent(HAS_DIAGNOSTICS)) }
     }
 }
 

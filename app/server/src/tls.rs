@@ -221,7 +221,7 @@ impl Protection {
     /// For ever: uses files that were replaced, follows the cluster's time, and logs certificates that end soon.
     ///
     /// A certificate and its key are replaced one after the other, so an error counts when it is seen twice.
-    pub async fn follow_files(self: Arc<Self>, reader: Arc<dyn rutter_core::Reader>) {
+    pub async fn follow_files(self: Arc<Self>, reader: Arc<dyn rutter_core::CatalogReader>) {
         let mut reported = Instant::now();
         let mut failed = Failures::default();
         loop {

@@ -70,7 +70,8 @@ pub use tables::owners::Owned;
 pub use tables::requests::{REQUEST_WINDOW, REQUESTS_KEPT, RESULTS_KEPT};
 pub use tables::sessions::MAX_LOCK_DELAY;
 pub use transaction::{
-    AnyRow, Cause, Condition, Expectation, Failure, MAX_SHOWN, Operation, RowName, Selection, Shown,
+    AnyRow, Cause, Condition, Expectation, MAX_SHOWN, Operation, OperationFailure, RowName,
+    Selection, Shown,
 };
 pub use view::{AtAddress, Health, Indexed, KvRows, Offer, OwnedRows, View};
 pub use watch::{Touched, Watch};

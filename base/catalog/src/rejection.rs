@@ -1,7 +1,7 @@
 //! Why the state machine refused an entry. `http` has the texts for Consul's clients.
 
 use crate::cloud_map::CloudMapError;
-use crate::{Cause, Failure};
+use crate::{Cause, OperationFailure};
 use model::{CheckId, InstanceId, NodeId, NodeName, Owner, SessionId, Text};
 
 /// The maximum length in bytes of each text that a refusal copies from the request.
@@ -72,7 +72,7 @@ pub enum Rejection {
     TooLateToKnow,
     /// Operations of a transaction failed; in their order.
     #[error("{} operations of the transaction failed", .0.len())]
-    Failed(Vec<Failure>),
+    Failed(Vec<OperationFailure>),
     /// A change of Cloud Map is against its rules. Its API has limited the length of all ids.
     #[error(transparent)]
     CloudMap(#[from] CloudMapError),
@@ -120,7 +120,7 @@ impl Rejection {
                 holder: holder.map(node),
             },
             Rejection::Failed(failures) => {
-                Rejection::Failed(failures.into_iter().map(Failure::shortened).collect())
+                Rejection::Failed(failures.into_iter().map(OperationFailure::shortened).collect())
             }
             Rejection::QueryNameTaken(name) => Rejection::QueryNameTaken(text(name)),
             Rejection::SessionWithoutNode
@@ -133,13 +133,13 @@ impl Rejection {
     }
 }
 
-impl Failure {
-    fn shortened(self) -> Failure {
+impl OperationFailure {
+    fn shortened(self) -> OperationFailure {
         let cause = match self.cause {
             Cause::Refused(refusal) => Cause::Refused(Box::new(refusal.shortened())),
             cause => cause,
         };
-        Failure { cause, ..self }
+        OperationFailure { cause, ..self }
     }
 }
 

@@ -108,7 +108,7 @@ pub enum AnyRow {
 
 /// An operation that failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Failure {
+pub struct OperationFailure {
     /// The number of the operation in the transaction, from 0.
     pub operation: u32,
     /// Why it failed.
@@ -270,7 +270,7 @@ impl State {
         &self,
         tenant: Tenant,
         operations: &[Operation],
-    ) -> Result<Vec<Shown>, Vec<Failure>> {
+    ) -> Result<Vec<Shown>, Vec<OperationFailure>> {
         let mut report = Report::default();
         for operation in operations {
             let expects = operation.expects.as_ref();
@@ -291,7 +291,7 @@ struct Report {
     /// How many bytes of rows may still be returned.
     left: u64,
     shown: Vec<Shown>,
-    failures: Vec<Failure>,
+    failures: Vec<OperationFailure>,
 }
 
 impl Default for Report {
@@ -306,11 +306,11 @@ impl Report {
         self.operations += 1;
         match outcome {
             Ok(rows) => self.shown.extend(rows.into_iter().map(|row| Shown { operation, row })),
-            Err(cause) => self.failures.push(Failure { operation, cause }),
+            Err(cause) => self.failures.push(OperationFailure { operation, cause }),
         }
     }
 
-    fn finish(self) -> Result<Vec<Shown>, Vec<Failure>> {
+    fn finish(self) -> Result<Vec<Shown>, Vec<OperationFailure>> {
         if self.failures.is_empty() { Ok(self.shown) } else { Err(self.failures) }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A lookup has three possible results: found, absent, and *not held here*. A server holds all rows. A
 //! client agent holds only the rows that were requested from it (invariant 5), so every lookup can return
-//! [`NotHeld`]; the caller then fetches the rows with `Reader::hold`.
+//! [`NotHeld`]; the caller then fetches the rows with `CatalogReader::hold`.
 
 mod kv;
 
@@ -13,7 +13,7 @@ use crate::past::ValueDigest;
 use crate::replica::Omitted;
 use crate::state::{ServiceMark, State, TableIndexes};
 use crate::tables::owners::Owned;
-use crate::transaction::{Failure, Operation, Shown};
+use crate::transaction::{Operation, OperationFailure, Shown};
 use model::{
     Check, Folded, Index, Instance, KvEntry, KvKey, Node, NodeId, NodeName, Owner, Row, Session,
     SessionId, Status, Tenant, Timestamp,
@@ -483,7 +483,7 @@ impl View {
         &self,
         tenant: Tenant,
         operations: &[Operation],
-    ) -> Held<Result<Vec<Shown>, Vec<Failure>>> {
+    ) -> Held<Result<Vec<Shown>, Vec<OperationFailure>>> {
         for interest in operations.iter().flat_map(|operation| operation.interests(tenant)) {
             self.holds(|| interest)?;
         }

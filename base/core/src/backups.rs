@@ -1,6 +1,6 @@
 //! Saves and restores the whole catalog, as archives that are streamed in chunks (decision 0026).
 
-use crate::{BoxFuture, Credential, ReadError, Reader, Subscription, WriteError};
+use crate::{BoxFuture, CatalogReader, Credential, ReadError, Subscription, WriteError};
 use bytes::Bytes;
 use catalog::{Protection, Watch};
 use model::acl::Secret;
@@ -78,14 +78,14 @@ pub enum BackupError {
 
 /// Reports restores to those who keep rows in the catalog and must then write them again.
 pub struct Restores {
-    reader: Arc<dyn Reader>,
+    reader: Arc<dyn CatalogReader>,
     subscription: Subscription,
     last: Index,
 }
 
 impl Restores {
     /// Follows the restores from now on.
-    pub fn of(reader: &Arc<dyn Reader>) -> Restores {
+    pub fn of(reader: &Arc<dyn CatalogReader>) -> Restores {
         let subscription = reader.subscribe(&[Watch::Everything]);
         Restores { reader: Arc::clone(reader), subscription, last: reader.view().tables().restored }
     }

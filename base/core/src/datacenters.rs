@@ -4,7 +4,7 @@ use crate::{
     Backups, BoxFuture, Certificates, Credential, KeyAction, KeyReport, Leases, Member, Membership,
     MembershipError,
 };
-use crate::{Reader, Sessions, Writer};
+use crate::{CatalogReader, Sessions, Writer};
 use model::{Coordinate, Index};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -13,7 +13,7 @@ use std::time::SystemTime;
 #[derive(Clone)]
 pub struct CatalogAccess {
     /// Reads the catalog.
-    pub reader: Arc<dyn Reader>,
+    pub reader: Arc<dyn CatalogReader>,
     /// Writes the catalog.
     pub writer: Arc<dyn Writer>,
     /// Renews sessions.
@@ -23,7 +23,7 @@ pub struct CatalogAccess {
 }
 
 /// Another datacenter. This node holds those of its rows that are requested, as a client agent does (decision 0031).
-pub struct Site {
+pub struct RemoteDatacenter {
     /// Its name, in lower case.
     pub name: String,
     /// Its catalog.
@@ -35,11 +35,11 @@ pub struct Site {
     /// Its certificate authority.
     pub certificates: Arc<dyn Certificates>,
     /// Its gossip.
-    pub gossip: Arc<dyn SiteGossip>,
+    pub gossip: Arc<dyn DatacenterGossip>,
 }
 
 /// What a server of another datacenter does in its gossip for this node.
-pub trait SiteGossip: Send + Sync {
+pub trait DatacenterGossip: Send + Sync {
     /// Sends an event to all its members.
     fn fire(&self, content: Vec<u8>) -> BoxFuture<'_, Result<(), MembershipError>>;
 
@@ -66,10 +66,10 @@ pub type WanMember = (Member, Option<Coordinate>);
 /// The pool of the servers of all datacenters.
 pub trait Wan: Send + Sync {
     /// The other datacenters, the nearest first.
-    fn sites(&self) -> Arc<Vec<Arc<Site>>>;
+    fn remotes(&self) -> Arc<Vec<Arc<RemoteDatacenter>>>;
 
     /// Waits until that list is no longer this one.
-    fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<Site>>>) -> BoxFuture<'w, ()>;
+    fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<RemoteDatacenter>>>) -> BoxFuture<'w, ()>;
 
     /// Its members; a client agent gets them from its server. Empty if that has no port for the pool.
     fn members(&self) -> BoxFuture<'_, Result<Vec<WanMember>, MembershipError>>;
@@ -122,19 +122,19 @@ impl Datacenters {
     }
 
     /// The other datacenters, the nearest first.
-    pub fn sites(&self) -> Arc<Vec<Arc<Site>>> {
-        self.wan().map(Wan::sites).unwrap_or_default()
+    pub fn remotes(&self) -> Arc<Vec<Arc<RemoteDatacenter>>> {
+        self.wan().map(Wan::remotes).unwrap_or_default()
     }
 
     /// Another datacenter by name, ignoring case.
-    pub fn site(&self, name: &str) -> Option<Arc<Site>> {
-        self.sites().iter().find(|site| site.name.eq_ignore_ascii_case(name)).cloned()
+    pub fn remote(&self, name: &str) -> Option<Arc<RemoteDatacenter>> {
+        self.remotes().iter().find(|remote| remote.name.eq_ignore_ascii_case(name)).cloned()
     }
 
     /// All names: this node's own, then the others by their distance.
     pub fn names(&self) -> Vec<String> {
         std::iter::once(self.own.to_string())
-            .chain(self.sites().iter().map(|site| site.name.clone()))
+            .chain(self.remotes().iter().map(|remote| remote.name.clone()))
             .collect()
     }
 }

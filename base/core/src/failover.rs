@@ -1,6 +1,6 @@
 //! Executes a prepared query in other datacenters, for DNS and HTTP alike.
 
-use crate::{Following, Reader, evaluate_async};
+use crate::{CatalogReader, Following, evaluate_async};
 use catalog::query::Resolved;
 use catalog::{Held, View};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(2);
 /// A datacenter that does not respond is passed over: its last known instances are probably out of reach as well.
 pub async fn fail_over<T, F: Future<Output = Held<Option<T>>>>(
     query: &Resolved<'_>,
-    others: &[(&str, &Arc<dyn Reader>)],
+    others: &[(&str, &Arc<dyn CatalogReader>)],
     execute: impl Fn(usize, Arc<View>) -> F,
 ) -> (Option<T>, Vec<String>) {
     let names: Vec<&str> = others.iter().map(|(name, _)| *name).collect();

@@ -1,6 +1,6 @@
 //! The traits between the crates with IO.
 //!
-//! A face reads and writes the catalog of a datacenter through a [`Reader`] and a [`Writer`],
+//! A face reads and writes the catalog of a datacenter through a [`CatalogReader`] and a [`Writer`],
 //! registers services on this node through the [`Registrar`], and keeps data that it derives from
 //! views in a [`Projection`]. [`Consumers`] records how far those who follow the catalog have applied it. The crates
 //! `cluster` and `agent` implement these traits, and the faces depend only on the traits. [`Lifecycle`] is what an
@@ -50,7 +50,9 @@ pub use certificates::{AuthorityChange, CertificateError, Certificates, Issued, 
 pub use conditions::{Condition, ConditionKind, Urgency};
 pub use consumers::{Consumers, Position};
 pub use credential::{Credential, Denied};
-pub use datacenters::{CatalogAccess, Datacenters, Replication, Site, SiteGossip, Wan, WanMember};
+pub use datacenters::{
+    CatalogAccess, DatacenterGossip, Datacenters, RemoteDatacenter, Replication, Wan, WanMember,
+};
 pub use failover::fail_over;
 pub use join::{Expect, Finding, Join, Lookup, LookupError};
 pub use key_versions::KeyVersions;
@@ -74,7 +76,7 @@ pub use prober::Prober;
 pub use projection::Projection;
 pub use reader::Following;
 pub use reader::{
-    Consistency, LeaderContact, Leadership, LogPosition, ReadError, Reader, evaluate,
+    CatalogReader, Consistency, LeaderContact, Leadership, LogPosition, ReadError, evaluate,
     evaluate_async, introduce, with_tokens,
 };
 pub use reconciler::{Reconciled, Reconciler};

@@ -25,7 +25,7 @@ pub enum ReadError {
     /// This agent does not hold the requested rows, and no server sent them in time. Retry.
     #[error("this agent does not hold {0}, and no server responded in time")]
     NotHeld(Interest),
-    /// The rows are more than this agent may hold, or than [`Reader::hold_small`] fetches.
+    /// The rows are more than this agent may hold, or than [`CatalogReader::hold_small`] fetches.
     #[error(
         "this agent has no room for {0}; send the request to a server, or raise replica_max_bytes"
     )]
@@ -90,7 +90,7 @@ pub struct LeaderContact {
 }
 
 /// Reads the catalog of one datacenter.
-pub trait Reader: Send + Sync {
+pub trait CatalogReader: Send + Sync {
     /// The latest view on this node, for DNS and stale reads.
     fn view(&self) -> Arc<View>;
 
@@ -180,7 +180,7 @@ const NARROW_FETCHES: usize = 4;
 
 /// Evaluates a function of a view, and again with each view that has the rows it lacked.
 pub async fn evaluate<T>(
-    reader: &dyn Reader,
+    reader: &dyn CatalogReader,
     view: Arc<View>,
     limit: Duration,
     mut function: impl FnMut(&View) -> Held<T>,
@@ -191,7 +191,7 @@ pub async fn evaluate<T>(
 /// The same for a function that waits, and that may need `extra_fetches` more single rows than others. A reader that needs
 /// one node or service after the other gets all of them.
 pub async fn evaluate_async<T, F: Future<Output = Held<T>>>(
-    reader: &dyn Reader,
+    reader: &dyn CatalogReader,
     mut view: Arc<View>,
     limit: Duration,
     extra_fetches: usize,
@@ -212,7 +212,7 @@ pub async fn evaluate_async<T, F: Future<Output = Held<T>>>(
 
 /// Presents tokens, and returns this view or a later one that has those that exist.
 pub async fn with_tokens(
-    reader: &dyn Reader,
+    reader: &dyn CatalogReader,
     view: Arc<View>,
     tokens: &[Token],
 ) -> Result<Arc<View>, ReadError> {
@@ -224,7 +224,7 @@ pub async fn with_tokens(
 }
 
 /// Has a client agent fetch a token before its first use, unless there is no leader.
-pub async fn introduce(reader: &dyn Reader, token: &Token) {
+pub async fn introduce(reader: &dyn CatalogReader, token: &Token) {
     let view = reader.view();
     if view.is_filtered() && reader.contact().has_leader {
         let _else_unknown = with_tokens(reader, view, std::slice::from_ref(token)).await;

@@ -37,7 +37,7 @@ pub async fn doctor(call: Call) -> Result<Answer, Problem> {
     let mut options = params::read_options(&call)?;
     let permissions = call.authorizer();
     // The members and names of another datacenter are known only there.
-    let is_own = call.site.is_none();
+    let is_own = call.remote.is_none();
     // It contacts all members, so it is for operators.
     let pool =
         if is_own && permissions.operator_read() { call.context.pool.as_ref() } else { None };

@@ -208,7 +208,7 @@ pub(super) fn condition(report: &LeaseReport) -> Option<Condition> {
 
 /// The sources and sinks that fail on another node, and those that no node runs, for `doctor`.
 pub(super) async fn findings(call: &Call) -> Vec<Finding> {
-    if call.site.is_some() || call.must_read_agent().is_err() {
+    if call.remote.is_some() || call.must_read_agent().is_err() {
         return Vec::new();
     }
 

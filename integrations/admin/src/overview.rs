@@ -54,7 +54,7 @@ pub async fn overview(mut call: Call) -> Result<Answer, Problem> {
     }
     let permissions = call.authorizer();
     call.must_be_known(&permissions)?;
-    let datacenter = call.site.as_ref().map(|datacenter| datacenter.name.to_string());
+    let datacenter = call.remote.as_ref().map(|datacenter| datacenter.name.to_string());
     let request = Request { datacenter, list, since, permissions, gzip };
     if !follows {
         let (bytes, index) = response(&call, &request).await?;

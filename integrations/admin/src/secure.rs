@@ -32,7 +32,7 @@ pub async fn progress(call: Call) -> Result<Answer, Problem> {
 /// `PUT step/:name`.
 pub async fn run_step(call: Call) -> Result<Answer, Problem> {
     must_manage(&call)?;
-    if !call.context.datacenters.sites().is_empty() {
+    if !call.context.datacenters.remotes().is_empty() {
         let why = "other datacenters are joined, and would be cut off; give all of them certificates in files, and the same key";
         return Err(Problem::invalid(why));
     }

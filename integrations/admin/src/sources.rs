@@ -168,7 +168,7 @@ fn state(age: Option<Duration>, is_failing: bool, is_stale: bool) -> &'static st
 /// What only the sources of this agent know: the names and addresses that they could not use, and that they are not current.
 pub(super) fn findings(call: &Call) -> Vec<Finding> {
     const ADVICE: &str = "see `rutter sources`";
-    if call.site.is_some() || call.must_read_agent().is_err() {
+    if call.remote.is_some() || call.must_read_agent().is_err() {
         return Vec::new();
     }
 

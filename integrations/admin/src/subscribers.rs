@@ -57,7 +57,7 @@ pub fn of_service(call: &Call, service: &ServiceKey) -> (Vec<ClientShape>, usize
         return (Vec::new(), 0);
     }
 
-    let datacenter = call.site.as_ref().map(|datacenter| datacenter.name.as_str());
+    let datacenter = call.remote.as_ref().map(|datacenter| datacenter.name.as_str());
     let protocols = call.context.subscribers.iter();
     let mut all = Vec::from_iter(protocols.flat_map(|of| {
         of.of_service(service, datacenter).into_iter().map(|it| (it, of.protocol()))
@@ -88,7 +88,7 @@ pub fn findings(
 ) -> Vec<Finding> {
     const ADVICE: &str =
         "register it with a plain service name, an IP address, a port and a weight above 0";
-    if call.site.is_some() {
+    if call.remote.is_some() {
         return Vec::new();
     }
 

@@ -50,7 +50,7 @@ pub async fn replication(call: Call) -> Result<Answer, Problem> {
     const NEVER: &str = "0001-01-01T00:00:00Z";
     admit(&call)?;
     call.access()?;
-    if call.site.is_some() {
+    if call.remote.is_some() {
         return Err(Problem::bad(
             "the state of a datacenter's replication is known only to its own nodes",
         ));

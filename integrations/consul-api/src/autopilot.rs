@@ -165,7 +165,7 @@ pub async fn examine(call: &Call) -> Result<Vec<Server>, Problem> {
     call.here().reader.current(Consistency::Default).await?;
     let all = servers(call).await?;
     let (limits, _) = in_effect(call, true).await?;
-    let members = call.site.as_ref().map_or_else(
+    let members = call.remote.as_ref().map_or_else(
         || members::of_datacenter(&call.context),
         |remote| remote.membership.members(),
     );

@@ -6,7 +6,7 @@ use crate::recent::Recent;
 use http::StatusCode;
 use http::header::{HeaderName, HeaderValue};
 use model::Index;
-use rutter_core::{CatalogAccess, LeaderContact, Reader};
+use rutter_core::{CatalogAccess, CatalogReader, LeaderContact};
 use rutter_http::answer::{Answer, Content};
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -78,7 +78,7 @@ impl ReadFormat for ReadKind {
         call: &Call,
         options: &ReadOptions,
         found: ReadOutput,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
     ) -> Answer {
         if found.body == Body::Absent && *self == ReadKind::Plain {
             return Answer::new(StatusCode::NOT_FOUND, Content::Nothing);

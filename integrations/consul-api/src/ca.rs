@@ -36,7 +36,7 @@ pub(super) fn certificates(call: &Call) -> Result<&dyn Certificates, Problem> {
 
 fn built_in(call: &Call) -> Result<&dyn Certificates, Problem> {
     call.requested_datacenter()?;
-    let theirs = call.site.as_ref().map(|remote| &*remote.certificates);
+    let theirs = call.remote.as_ref().map(|remote| &*remote.certificates);
     Ok(theirs.or(call.context.certificates.as_deref()).ok_or(CertificateError::Disabled)?)
 }
 

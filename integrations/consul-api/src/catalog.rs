@@ -30,7 +30,7 @@ pub fn datacenter<'c>(input: &'c ReadInput) -> &'c str {
 
 /// The name of the datacenter in `?dc`, in its own spelling.
 pub fn datacenter_name(call: &Call) -> &str {
-    call.site.as_ref().map_or(call.context.datacenters.own(), |remote| &remote.name)
+    call.remote.as_ref().map_or(call.context.datacenters.own(), |remote| &remote.name)
 }
 
 /// `GET nodes`.

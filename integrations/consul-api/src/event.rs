@@ -14,7 +14,7 @@ use http::header::{HeaderName, HeaderValue};
 use model::Instance;
 use rutter_core::{GossipPool, PoolEvent, ReadError};
 use rutter_http::answer::Answer;
-use rutter_http::call::{Call, Shared};
+use rutter_http::call::{Call, HttpState};
 use rutter_http::problem::Problem;
 use rutter_http::read;
 use rutter_http::scheduler::OnOverload;
@@ -44,7 +44,7 @@ pub async fn fire(mut call: Call) -> Result<Answer, Problem> {
     let authorizer = call.authorizer();
     Problem::unless(authorizer.event_write(&event.name), "event:write", &event.name)?;
     check_size(&event)?;
-    if let Some(remote) = &call.site {
+    if let Some(remote) = &call.remote {
         remote.gossip.fire(event.encode().ok_or_else(|| too_large("after"))?).await?;
         return Ok(Answer::json(&shape(&event)));
     }
@@ -66,7 +66,7 @@ pub async fn fire(mut call: Call) -> Result<Answer, Problem> {
 }
 
 /// Keeps the events of other nodes that are addressed to this one, until the server ends.
-pub async fn receive(shared: Arc<Shared>, pool: Arc<dyn GossipPool>) {
+pub async fn receive(shared: Arc<HttpState>, pool: Arc<dyn GossipPool>) {
     while let Some(events) = shared.ending.run_until_cancelled(pool.events()).await {
         let shared = Arc::clone(&shared);
         // A filter may have to be matched with thousands of instances.
@@ -76,7 +76,7 @@ pub async fn receive(shared: Arc<Shared>, pool: Arc<dyn GossipPool>) {
     }
 }
 
-fn receive_one(shared: &Shared, received: &PoolEvent) {
+fn receive_one(shared: &HttpState, received: &PoolEvent) {
     let Some(event) = Event::decode(received.time, &received.content) else {
         return warn!("an event of another node cannot be read and is ignored");
     };
@@ -278,7 +278,7 @@ impl Filters {
     }
 }
 
-fn user_events(shared: &Shared) -> Arc<Events> {
+fn user_events(shared: &HttpState) -> Arc<Events> {
     shared.state(|| Events::new(shared.context.pool.clone()))
 }
 

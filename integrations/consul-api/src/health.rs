@@ -11,7 +11,7 @@ use catalog::{NodeKey, ServiceKey, Watch};
 use model::{Check, Index, Instance, NodeName, Row, ServiceName};
 use rutter_http::answer::append;
 use rutter_http::cache::AnyRow;
-use rutter_http::call::Shared;
+use rutter_http::call::HttpState;
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{Body, ReadInput, ReadOutput};
 use rutter_http::streaming::{self, Rows};
@@ -120,7 +120,7 @@ pub fn adopted(check: &Row<Check>, instance: &Instance) -> Row<Check> {
 /// Appends the JSON of a row, from the cache if possible.
 ///
 /// A cached node contains this datacenter's name, so the cache is not used for any other name or spelling.
-fn append_cached(shared: &Shared, datacenter: &str, out: &mut Vec<u8>, row: AnyRow) {
+fn append_cached(shared: &HttpState, datacenter: &str, out: &mut Vec<u8>, row: AnyRow) {
     let render = |out: &mut Vec<u8>| match &row {
         AnyRow::Node(node) => append(out, &NodeShape(node, datacenter)),
         AnyRow::Instance(instance) => append(out, &NodeService(instance)),

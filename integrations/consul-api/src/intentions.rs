@@ -17,7 +17,7 @@ use base64::Engine;
 use catalog::{Authorizer, ConfigEntryKey, Held, Indexed, View, Watch};
 use gocompat::quote;
 use model::{ConfigEntry, PreparedQuery, Row, Tenant};
-use rutter_core::{CatalogAccess, Reader};
+use rutter_core::{CatalogAccess, CatalogReader};
 use rutter_http::answer::{Answer, append, json};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
@@ -182,7 +182,7 @@ impl ReadFormat for MatchFormat {
         call: &Call,
         options: &ReadOptions,
         found: ReadOutput,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
     ) -> Answer {
         ReadKind::Cached.found(call, options, found, reader)
     }

@@ -60,7 +60,8 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
         report.ok_or_else(|| in_both("key size must be 16, 24 or 32 bytes"))
     };
     let own = here(action)?;
-    let remotes = if is_local_only { Default::default() } else { call.context.datacenters.sites() };
+    let remotes =
+        if is_local_only { Default::default() } else { call.context.datacenters.remotes() };
     let mut reports = of_remote_datacenters(&call, &remotes, None, "nothing was changed").await?;
     if let Some(action) = action {
         // Each datacenter checks its own members again, but by then another may have made the change.
@@ -94,7 +95,7 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
 /// Lists or changes the keys in the other datacenters, which must all succeed. `outcome` is what holds otherwise.
 async fn of_remote_datacenters(
     call: &Call,
-    remotes: &[std::sync::Arc<rutter_core::Site>],
+    remotes: &[std::sync::Arc<rutter_core::RemoteDatacenter>],
     change: Option<(KeyAction, Vec<u8>)>,
     outcome: &str,
 ) -> Result<Vec<(String, KeyReport)>, Problem> {

@@ -67,7 +67,7 @@ use http::{HeaderName, HeaderValue};
 use model::Owner;
 use net::http::Request;
 use rutter_http::answer::Answer;
-use rutter_http::call::Shared;
+use rutter_http::call::HttpState;
 use rutter_http::context::Context;
 use rutter_http::dialect::{Call, Dialect, Routing, WebPage};
 use rutter_http::problem::Problem;
@@ -101,7 +101,7 @@ impl Dialect for Consul {
         &self.routes
     }
 
-    fn start(&self, shared: &Arc<Shared>) {
+    fn start(&self, shared: &Arc<HttpState>) {
         if let Some(pool) = shared.context.pool.clone() {
             tokio::spawn(event::receive(Arc::clone(shared), pool));
         }

@@ -127,7 +127,9 @@ pub fn servers(context: &Context) -> Vec<LogServer> {
 
 /// The same for the datacenter that a request is for.
 pub fn servers_for(call: &Call) -> Vec<LogServer> {
-    call.site.as_ref().map_or_else(|| servers(&call.context), |remote| remote.membership.servers())
+    call.remote
+        .as_ref()
+        .map_or_else(|| servers(&call.context), |remote| remote.membership.servers())
 }
 
 /// The servers of all datacenters with their coordinates; without a pool for them only this node.

@@ -28,7 +28,8 @@ pub fn tags(guards: MeshGuards) -> impl Iterator<Item = (String, String)> {
 
 /// The strictest of this node's and those of the servers of the request's datacenter.
 pub(super) fn of(call: &Call) -> MeshGuards {
-    let own = if call.site.is_none() { call.context.settings.mesh } else { MeshGuards::default() };
+    let own =
+        if call.remote.is_none() { call.context.settings.mesh } else { MeshGuards::default() };
     let mut servers = call.membership().map(|it| it.members()).unwrap_or_default();
     servers.retain(|member| is_server(member) && member.status != MemberStatus::Left);
     let has = |tag| servers.iter().any(|server| server.tags.contains_key(tag));

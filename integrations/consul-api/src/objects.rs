@@ -5,7 +5,7 @@
 //! permissions.
 
 use super::blocking::ReadKind;
-use rutter_core::{CatalogAccess, Reader};
+use rutter_core::{CatalogAccess, CatalogReader};
 use rutter_http::answer::{Answer, Content};
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -40,7 +40,7 @@ impl ReadFormat for ObjectFormat {
         call: &Call,
         options: &ReadOptions,
         found: ReadOutput,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
     ) -> Answer {
         // Unlike `Plain`, it has an index for what is absent.
         let with = |body| ReadKind::Kv.found(call, options, ReadOutput { body, ..found }, reader);

@@ -11,7 +11,7 @@ use super::error;
 use catalog::{Authorizer, Command, View, Watch};
 use http::header::{ALLOW, HeaderValue};
 use model::{PreparedQuery, QueryId, Row};
-use rutter_core::{CatalogAccess, Consistency, Reader};
+use rutter_core::{CatalogAccess, CatalogReader, Consistency};
 use rutter_http::answer::{Answer, append, json};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
@@ -75,7 +75,7 @@ impl ReadFormat for Format {
         call: &'c Call,
     ) -> Option<rutter_core::BoxFuture<'c, Option<ReadOutput>>> {
         let remotes =
-            Some(call.context.datacenters.sites()).filter(|remotes| !remotes.is_empty())?;
+            Some(call.context.datacenters.remotes()).filter(|remotes| !remotes.is_empty())?;
         let (Action::Execute, name) = action(call) else { return None };
         Some(Box::pin(execute::fail_over(call, name, remotes)))
     }
@@ -85,7 +85,7 @@ impl ReadFormat for Format {
         call: &Call,
         options: &ReadOptions,
         mut found: ReadOutput,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
     ) -> Answer {
         if action(call).0 != Action::Definition {
             execute::add_meta(call, options, &mut found, reader);

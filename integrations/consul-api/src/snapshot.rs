@@ -53,7 +53,7 @@ pub async fn restore(mut call: Call) -> Result<Answer, Problem> {
     };
     let present =
         call.here().reader.current(Consistency::Default).await.map(|view| view.protection());
-    let bootstraps_itself = call.site.is_none() && call.context.settings.has_initial_management;
+    let bootstraps_itself = call.remote.is_none() && call.context.settings.has_initial_management;
     let (report, exposure) = oneshot::channel();
     let check = Box::new(move |saved: catalog::Protection| {
         let present = present?;
@@ -120,6 +120,6 @@ fn secret(call: &Call) -> Result<Option<Secret>, Problem> {
 fn backups(call: &Call) -> Result<Arc<dyn Backups>, Problem> {
     call.requested_datacenter()?;
     Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
-    let theirs = call.site.as_ref().map(|remote| &remote.backups);
+    let theirs = call.remote.as_ref().map(|remote| &remote.backups);
     theirs.or(call.context.backups.as_ref()).cloned().ok_or(Problem::Disabled("Snapshot"))
 }

@@ -15,7 +15,8 @@ use super::types::{BareCheck, BareService, KvPair, NodeShape};
 use bytes::Bytes;
 use catalog::acl::{Access, Resource};
 use catalog::{
-    AnyRow, Authorizer, Command, Failure, Held, Operation, Outcome, Rejection, Reply, Shown, View,
+    AnyRow, Authorizer, Command, Held, Operation, OperationFailure, Outcome, Rejection, Reply,
+    Shown, View,
 };
 use http::StatusCode;
 use http::header::{HeaderName, HeaderValue};
@@ -174,7 +175,7 @@ async fn write(call: &Call, mut ops: Vec<Op>) -> Result<Answer, Problem> {
 }
 
 /// The approximate size of the outcome as JSON, with values in base64.
-fn rendered_size(outcome: &Result<Vec<Shown>, Vec<Failure>>) -> usize {
+fn rendered_size(outcome: &Result<Vec<Shown>, Vec<OperationFailure>>) -> usize {
     const FRAME: usize = 256;
     let row = |shown: &Shown| match &shown.row {
         AnyRow::Kv(key, row) => FRAME + key.as_bytes().len() + row.value.len() / 3 * 4,
@@ -237,7 +238,7 @@ impl Renderer<'_> {
         &self,
         call: &Call,
         fingerprint: u64,
-        find: impl FnOnce() -> Held<Result<Vec<Shown>, Vec<Failure>>>,
+        find: impl FnOnce() -> Held<Result<Vec<Shown>, Vec<OperationFailure>>>,
     ) -> Result<Answer, Stop> {
         if !self.ops.iter().any(|op| op.verb == "get-tree") {
             let outcome = find()?;
@@ -267,12 +268,12 @@ impl Renderer<'_> {
         Ok(Answer { status, ..answer })
     }
 
-    fn answer(&self, outcome: Result<Vec<Shown>, Vec<Failure>>) -> Answer {
+    fn answer(&self, outcome: Result<Vec<Shown>, Vec<OperationFailure>>) -> Answer {
         let (status, body) = self.render(outcome);
         Answer::new(status, Content::Json(body))
     }
 
-    fn render(&self, outcome: Result<Vec<Shown>, Vec<Failure>>) -> (StatusCode, Bytes) {
+    fn render(&self, outcome: Result<Vec<Shown>, Vec<OperationFailure>>) -> (StatusCode, Bytes) {
         let shown = match outcome {
             Ok(shown) => shown,
             Err(failures) => {
@@ -289,8 +290,8 @@ impl Renderer<'_> {
     }
 }
 
-fn errors(ops: &[Op], failures: &[Failure]) -> Vec<OperationError> {
-    let operation_error = |failure: &Failure| {
+fn errors(ops: &[Op], failures: &[OperationFailure]) -> Vec<OperationError> {
+    let operation_error = |failure: &OperationFailure| {
         let op_index = failure.operation as usize;
         let what = plan::what(ops.get(op_index)?, &failure.cause);
         Some(OperationError { op_index, what })

@@ -98,14 +98,14 @@ pub struct Aws {
 pub struct AwsError {
     /// The operation.
     pub call: &'static str,
-    pub failure: Failure,
+    pub failure: FailureKind,
     /// The details.
     pub message: String,
 }
 
 /// The kind of a failure.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Failure {
+pub enum FailureKind {
     /// There are no credentials.
     Credentials,
     /// There was no complete response.
@@ -181,26 +181,30 @@ fn loader(access: &Access) -> ConfigLoader {
 }
 
 impl AwsError {
-    fn new(call: &'static str, failure: Failure, message: impl AsRef<str>) -> AwsError {
+    fn new(call: &'static str, failure: FailureKind, message: impl AsRef<str>) -> AwsError {
         let letters = message.as_ref().chars().filter(|letter| !letter.is_control());
         AwsError { call, failure, message: letters.take(SHOWN_MESSAGE).collect() }
     }
 
     fn late(call: &'static str, limit: Duration) -> AwsError {
-        AwsError::new(call, Failure::Transport, format!("no response within {} s", limit.as_secs()))
+        AwsError::new(
+            call,
+            FailureKind::Transport,
+            format!("no response within {} s", limit.as_secs()),
+        )
     }
 
     fn incomplete(call: &'static str, message: impl AsRef<str>) -> AwsError {
-        AwsError::new(call, Failure::Incomplete, message)
+        AwsError::new(call, FailureKind::Incomplete, message)
     }
 
     /// Whether the service has returned one of these codes.
     pub fn has_code(&self, codes: &[&str]) -> bool {
-        matches!(&self.failure, Failure::Service(_, code) if codes.contains(&code.as_str()))
+        matches!(&self.failure, FailureKind::Service(_, code) if codes.contains(&code.as_str()))
     }
 
     fn is_transient(&self) -> bool {
-        matches!(self.failure, Failure::Transport | Failure::Service(500.., _))
+        matches!(self.failure, FailureKind::Transport | FailureKind::Service(500.., _))
             || self.has_code(THROTTLED)
             || self.has_code(TIMED_OUT)
     }
@@ -209,18 +213,20 @@ impl AwsError {
 impl From<AwsError> for Diagnostic {
     fn from(error: AwsError) -> Diagnostic {
         let cause = match error.failure {
-            Failure::Credentials => "no credentials for AWS",
-            Failure::Transport => "AWS cannot be read",
-            Failure::Incomplete => "response of AWS is incomplete",
+            FailureKind::Credentials => "no credentials for AWS",
+            FailureKind::Transport => "AWS cannot be read",
+            FailureKind::Incomplete => "response of AWS is incomplete",
             _ if error.has_code(REJECTED) => "AWS rejects the credentials",
             _ if error.has_code(DENIED) => "AWS denies access",
             _ if error.has_code(THROTTLED) => "AWS throttles the calls",
-            Failure::Service(..) => "AWS returns an error",
+            FailureKind::Service(..) => "AWS returns an error",
         };
         let AwsError { call, failure, message } = error;
         let detail = match failure {
-            Failure::Service(status, code) if code.is_empty() => format!("{call}: status {status}"),
-            Failure::Service(_, code) => format!("{call}: {code}: {message}"),
+            FailureKind::Service(status, code) if code.is_empty() => {
+                format!("{call}: status {status}")
+            }
+            FailureKind::Service(_, code) => format!("{call}: {code}: {message}"),
             _ => format!("{call}: {message}"),
         };
         Diagnostic { cause, detail }

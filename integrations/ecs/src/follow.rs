@@ -23,7 +23,7 @@ use algorithms::sync::lock;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::{Tenant, Text};
-use rutter_core::{BoxFuture, Diagnostic, Publisher, Reader, Set, Source};
+use rutter_core::{BoxFuture, CatalogReader, Diagnostic, Publisher, Set, Source};
 use sources::upstream::Backoff;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -41,7 +41,7 @@ const FIRST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The source before it runs.
 pub struct Ecs {
     pub config: Config,
-    pub catalog: Arc<dyn Reader>,
+    pub catalog: Arc<dyn CatalogReader>,
 }
 
 /// What the loops and the receivers of events share.
@@ -64,7 +64,7 @@ struct State {
 
 struct Poller {
     config: Config,
-    catalog: Arc<dyn Reader>,
+    catalog: Arc<dyn CatalogReader>,
     aws: Aws,
     shared: Arc<SourceState>,
     mailbox: Arc<Mailbox>,

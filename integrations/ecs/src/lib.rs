@@ -54,7 +54,7 @@ use sources::{Scope, SourceFactory, Tools};
 #[cfg(feature = "ecs")]
 #[doc(hidden)]
 pub mod judged {
-    pub use crate::aws::{Aws, AwsError, Endpoints, Failure, Variant};
+    pub use crate::aws::{Aws, AwsError, Endpoints, FailureKind, Variant};
     pub use crate::documents::*;
     pub use crate::settings::{Access, Login};
 }

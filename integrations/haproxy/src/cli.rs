@@ -1,7 +1,7 @@
 //! `rutter haproxy`: the state and the configuration of a HAProxy that the agent controls.
 
 use clap::{Args, Subcommand};
-use client::failure::{Failure, Outcome};
+use client::failure::{CommandFailure, Outcome};
 use client::flags::ClientFlags;
 use client::output::{self, Format, cell, items};
 use client::status;
@@ -71,7 +71,7 @@ impl Haproxy {
 }
 
 impl Sink {
-    async fn page(&self, page: &str) -> Result<String, Failure> {
+    async fn page(&self, page: &str) -> Result<String, CommandFailure> {
         let client = self.client.client()?;
         let name = match &self.name {
             Some(name) => name.clone(),
@@ -84,7 +84,7 @@ impl Sink {
 }
 
 /// The name of the agent's only HAProxy.
-async fn only_sink(client: &Client) -> Result<String, Failure> {
+async fn only_sink(client: &Client) -> Result<String, CommandFailure> {
     let sinks = client.get_json("/v1/rutter/sinks", &Query::new()).await.map_err(status::reason)?;
     let sinks = items(&sinks).iter().filter(|sink| sink["Kind"] == "haproxy");
     let names: Vec<String> = sinks.map(|sink| cell(&sink["Name"])).collect();

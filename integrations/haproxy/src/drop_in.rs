@@ -19,7 +19,7 @@ mod values;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
-use client::failure::Failure;
+use client::failure::CommandFailure;
 use client::output;
 use integration::Program;
 use std::ffi::OsString;
@@ -63,7 +63,7 @@ impl Invocation {
     }
 
     /// The flags; help is printed and ends the command like an error without a message.
-    fn parse<F: Parser>(&self) -> Result<F, Failure> {
+    fn parse<F: Parser>(&self) -> Result<F, CommandFailure> {
         let matches = self.definition::<F>().try_get_matches_from(&self.arguments);
         matches.and_then(|matches| F::from_arg_matches(&matches)).map_err(unparsed)
     }
@@ -74,16 +74,16 @@ impl Invocation {
     }
 
     /// The failure for flags that cannot be used as they are.
-    fn misuse<F: Parser>(&self, why: &str) -> Failure {
+    fn misuse<F: Parser>(&self, why: &str) -> CommandFailure {
         unparsed(self.definition::<F>().error(ErrorKind::ValueValidation, why))
     }
 }
 
-fn unparsed(error: clap::Error) -> Failure {
+fn unparsed(error: clap::Error) -> CommandFailure {
     let text = error.render().to_string().trim_end().to_owned();
     if error.kind() != ErrorKind::DisplayHelp {
-        return Failure { text, code: USAGE };
+        return CommandFailure { text, code: USAGE };
     }
     output::print(&text);
-    Failure::silent(0)
+    CommandFailure::silent(0)
 }

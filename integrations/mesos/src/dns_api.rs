@@ -25,7 +25,7 @@ use http::header::ACCEPT;
 use http::{HeaderMap, StatusCode};
 use model::Owner;
 use net::http::Request;
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use rutter_http::admission::Class;
 use rutter_http::answer::{Answer, Content, indent, json};
 use rutter_http::call::Call;
@@ -202,7 +202,13 @@ impl ReadFormat for Format {
         Ok(ReadOptions { consistency: None, ..ReadOptions::default() })
     }
 
-    fn found(&self, call: &Call, _: &ReadOptions, found: ReadOutput, _: &dyn Reader) -> Answer {
+    fn found(
+        &self,
+        call: &Call,
+        _: &ReadOptions,
+        found: ReadOutput,
+        _: &dyn CatalogReader,
+    ) -> Answer {
         let Body::Json(text) = found.body else {
             return Answer::new(NOT_FOUND, Content::Typed(JSON, Bytes::from_static(b"[]")));
         };

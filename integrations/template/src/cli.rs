@@ -4,7 +4,7 @@ use crate::{Identity, Once};
 use catalog::format::{decode_changes, encode_interest};
 use catalog::{Acl, Interest, Replica, View};
 use clap::Args;
-use client::failure::{Failure, Outcome};
+use client::failure::{CommandFailure, Outcome};
 use client::flags::ClientFlags;
 use client::{Client, Query};
 use client::{output, status};
@@ -80,7 +80,7 @@ impl integration::Run for Template {
                 fetch(&client, need, rows).await
             })
             .await
-            .map_err(Failure::from)
+            .map_err(CommandFailure::from)
         })?;
         warnings.iter().for_each(|it| output::eprint(&format!("Warning: {it}")));
         match destination {

@@ -2,7 +2,7 @@
 
 use super::Api;
 use algorithms::sync::lock;
-use rutter_core::{Reader, Sources};
+use rutter_core::{CatalogReader, Sources};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -30,7 +30,7 @@ pub struct Agent {
     /// Its names.
     pub identity: Identity,
     /// Its catalog.
-    pub reader: Option<Arc<dyn Reader>>,
+    pub reader: Option<Arc<dyn CatalogReader>>,
     /// Its sources.
     pub sources: Option<Arc<dyn Sources>>,
     /// The APIs that it serves, with their bound addresses.

@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use client::Query;
-use client::failure::{Failure, Outcome};
+use client::failure::{CommandFailure, Outcome};
 use client::flags::ClientFlags;
 use client::output::{self, Format, cell, items};
 use client::status;
@@ -74,19 +74,19 @@ impl integration::Run for Vip {
             }
             Command::Test { vip, client } => test(items(&get(&client, &vip)?)),
         };
-        if is_well { Ok(()) } else { Err(Failure::silent(2)) }
+        if is_well { Ok(()) } else { Err(CommandFailure::silent(2)) }
     }
 }
 
 impl Shown {
-    fn print(self, vip: &str, text: impl Fn(&Value) -> String) -> Result<Value, Failure> {
+    fn print(self, vip: &str, text: impl Fn(&Value) -> String) -> Result<Value, CommandFailure> {
         let found = get(&self.client, vip)?;
         self.format.print(&found, || text(&found))?;
         Ok(found)
     }
 }
 
-fn get(client: &ClientFlags, vip: &str) -> Result<Value, Failure> {
+fn get(client: &ClientFlags, vip: &str) -> Result<Value, CommandFailure> {
     let client = client.client()?;
     let path = match vip.trim_start_matches('/') {
         "" => "/v1/rutter/vips".to_owned(),

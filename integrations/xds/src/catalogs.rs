@@ -4,7 +4,7 @@
 
 use catalog::{Authorizer, Interest, NotHeld, Token, View};
 use model::Text;
-use rutter_core::{Datacenters, LeaderContact, Reader, TokenUse};
+use rutter_core::{CatalogReader, Datacenters, LeaderContact, TokenUse};
 use rutter_http::access::{AccessSettings, DownPolicy};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub struct Caller {
 
 /// The newest view of a catalog, as a caller sees it.
 pub struct CallerView {
-    pub reader: Arc<dyn Reader>,
+    pub reader: Arc<dyn CatalogReader>,
     pub view: Arc<View>,
     pub token: Token,
     pub permissions: Authorizer,
@@ -39,13 +39,13 @@ pub struct CallerView {
 /// Why there is no resource yet. An empty or older one would replace the good one that the client has.
 pub enum Lack {
     /// This node has not joined the cluster yet.
-    Catalog(Arc<dyn Reader>),
+    Catalog(Arc<dyn CatalogReader>),
     /// This agent does not hold these rows yet.
-    Rows(Arc<dyn Reader>, Interest),
+    Rows(Arc<dyn CatalogReader>, Interest),
     /// The token may be newer than the view.
-    Token(Arc<dyn Reader>),
+    Token(Arc<dyn CatalogReader>),
     /// The client has seen a newer state of the catalog of this datacenter, which is `None` for the own one.
-    Behind(Arc<dyn Reader>, Option<Text>),
+    Behind(Arc<dyn CatalogReader>, Option<Text>),
     /// The table of DNS does not have the rows of this name yet.
     Unencoded(dns::ZoneName),
     /// Nothing can be done but wait.
@@ -76,15 +76,15 @@ impl CallerView {
 }
 
 impl Catalogs {
-    pub fn own(&self) -> &Arc<dyn Reader> {
+    pub fn own(&self) -> &Arc<dyn CatalogReader> {
         &self.datacenters.here().reader
     }
 
     /// The catalog of the own datacenter, or of the named one.
-    pub fn reader(&self, datacenter: Option<&str>) -> Result<Arc<dyn Reader>, Lack> {
+    pub fn reader(&self, datacenter: Option<&str>) -> Result<Arc<dyn CatalogReader>, Lack> {
         let Some(name) = datacenter else { return Ok(Arc::clone(self.own())) };
 
-        match self.datacenters.site(name) {
+        match self.datacenters.remote(name) {
             Some(datacenter) => Ok(Arc::clone(&datacenter.access.reader)),
             None => Err(Lack::Other(format!("there is no path to the datacenter {name}"))),
         }
@@ -119,7 +119,7 @@ impl Catalogs {
     /// The caller's token, with the `down_policy` applied if no leader has confirmed it for too long.
     fn presented_token(
         &self,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
         view: &View,
         caller: &Caller,
     ) -> Result<Token, Lack> {

@@ -17,7 +17,7 @@ use crate::handle::{Config, Definitions, MAX_QUEUED};
 use crate::local::{Local, Operation};
 use crate::probe::Observation;
 use crate::store::{Done, Store};
-use crate::sync::{self, CatalogTags, Failure, MAX_RETRY, Report, Syncer, is_still_registered};
+use crate::sync::{self, CatalogTags, MAX_RETRY, PassFailure, Report, Syncer, is_still_registered};
 use crate::time::Moment;
 use algorithms::backoff::Jitter;
 use aliases::{Round, TargetRows};
@@ -111,7 +111,7 @@ enum Event {
 /// The result of a spawned task.
 enum Task {
     Probed(Observation),
-    Synced(Result<Report, Failure>),
+    Synced(Result<Report, PassFailure>),
     AliasRound(Round),
 }
 
@@ -428,7 +428,7 @@ impl EventLoop {
     }
 
     /// Handles the result of a pass of anti-entropy, and answers the callers whose changes it has written.
-    fn pass_ended(&mut self, result: Result<Report, Failure>) {
+    fn pass_ended(&mut self, result: Result<Report, PassFailure>) {
         let now = self.now();
         match result {
             Ok(report) => {

@@ -9,7 +9,7 @@ mod pass;
 mod plan;
 mod tokens;
 
-pub use pass::{Failure, Report, run};
+pub use pass::{PassFailure, Report, run};
 pub use plan::{CatalogTags, Scope, is_still_registered};
 
 use crate::local::Touched;

@@ -4,7 +4,7 @@ mod process_tree;
 
 pub use process_tree::ProcessTree;
 
-use super::failure::Failure;
+use super::failure::CommandFailure;
 use crate::signals::Stop;
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
@@ -60,7 +60,7 @@ fn go_name(signal: Signal) -> String {
 }
 
 /// Receives SIGINT and SIGTERM, which end a command.
-pub fn listen_for_stop() -> Result<Stop, Failure> {
+pub fn listen_for_stop() -> Result<Stop, CommandFailure> {
     Stop::listen().map_err(|error| format!("cannot listen for signals: {error}").into())
 }
 
@@ -74,7 +74,7 @@ pub struct Forwarded {
 
 impl Forwarded {
     /// Installs the handlers.
-    pub fn listen() -> Result<Forwarded, Failure> {
+    pub fn listen() -> Result<Forwarded, CommandFailure> {
         let of = |kind| signal(kind).map_err(|error| format!("cannot listen for signals: {error}"));
         Ok(Forwarded {
             hangup: of(SignalKind::hangup())?,

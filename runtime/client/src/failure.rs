@@ -1,38 +1,38 @@
 //! Failed commands: their error message and exit code.
 
 /// The result of a command.
-pub type Outcome = Result<(), Failure>;
+pub type Outcome = Result<(), CommandFailure>;
 
 /// Why a command failed.
 #[derive(Debug)]
-pub struct Failure {
+pub struct CommandFailure {
     /// The message for stderr; nothing is printed if it is empty.
     pub text: String,
     /// The exit code.
     pub code: u8,
 }
 
-impl Failure {
+impl CommandFailure {
     /// A failure that only sets the exit code.
-    pub fn silent(code: u8) -> Failure {
-        Failure { text: String::new(), code }
+    pub fn silent(code: u8) -> CommandFailure {
+        CommandFailure { text: String::new(), code }
     }
 }
 
-impl From<String> for Failure {
-    fn from(text: String) -> Failure {
-        Failure { text, code: 1 }
+impl From<String> for CommandFailure {
+    fn from(text: String) -> CommandFailure {
+        CommandFailure { text, code: 1 }
     }
 }
 
-impl From<&str> for Failure {
-    fn from(text: &str) -> Failure {
+impl From<&str> for CommandFailure {
+    fn from(text: &str) -> CommandFailure {
         text.to_owned().into()
     }
 }
 
-impl From<anyhow::Error> for Failure {
-    fn from(error: anyhow::Error) -> Failure {
+impl From<anyhow::Error> for CommandFailure {
+    fn from(error: anyhow::Error) -> CommandFailure {
         format!("==> {error:#}").into()
     }
 }

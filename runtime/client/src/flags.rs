@@ -3,7 +3,7 @@
 //! A flag overrides its variable. Source: Consul, "Consul Commands (CLI)", environment variables.
 
 use super::SetupError;
-use super::failure::Failure;
+use super::failure::CommandFailure;
 use super::output;
 
 use crate::{Client, Query, Settings, Tls, Transport};
@@ -66,7 +66,7 @@ pub struct ConnectionFlags {
 
 impl ConnectionFlags {
     /// A client configured by the flags and the environment.
-    pub fn client(&self) -> Result<Client, Failure> {
+    pub fn client(&self) -> Result<Client, CommandFailure> {
         self.client.client()
     }
 
@@ -83,12 +83,12 @@ impl ConnectionFlags {
 
 impl ClientFlags {
     /// A client configured by the flags and the environment.
-    pub fn client(&self) -> Result<Client, Failure> {
+    pub fn client(&self) -> Result<Client, CommandFailure> {
         connect(self.settings(&variable))
     }
 
     /// The same without a token, whatever the flags and the environment say.
-    pub fn client_without_token(&self) -> Result<Client, Failure> {
+    pub fn client_without_token(&self) -> Result<Client, CommandFailure> {
         let flags = ClientFlags { token: None, token_file: None, ..self.clone() };
         let env =
             |name: &str| if name.starts_with("CONSUL_HTTP_TOKEN") { None } else { variable(name) };
@@ -96,7 +96,7 @@ impl ClientFlags {
     }
 
     /// The same with another token.
-    pub fn client_with_token(&self, secret: &str) -> Result<Client, Failure> {
+    pub fn client_with_token(&self, secret: &str) -> Result<Client, CommandFailure> {
         ClientFlags { token: Some(secret.to_owned()), token_file: None, ..self.clone() }.client()
     }
 
@@ -161,7 +161,7 @@ impl ClientFlags {
     }
 
     /// A client that also sends the token of the environment, if a flag has replaced that.
-    pub fn explaining_client(&self) -> Result<Client, Failure> {
+    pub fn explaining_client(&self) -> Result<Client, CommandFailure> {
         let explain_token = ClientFlags::default().token(&variable).ok().flatten();
         connect(self.settings(&variable).map(|settings| Settings { explain_token, ..settings }))
     }
@@ -186,10 +186,11 @@ pub fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-fn connect(settings: Result<Settings, String>) -> Result<Client, Failure> {
+fn connect(settings: Result<Settings, String>) -> Result<Client, CommandFailure> {
     let client =
         settings.and_then(|settings| Client::new(settings).map_err(|error| error.to_string()));
-    client.map_err(|error| Failure::from(format!("Error connecting to Consul agent: {error}")))
+    client
+        .map_err(|error| CommandFailure::from(format!("Error connecting to Consul agent: {error}")))
 }
 
 /// Reads a token from a file. An empty file is an error: the request would run as anonymous.

@@ -30,7 +30,7 @@ pub use transport::Transport;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use failure::Failure;
+use failure::CommandFailure;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, USER_AGENT};
 use http::{Method, Request, StatusCode};
 use http_body_util::Full;
@@ -212,7 +212,7 @@ impl Client {
     }
 
     /// Reports an unreachable agent or an unknown token, as Consul's commands do first. Needs no permission.
-    pub async fn check_agent(&self) -> Result<(), Failure> {
+    pub async fn check_agent(&self) -> Result<(), CommandFailure> {
         match self.get("/v1/agent/self", &Query::new()).await {
             Err(error) if !error.lacks_agent_read() => {
                 Err(format!("Error querying Consul agent: {error}").into())
@@ -433,7 +433,9 @@ impl ClientError {
 }
 
 /// Runs a command's requests to completion.
-pub fn run<T>(requests: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+pub fn run<T>(
+    requests: impl Future<Output = Result<T, CommandFailure>>,
+) -> Result<T, CommandFailure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
     let result = runtime.block_on(requests);

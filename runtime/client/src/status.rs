@@ -1,6 +1,6 @@
 //! What the commands share that show the state of sources and sinks.
 
-use super::failure::{Failure, Outcome};
+use super::failure::{CommandFailure, Outcome};
 use super::output::{cell, items};
 use crate::ClientError;
 use serde_json::Value;
@@ -12,7 +12,7 @@ pub const HAS_DIAGNOSTICS: u8 = 2;
 /// Fails if one of these has diagnostics.
 pub fn outcome(all: &[Value]) -> Outcome {
     let is_well = |one: &Value| items(&one["Complaints"]).is_empty();
-    if all.iter().all(is_well) { Ok(()) } else { Err(Failure::silent(HAS_DIAGNOSTICS)) }
+    if all.iter().all(is_well) { Ok(()) } else { Err(CommandFailure::silent(HAS_DIAGNOSTICS)) }
 }
 
 /// `KIND/NAME`.

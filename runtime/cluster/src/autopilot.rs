@@ -6,7 +6,7 @@
 use algorithms::sync::lock;
 use catalog::AUTOPILOT_CREATED;
 use model::{Autopilot, Index};
-use rutter_core::{Consistency, MembershipError, Reader};
+use rutter_core::{CatalogReader, Consistency, MembershipError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime};
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 /// What the leader's duty and the requests of operators share.
 pub(crate) struct Settings {
-    reader: Arc<dyn Reader>,
+    reader: Arc<dyn CatalogReader>,
     /// From the server's configuration.
     configured: Autopilot,
     stability: Mutex<Stability>,
@@ -56,7 +56,7 @@ impl Stability {
 }
 
 impl Settings {
-    pub fn new(reader: Arc<dyn Reader>, configured: Autopilot) -> Settings {
+    pub fn new(reader: Arc<dyn CatalogReader>, configured: Autopilot) -> Settings {
         Settings { reader, configured, stability: Mutex::default() }
     }
 

@@ -7,7 +7,7 @@
 //! | a server's gossip with the servers of all datacenters, and what it does for agents | `pool` |
 //! | how a server finds lost ones again | `search` |
 //! | how a client agent learns of them | `learning` |
-//! | how one of them is followed | `client/site` |
+//! | how one of them is followed | `client/remote` |
 //! | the copy of the primary's ACLs | `replication` |
 //!
 //! Decision 0031.
@@ -18,12 +18,12 @@ pub(crate) mod pool;
 mod replication;
 pub(crate) mod search;
 
-use crate::client::site::{Followed, Way};
-use crate::options::SiteOptions;
+use crate::client::remote::{Followed, Way};
+use crate::options::DatacenterOptions;
 use algorithms::sync::lock;
 use gossip::Member;
 use model::Node;
-use rutter_core::Site;
+use rutter_core::RemoteDatacenter;
 use rutter_core::{Condition, ConditionKind};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -43,18 +43,18 @@ struct Known {
 
 /// The other datacenters of one node.
 pub(crate) struct Datacenters {
-    options: SiteOptions,
+    options: DatacenterOptions,
     node: Node,
     way: Way,
     followed: Mutex<BTreeMap<String, Known>>,
     /// The datacenters as clients see them, the nearest first.
-    list: watch::Sender<Arc<Vec<Arc<Site>>>>,
+    list: watch::Sender<Arc<Vec<Arc<RemoteDatacenter>>>>,
     /// A message for each name that several clusters share.
     twins: Mutex<Vec<String>>,
 }
 
 impl Datacenters {
-    pub fn new(options: SiteOptions, node: Node, way: Way) -> Datacenters {
+    pub fn new(options: DatacenterOptions, node: Node, way: Way) -> Datacenters {
         Datacenters {
             options,
             node,
@@ -93,7 +93,7 @@ impl Datacenters {
                 );
             }
 
-            list.push(Arc::clone(&known.datacenter.site));
+            list.push(Arc::clone(&known.datacenter.remote));
         }
 
         self.list.send_if_modified(|old| {
@@ -121,11 +121,11 @@ impl Datacenters {
         lock(&self.followed).get(name).map(|known| Arc::clone(&known.datacenter))
     }
 
-    fn sites(&self) -> Arc<Vec<Arc<Site>>> {
+    fn remotes(&self) -> Arc<Vec<Arc<RemoteDatacenter>>> {
         Arc::clone(&self.list.borrow())
     }
 
-    async fn changed(&self, since: &Arc<Vec<Arc<Site>>>) {
+    async fn changed(&self, since: &Arc<Vec<Arc<RemoteDatacenter>>>) {
         // The sender is part of `self`.
         let _ = self.list.subscribe().wait_for(|now| !Arc::ptr_eq(now, since)).await;
     }
@@ -136,7 +136,7 @@ impl Datacenters {
             Vec::from_iter(twins.into_iter().map(|text| problem(text, TWINS_REMEDY)));
 
         for (name, Known { datacenter, .. }) in lock(&self.followed).iter() {
-            if datacenter.site.access.reader.following() == rutter_core::Following::Lost {
+            if datacenter.remote.access.reader.following() == rutter_core::Following::Lost {
                 let failure = datacenter.failure();
                 let cause =
                     if failure.is_empty() { String::new() } else { format!(" ({failure})") };

@@ -26,8 +26,8 @@ use catalog::why::LIVENESS;
 use catalog::{Command, NodeKey, Outcome, TakeLease, Tenure, View};
 use model::{Author, CheckId, NodeName, Origin, Owner, Status, Tenant};
 use rutter_core::{
-    Application, BoxFuture, Candidacy, Consistency, Credential, LeaseReport, Proposal, ReadError,
-    Reader, WriteError, Writer,
+    Application, BoxFuture, Candidacy, CatalogReader, Consistency, Credential, LeaseReport,
+    Proposal, ReadError, WriteError, Writer,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,7 +66,7 @@ pub(crate) trait BoardAccess: Send + Sync {
 /// The leases of one node.
 #[derive(Clone)]
 pub(crate) struct Leases {
-    reader: Arc<dyn Reader>,
+    reader: Arc<dyn CatalogReader>,
     writer: Arc<dyn Writer>,
     board: Arc<dyn BoardAccess>,
     /// The credential that `writer` adds to its writes.
@@ -77,7 +77,7 @@ pub(crate) struct Leases {
 impl Leases {
     /// The leases for which this node competes.
     pub fn new(
-        reader: Arc<dyn Reader>,
+        reader: Arc<dyn CatalogReader>,
         writer: Arc<dyn Writer>,
         board: Arc<dyn BoardAccess>,
         node: NodeName,

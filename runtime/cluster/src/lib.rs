@@ -82,7 +82,7 @@ pub use leader::members::ServerRow;
 pub use metrics::Metrics;
 pub use options::WanOptions;
 pub use options::{ClientOptions, Expect, Join, Network, Options};
-pub use options::{SiteOptions, SiteProjection};
+pub use options::{DatacenterOptions, DatacenterProjection};
 pub use peers_file::PeersFileError;
 pub use pool::pool;
 pub use start::{Cluster, start};

@@ -63,7 +63,7 @@ pub struct ClientOptions {
     /// The most bytes of these rows.
     pub max_bytes: u64,
     /// How it follows other datacenters.
-    pub sites: SiteOptions,
+    pub remotes: DatacenterOptions,
 }
 
 /// How a server finds those of other datacenters.
@@ -77,7 +77,7 @@ pub struct WanOptions {
     /// The servers to join.
     pub join: Join,
     /// How this server follows the other datacenters.
-    pub sites: SiteOptions,
+    pub remotes: DatacenterOptions,
 }
 
 /// How a server finds other servers and is reached by them.
@@ -114,7 +114,7 @@ pub struct Network {
 
 /// How a node follows other datacenters.
 #[derive(Clone, Default)]
-pub struct SiteOptions {
+pub struct DatacenterOptions {
     /// The name of the datacenter that has the ACLs, if that is another one.
     pub primary: Option<String>,
     /// The DNS domain, for the names in the certificates of their servers.
@@ -124,10 +124,10 @@ pub struct SiteOptions {
     /// The most bytes of rows that are held for each datacenter.
     pub max_bytes: u64,
     /// What is derived from their rows.
-    pub projection: Option<SiteProjection>,
+    pub projection: Option<DatacenterProjection>,
     /// Whether their nodes and instances are shown with the addresses that are tagged `wan`.
     pub translates: bool,
 }
 
 /// Makes the projection for the rows of the datacenter with this name.
-pub type SiteProjection = Arc<dyn Fn(&str) -> Arc<dyn Projection> + Send + Sync>;
+pub type DatacenterProjection = Arc<dyn Fn(&str) -> Arc<dyn Projection> + Send + Sync>;

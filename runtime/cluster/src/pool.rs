@@ -6,7 +6,7 @@ use catalog::Watch;
 use gossip::{Gossip, Key, KeyChange, Keyring};
 use model::Tenant;
 use rutter_core::{
-    BoxFuture, GossipPool, KeyAction, KeyReport, MemberError, PoolEvent, PoolStats, Reader,
+    BoxFuture, CatalogReader, GossipPool, KeyAction, KeyReport, MemberError, PoolEvent, PoolStats,
 };
 use std::sync::Arc;
 
@@ -81,7 +81,7 @@ pub(crate) fn bytes(keyring: Keyring) -> Vec<Vec<u8>> {
 }
 
 /// A background task that gives gossip the names of the nodes that are shut out.
-pub(crate) async fn follow_exclusions(reader: Arc<dyn Reader>, gossip: Gossip) {
+pub(crate) async fn follow_exclusions(reader: Arc<dyn CatalogReader>, gossip: Gossip) {
     let changes = reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
     loop {
         gossip.exclude(reader.view().acl(Tenant::DEFAULT).shut_out());

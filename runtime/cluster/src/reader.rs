@@ -20,7 +20,7 @@ use std::sync::atomic::Ordering::Acquire;
 use std::time::Duration;
 
 /// The reader of a server, whose view is complete.
-pub(crate) struct Reader {
+pub(crate) struct ServerReader {
     published: Arc<Published>,
     route: Arc<Route>,
     /// Confirmations while this server leads.
@@ -29,12 +29,12 @@ pub(crate) struct Reader {
     there: Rounds,
 }
 
-impl Reader {
+impl ServerReader {
     /// Shares its confirmations with the requests that other servers send to `leading`.
-    pub fn new(leading: &Leading, route: Arc<Route>) -> Reader {
+    pub fn new(leading: &Leading, route: Arc<Route>) -> ServerReader {
         let here = leading.rounds.clone();
         let there = Rounds::of_leader(&route);
-        Reader { published: Arc::clone(&leading.published), route, here, there }
+        ServerReader { published: Arc::clone(&leading.published), route, here, there }
     }
 
     /// How old the view may be. A restarted server does not know when it last had contact, so until it has
@@ -72,7 +72,7 @@ impl Reader {
     }
 }
 
-impl rutter_core::Reader for Reader {
+impl rutter_core::CatalogReader for ServerReader {
     fn view(&self) -> Arc<View> {
         self.published.view.load_full()
     }

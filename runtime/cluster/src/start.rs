@@ -469,7 +469,7 @@ impl Cluster {
         Box::pin(async move {
             self.duties.stop().await;
             self.tasks.iter().for_each(JoinHandle::abort);
-            self.wan.sites.stop();
+            self.wan.remotes.stop();
 
             self.consensus.shutdown().await;
             self.members.shutdown().await;

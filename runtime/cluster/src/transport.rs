@@ -4,7 +4,7 @@ use crate::addresses::Addresses;
 use crate::agents::{Agents, Feeds, Findings};
 use crate::autopilot::Settings;
 use crate::backups::ServerBackups;
-use crate::client::site::Way;
+use crate::client::remote::Way;
 use crate::clock::Clock;
 use crate::clones::Clones;
 use crate::error::StartError;
@@ -20,7 +20,7 @@ use crate::log::established_cluster;
 use crate::members::{Members, REMOVED};
 use crate::membership::Operator;
 use crate::network::{Messenger, OwnIdentity, secrets};
-use crate::options::{Expect, Join, Network, SiteOptions};
+use crate::options::{DatacenterOptions, Expect, Join, Network};
 use crate::pool::follow_exclusions;
 use crate::port::{Answers, Port};
 use crate::tags::ServerTags;
@@ -158,8 +158,11 @@ impl Transport<'_> {
 
         let Some((mut network, clones)) = network.zip(self.clones.clone()) else {
             let members = Arc::new(self.members(own, Pools::default(), None));
-            let datacenters =
-                Datacenters::new(SiteOptions::default(), node, Way::Direct(Default::default()));
+            let datacenters = Datacenters::new(
+                DatacenterOptions::default(),
+                node,
+                Way::Direct(Default::default()),
+            );
             let wan = ServerWan::new(datacenters, members, access);
             return Ok(Started { wan, tasks: Vec::new(), failure });
         };
@@ -172,7 +175,7 @@ impl Transport<'_> {
         let secrets = secrets(&network.keys, &network.tls, &self.identity);
         let addresses = Arc::clone(&self.addresses);
         let backups = Arc::clone(&self.backups);
-        let wan_options = network.wan.as_ref().map(|wan| wan.sites.clone()).unwrap_or_default();
+        let wan_options = network.wan.as_ref().map(|wan| wan.remotes.clone()).unwrap_or_default();
         let wan_join = network.wan.as_ref().map(|wan| wan.join.clone());
 
         let pools = start_gossip(&own, &mut network)?;

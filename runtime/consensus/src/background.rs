@@ -18,7 +18,7 @@ use tracing::{debug, info, warn};
 use crate::engine::{Host, Node};
 use crate::log::{LogStore, Mark};
 use crate::machine::{Machine, PendingSnapshot};
-use crate::shared::Shared;
+use crate::shared::EngineState;
 use crate::snapshot::Snapshots;
 
 /// How long the mark may be behind the log, and the shortest time between two syncs of it.
@@ -31,7 +31,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(10);
 pub(crate) struct BackgroundTask<H: Host> {
     pub raft: Node<H>,
     pub log: LogStore<H::Runtime>,
-    pub shared: Arc<Shared>,
+    pub shared: Arc<EngineState>,
     pub snapshots: Arc<Snapshots>,
     pub mark: Option<Arc<Mark>>,
     pub snapshot_log_bytes: u64,

@@ -32,7 +32,7 @@ use crate::network::{Peers, Transport};
 use crate::options::{Limits, Origin, Timing};
 use crate::planted::{self, Bug};
 use crate::queue::{Priority, Queue};
-use crate::shared::Shared;
+use crate::shared::EngineState;
 use crate::snapshot::{Recovered, Snapshots};
 use crate::types::Types;
 
@@ -74,7 +74,7 @@ pub(crate) struct Parts {
     pub wal: Box<dyn Wal>,
     pub snapshots: Snapshots,
     pub recovered: Option<Recovered>,
-    pub shared: Shared,
+    pub shared: EngineState,
     pub mark: Option<Arc<Mark>>,
     pub lock: Option<Lock>,
     pub address: String,
@@ -98,7 +98,7 @@ pub(crate) struct Running<H: Host> {
     pub limits: Limits,
     pub timing: Timing,
     pub snapshots: Arc<Snapshots>,
-    pub shared: Arc<Shared>,
+    pub shared: Arc<EngineState>,
     pub contact: Arc<Contact<H::Runtime>>,
     pub queue: Arc<Queue>,
     pub batcher: Arc<Batcher>,
@@ -216,7 +216,7 @@ fn start_background<H: Host>(task: BackgroundTask<H>) -> BoxFuture<'static, ()> 
 fn start_submitting<H: Host>(
     raft: &Node<H>,
     limits: &Limits,
-    shared: &Arc<Shared>,
+    shared: &Arc<EngineState>,
 ) -> Arc<Batcher> {
     let batcher = Batcher::new(limits);
     let submitting =
@@ -233,7 +233,7 @@ fn start_submitting<H: Host>(
 /// Waits for a task that the engine cannot work without, and reports a failure as fatal.
 async fn or_fail<E: Display>(
     task: impl Future<Output = Result<(), E>>,
-    shared: Arc<Shared>,
+    shared: Arc<EngineState>,
     what: &'static str,
 ) {
     if let Err(error) = task.await {

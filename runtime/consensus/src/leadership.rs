@@ -22,7 +22,7 @@ use crate::handle::{Leadership, Server};
 use crate::members::complete_change;
 use crate::options::Timing;
 use crate::planted::{self, Bug};
-use crate::shared::Shared;
+use crate::shared::EngineState;
 use crate::types::{StoredMembership, term_of};
 
 /// The state of the task that publishes the leader.
@@ -30,7 +30,7 @@ pub(crate) struct Observer<H: Host> {
     pub raft: Node<H>,
     pub own: Server,
     pub contact: Arc<Contact<H::Runtime>>,
-    pub shared: Arc<Shared>,
+    pub shared: Arc<EngineState>,
     pub timing: Timing,
 }
 
@@ -73,7 +73,7 @@ pub(crate) fn last_contact<H: Host>(raft: &Node<H>, contact: &Contact<H::Runtime
 /// to the commit index of the leader, as the leader up to an entry of its own term.
 pub(crate) async fn caught_up<H: Host>(
     raft: Node<H>,
-    shared: Arc<Shared>,
+    shared: Arc<EngineState>,
     mut recovery: watch::Receiver<Option<u64>>,
 ) {
     if planted::is(Bug::EarlyReadiness) {

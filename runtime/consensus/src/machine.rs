@@ -22,7 +22,7 @@ use crate::engine::Host;
 use crate::error::StartError;
 use crate::fsm::{Command, Fsm, FsmError, FsmSnapshot};
 use crate::options::Limits;
-use crate::shared::Shared;
+use crate::shared::EngineState;
 use crate::snapshot::Snapshots;
 use crate::types::{Entry, LogId, Membership, Snapshot, SnapshotMeta, StoredMembership, Types};
 
@@ -37,7 +37,7 @@ pub(crate) struct Machine<H> {
     fsm: Mutex<Option<Box<dyn Fsm>>>,
     meta: SnapshotMeta,
     snapshots: Arc<Snapshots>,
-    shared: Arc<Shared>,
+    shared: Arc<EngineState>,
     most_entries: usize,
     most_bytes: usize,
     host: PhantomData<fn() -> H>,
@@ -92,7 +92,7 @@ impl<H: Host> Machine<H> {
         fsm: Box<dyn Fsm>,
         meta: SnapshotMeta,
         snapshots: Arc<Snapshots>,
-        shared: Arc<Shared>,
+        shared: Arc<EngineState>,
         limits: &Limits,
     ) -> Self {
         shared.set_applied(meta.last_log_id.map_or(0, |id| id.index));

@@ -27,7 +27,7 @@ use crate::data_directory::IdentityFile;
 use crate::engine::Host;
 use crate::handle::Server;
 use crate::options::Timing;
-use crate::shared::Shared;
+use crate::shared::EngineState;
 use crate::snapshot::Snapshots;
 use crate::types::{Snapshot, Types, Vote};
 use crate::wire::{Receiver, Request, Response, SNAPSHOT_CHUNK_BYTES, SnapshotChunk};
@@ -52,7 +52,7 @@ pub trait Transport: fmt::Debug + Send + Sync {
 /// Creates clients for the other servers.
 pub(crate) struct Peers<H> {
     pub transport: Option<Arc<dyn Transport>>,
-    pub shared: Arc<Shared>,
+    pub shared: Arc<EngineState>,
     pub snapshots: Arc<Snapshots>,
     pub identity: Arc<IdentityFile>,
     pub timing: Timing,
@@ -65,7 +65,7 @@ pub(crate) struct Peer<H> {
     /// The time for its response to a small request.
     wait: Duration,
     transport: Option<Arc<dyn Transport>>,
-    shared: Arc<Shared>,
+    shared: Arc<EngineState>,
     snapshots: Arc<Snapshots>,
     identity: Arc<IdentityFile>,
     timing: Timing,

@@ -43,7 +43,7 @@ impl Counts {
 }
 
 /// The shared state of one server.
-pub(crate) struct Shared {
+pub(crate) struct EngineState {
     /// The data directory, for messages.
     pub directory: Option<PathBuf>,
     pub space: Option<Space>,
@@ -65,13 +65,13 @@ pub(crate) struct Shared {
     refusals: Mutex<BTreeMap<u64, String>>,
 }
 
-impl Shared {
+impl EngineState {
     pub(crate) fn new(
         directory: Option<PathBuf>,
         space: Option<Space>,
         wake: Arc<Notify>,
-    ) -> Shared {
-        Shared {
+    ) -> EngineState {
+        EngineState {
             directory,
             space,
             stopping: AtomicBool::new(false),
@@ -232,7 +232,7 @@ mod tests {
             (io::Error::from(nix::errno::Errno::EDQUOT), true),
             (io::Error::from(nix::errno::Errno::EIO), false),
         ] {
-            let shared = Shared::new(None, None, Arc::default());
+            let shared = EngineState::new(None, None, Arc::default());
             shared.fail_log("write", &problem);
             let message = shared.failed().unwrap();
             assert_eq!(message.contains("the disk is full; free some space"), full, "{message}");
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn errors_of_a_log_that_is_closed_while_stopping_are_not_fatal() {
-        let shared = Shared::new(None, None, Arc::default());
+        let shared = EngineState::new(None, None, Arc::default());
         shared.stopping.store(true, Relaxed);
         shared.fail_log("write", &io::Error::other("the log is closed"));
         assert_eq!(shared.failed(), None);

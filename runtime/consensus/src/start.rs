@@ -18,7 +18,7 @@ use crate::fsm::Fsm;
 use crate::handle::Consensus;
 use crate::log::{Chunks, Mark, Memory, inspect};
 use crate::options::{MAX_ENTRY_BYTES, Options, Origin};
-use crate::shared::Shared;
+use crate::shared::EngineState;
 use crate::snapshot::Snapshots;
 use crate::space::Space;
 
@@ -69,7 +69,7 @@ fn open_memory(options: Options, fsm: Box<dyn Fsm>) -> Result<Parts, StartError>
         fsm,
         wal: Box::new(Memory::default()),
         recovered: None,
-        shared: Shared::new(None, None, Arc::default()),
+        shared: EngineState::new(None, None, Arc::default()),
         mark: None,
         lock: None,
         address: options.address,
@@ -126,7 +126,7 @@ fn open_files(
         wal: Box::new(wal),
         snapshots,
         recovered,
-        shared: Shared::new(Some(directory.to_owned()), Some(space), wake),
+        shared: EngineState::new(Some(directory.to_owned()), Some(space), wake),
         mark: Some(mark),
         lock: Some(lock),
         address,

@@ -82,7 +82,7 @@ impl Live {
     /// Replaces the other datacenters, the nearest first. Names in unknown ones do not exist.
     pub fn set_datacenters(
         &self,
-        all: Vec<(String, Arc<dyn rutter_core::Reader>)>,
+        all: Vec<(String, Arc<dyn rutter_core::CatalogReader>)>,
     ) -> Result<(), BadDomain> {
         let _changing = lock(&self.changing);
         let other = |(name, reader): (String, _)| Other {

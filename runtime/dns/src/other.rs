@@ -1,7 +1,7 @@
 //! Another datacenter, whose names are answered from a table of its own.
 
 use crate::table::Table;
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use std::fmt;
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ pub(crate) struct Other {
     pub name: String,
     pub table: Arc<Table>,
     /// Provides the rows that the table lacks.
-    pub reader: Arc<dyn Reader>,
+    pub reader: Arc<dyn CatalogReader>,
 }
 
 impl fmt::Debug for Other {

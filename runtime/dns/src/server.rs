@@ -15,7 +15,7 @@ use crate::zone::BadDomain;
 use net::connections::Connections;
 use net::tls::Tls;
 use net::udp::{BindError, Bound, Socket};
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -90,7 +90,7 @@ pub fn start(
     sockets: Sockets,
     config: &Config,
     table: &Arc<Table>,
-    reader: Arc<dyn Reader>,
+    reader: Arc<dyn CatalogReader>,
     metrics: &Metrics,
 ) -> Result<Server, StartError> {
     let Sockets(bound, with_tls) = sockets;
@@ -148,7 +148,12 @@ pub fn start(
     Ok(server)
 }
 
-fn slow(config: &Config, live: &Live, own: Arc<dyn Reader>, recursion: Arc<Recursion>) -> Slow {
+fn slow(
+    config: &Config,
+    live: &Live,
+    own: Arc<dyn CatalogReader>,
+    recursion: Arc<Recursion>,
+) -> Slow {
     let settings = Arc::clone(&live.settings);
     let table = Arc::clone(&live.table);
     Slow {

@@ -24,7 +24,7 @@ use dnswire::{HEADER, Question, Verdict, rcode};
 use domain::base::Message;
 use domain::base::rdata::ComposeRecordData;
 use net::udp::{Peer, Socket};
-use rutter_core::{Consistency, Reader};
+use rutter_core::{CatalogReader, Consistency};
 use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
@@ -42,7 +42,7 @@ pub(crate) struct Job {
 pub(crate) struct Slow {
     pub settings: Arc<Settings>,
     pub table: Arc<Table>,
-    pub own: Arc<dyn Reader>,
+    pub own: Arc<dyn CatalogReader>,
     pub hold: Duration,
     pub pool: BufferPool,
     pub recursion: Arc<Recursion>,

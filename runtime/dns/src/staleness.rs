@@ -6,7 +6,7 @@
 //! threads read only a flag and a number.
 
 use crate::live::Settings;
-use rutter_core::{LeaderContact, Reader};
+use rutter_core::{CatalogReader, LeaderContact};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
@@ -44,7 +44,10 @@ impl Staleness {
 }
 
 /// Decides now, and returns the task that repeats it whenever the decision may have changed.
-pub(crate) fn follow(settings: Arc<Settings>, reader: Arc<dyn Reader>) -> impl Future<Output = ()> {
+pub(crate) fn follow(
+    settings: Arc<Settings>,
+    reader: Arc<dyn CatalogReader>,
+) -> impl Future<Output = ()> {
     let mut valid_for = decide(&settings, &*reader);
     async move {
         loop {
@@ -56,7 +59,7 @@ pub(crate) fn follow(settings: Arc<Settings>, reader: Arc<dyn Reader>) -> impl F
 }
 
 /// Sets the flag, and returns for how long it is valid.
-fn decide(settings: &Settings, reader: &dyn Reader) -> Duration {
+fn decide(settings: &Settings, reader: &dyn CatalogReader) -> Duration {
     let fresh_for = match settings.load().max_stale {
         _ if !reader.is_complete() => Duration::ZERO,
         None => Duration::MAX,

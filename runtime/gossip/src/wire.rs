@@ -22,7 +22,7 @@ pub(crate) use claim::Claim;
 pub(crate) use codec::{Codec, Identity, decode_message, encode_message, read_header};
 pub(crate) use keys::{KeyOperation, KeyRequest, Nonce, decode_keys, encode_keys};
 pub(crate) use profile::Profile;
-pub(crate) use reader::{Malformed, Reader};
+pub(crate) use reader::{Malformed, WireReader};
 pub(crate) use record::Record;
 pub(crate) use requests::{UserRequest, decode_answer, encode_answer};
 
@@ -75,7 +75,9 @@ impl<'a> Datagram<'a> {
     /// The ID of the node that it is for; `None` if it does not say so.
     pub(crate) fn receiver(&self) -> Option<u128> {
         if !self.payload.is_empty() {
-            return read_header(&mut Reader::new(self.payload)).ok().map(|header| header.dst.id);
+            return read_header(&mut WireReader::new(self.payload))
+                .ok()
+                .map(|header| header.dst.id);
         }
         match Record::decode(self.records.first()?) {
             Ok(Some(Record::Receiver(id))) => Some(id),
@@ -85,7 +87,7 @@ impl<'a> Datagram<'a> {
 
     /// Reads it.
     pub(crate) fn decode(bytes: &'a [u8]) -> Result<Datagram<'a>, Malformed> {
-        let mut reader = Reader::new(bytes);
+        let mut reader = WireReader::new(bytes);
         let sender = Identity::read(&mut reader)?;
         let number = reader.u64()?;
         let count = reader.u8()?;
@@ -102,13 +104,13 @@ pub(crate) struct State<'a> {
     /// Its datacenter.
     pub(crate) datacenter: &'a str,
     /// Those that are not read yet; first the sender's own profile.
-    records: Reader<'a>,
+    records: WireReader<'a>,
 }
 
 impl<'a> State<'a> {
     /// Reads its beginning.
     pub(crate) fn decode(bytes: &'a [u8]) -> Result<State<'a>, Malformed> {
-        let mut records = Reader::new(bytes);
+        let mut records = WireReader::new(bytes);
         Ok(State { sender: Identity::read(&mut records)?, datacenter: records.text()?, records })
     }
 

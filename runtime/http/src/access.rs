@@ -11,7 +11,7 @@
 pub mod audit;
 pub mod forward;
 pub mod quotas;
-mod sites;
+mod remotes;
 
 use crate::admission::Class;
 use crate::call::Call;
@@ -120,15 +120,17 @@ impl Call {
     /// Gives a request without a token the agent's, and checks the token if that needs no server. `None` if
     /// [`Call::confirm_token`] must follow.
     pub fn check_token(&mut self) -> Option<Result<(), Problem>> {
-        if self.must_reach_site() { None } else { self.check_in_view() }
+        if self.must_reach_datacenter() { None } else { self.check_in_view() }
     }
 
     fn check_in_view(&mut self) -> Option<Result<(), Problem>> {
         let shared = Arc::clone(&self.shared);
-        let site = self.site.clone();
+        let remote = self.remote.clone();
         let settings = &shared.context.settings.access;
-        let reader =
-            &site.as_ref().map_or(shared.context.datacenters.here(), |site| &site.access).reader;
+        let reader = &remote
+            .as_ref()
+            .map_or(shared.context.datacenters.here(), |remote| &remote.access)
+            .reader;
         let view = reader.view();
         let is_known = reader.is_complete() && view.index().0 > 0;
         if view.acl_settings().is_none() && is_known {
@@ -166,8 +168,8 @@ impl Call {
 
     /// Checks a token that this node does not know, and which may just have been created through another.
     pub async fn confirm_token(&mut self) -> Result<(), Problem> {
-        if self.site.is_some() {
-            self.reach_site().await?;
+        if self.remote.is_some() {
+            self.reach_datacenter().await?;
             if let Some(checked) = self.check_in_view() {
                 return checked;
             }
@@ -206,7 +208,7 @@ impl Call {
 
     fn without_leader(&mut self) -> Result<(), Problem> {
         if self.context.settings.access.down_policy != DownPolicy::Allow
-            || self.site.is_some()
+            || self.remote.is_some()
             || self.is_forwarded()
         {
             return Err(Problem::Unverified(Unverified::NoLeader));

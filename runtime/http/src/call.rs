@@ -27,7 +27,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use tokio_util::sync::CancellationToken;
 
 /// What all requests of the server share.
-pub struct Shared {
+pub struct HttpState {
     /// The process that the server runs in.
     pub context: Context,
     /// The dialects of all ports.
@@ -46,7 +46,7 @@ pub struct Shared {
     pub ending: CancellationToken,
 }
 
-impl Shared {
+impl HttpState {
     /// The server's one value of this type, which `new` makes at its first use.
     pub fn state<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> T) -> Arc<T> {
         let mut states = lock(&self.states);
@@ -57,7 +57,7 @@ impl Shared {
 /// A request whose endpoint is known.
 pub struct Call {
     /// What it shares with other requests.
-    pub shared: Arc<Shared>,
+    pub shared: Arc<HttpState>,
     /// The headers, the client's address and the unread body.
     pub request: net::http::Request,
     /// The index of its dialect.
@@ -65,7 +65,7 @@ pub struct Call {
     /// The endpoint.
     pub endpoint: Endpoint,
     /// The datacenter that the request is for, if it is another one.
-    pub site: Option<Arc<rutter_core::Site>>,
+    pub remote: Option<Arc<rutter_core::RemoteDatacenter>>,
     /// Whether that is no longer the one in `?dc`.
     pub is_moved: bool,
     /// The priority class.
@@ -90,9 +90,9 @@ pub struct Call {
 }
 
 impl Deref for Call {
-    type Target = Shared;
+    type Target = HttpState;
 
-    fn deref(&self) -> &Shared {
+    fn deref(&self) -> &HttpState {
         &self.shared
     }
 }
@@ -133,18 +133,20 @@ impl Call {
 
     /// Access to the datacenter that the request is for.
     pub fn here(&self) -> &CatalogAccess {
-        self.site.as_ref().map_or(self.context.datacenters.here(), |site| &site.access)
+        self.remote.as_ref().map_or(self.context.datacenters.here(), |remote| &remote.access)
     }
 
     /// Explains the names in DNS of that datacenter.
     pub fn names(&self) -> Option<Arc<dyn rutter_core::Names>> {
         let names = self.context.names.as_ref()?;
-        self.site.as_ref().map_or(Some(Arc::clone(names)), |site| names.of_datacenter(&site.name))
+        self.remote
+            .as_ref()
+            .map_or(Some(Arc::clone(names)), |remote| names.of_datacenter(&remote.name))
     }
 
     /// The members and the servers of that datacenter.
     pub fn membership(&self) -> Option<&Arc<dyn rutter_core::Membership>> {
-        self.site.as_ref().map(|site| &site.membership).or(self.context.membership.as_ref())
+        self.remote.as_ref().map(|remote| &remote.membership).or(self.context.membership.as_ref())
     }
 
     /// The token's permissions in the current view of that datacenter.

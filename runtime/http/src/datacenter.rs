@@ -16,7 +16,7 @@ impl Call {
     pub fn requested_datacenter(&self) -> Result<&CatalogAccess, Problem> {
         let is_own = |name: &str| name.eq_ignore_ascii_case(self.context.datacenters.own());
         let is_found =
-            self.site.is_some() || self.is_moved || self.query.given("dc").is_none_or(is_own);
+            self.remote.is_some() || self.is_moved || self.query.given("dc").is_none_or(is_own);
         if is_found { Ok(self.here()) } else { Err(Problem::NoPathToDatacenter) }
     }
 

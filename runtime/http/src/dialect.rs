@@ -13,7 +13,7 @@ pub use crate::read::{Body, Read, ReadFormat, ReadInput, ReadOptions, ReadOutput
 pub use crate::routes::{Endpoint, Handler, PathMatch, Route, Routes, Verb};
 pub use crate::target::Query;
 
-use crate::call::Shared;
+use crate::call::HttpState;
 use crate::target::decode;
 use catalog::Token;
 use http::header::{ALLOW, HeaderName, HeaderValue};
@@ -52,7 +52,7 @@ pub trait Dialect: Any + Send + Sync {
     }
 
     /// Called once when the server has started, if this is the API of the process itself.
-    fn start(&self, _shared: &Arc<Shared>) {}
+    fn start(&self, _shared: &Arc<HttpState>) {}
 
     /// Corrects the headers of a response that describe access control, for an agent that may have ACLs.
     fn report_acls(&self, _answer: &mut Answer, _context: &Context) {}

@@ -5,7 +5,7 @@
 
 use catalog::{ConfigEntryKey, View};
 use model::{Index, Tenant};
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -20,14 +20,14 @@ pub const REVISION: &str = model::ConfigEntry::IMPORT_REVISION;
 pub const FOREIGN_WAIT: Duration = Duration::from_secs(1);
 
 /// Whether the record exists. A client agent that cannot fetch it in time assumes that it does not.
-pub async fn is_imported(reader: &dyn Reader) -> bool {
+pub async fn is_imported(reader: &dyn CatalogReader) -> bool {
     let key = ConfigEntryKey::new(Tenant::DEFAULT, KIND, REVISION);
     let exists = |view: &View| Ok(view.config_entry(&key)?.value.is_some());
     rutter_core::evaluate(reader, reader.view(), 5 * FOREIGN_WAIT, exists).await.unwrap_or(false)
 }
 
 /// Waits at most `wait` until this node has reached a client's index, unless that may be of an imported system.
-pub async fn catch_up(reader: &dyn Reader, index: Index, wait: Duration) {
+pub async fn catch_up(reader: &dyn CatalogReader, index: Index, wait: Duration) {
     let first = wait.min(FOREIGN_WAIT);
     if timeout(first, reader.reached(index)).await.is_err() && !is_imported(reader).await {
         let _still_behind = timeout(wait - first, reader.reached(index)).await;

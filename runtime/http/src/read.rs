@@ -26,7 +26,7 @@ use catalog::{Authorizer, NotHeld, View, Watch};
 use http::StatusCode;
 use model::{Index, Tenant};
 use pace::Pace;
-use rutter_core::{CatalogAccess, Consistency, KeyVersions, ReadError, Reader};
+use rutter_core::{CatalogAccess, CatalogReader, Consistency, KeyVersions, ReadError};
 use std::sync::Arc;
 
 /// The input of a read.
@@ -152,7 +152,13 @@ pub trait ReadFormat: Send + Sync {
     }
 
     /// The response with the result.
-    fn found(&self, call: &Call, _: &ReadOptions, found: ReadOutput, _: &dyn Reader) -> Answer {
+    fn found(
+        &self,
+        call: &Call,
+        _: &ReadOptions,
+        found: ReadOutput,
+        _: &dyn CatalogReader,
+    ) -> Answer {
         match found.body {
             list @ (Body::Json(_) | Body::Long(_)) => Answer::list(list),
             Body::Raw(value) => Answer::new(StatusCode::OK, Content::Typed("text/plain", value)),
@@ -278,7 +284,7 @@ impl<'d> ReadRequest<'d> {
     /// Evaluates the read with the required consistency. Also returns the index of the view.
     async fn evaluate_current(
         &mut self,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
     ) -> Result<(ReadOutput, Index), Problem> {
         let since = reader.marks().map_or(0, KeyVersions::shown);
         let view = self.options.view(reader).await?;
@@ -291,7 +297,7 @@ impl<'d> ReadRequest<'d> {
         &self,
         mut view: Arc<View>,
         since: u64,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
     ) -> Result<(ReadOutput, Index), Problem> {
         if self.read.index.is_some()
             && let Some(found) = self.cached(&view, reader, ResponseCache::find_read)
@@ -323,7 +329,7 @@ impl<'d> ReadRequest<'d> {
         execution: Execution,
         view: &Arc<View>,
         since: u64,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
     ) -> Result<ReadOutput, Stop> {
         let auth = view.authorizer(&self.call.token);
         // Only a thread that may block waits for a concurrent request. Small results are made again instead.
@@ -338,7 +344,12 @@ impl<'d> ReadRequest<'d> {
     }
 
     /// The result from the cache, if it is valid for this view.
-    fn cached(&self, view: &Arc<View>, reader: &dyn Reader, lookup: Lookup) -> Option<ReadOutput> {
+    fn cached(
+        &self,
+        view: &Arc<View>,
+        reader: &dyn CatalogReader,
+        lookup: Lookup,
+    ) -> Option<ReadOutput> {
         let auth = view.authorizer(&self.call.token);
         let read = lookup(&self.call.cache, &self.read_key(&auth), reader.marks()?, view.index())?;
         let CachedRead { body, info } = read;
@@ -357,7 +368,7 @@ impl<'d> ReadRequest<'d> {
         found: ReadOutput,
         view: &Arc<View>,
         since: u64,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
     ) -> ReadOutput {
         if self.options.at.is_some() {
             return found;
@@ -424,7 +435,7 @@ impl<'d> ReadRequest<'d> {
         }
     }
 
-    fn found(&self, found: ReadOutput, reader: &dyn Reader) -> Answer {
+    fn found(&self, found: ReadOutput, reader: &dyn CatalogReader) -> Answer {
         self.read.format.found(&self.call, &self.options, found, reader)
     }
 

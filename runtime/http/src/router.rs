@@ -8,7 +8,7 @@ use crate::access::{Caller, audit};
 use crate::admission::Class;
 use crate::answer::{Answer, Encoding, accepts_gzip};
 use crate::cache::ResponseCache;
-use crate::call::{Call, Shared};
+use crate::call::{Call, HttpState};
 use crate::context::Context;
 use crate::dialect::{Dialect, Hints, Matched, Routing};
 use crate::metrics::EndpointMetrics;
@@ -92,7 +92,7 @@ pub fn serve(
     let own = mounted.len();
     mounted.push(Mounted::new(local));
 
-    let shared = Arc::new(Shared {
+    let shared = Arc::new(HttpState {
         cache: ResponseCache::new(context.settings.cache_bytes, context.metrics.cache()),
         context,
         dialects: mounted,
@@ -163,9 +163,9 @@ impl Mounted {
 
 /// Handles the requests of one port.
 struct Router {
-    shared: Arc<Shared>,
+    shared: Arc<HttpState>,
     ids: Arc<RequestIds>,
-    /// The port's dialects, as a range of `Shared::dialects`.
+    /// The port's dialects, as a range of `HttpState::dialects`.
     dialects: Range<usize>,
     tls: Option<Tls>,
 }
@@ -199,7 +199,7 @@ impl Service for Router {
         }
 
         let mut call = exchange.new_call(route, request, matched);
-        call.find_site();
+        call.find_datacenter();
         if let Err(problem) = call.check_forwarded() {
             return exchange.refuse(route, problem);
         }
@@ -259,7 +259,7 @@ impl RouteMatch {
 /// What is known about a request and needed for its response. None of it refers to the buffer that the head
 /// was read into, because it lives as long as the request waits.
 struct Exchange {
-    shared: Arc<Shared>,
+    shared: Arc<HttpState>,
     /// The index of its dialect.
     dialect: usize,
     began: Instant,
@@ -275,7 +275,7 @@ struct Exchange {
 
 impl Exchange {
     fn begin(
-        shared: &Arc<Shared>,
+        shared: &Arc<HttpState>,
         dialect: usize,
         ids: &RequestIds,
         request: &Request,
@@ -313,7 +313,7 @@ impl Exchange {
             token: matched.token,
             caller: None,
             is_identified: false,
-            site: None,
+            remote: None,
             is_moved: false,
             request,
             query: matched.query,

@@ -20,7 +20,7 @@ pub(crate) use outline::Outline;
 use crate::admission::Class;
 use crate::answer::Encoding;
 use crate::cache::{Chunk, MAX_KEPT};
-use crate::call::{Call, Shared};
+use crate::call::{Call, HttpState};
 use crate::context::Settings;
 use crate::read::Body;
 use crate::scheduler::{OnOverload, RequestInfo};
@@ -44,7 +44,7 @@ const MAX_CACHED: usize = MAX_KEPT / 4 * 3;
 
 /// A long list.
 pub struct LongList {
-    shared: Arc<Shared>,
+    shared: Arc<HttpState>,
     outline: Arc<Outline>,
     source: Source,
     readers: AtomicUsize,
@@ -84,7 +84,7 @@ struct Rendering {
 }
 
 impl Rendering {
-    fn of(list: &dyn List, from: &Position, shared: &Shared) -> Rendering {
+    fn of(list: &dyn List, from: &Position, shared: &HttpState) -> Rendering {
         let max_bytes = shared.context.settings.chunk_bytes;
         let cut = Cut { hasher: shared.cache.chunks.hasher(), max_bytes };
 
@@ -94,7 +94,13 @@ impl Rendering {
     }
 
     /// Turns it into a chunk of the cache, and notes that in the outline.
-    fn share(self, number: usize, depth: usize, outline: &Outline, shared: &Shared) -> Arc<Chunk> {
+    fn share(
+        self,
+        number: usize,
+        depth: usize,
+        outline: &Outline,
+        shared: &HttpState,
+    ) -> Arc<Chunk> {
         let framing = Framing { depth, is_first: number == 0, is_last: self.next.is_none() };
         let chunk = shared.cache.chunks.share(&self.text, framing);
 
@@ -163,7 +169,7 @@ fn long(call: &Call, list: Box<dyn List>, mut renderings: Vec<Rendering>, size: 
 }
 
 impl LongList {
-    fn new(shared: Arc<Shared>, outline: Arc<Outline>, source: Source) -> Arc<LongList> {
+    fn new(shared: Arc<HttpState>, outline: Arc<Outline>, source: Source) -> Arc<LongList> {
         Arc::new(LongList {
             shared,
             outline,

@@ -40,7 +40,7 @@ pub fn blocks() -> impl Iterator<Item = &'static Block> + Clone {
 }
 
 /// Starts a task with what the endpoints of the agent share.
-pub type Task = fn(Arc<rutter_http::call::Shared>) -> rutter_core::BoxFuture<'static, ()>;
+pub type Task = fn(Arc<rutter_http::call::HttpState>) -> rutter_core::BoxFuture<'static, ()>;
 
 /// The parts of an integration.
 pub struct Integration {

@@ -6,8 +6,8 @@ use crate::running::Progress;
 use catalog::Token;
 use model::{Owner, Tenant};
 use rutter_core::{
-    Application, BoxFuture, Candidacy, Credential, Job, JobStatus, Leases, NoLeases, Position,
-    Reader, RunsOn, SystemIdentity, Trial, sink_of, sink_owner,
+    Application, BoxFuture, Candidacy, CatalogReader, Credential, Job, JobStatus, Leases, NoLeases,
+    Position, RunsOn, SystemIdentity, Trial, sink_of, sink_owner,
 };
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -15,7 +15,7 @@ use tokio::sync::watch;
 /// The writer of a sink, with what the loop around the sink knows about its progress.
 pub(crate) struct SinkJob {
     pub writer: Arc<dyn Job>,
-    pub reader: Arc<dyn Reader>,
+    pub reader: Arc<dyn CatalogReader>,
     pub position: Arc<Position>,
     pub progress: watch::Receiver<Progress>,
 }

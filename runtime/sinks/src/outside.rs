@@ -128,7 +128,7 @@ impl Outside {
 
 /// Fetches all these rows at once, so that few requests are needed.
 pub async fn hold_all(
-    reader: &Arc<dyn rutter_core::Reader>,
+    reader: &Arc<dyn rutter_core::CatalogReader>,
     rows: impl Iterator<Item = Interest>,
 ) -> Result<Arc<View>, String> {
     let mut all = tokio::task::JoinSet::new();

@@ -14,8 +14,8 @@ use catalog::{Authorizer, Interest, View, Watch};
 use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
 use rutter_core::{
-    Applied, BoxFuture, Candidacy, Consistency, Diagnostic, LoggedDiagnostics, Position, Reader,
-    RunsOn, Sink, SinkAccess, SinkReport, Sinks, Sources, Subscription, TokenInUse,
+    Applied, BoxFuture, Candidacy, CatalogReader, Consistency, Diagnostic, LoggedDiagnostics,
+    Position, RunsOn, Sink, SinkAccess, SinkReport, Sinks, Sources, Subscription, TokenInUse,
 };
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
@@ -36,7 +36,7 @@ const FETCH_PAUSE: Duration = Duration::from_millis(500);
 
 /// All sinks that run. Dropping it ends them, and leaves their targets as they are.
 pub struct Running {
-    reader: Arc<dyn Reader>,
+    reader: Arc<dyn CatalogReader>,
     sources: Arc<dyn Sources>,
     tools: Tools,
     followed: Mutex<Vec<RunningSink>>,
@@ -76,7 +76,7 @@ pub(crate) struct Progress {
 
 impl Running {
     /// Nothing runs yet. Each sink waits until the `sources` have been read.
-    pub fn new(reader: Arc<dyn Reader>, sources: Arc<dyn Sources>, tools: Tools) -> Running {
+    pub fn new(reader: Arc<dyn CatalogReader>, sources: Arc<dyn Sources>, tools: Tools) -> Running {
         Running { reader, sources, tools, followed: Mutex::default() }
     }
 
@@ -264,7 +264,7 @@ impl RunningSink {
 /// Applies the catalog to one sink.
 struct Runner {
     label: String,
-    reader: Arc<dyn Reader>,
+    reader: Arc<dyn CatalogReader>,
     watches: Vec<Watch>,
     permissions: crate::permissions::Permissions,
     /// The permissions with which the last view was applied.

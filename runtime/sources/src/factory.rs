@@ -2,7 +2,7 @@
 
 use gocompat::settings::{Adapter, Key, Settings};
 use model::{NodeName, Registration};
-use rutter_core::{Reader, Source};
+use rutter_core::{CatalogReader, Source};
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub struct Tools {
     /// Parses a file of definitions like the agent's configuration.
     pub definitions: Definitions,
     /// The catalog, for a source whose instances depend on what exists there.
-    pub catalog: Arc<dyn Reader>,
+    pub catalog: Arc<dyn CatalogReader>,
     /// The blocks of the integrations at the start, by their types.
     pub blocks: http::Extensions,
     /// The name of this node.

@@ -16,9 +16,9 @@ use model::{
     Registration, Row, Session, SessionId, Status, Tenant, Timestamp,
 };
 use rutter_core::{
-    BoxFuture, CatalogAccess, Committed, Consistency, Consumers, Credential, Datacenters,
-    ExistingChecks, KeyVersions, Leadership, Lifecycle, LogPosition, NoLeases, Projection,
-    Proposal, ReadError, Reader, RegisterError, Registrar, ReloadError, Sessions, Subscription,
+    BoxFuture, CatalogAccess, CatalogReader, Committed, Consistency, Consumers, Credential,
+    Datacenters, ExistingChecks, KeyVersions, Leadership, Lifecycle, LogPosition, NoLeases,
+    Projection, Proposal, ReadError, RegisterError, Registrar, ReloadError, Sessions, Subscription,
     Waiters, WriteError, Writer,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,7 +45,7 @@ pub fn touched_by_put(key: &str) -> Touched {
     apply(&View::new(Acl::Off), [(Index(1), entry)]).touched
 }
 
-/// An in-memory catalog, which implements [`Reader`], [`Writer`] and [`Sessions`].
+/// An in-memory catalog, which implements [`CatalogReader`], [`Writer`] and [`Sessions`].
 pub struct FakeCatalog {
     inner: Mutex<Inner>,
     waiters: Waiters,
@@ -92,12 +92,12 @@ impl FakeCatalog {
         Arc::new(FakeCatalog { inner: Mutex::new(inner), waiters, marks, consumers, projections })
     }
 
-    /// From now on, holds only rows that were requested with [`Reader::hold`], as an agent does.
+    /// From now on, holds only rows that were requested with [`CatalogReader::hold`], as an agent does.
     pub fn hold_nothing(&self) {
         lock(&self.inner).held = Some(Interests::default());
     }
 
-    /// How many times [`Reader::hold`] was called.
+    /// How many times [`CatalogReader::hold`] was called.
     pub fn held_on_demand(&self) -> usize {
         lock(&self.inner).held_on_demand
     }
@@ -120,7 +120,7 @@ impl FakeCatalog {
     /// Access to this catalog.
     pub fn access(self: &Arc<FakeCatalog>) -> CatalogAccess {
         CatalogAccess {
-            reader: Arc::clone(self) as Arc<dyn Reader>,
+            reader: Arc::clone(self) as Arc<dyn CatalogReader>,
             writer: Arc::clone(self) as Arc<dyn Writer>,
             sessions: Arc::clone(self) as Arc<dyn Sessions>,
             leases: Arc::new(NoLeases),
@@ -197,7 +197,7 @@ impl Inner {
     }
 }
 
-impl Reader for FakeCatalog {
+impl CatalogReader for FakeCatalog {
     fn view(&self) -> Arc<View> {
         lock(&self.inner).visible_view()
     }

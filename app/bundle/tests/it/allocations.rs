@@ -6,7 +6,7 @@ use catalog::Touched;
 use dns::{Channel, Config, Outcome, Prefer, Responder};
 use harness::dns::schemes::ids;
 use harness::dns::world::World;
-use rutter_core::{Projection, Reader};
+use rutter_core::{CatalogReader, Projection};
 use serde_json::json;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;

@@ -3,7 +3,7 @@
 use crate::hosts::Hosts;
 use crate::support::{Reply, TestServer, ask, socket, start_on, with_metrics};
 use catalog::{Acl, NodeKey, Token};
-use rutter_core::{Leadership, Reader, WriteError};
+use rutter_core::{CatalogReader, Leadership, WriteError};
 use rutter_http::{Context, Listener};
 use std::sync::Arc;
 

@@ -146,7 +146,7 @@ async fn without_permissions_every_endpoint_rejects_or_returns_nothing() {
         let reply = face.get(path).await;
         assert!(returns_nothing(&reply), "{path}: {} {}", reply.status, reply.body);
     }
-    let view = rutter_core::Reader::view(&*face.catalog);
+    let view = rutter_core::CatalogReader::view(&*face.catalog);
     let session = view.session(model::Tenant::DEFAULT, SESSION).unwrap().value;
     assert!(session.is_some(), "nothing was changed");
 }
@@ -174,11 +174,11 @@ async fn a_missing_session_is_obtained_before_its_right_is_checked() {
         let reply = face.put(&format!("/v1/session/{verb}/{SESSION}"), "").await;
         assert_eq!(reply.status, 403, "{verb}: {}", reply.body);
     }
-    let index = rutter_core::Reader::view(&*face.catalog).index();
+    let index = rutter_core::CatalogReader::view(&*face.catalog).index();
     let nobody = Uuid::from_u128(8);
     let reply = face.put(&format!("/v1/session/destroy/{nobody}"), "").await;
     assert_eq!(reply.said(), (200, "true"));
     assert_eq!(face.put(&format!("/v1/session/renew/{nobody}"), "").await.status, 404);
-    let now = rutter_core::Reader::view(&*face.catalog).index();
+    let now = rutter_core::CatalogReader::view(&*face.catalog).index();
     assert_eq!(now, index, "nothing is written for what is not there");
 }

@@ -2,7 +2,7 @@
 
 use super::given;
 use super::print::Style;
-use crate::failure::{Failure, Outcome};
+use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ConnectionFlags;
 use crate::output::{self, items, text};
 use clap::Args;
@@ -80,14 +80,14 @@ impl Noun {
 
 impl Printing {
     /// Prepares requests to the agent, whose objects are printed in the style of the flags.
-    pub fn open(&self) -> Result<Api, Failure> {
+    pub fn open(&self) -> Result<Api, CommandFailure> {
         Ok(Api { style: self.style, ..Api::open(&self.connection)? })
     }
 }
 
 impl Api {
     /// Prepares requests to the agent.
-    pub fn open(connection: &ConnectionFlags) -> Result<Api, Failure> {
+    pub fn open(connection: &ConnectionFlags) -> Result<Api, CommandFailure> {
         Ok(Api {
             client: connection.client()?,
             connection: connection.clone(),

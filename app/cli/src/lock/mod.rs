@@ -11,7 +11,7 @@ mod semaphore;
 mod session;
 
 use super::child::{self, Forwarded, ProcessTree};
-use super::failure::{Failure, Outcome};
+use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
 use super::output;
 use clap::{ArgAction, Args};
@@ -213,9 +213,9 @@ impl Lock {
 
         match end {
             ProgramEnd::Failed | ProgramEnd::NotStarted if self.child_exit_code => {
-                Err(Failure::silent(2))
+                Err(CommandFailure::silent(2))
             }
-            ProgramEnd::NotStarted => Err(Failure::silent(1)),
+            ProgramEnd::NotStarted => Err(CommandFailure::silent(1)),
             ProgramEnd::Succeeded | ProgramEnd::Failed | ProgramEnd::Stopped => Ok(()),
         }
     }

@@ -1,6 +1,6 @@
 //! `rutter operator health`.
 
-use crate::failure::{Failure, Outcome};
+use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
 use crate::local_time;
 use crate::output::{self, Format, cell, items};
@@ -36,7 +36,7 @@ impl Health {
         self.format.print(&found, || pretty(&found))?;
         match items(&found["Findings"]) {
             [] => Ok(()),
-            _ => Err(Failure::silent(NEEDS_ATTENTION)),
+            _ => Err(CommandFailure::silent(NEEDS_ATTENTION)),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 mod tokens;
 
-use crate::failure::{Failure, Outcome};
+use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
 use crate::output;
 use clap::Args;
@@ -138,7 +138,7 @@ impl Secure {
     }
 }
 
-async fn next(client: &Client) -> Result<Option<String>, Failure> {
+async fn next(client: &Client) -> Result<Option<String>, CommandFailure> {
     let query = Query::new().with_timeout(STEP_LIMIT);
     let progress = repeat(|| client.get(PATH, &query)).await.and_then(|response| response.json());
     let progress =

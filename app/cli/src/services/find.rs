@@ -1,7 +1,7 @@
 //! `rutter services find`: the addresses of a service's healthy instances, for scripts.
 
 use super::host_and_port;
-use crate::failure::{Failure, Outcome};
+use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ConnectionFlags;
 use crate::output::{self, Format, items, text};
 use crate::status;
@@ -61,7 +61,7 @@ impl Find {
 
         if instances.is_empty() {
             let text = format!("{name} has no healthy instance; `rutter why` shows the cause");
-            return Err(Failure { text, code: status::HAS_DIAGNOSTICS });
+            return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
         }
         Ok(())
     }

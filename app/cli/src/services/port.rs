@@ -1,6 +1,6 @@
 //! `rutter services port`, and the flag `-service-port` of the commands that register.
 
-use crate::failure::{Failure, Outcome};
+use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
 use crate::output::{self, Format, cell, items};
 use crate::status;
@@ -62,7 +62,7 @@ impl Port {
         match items(&found) {
             all if name.is_empty() => self.format.print(&found, || table(all)),
             [own, ..] => self.format.print(own, || cell(&own["Port"])),
-            [] => Err(Failure {
+            [] => Err(CommandFailure {
                 text: format!("{name} has no service port"),
                 code: status::HAS_DIAGNOSTICS,
             }),

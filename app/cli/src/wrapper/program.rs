@@ -1,6 +1,6 @@
 //! The child process of `rutter run`: it gets our standard streams and our signals.
 
-use crate::failure::Failure;
+use crate::failure::CommandFailure;
 use nix::sys::signal::Signal::{
     self, SIGALRM, SIGCHLD, SIGCONT, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH,
 };
@@ -61,7 +61,7 @@ impl Signals {
 }
 
 impl Program {
-    pub fn start(mut command: Command, signals: Signals) -> Result<Program, Failure> {
+    pub fn start(mut command: Command, signals: Signals) -> Result<Program, CommandFailure> {
         os::orphans::end_with_this_thread(&mut command);
 
         // A supervisor may signal our whole group, which would stop the program before it is drained. But on a terminal
@@ -71,7 +71,7 @@ impl Program {
             command.process_group(0);
         }
 
-        let child = command.spawn().map_err(|error| Failure {
+        let child = command.spawn().map_err(|error| CommandFailure {
             text: format!("Error starting {}: {error}", command.get_program().display()),
             code: if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE },
         })?;

@@ -1,6 +1,6 @@
 //! Connects the other datacenters to DNS, which gets a table for each, and to the metrics.
 
-use cluster::SiteOptions;
+use cluster::DatacenterOptions;
 use config::{Config, Own};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
@@ -10,10 +10,10 @@ use std::fmt;
 use std::sync::Arc;
 
 /// How this node follows them.
-pub fn options(config: &Config, own: &Own, table: &Arc<dns::Table>) -> SiteOptions {
+pub fn options(config: &Config, own: &Own, table: &Arc<dns::Table>) -> DatacenterOptions {
     let table = Arc::clone(table);
     let primary = config.primary_datacenter.to_ascii_lowercase();
-    SiteOptions {
+    DatacenterOptions {
         primary: (primary != config.datacenter && config.access.acl != catalog::Acl::Off)
             .then_some(primary),
         domain: config.dns.domain.clone(),
@@ -26,12 +26,12 @@ pub fn options(config: &Config, own: &Own, table: &Arc<dns::Table>) -> SiteOptio
 
 /// For ever: gives DNS the present list.
 pub async fn follow(wan: Arc<dyn Wan>, dns: dns::Live) {
-    let mut datacenters = wan.sites();
+    let mut datacenters = wan.remotes();
     if datacenters.is_empty() {
         wan.changed(&datacenters).await;
     }
     loop {
-        datacenters = wan.sites();
+        datacenters = wan.remotes();
         let readers = datacenters
             .iter()
             .map(|datacenter| (datacenter.name.clone(), Arc::clone(&datacenter.access.reader)));
@@ -56,7 +56,7 @@ impl Collector for Metrics {
         let help = "1 while no server of another datacenter responds, for each `datacenter`";
         let mut family =
             encoder.encode_descriptor("datacenter_lost", help, None, MetricType::Gauge)?;
-        for datacenter in self.0.sites().iter() {
+        for datacenter in self.0.remotes().iter() {
             let is_lost = datacenter.access.reader.following() == Following::Lost;
             family
                 .encode_family(&[("datacenter", datacenter.name.as_str())])?

@@ -9,7 +9,8 @@ use config::{Config, Own};
 use net::connections::Connections;
 use prometheus_client::registry::Registry;
 use rutter_core::{
-    AgentTokens, BoxFuture, CatalogAccess, Membership, Projection, Reader, Surroundings, TokenUse,
+    AgentTokens, BoxFuture, CatalogAccess, CatalogReader, Membership, Projection, Surroundings,
+    TokenUse,
 };
 use rutter_http::Identity;
 use std::net::{SocketAddr, TcpListener};
@@ -92,7 +93,7 @@ async fn start_client(
     identity: &Identity,
     ports: Ports,
     projections: Vec<Arc<dyn Projection>>,
-    datacenters: cluster::SiteOptions,
+    datacenters: cluster::DatacenterOptions,
 ) -> anyhow::Result<Role> {
     let members = &config.members;
     let timeout = members
@@ -122,7 +123,7 @@ async fn start_client(
         pinned: own.pinned(&config.node.name),
         idle_time: own.replica_idle_time,
         max_bytes: own.replica_max_bytes,
-        sites: datacenters,
+        remotes: datacenters,
     };
     Ok(Role::Client(cluster::start_client(options).await?))
 }
@@ -134,7 +135,7 @@ async fn start_server(
     listener: TcpListener,
     ports: Ports,
     projections: Vec<Arc<dyn Projection>>,
-    datacenters: cluster::SiteOptions,
+    datacenters: cluster::DatacenterOptions,
 ) -> anyhow::Result<Role> {
     let Ports { gossip, wan, secrets: Secrets { keys, tls, switches }, connections, .. } = ports;
     let data = config.data.clone();
@@ -152,7 +153,7 @@ async fn start_server(
         address,
         timing,
         join,
-        sites: datacenters,
+        remotes: datacenters,
     });
     let network = Network {
         listener,
@@ -213,7 +214,7 @@ fn setups(
 }
 
 /// For ever: names the configured tokens that a server depends on. It needs no token for its own requests.
-async fn name_tokens(reader: Arc<dyn Reader>, tokens: AgentTokens) {
+async fn name_tokens(reader: Arc<dyn CatalogReader>, tokens: AgentTokens) {
     loop {
         let changed = tokens.changed();
         let uses = [TokenUse::Default, TokenUse::Dns, TokenUse::Registration];

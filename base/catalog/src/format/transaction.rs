@@ -3,8 +3,8 @@
 use super::error::Fault;
 use super::wire::{self, uuid, uuid_bytes};
 use crate::{
-    AnyRow, Cause, Command, Condition, Expectation, Failure, Operation, Rejection, RowName,
-    Selection, Shown,
+    AnyRow, Cause, Command, Condition, Expectation, Operation, OperationFailure, Rejection,
+    RowName, Selection, Shown,
 };
 use model::{CheckId, Index, InstanceId, KvKey, NodeName, Owner, Row};
 use std::sync::Arc;
@@ -212,13 +212,13 @@ fn damaged(why: &str) -> Fault {
     Fault::Damaged(why.to_owned())
 }
 
-impl From<&[Failure]> for wire::Failures {
-    fn from(failures: &[Failure]) -> Self {
+impl From<&[OperationFailure]> for wire::Failures {
+    fn from(failures: &[OperationFailure]) -> Self {
         wire::Failures { failures: failures.iter().map(Into::into).collect() }
     }
 }
 
-impl TryFrom<wire::Failures> for Vec<Failure> {
+impl TryFrom<wire::Failures> for Vec<OperationFailure> {
     type Error = Fault;
 
     fn try_from(failures: wire::Failures) -> Result<Self, Fault> {
@@ -226,8 +226,8 @@ impl TryFrom<wire::Failures> for Vec<Failure> {
     }
 }
 
-impl From<&Failure> for wire::Failure {
-    fn from(failure: &Failure) -> Self {
+impl From<&OperationFailure> for wire::Failure {
+    fn from(failure: &OperationFailure) -> Self {
         let cause = match &failure.cause {
             Cause::Absent => wire::Cause::Absent(true),
             Cause::Present => wire::Cause::Present(true),
@@ -243,7 +243,7 @@ impl From<&Failure> for wire::Failure {
     }
 }
 
-impl TryFrom<wire::Failure> for Failure {
+impl TryFrom<wire::Failure> for OperationFailure {
     type Error = Fault;
 
     fn try_from(failure: wire::Failure) -> Result<Self, Fault> {
@@ -260,6 +260,6 @@ impl TryFrom<wire::Failure> for Failure {
                 Cause::Refused(Box::new(Rejection::try_from(*refusal)?))
             }
         };
-        Ok(Failure { operation: failure.operation, cause })
+        Ok(OperationFailure { operation: failure.operation, cause })
     }
 }

@@ -27,7 +27,10 @@ impl Operation {
     }
 }
 
-fn transact(rig: &mut Rig, operations: Vec<Operation>) -> Result<Vec<Shown>, Vec<Failure>> {
+fn transact(
+    rig: &mut Rig,
+    operations: Vec<Operation>,
+) -> Result<Vec<Shown>, Vec<OperationFailure>> {
     match rig.run([Command::Transact(operations)]) {
         Outcome::Done(mut replies) => match replies.remove(0) {
             Reply::Shown(shown) => Ok(shown),

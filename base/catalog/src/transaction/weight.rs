@@ -8,7 +8,7 @@
 
 use crate::Rejection;
 use crate::entry::{Outcome, Reply};
-use crate::transaction::{AnyRow, Cause, Failure};
+use crate::transaction::{AnyRow, Cause, OperationFailure};
 use model::{Check, Instance, Node};
 
 /// The maximum estimated size in bytes of the rows that one transaction returns. Each operation can
@@ -78,7 +78,7 @@ impl Reply {
 impl Rejection {
     fn weight_v1(&self) -> u64 {
         let Rejection::Failed(failures) = self else { return 0 };
-        let weight = |failure: &Failure| match &failure.cause {
+        let weight = |failure: &OperationFailure| match &failure.cause {
             Cause::Refused(refusal) => REFUSED_BYTES_V1 + refusal.weight_v1(),
             _ => 0,
         };
@@ -170,7 +170,7 @@ mod tests {
         }
         let refused = Cause::Refused(Box::new(Rejection::MissingNode("n".into())));
         let failed = [(0, Cause::Absent), (1, refused)]
-            .map(|(operation, cause)| Failure { operation, cause })
+            .map(|(operation, cause)| OperationFailure { operation, cause })
             .to_vec();
         assert_eq!(Outcome::Refused(Rejection::Failed(failed)).weight_v1(), 96 + 96 + 1_024);
         assert_eq!(Outcome::Done(vec![Reply::Done]).weight_v1(), 0);

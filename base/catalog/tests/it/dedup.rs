@@ -3,7 +3,7 @@
 
 use crate::bytes::{load, save};
 use catalog::{
-    Cause, Command, Entry, Failure, KvCondition, KvRowKey, KvWrite, Operation, Outcome,
+    Cause, Command, Entry, KvCondition, KvRowKey, KvWrite, Operation, OperationFailure, Outcome,
     REFUSAL_TEXT, REQUEST_WINDOW, REQUESTS_KEPT, RESULTS_KEPT, Rejection, Reply, RowName,
     Selection, View, apply,
 };
@@ -244,7 +244,7 @@ fn a_repeated_transaction_is_applied_once_and_returns_the_same_rows() {
     check(command.clone(), first.clone());
     let failing = transact([put_and_show(b"new", 1, create), put_and_show(b"k", 1, create)]);
     let (after, refused) = step(&after, entry(10, 78, failing.clone()));
-    let failure = Failure { operation: 1, cause: Cause::ConditionFailed };
+    let failure = OperationFailure { operation: 1, cause: Cause::ConditionFailed };
     assert_eq!(refused, Outcome::Refused(Rejection::Failed(vec![failure])));
     let (after, _) = step(&after, entry(10, 79, Command::KvDelete(KvKey::new(b"k"), None)));
     assert_eq!(step(&after, entry(10, 77, command)).1, first);

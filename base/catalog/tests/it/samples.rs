@@ -1,8 +1,8 @@
 //! Samples of everything that is stored in the log: every command, with every field set.
 
 use catalog::{
-    AnyRow, Cause, Claim, Command, Condition, Entry, Expectation, Failure, HistoryLimits,
-    KvCondition, KvWrite, Operation, Outcome, Rejection, Reply, RowName, Selection, Shown,
+    AnyRow, Cause, Claim, Command, Condition, Entry, Expectation, HistoryLimits, KvCondition,
+    KvWrite, Operation, OperationFailure, Outcome, Rejection, Reply, RowName, Selection, Shown,
     TakeLease,
 };
 use model::cloud_map::Membership;
@@ -352,7 +352,7 @@ fn shown() -> Vec<Shown> {
 }
 
 /// Every cause of a failure.
-fn failures() -> Vec<Failure> {
+fn failures() -> Vec<OperationFailure> {
     let causes = [
         Cause::Absent,
         Cause::Present,
@@ -363,7 +363,7 @@ fn failures() -> Vec<Failure> {
         Cause::LockDelayed,
         Cause::Refused(Box::new(Rejection::InvalidSession(SESSION))),
     ];
-    (0..).zip(causes).map(|(operation, cause)| Failure { operation, cause }).collect()
+    (0..).zip(causes).map(|(operation, cause)| OperationFailure { operation, cause }).collect()
 }
 
 /// Every outcome.
@@ -405,7 +405,10 @@ pub fn outcomes() -> Vec<Outcome> {
         Outcome::Refused(Rejection::TooLateToKnow),
         Outcome::Done(vec![Reply::Shown(shown()), Reply::Done, Reply::Shown(Vec::new())]),
         Outcome::Refused(Rejection::Failed(failures())),
-        Outcome::Refused(Rejection::Failed(vec![Failure { operation: 1, cause: Cause::TooMuch }])),
+        Outcome::Refused(Rejection::Failed(vec![OperationFailure {
+            operation: 1,
+            cause: Cause::TooMuch,
+        }])),
     ];
     refusals.into_iter().map(Outcome::Refused).chain(later).collect()
 }

@@ -6,7 +6,7 @@
 use super::{Viewer, report};
 use catalog::Token;
 use rutter_core::{BoxFuture, Credential};
-use rutter_http::call::Shared;
+use rutter_http::call::HttpState;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -17,7 +17,7 @@ const LONGEST_PERIOD: Duration = Duration::from_secs(60);
 const PERIOD_FOR_EACH_MEMBER: Duration = Duration::from_millis(250);
 
 /// On a server, for ever: keeps the gauge current.
-pub(crate) fn count_for_ever(shared: Arc<Shared>) -> BoxFuture<'static, ()> {
+pub(crate) fn count_for_ever(shared: Arc<HttpState>) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let context = &shared.context;
         if !context.identity.server || context.membership.is_none() {

@@ -30,7 +30,7 @@ pub fn of(
     }
     let Some(sinks) = &call.context.sinks else { return found };
 
-    let datacenter = call.site.as_ref().map(|datacenter| datacenter.name.as_str());
+    let datacenter = call.remote.as_ref().map(|datacenter| datacenter.name.as_str());
     let may_read = call.must_read_agent().is_ok();
     for report in sinks.reports() {
         for (key, edge) in sinks

@@ -97,7 +97,7 @@ pub struct Explanation {
 impl Explanation {
     pub fn new(kind: &'static str, name: &str, input: &ReadInput) -> Explanation {
         let own = input.call.context.identity.node_name.as_str();
-        let is_named = input.call.site.is_none() && input.auth.node_read(own);
+        let is_named = input.call.remote.is_none() && input.auth.node_read(own);
         Explanation {
             agent: if is_named { own.to_owned() } else { String::new() },
             kind,

@@ -12,7 +12,7 @@ use http::StatusCode;
 use http::header::{AGE, HeaderValue};
 use jiff::Timestamp;
 use model::{Owner, Text};
-use rutter_core::{Consistency, ReadError, Reader};
+use rutter_core::{CatalogReader, Consistency, ReadError};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -126,7 +126,7 @@ async fn respond(
 
 /// A view, with its age if no leader has confirmed it.
 async fn view(
-    reader: &dyn Reader,
+    reader: &dyn CatalogReader,
     freshness: Freshness,
 ) -> Result<(Arc<View>, Option<Duration>), ReadError> {
     if let Some(view) = reader.leased() {

@@ -8,7 +8,7 @@ use harness::dns::server::{LIMIT, framed, own, serve, take};
 use harness::dns::world::World;
 use model::Tenant;
 use rutter_core::Absence;
-use rutter_core::{HostedQuestion, NameQuestion, NameServers, Names, Projection, Reader};
+use rutter_core::{CatalogReader, HostedQuestion, NameQuestion, NameServers, Names, Projection};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;

@@ -10,7 +10,7 @@ use model::cloud_map::{
     Service, Vpc,
 };
 use model::{Tenant, Text};
-use rutter_core::{NameServers, Reader};
+use rutter_core::{CatalogReader, NameServers};
 use rutter_http::Listener;
 use std::sync::Arc;
 

@@ -68,7 +68,7 @@ fn has_built_in_policies(scope: &Scope) -> bool {
 /// The path of the reset file. A client agent has none: its administrator is not that of the cluster.
 fn reset_file(call: &Call) -> Option<PathBuf> {
     let identity = &call.context.identity;
-    let is_here = call.site.is_none() && !call.is_forwarded();
+    let is_here = call.remote.is_none() && !call.is_forwarded();
     let has_one = identity.server && is_here && !identity.data_dir.is_empty();
     has_one.then(|| Path::new(&identity.data_dir).join(RESET_FILE))
 }

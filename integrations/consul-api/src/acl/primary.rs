@@ -39,7 +39,7 @@ pub async fn go_for_token(call: &mut Call, accessor: &str) -> Result<(), Problem
 
 /// Waits until this datacenter has an object as the primary has it, or no longer has it.
 pub async fn copied(call: &Call, key: Key, object: Option<&Object>) {
-    if !call.is_moved || call.site.is_none() {
+    if !call.is_moved || call.remote.is_none() {
         return;
     }
     let own = &call.context.datacenters.here().reader;

@@ -11,7 +11,7 @@ use catalog::query::{self, Caller, Execution, Resolved, Unresolved};
 use catalog::{Offer, View};
 use gocompat::number;
 use model::{Index, Tenant};
-use rutter_core::{LeaderContact, Reader};
+use rutter_core::{CatalogReader, LeaderContact};
 use rutter_http::answer::{append, json};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
@@ -86,14 +86,14 @@ fn caller(call: &Call) -> Result<Caller<'_>, Problem> {
 pub async fn fail_over(
     call: &Call,
     name: String,
-    remotes: Arc<Vec<Arc<rutter_core::Site>>>,
+    remotes: Arc<Vec<Arc<rutter_core::RemoteDatacenter>>>,
 ) -> Option<ReadOutput> {
     let view = call.here().reader.view();
     let datacenters = &call.context.datacenters;
     let found = query::resolve(&view, Tenant::DEFAULT, &name).ok()?.ok()?;
-    let own = call.site.is_some().then(|| (datacenters.own(), &datacenters.here().reader));
+    let own = call.remote.is_some().then(|| (datacenters.own(), &datacenters.here().reader));
     let others =
-        remotes.iter().filter(|it| call.site.as_ref().is_none_or(|home| home.name != it.name));
+        remotes.iter().filter(|it| call.remote.as_ref().is_none_or(|home| home.name != it.name));
     let others: Vec<_> =
         own.into_iter().chain(others.map(|it| (it.name.as_str(), &it.access.reader))).collect();
     let order = found.failover(&others.iter().map(|(name, _)| *name).collect::<Vec<_>>());
@@ -178,7 +178,12 @@ pub fn explain(input: &ReadInput, name: &str) -> Result<ReadOutput, Stop> {
 }
 
 /// Adds the fields that repeat the headers to the object in the body.
-pub fn add_meta(call: &Call, options: &ReadOptions, found: &mut ReadOutput, reader: &dyn Reader) {
+pub fn add_meta(
+    call: &Call,
+    options: &ReadOptions,
+    found: &mut ReadOutput,
+    reader: &dyn CatalogReader,
+) {
     let Body::Raw(body) = &found.body else { return };
     let LeaderContact { has_leader, age: contact } = options.contact(reader);
     let meta = json(&value!({

@@ -5,7 +5,7 @@ use crate::support::{Reply, TestServer, start, until};
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, View};
 use model::{Check, Instance, KvKey, Node, Session, Status, Tenant};
 use proptest::prelude::*;
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

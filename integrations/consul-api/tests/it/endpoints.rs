@@ -2,7 +2,7 @@
 
 use crate::support::{start, start_with};
 use catalog::Acl;
-use rutter_core::{Leadership, Reader, WriteError};
+use rutter_core::{CatalogReader, Leadership, WriteError};
 
 #[tokio::test]
 async fn a_write_is_seen_by_the_next_read_and_names_its_author() {

@@ -4,7 +4,7 @@
 use crate::support::{Reply, TestServer, start, start_with};
 use catalog::{Acl, Command, KvCondition, KvWrite};
 use model::{Author, Check, Instance, KvKey, Node, Registration};
-use rutter_core::{ExistingChecks, Reader, Registrar};
+use rutter_core::{CatalogReader, ExistingChecks, Registrar};
 use serde_json::{Value, json};
 
 /// Every body that contains a name, with the field that is invalid.

@@ -6,8 +6,8 @@ use catalog::{Acl, Command, Interest, View, Watch};
 use doubles::FakeCatalog;
 use model::{Check, Instance, Node, Status};
 use rutter_core::{
-    BoxFuture, CatalogAccess, Consistency, Datacenters, KeyVersions, Leadership, LogPosition,
-    ReadError, Reader, Subscription,
+    BoxFuture, CatalogAccess, CatalogReader, Consistency, Datacenters, KeyVersions, Leadership,
+    LogPosition, ReadError, Subscription,
 };
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -188,13 +188,13 @@ fn put_web(catalog: &FakeCatalog, port: i64) {
 /// A reader whose second view is outdated when it is returned: the catalog changes, and another client reads
 /// the new state first.
 struct OutdatedReader {
-    inner: Arc<dyn Reader>,
+    inner: Arc<dyn CatalogReader>,
     catalog: Arc<FakeCatalog>,
     face: OnceLock<SocketAddr>,
     loads: AtomicU64,
 }
 
-impl Reader for OutdatedReader {
+impl CatalogReader for OutdatedReader {
     fn view(&self) -> Arc<View> {
         self.inner.view()
     }

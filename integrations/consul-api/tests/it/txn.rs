@@ -422,7 +422,7 @@ async fn bodies_values_and_lists_are_limited() {
 async fn a_read_obtains_missing_data_and_writes_no_entry() {
     let face = start();
     face.must("/v1/kv/t/1", "one").await;
-    let index = rutter_core::Reader::view(&*face.catalog).index();
+    let index = rutter_core::CatalogReader::view(&*face.catalog).index();
     let ops = json!([
         kv("get", "t/1"),
         kv("get-tree", "t/"),
@@ -437,7 +437,7 @@ async fn a_read_obtains_missing_data_and_writes_no_entry() {
     assert_eq!(face.catalog.held_on_demand(), 4);
     assert_eq!(reply.header("X-Consul-KnownLeader"), Some("true"));
     assert_eq!(reply.header("X-Consul-Index"), None);
-    assert_eq!(rutter_core::Reader::view(&*face.catalog).index(), index);
+    assert_eq!(rutter_core::CatalogReader::view(&*face.catalog).index(), index);
     face.catalog.set_leadership(Default::default());
     let get = json!([kv("get", "t/1")]).to_string();
     let reply = face.put("/v1/txn", &get).await;
@@ -466,7 +466,7 @@ fn deny_all() -> TestServer {
 #[tokio::test]
 async fn missing_permissions_are_reported_for_each_operation() {
     let face = deny_all();
-    let index = rutter_core::Reader::view(&*face.catalog).index();
+    let index = rutter_core::CatalogReader::view(&*face.catalog).index();
     let denied = |n: usize, right: &str, name: &str| {
         format!("{n}: Permission denied: token lacks permission '{right}' on \"{name}\"")
     };
@@ -501,7 +501,11 @@ async fn missing_permissions_are_reported_for_each_operation() {
             denied(9, "service:write", "new"),
         ]
     );
-    assert_eq!(rutter_core::Reader::view(&*face.catalog).index(), index, "nothing was written");
+    assert_eq!(
+        rutter_core::CatalogReader::view(&*face.catalog).index(),
+        index,
+        "nothing was written"
+    );
 }
 
 /// Not even whether the object exists.

@@ -5,8 +5,8 @@
 
 use super::limiter::Bucket;
 use super::{
-    ATTEMPT_LIMIT, ATTEMPTS, Aws, AwsError, CONNECT_LIMIT, FIRST_BACKOFF, Failure, MAX_RESPONSE,
-    XML_LIMITS, chain,
+    ATTEMPT_LIMIT, ATTEMPTS, Aws, AwsError, CONNECT_LIMIT, FIRST_BACKOFF, FailureKind,
+    MAX_RESPONSE, XML_LIMITS, chain,
 };
 use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
@@ -141,7 +141,7 @@ impl Call {
                 (text("Code"), text("Message"))
             }
         };
-        AwsError::new(self.name, Failure::Service(*status, code), message)
+        AwsError::new(self.name, FailureKind::Service(*status, code), message)
     }
 }
 
@@ -208,7 +208,7 @@ impl Aws {
         let response = match tokio::time::timeout(ATTEMPT_LIMIT, exchange).await {
             Ok(Ok(response)) => response,
             Ok(Err(error)) => {
-                return Err(AwsError::new(call.name, Failure::Transport, chain(&*error)));
+                return Err(AwsError::new(call.name, FailureKind::Transport, chain(&*error)));
             }
             Err(_) => return Err(AwsError::late(call.name, ATTEMPT_LIMIT)),
         };
@@ -237,7 +237,7 @@ impl Aws {
 
         match cache.get().await {
             Ok(credentials) => Ok(Some(credentials)),
-            Err(why) => Err(AwsError::new(call.name, Failure::Credentials, why)),
+            Err(why) => Err(AwsError::new(call.name, FailureKind::Credentials, why)),
         }
     }
 }

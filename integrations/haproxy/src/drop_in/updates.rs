@@ -4,7 +4,7 @@
 
 use crate::standalone::{self, Router, UpdateError};
 use algorithms::sync::lock;
-use client::failure::{Failure, Outcome};
+use client::failure::{CommandFailure, Outcome};
 use client::output;
 use client::signals;
 use mesos::{AppsConfigured, MarathonClient, MarathonError, MarathonEvents};
@@ -68,7 +68,7 @@ pub fn run(command: impl Future<Output = Result<(), String>>) -> Outcome {
     runtime.shutdown_timeout(LAST_UPDATE);
     result.map_err(|error| {
         error!("{error}");
-        Failure::silent(1)
+        CommandFailure::silent(1)
     })
 }
 

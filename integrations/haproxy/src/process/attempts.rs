@@ -2,7 +2,7 @@
 
 use super::bind_lines::{BindLine, Unusable};
 use super::candidate::Candidate;
-use super::culprits::{Failure, Subject, Verdict};
+use super::culprits::{IsolationFailure, Subject, Verdict};
 use super::file::Target;
 use super::renewal::Loaded;
 use super::running::Running;
@@ -54,10 +54,10 @@ impl<'a> Attempts<'a> {
             self.run(it)
         }) {
             Ok(()) => return Ok(self.last),
-            Err(Failure::Shared(detail)) => {
+            Err(IsolationFailure::Shared(detail)) => {
                 Diagnostic { cause: "HAProxy rejects the configuration", detail }
             }
-            Err(Failure::Other(detail)) => Diagnostic { cause: self.cause, detail },
+            Err(IsolationFailure::Other(detail)) => Diagnostic { cause: self.cause, detail },
         };
         self.target.discard(&self.last.files);
         Err(diagnostic)

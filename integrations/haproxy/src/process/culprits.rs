@@ -57,7 +57,7 @@ pub type Verdict = Result<(), Fault>;
 
 /// Why no configuration was found that works.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Failure {
+pub enum IsolationFailure {
     /// It fails without any app.
     Shared(String),
     /// HAProxy could not be used.
@@ -68,11 +68,11 @@ pub enum Failure {
 pub fn isolate(
     subject: &mut dyn Subject,
     attempt: &mut dyn FnMut(Configuration) -> Result<Verdict, String>,
-) -> Result<(), Failure> {
+) -> Result<(), IsolationFailure> {
     for _ in 0..MAX_ROUNDS {
         let newest = subject.newest();
         let all: Apps = newest.backends().map(|backend| backend.app.clone()).collect();
-        let Err(fault) = attempt(newest).map_err(Failure::Other)? else { return Ok(()) };
+        let Err(fault) = attempt(newest).map_err(IsolationFailure::Other)? else { return Ok(()) };
         let (old, new): (Vec<_>, Vec<_>) =
             all.iter().cloned().partition(|app| subject.is_established(app));
         let mut search = Search {
@@ -104,7 +104,9 @@ pub fn isolate(
             );
         }
     }
-    Err(Failure::Other(format!("other apps are at fault after each of {MAX_ROUNDS} searches")))
+    Err(IsolationFailure::Other(format!(
+        "other apps are at fault after each of {MAX_ROUNDS} searches"
+    )))
 }
 
 /// The search in one configuration that fails.
@@ -119,7 +121,7 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// The apps without which it works and with any of which it fails, each with the cause.
-    fn run(&mut self) -> Result<BTreeMap<Text, String>, Failure> {
+    fn run(&mut self) -> Result<BTreeMap<Text, String>, IsolationFailure> {
         let mut out = self.named()?;
         let mut valid = 0;
         while let Err(fault) = self.verdict(&out)? {
@@ -143,15 +145,16 @@ impl Search<'_> {
         }
     }
 
-    fn verdict(&mut self, without: &Apps) -> Result<Verdict, Failure> {
+    fn verdict(&mut self, without: &Apps) -> Result<Verdict, IsolationFailure> {
         if !self.known.contains_key(without) {
-            self.known.insert(without.clone(), (self.attempt)(without).map_err(Failure::Other)?);
+            self.known
+                .insert(without.clone(), (self.attempt)(without).map_err(IsolationFailure::Other)?);
         }
         Ok(self.known[without].clone())
     }
 
     /// The apps that HAProxy names, if it works without them; otherwise none. Established ones count only if all are.
-    fn named(&mut self) -> Result<Apps, Failure> {
+    fn named(&mut self) -> Result<Apps, IsolationFailure> {
         let first = if self.established < self.order.len() { self.established } else { 0 };
         let mut out = Apps::new();
         for _ in 0..=MAX_HINTS {
@@ -167,13 +170,13 @@ impl Search<'_> {
         out: &Apps,
         mut valid: usize,
         fault: &Fault,
-    ) -> Result<usize, Failure> {
+    ) -> Result<usize, IsolationFailure> {
         let named = self.order.iter().position(|app| fault.apps.contains_key(app));
         let mut hints = [self.established].into_iter().chain(named).chain(named.map(|at| at + 1));
         let mut invalid = self.order.len();
         let mut with_first = |count: usize| {
             (self.attempt)(&out.iter().chain(&self.order[count..]).cloned().collect())
-                .map_err(Failure::Other)
+                .map_err(IsolationFailure::Other)
         };
         while invalid - valid > 1 {
             let middle =
@@ -181,10 +184,13 @@ impl Search<'_> {
             if with_first(middle)?.is_ok() { valid = middle } else { invalid = middle }
         }
         if valid == 0 {
-            with_first(0)?.map_err(|shared| Failure::Shared(shared.text))?;
+            with_first(0)?.map_err(|shared| IsolationFailure::Shared(shared.text))?;
         }
         if valid == invalid {
-            return Err(Failure::Other(format!("HAProxy's verdict changes: {}", fault.text)));
+            return Err(IsolationFailure::Other(format!(
+                "HAProxy's verdict changes: {}",
+                fault.text
+            )));
         }
         Ok(invalid)
     }
@@ -204,7 +210,7 @@ mod tests {
     fn blamed(
         (established, count): (usize, usize),
         judge: impl Fn(&[usize]) -> Option<Vec<usize>>,
-    ) -> Result<(Vec<usize>, usize), Failure> {
+    ) -> Result<(Vec<usize>, usize), IsolationFailure> {
         let mut attempts = 0;
         let attempt = &mut |without: &Apps| {
             attempts += 1;
@@ -252,7 +258,7 @@ mod tests {
         for count in [0, 1, 9] {
             assert_eq!(
                 blamed((0, count), |apps| Some(apps.to_vec())),
-                Err(Failure::Shared("no".into()))
+                Err(IsolationFailure::Shared("no".into()))
             );
         }
     }

@@ -4,7 +4,7 @@
 //! The trial opens none of the ports that clients use.
 
 use super::bind_lines::{BindLine, bind_lines};
-use super::culprits::{self, Failure, Subject, Verdict};
+use super::culprits::{self, IsolationFailure, Subject, Verdict};
 use super::running::Running;
 use super::validate::{LIMIT, Rejection, read};
 use super::{master, ports, program};
@@ -47,7 +47,7 @@ impl Trials {
         self,
         subject: &mut dyn Subject,
         attempt: &mut dyn FnMut(Configuration, Trials) -> Result<Verdict, String>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), IsolationFailure> {
         match culprits::isolate(subject, &mut |it| attempt(it, self)) {
             Err(_) if self != Trials::None => Trials::None.isolate(subject, attempt),
             done => done,

@@ -6,7 +6,7 @@ use crate::configuration::Configuration;
 use crate::process::bind_lines::{BindLine, Unusable, bind_lines};
 use crate::process::candidate::Candidate;
 use crate::process::certificates::BadCertificate;
-use crate::process::culprits::{Failure, Subject, Verdict};
+use crate::process::culprits::{IsolationFailure, Subject, Verdict};
 use crate::process::running;
 use crate::process::trial::Trials;
 use std::collections::BTreeSet;
@@ -67,8 +67,10 @@ impl<'d> Attempts<'d> {
             Ok(verdict)
         });
         done.map_err(|failure| match failure {
-            Failure::Shared(why) => UpdateError::Invalid(format!("HAProxy rejects it: {why}")),
-            Failure::Other(why) => UpdateError::Invalid(why),
+            IsolationFailure::Shared(why) => {
+                UpdateError::Invalid(format!("HAProxy rejects it: {why}"))
+            }
+            IsolationFailure::Other(why) => UpdateError::Invalid(why),
         })
     }
 

@@ -9,7 +9,8 @@ use catalog::{InstanceKey, View, Watch};
 use gocompat::settings::Settings;
 use model::{Owner, Tenant};
 use rutter_core::{
-    Applied, BoxFuture, Diagnostic, Job, Page, Reader, RunsOn, Sink, SinkAccess, SystemIdentity,
+    Applied, BoxFuture, CatalogReader, Diagnostic, Job, Page, RunsOn, Sink, SinkAccess,
+    SystemIdentity,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +26,7 @@ const MAX_DIAGNOSTICS: usize = 100;
 /// The half of the sink that runs on every node. It selects the exports, and reports the progress of the [`Writer`].
 struct Running {
     config: Arc<Config>,
-    reader: Option<Arc<dyn Reader>>,
+    reader: Option<Arc<dyn CatalogReader>>,
     surroundings: watch::Receiver<super::Surroundings>,
     /// The result of [`Running::configured_sources`]; `None` while their files must be read again.
     configured: Option<Vec<Owner>>,

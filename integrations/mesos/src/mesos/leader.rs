@@ -4,7 +4,7 @@
 //! leader. A leader that is neither configured nor in ZooKeeper gets no credentials.
 
 use super::members::HostPort;
-use super::state::{Marks, ReadError, Reader, STATE, Snapshot, StateOnly};
+use super::state::{Marks, ReadError, STATE, Snapshot, StateOnly, StateReader};
 use super::zookeeper::{Directory, Found};
 use http::StatusCode;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
@@ -302,7 +302,7 @@ async fn receive(
         cause: "state cannot be read",
         detail: format!("{}: {error}", response.url),
     };
-    let mut reader = Reader::new(&STATE, Arc::clone(marks));
+    let mut reader = StateReader::new(&STATE, Arc::clone(marks));
     while let Some(part) = response.body.next().await.map_err(UpstreamError::from)? {
         reader.push(&part).map_err(unreadable)?;
     }

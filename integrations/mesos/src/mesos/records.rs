@@ -2,7 +2,7 @@
 //!
 //! `121\n{"type": …}33\n{"type":"HEARTBEAT"}`
 
-use super::state::{RECORD, ReadError, Reader, Snapshot};
+use super::state::{RECORD, ReadError, Snapshot, StateReader};
 use std::sync::Arc;
 
 /// The longest record. The first one has the whole cluster; it is read in parts.
@@ -19,7 +19,7 @@ pub struct Records {
 struct Current {
     left: u64,
     /// Why it cannot be read; the rest of it is skipped.
-    read: Result<Reader, ReadError>,
+    read: Result<StateReader, ReadError>,
 }
 
 /// A record.
@@ -75,7 +75,7 @@ impl Records {
             (b'\n', Some(length)) => {
                 self.length = None;
                 if length > 0 {
-                    let read = Ok(Reader::new(&RECORD, Arc::default()));
+                    let read = Ok(StateReader::new(&RECORD, Arc::default()));
                     self.record = Some(Current { left: length, read });
                 }
                 Ok(())
@@ -87,7 +87,7 @@ impl Records {
 
 impl Current {
     fn end(self) -> Received {
-        match self.read.and_then(Reader::record) {
+        match self.read.and_then(StateReader::record) {
             Ok(Ok(snapshot)) => Received::Snapshot(Box::new(snapshot)),
             Ok(Err(event)) => Received::Event(event),
             Err(error) => Received::Unreadable(error),

@@ -140,7 +140,7 @@ pub enum ReadError {
 
 /// Reads one state or record.
 #[derive(Debug)]
-pub struct Reader {
+pub struct StateReader {
     splitter: Splitter<Kind>,
     parts: Parts,
 }
@@ -157,11 +157,14 @@ struct Parts {
     unreadable: Vec<String>,
 }
 
-impl Reader {
+impl StateReader {
     /// Begins to read what has this plan; `known` has the tasks of the last read.
-    pub fn new(plan: &'static Plan<Kind>, known: Arc<Marks>) -> Reader {
+    pub fn new(plan: &'static Plan<Kind>, known: Arc<Marks>) -> StateReader {
         let marks = Marks::with_hasher(known.hasher().clone());
-        Reader { splitter: Splitter::new(plan), parts: Parts { known, marks, ..Parts::default() } }
+        StateReader {
+            splitter: Splitter::new(plan),
+            parts: Parts { known, marks, ..Parts::default() },
+        }
     }
 
     /// Reads the next part.

@@ -6,7 +6,7 @@ use catalog::{Acl, Command, drain};
 use doubles::FakeCatalog;
 use model::Node;
 use model::{Instance, Weights};
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use std::time::Duration;
 
 struct Rig {

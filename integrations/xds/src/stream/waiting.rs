@@ -5,7 +5,7 @@ use crate::hub::Hub;
 use catalog::NotHeld;
 use futures_util::future::join_all;
 use model::Text;
-use rutter_core::{BoxFuture, Consistency, Reader};
+use rutter_core::{BoxFuture, CatalogReader, Consistency};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -33,14 +33,14 @@ pub(super) struct Waiting {
     fatal_since: Option<Instant>,
     fetch: Option<BoxFuture<'static, Vec<Fetched>>>,
     /// The catalogs whose leaders have just confirmed that they have all tokens.
-    has_all_tokens: Vec<Arc<dyn Reader>>,
+    has_all_tokens: Vec<Arc<dyn CatalogReader>>,
 }
 
 /// The end of an attempt to get something.
 enum Fetched {
     /// It may be there now.
     Perhaps,
-    AllTokens(Arc<dyn Reader>),
+    AllTokens(Arc<dyn CatalogReader>),
     /// The leader of this datacenter has confirmed that the catalog is current.
     Current(Option<Text>),
 }
@@ -128,7 +128,7 @@ pub(super) async fn fetched(waiting: Option<&mut Waiting>) -> Vec<Option<Text>> 
 /// Makes one attempt to get what is lacking. Sleeps for `pause` after a failure, because the stream retries at once.
 async fn fetch(lack: Lack, hub: Arc<Hub>, pause: Duration) -> Fetched {
     let is_current =
-        async |reader: &Arc<dyn Reader>| reader.current(Consistency::Default).await.is_ok();
+        async |reader: &Arc<dyn CatalogReader>| reader.current(Consistency::Default).await.is_ok();
 
     let fetched = match lack {
         Lack::Token(reader) => is_current(&reader).await.then_some(Fetched::AllTokens(reader)),

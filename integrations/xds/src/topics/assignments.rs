@@ -8,7 +8,7 @@ use crate::resources::Resource;
 use algorithms::sync::lock;
 use catalog::acl::{self, Access, Fingerprint};
 use model::{Folded, Index, Text};
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -47,7 +47,7 @@ struct Audience {
 struct Variant {
     resource: Arc<Resource>,
     /// The other datacenters that were read, with their indexes.
-    others: Vec<(Arc<dyn Reader>, Index)>,
+    others: Vec<(Arc<dyn CatalogReader>, Index)>,
     expires: Option<Instant>,
 }
 

@@ -9,7 +9,7 @@ use catalog::query::{self, Resolved};
 use catalog::{Authorizer, Interest, NodeKey, ServiceKey, Watch};
 use dns::{Endpoint, Undecided, ZoneName};
 use model::{Index, Tenant, Text};
-use rutter_core::{Following, Reader};
+use rutter_core::{CatalogReader, Following};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ pub(super) struct Found {
     pub endpoints: Vec<Endpoint>,
     pub origin: Origin,
     /// The other datacenters that a failover has read, with their indexes.
-    pub others: Vec<(Arc<dyn Reader>, Index)>,
+    pub others: Vec<(Arc<dyn CatalogReader>, Index)>,
 }
 
 impl Found {

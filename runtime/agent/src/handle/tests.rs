@@ -5,7 +5,7 @@ use crate::store::Disk;
 use catalog::{Acl, Interest, View, Watch};
 use doubles::FakeCatalog;
 use model::{CheckDefinition, Nanos};
-use rutter_core::{Consistency, Leadership, ReadError, Reader, Subscription};
+use rutter_core::{CatalogReader, Consistency, Leadership, ReadError, Subscription};
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -124,7 +124,7 @@ async fn reports_do_not_wait_behind_changes_that_wait_for_the_disk() {
 /// A catalog that makes the agent's task panic.
 struct Panics(Arc<FakeCatalog>);
 
-impl Reader for Panics {
+impl CatalogReader for Panics {
     fn view(&self) -> Arc<View> {
         self.0.view()
     }

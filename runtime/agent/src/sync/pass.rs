@@ -8,7 +8,8 @@ use catalog::{Command, NodeKey, Token, View};
 use model::{Author, Folded, Index, Origin, Owner, Tenant};
 use reconcile::Conflict;
 use rutter_core::{
-    CatalogAccess, Consistency, ReadError, Reader, Reconciled, Reconciler, WriteError, evaluate,
+    CatalogAccess, CatalogReader, Consistency, ReadError, Reconciled, Reconciler, WriteError,
+    evaluate,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +41,7 @@ pub struct Report {
 
 /// Why a pass failed. It is retried.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Failure {
+pub enum PassFailure {
     /// The catalog cannot be read.
     #[error("the catalog cannot be read")]
     Read(#[from] ReadError),
@@ -49,15 +50,15 @@ pub enum Failure {
     Write(#[from] WriteError),
 }
 
-impl Failure {
+impl PassFailure {
     /// The longest delay until the pass is retried.
     ///
     /// Without a leader a pass sends nothing and only waits for one, so it may be repeated soon: then the
     /// registrations are in the catalog shortly after an election.
     pub fn longest_retry(&self) -> Duration {
         match self {
-            Failure::Read(ReadError::NoLeader | ReadError::NotHeld(_))
-            | Failure::Write(WriteError::NoLeader) => FRESH_RETRY,
+            PassFailure::Read(ReadError::NoLeader | ReadError::NotHeld(_))
+            | PassFailure::Write(WriteError::NoLeader) => FRESH_RETRY,
             _ => MAX_RETRY,
         }
     }
@@ -69,7 +70,7 @@ pub async fn run(
     mut local: Local,
     mut pass: Pass,
     of_files: Token,
-) -> Result<Report, Failure> {
+) -> Result<Report, PassFailure> {
     let owner = Owner::agent(&local.node().fold());
     let author = pass.author.clone().unwrap_or_else(|| Author {
         actor: owner.as_str().into(),
@@ -174,7 +175,7 @@ fn log_refusals(proposed: &Reconciled) {
 
 /// A view that has the tokens of the definitions, if they exist. Alias checks read with those of all registrations.
 async fn with_tokens(
-    reader: &dyn Reader,
+    reader: &dyn CatalogReader,
     view: Arc<View>,
     tokens: Tokens<'_>,
     scope: &Scope,

@@ -3,7 +3,7 @@
 use crate::world::{World, catalog, defined, ttl};
 use catalog::Command;
 use model::{Author, Check, CheckDefinition, Nanos, Node, Status};
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use std::time::Duration;
 
 /// An alias check of the instance `of`, or of the node if that is empty.

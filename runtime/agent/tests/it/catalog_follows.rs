@@ -5,7 +5,7 @@ use agent::Config;
 use catalog::Command;
 use model::{Author, Check, Instance, InstanceDetails, Registration, Status, Tenant};
 use rutter_core::{
-    ExistingChecks, Leadership, Proposal, Reader, RegisterError, WriteError, Writer,
+    CatalogReader, ExistingChecks, Leadership, Proposal, RegisterError, WriteError, Writer,
 };
 use std::time::Duration;
 use tokio::time::Instant;

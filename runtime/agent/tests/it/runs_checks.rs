@@ -3,7 +3,7 @@
 use crate::world::{World, catalog, defined, http, ttl};
 use agent::Config;
 use model::{CheckDefinition, Nanos, Status};
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;

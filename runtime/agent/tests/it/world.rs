@@ -9,7 +9,7 @@ use model::{
 };
 use prometheus_client::registry::Registry;
 use rutter_core::{
-    BoxFuture, CatalogAccess, Committed, ExistingChecks, Leadership, Proposal, Reader,
+    BoxFuture, CatalogAccess, CatalogReader, Committed, ExistingChecks, Leadership, Proposal,
     RegisterError, Registrar, WriteError, Writer,
 };
 use std::path::Path;

@@ -7,7 +7,7 @@ use algorithms::sync::lock;
 use catalog::{Interest, KvRowKey, Topic, View};
 use consensus::Leadership;
 use futures_util::future::OptionFuture;
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
@@ -18,7 +18,7 @@ const WOKEN_AT_ONCE: usize = 64;
 
 /// Wakes the feeds of one server when their topics change.
 pub(super) struct Dispatcher {
-    reader: Arc<dyn Reader>,
+    reader: Arc<dyn CatalogReader>,
     index: Mutex<Index>,
     /// Notified when there is a first subscriber, or one to wake.
     has_work: Notify,
@@ -74,7 +74,7 @@ pub(super) enum TopicChange {
 }
 
 impl Dispatcher {
-    pub fn new(reader: Arc<dyn Reader>) -> Arc<Dispatcher> {
+    pub fn new(reader: Arc<dyn CatalogReader>) -> Arc<Dispatcher> {
         Arc::new(Dispatcher { reader, index: Mutex::default(), has_work: Notify::new() })
     }
 

@@ -92,7 +92,7 @@ mod tests {
     use catalog::{Acl, Command, Interest, Interests, KvCondition, KvRowKey, KvWrite, Position};
     use doubles::FakeCatalog;
     use model::{KvKey, Owner, Tenant};
-    use rutter_core::Reader;
+    use rutter_core::CatalogReader;
 
     #[test]
     fn the_same_rows_share_their_bytes_and_another_version_does_not() {

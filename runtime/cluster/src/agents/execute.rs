@@ -43,7 +43,7 @@ impl Agents {
                 self.on_lease(sender, request.operation.ok_or_else(Failure::too_new)?).await
             }
             Operation::Forward(request) => self.forward(sender, request).await,
-            Operation::Sites(request) => {
+            Operation::Datacenters(request) => {
                 self.for_federation(sender, request.operation.ok_or_else(Failure::too_new)?).await
             }
             Operation::Authority(request) => {

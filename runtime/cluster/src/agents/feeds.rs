@@ -22,7 +22,7 @@ use bytes::Bytes;
 use catalog::{Changes, Interests, Position};
 use fetch::{Delivery, Serving};
 use model::Index;
-use rutter_core::{Consistency, Reader, TokenInUse};
+use rutter_core::{CatalogReader, Consistency, TokenInUse};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -60,7 +60,7 @@ const LARGE_FETCHES: usize = 4;
 
 /// The feeds of a server.
 pub(crate) struct Feeds {
-    reader: Arc<dyn Reader>,
+    reader: Arc<dyn CatalogReader>,
     log: Box<dyn LogState>,
     dispatcher: Arc<Dispatcher>,
     encoded: EncodingCache,
@@ -83,7 +83,7 @@ struct CachedServers {
 }
 
 impl Feeds {
-    pub fn new(reader: Arc<dyn Reader>, log: impl LogState + 'static) -> Feeds {
+    pub fn new(reader: Arc<dyn CatalogReader>, log: impl LogState + 'static) -> Feeds {
         Feeds {
             dispatcher: Dispatcher::new(Arc::clone(&reader)),
             reader,

@@ -48,7 +48,7 @@ pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Resu
             Some(AuthorityOperation::KeepKey(_)) => require(Resource::Acl, Write),
             None | Some(AuthorityOperation::Create(()) | AuthorityOperation::Sign(_)) => Ok(()),
         },
-        Operation::Sites(request) => match &request.operation {
+        Operation::Datacenters(request) => match &request.operation {
             Some(FederationOperation::Keys(change)) => require(
                 Resource::Keyring,
                 if change.action == KeyChange::LIST { Read } else { Write },

@@ -28,8 +28,8 @@ use model::{Index, Row};
 use pki::{Algorithm, Certificate, Key};
 use prometheus_client::metrics::counter::Counter;
 use rutter_core::{
-    AuthorityChange, BoxFuture, CertificateError, Certificates, Credential, Issued,
-    NodeCertificate, Reader,
+    AuthorityChange, BoxFuture, CatalogReader, CertificateError, Certificates, Credential, Issued,
+    NodeCertificate,
 };
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -79,7 +79,7 @@ pub(crate) trait Server: Send + Sync {
 
 /// The authority on one node.
 pub(crate) struct Local {
-    reader: Arc<dyn Reader>,
+    reader: Arc<dyn CatalogReader>,
     server: Arc<dyn Server>,
     node: String,
     leaves: Mutex<BTreeMap<String, Cached>>,
@@ -110,7 +110,11 @@ fn refused(error: impl ToString) -> CertificateError {
 }
 
 impl Local {
-    pub fn new(reader: Arc<dyn Reader>, server: Arc<dyn Server>, node: String) -> Arc<Local> {
+    pub fn new(
+        reader: Arc<dyn CatalogReader>,
+        server: Arc<dyn Server>,
+        node: String,
+    ) -> Arc<Local> {
         Arc::new(Local {
             reader,
             server,

@@ -25,8 +25,8 @@ use pages::Pages;
 use pki::Key;
 use restoring::{Destination, Restorer};
 use rutter_core::{
-    Backup, BackupError, Backups, BoxFuture, CatalogAccess, Consistency, Credential, ReadError,
-    Reader, RestoreRequest, SaveRequest,
+    Backup, BackupError, Backups, BoxFuture, CatalogAccess, CatalogReader, Consistency, Credential,
+    ReadError, RestoreRequest, SaveRequest,
 };
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
@@ -45,7 +45,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 
 /// The backups of a server.
 pub(crate) struct ServerBackups {
-    reader: Arc<dyn Reader>,
+    reader: Arc<dyn CatalogReader>,
     consensus: Consensus,
     signer: Arc<Signer>,
     saves: Arc<Semaphore>,

@@ -25,7 +25,7 @@ pub(super) struct Cache {
     pub version: u64,
     /// The interests that were added without a server, which it has yet to learn.
     pub added: Vec<Interest>,
-    /// See [`crate::SiteOptions::translates`].
+    /// See [`crate::DatacenterOptions::translates`].
     pub translates: bool,
     /// Whether a server has refused [`Interest::ServiceNames`] since the last sweep, being of an older version.
     pub lacks_names: bool,
@@ -284,7 +284,7 @@ mod tests {
     use catalog::{KvRowKey, NodeKey, ServiceKey, View};
     use doubles::FakeCatalog;
     use model::Tenant;
-    use rutter_core::{Reader, Waiters};
+    use rutter_core::{CatalogReader, Waiters};
 
     const TENANT: Tenant = Tenant::DEFAULT;
 

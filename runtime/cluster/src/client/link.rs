@@ -357,7 +357,7 @@ impl Link {
             request: request.bytes,
         };
         let operation = Some(federation::Operation::Relay(relay));
-        let bytes = self.encode(Operation::Sites(federation::Request { operation }).own());
+        let bytes = self.encode(Operation::Datacenters(federation::Request { operation }).own());
 
         EncodedRequest { bytes, is_long_poll: request.is_long_poll }
     }

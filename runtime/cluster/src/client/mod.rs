@@ -10,7 +10,7 @@
 //! | which server is used and when it is left; what is known of it | `follower`, `servers`, `leaderless`; `link` |
 //! | reads, and writes | `reader`, `writer` |
 //! | the tokens that decide which rows it gets; requests for which it lacks them | `tokens`; `api` |
-//! | the same parts for another datacenter | `site` |
+//! | the same parts for another datacenter | `remote` |
 //! | the same parts without gossip, for benchmarks | `bare` |
 //! | saving and restoring the catalog | `backups` |
 //! | the rows after a restart | `saved` |
@@ -32,11 +32,11 @@ mod log_servers;
 mod members;
 mod metrics;
 mod reader;
+pub(crate) mod remote;
 mod replicator;
 mod saved;
 mod search;
 pub(crate) mod servers;
-pub(crate) mod site;
 mod tokens;
 mod transfer;
 mod writer;
@@ -149,7 +149,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let access = access(&shared);
 
     let members = ClientMembers::open(gossip, &shared, Arc::clone(&kept), identity);
-    let wan = Learning::new(options.sites, &shared.node, site::Home(Arc::clone(&shared)), kept);
+    let wan = Learning::new(options.remotes, &shared.node, remote::Home(Arc::clone(&shared)), kept);
 
     let (failed, failure) = watch::channel(None);
     let (changed, surroundings) = watch::channel(Surroundings::default());
@@ -246,7 +246,8 @@ fn claim(data: &Path) -> Result<DirectoryLock, StartError> {
 
 /// The interfaces to the catalog. One writer also renews sessions and leases.
 fn access(shared: &Arc<ClientState>) -> CatalogAccess {
-    let reader: Arc<dyn rutter_core::Reader> = Arc::new(reader::Reader(Arc::clone(shared)));
+    let reader: Arc<dyn rutter_core::CatalogReader> =
+        Arc::new(reader::ClientReader(Arc::clone(shared)));
     let sessions = Arc::new(writer::Writer::new(Arc::clone(shared)));
     let writer: Arc<dyn rutter_core::Writer> = Arc::clone(&sessions) as _;
 
@@ -363,7 +364,7 @@ impl Client {
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.tasks.iter().for_each(JoinHandle::abort);
-            self.wan.sites.stop();
+            self.wan.remotes.stop();
             if let Some(saved) = &self.saved {
                 saved.save(&self.shared).await;
             }

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 const MAX_TRANSFERS: u32 = 3;
 
 /// The reader of a client agent.
-pub(super) struct Reader(pub Arc<ClientState>);
+pub(super) struct ClientReader(pub Arc<ClientState>);
 
 /// What a reader does if the rows that it needs are large.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -122,7 +122,7 @@ impl ClientState {
     }
 }
 
-impl rutter_core::Reader for Reader {
+impl rutter_core::CatalogReader for ClientReader {
     fn view(&self) -> Arc<View> {
         self.0.published.view.load_full()
     }

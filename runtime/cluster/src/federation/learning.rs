@@ -2,13 +2,13 @@
 //! version of the pool, and the agent requests the members when that version changes.
 
 use super::{Datacenters, order};
-use crate::client::site::{Home, Way};
+use crate::client::remote::{Home, Way};
 use crate::coordinates::convert;
 use crate::local_state::LocalState;
 use crate::protocol::federation::{Operation, Pool, Replicated};
 use crate::tags::shown;
 use gossip::Status;
-use rutter_core::{BoxFuture, MembershipError, Replication, Site, Wan, WanMember};
+use rutter_core::{BoxFuture, MembershipError, RemoteDatacenter, Replication, Wan, WanMember};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// The other datacenters of a client agent.
 pub(crate) struct Learning {
-    pub sites: Datacenters,
+    pub remotes: Datacenters,
     pub home: Home,
     kept: Arc<LocalState>,
 }
@@ -26,23 +26,23 @@ pub(crate) struct Learning {
 impl Learning {
     /// Begins with the datacenters of the last run.
     pub fn new(
-        options: crate::options::SiteOptions,
+        options: crate::options::DatacenterOptions,
         node: &model::Node,
         home: Home,
         kept: Arc<LocalState>,
     ) -> Arc<Learning> {
-        let sites = Datacenters::new(options, node.clone(), Way::Through(home.clone()));
+        let remotes = Datacenters::new(options, node.clone(), Way::Through(home.clone()));
         let members = kept.wan_members();
-        sites.update(&members, &order::by_distance(&members, "", None, &Default::default()));
+        remotes.update(&members, &order::by_distance(&members, "", None, &Default::default()));
 
-        Arc::new(Learning { sites, home, kept })
+        Arc::new(Learning { remotes, home, kept })
     }
 
     /// Follows the pool for ever.
     pub async fn run(self: Arc<Self>) {
         // A pool without other datacenters has the version 0, and any other pool an odd version. So 2 matches no
         // pool, and datacenters that are remembered from the last run are always refreshed.
-        let mut known = if self.sites.sites().is_empty() { 0 } else { 2 };
+        let mut known = if self.remotes.remotes().is_empty() { 0 } else { 2 };
 
         loop {
             let version = self.home.other_version(known).await;
@@ -52,7 +52,7 @@ impl Learning {
             };
 
             let mut members: Vec<_> = pool.members.iter().filter_map(|it| it.member()).collect();
-            self.sites.update(&members, &pool.order);
+            self.remotes.update(&members, &pool.order);
             known = version;
 
             // Remember the servers of the other datacenters for the next start.
@@ -73,12 +73,12 @@ pub(super) fn listed(pool: &Pool) -> Vec<WanMember> {
 }
 
 impl Wan for Learning {
-    fn sites(&self) -> Arc<Vec<Arc<Site>>> {
-        self.sites.sites()
+    fn remotes(&self) -> Arc<Vec<Arc<RemoteDatacenter>>> {
+        self.remotes.remotes()
     }
 
-    fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<Site>>>) -> BoxFuture<'w, ()> {
-        Box::pin(self.sites.changed(since))
+    fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<RemoteDatacenter>>>) -> BoxFuture<'w, ()> {
+        Box::pin(self.remotes.changed(since))
     }
 
     fn members(&self) -> BoxFuture<'_, Result<Vec<WanMember>, MembershipError>> {
@@ -95,7 +95,7 @@ impl Wan for Learning {
     }
 
     fn problems(&self) -> Vec<rutter_core::Condition> {
-        self.sites.problems()
+        self.remotes.problems()
     }
 
     fn replication(&self) -> BoxFuture<'_, Result<Replication, MembershipError>> {

@@ -18,7 +18,9 @@ use net::peers::Peer;
 use net::tls::Role;
 use prost::Message;
 use rutter_core::Join;
-use rutter_core::{BoxFuture, CatalogAccess, MembershipError, Replication, Site, Wan, WanMember};
+use rutter_core::{
+    BoxFuture, CatalogAccess, MembershipError, RemoteDatacenter, Replication, Wan, WanMember,
+};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -44,7 +46,7 @@ const LEADER_LIMIT: Duration = Duration::from_secs(5);
 
 /// The other datacenters of a server.
 pub(crate) struct ServerWan {
-    pub sites: Datacenters,
+    pub remotes: Datacenters,
     pub members: Arc<Members>,
     pub access: CatalogAccess,
     /// Changes with what agents must know of the pool; 0 while there is no other datacenter.
@@ -55,12 +57,12 @@ pub(crate) struct ServerWan {
 
 impl ServerWan {
     pub fn new(
-        sites: Datacenters,
+        remotes: Datacenters,
         members: Arc<Members>,
         access: &CatalogAccess,
     ) -> Arc<ServerWan> {
         Arc::new(ServerWan {
-            sites,
+            remotes,
             members,
             access: access.clone(),
             version: AtomicU64::default(),
@@ -108,10 +110,10 @@ impl ServerWan {
             }
         }));
 
-        if let Some(primary) = self.sites.options.primary.clone() {
+        if let Some(primary) = self.remotes.options.primary.clone() {
             let this = Arc::clone(self);
             tasks.push(tokio::spawn(async move {
-                replication::run(&this.access, &this.sites, &this.replication, primary).await
+                replication::run(&this.access, &this.remotes, &this.replication, primary).await
             }));
         }
 
@@ -128,7 +130,7 @@ impl ServerWan {
         // Not borrowed any longer than this: gossip replaces it under the lock that `coordinates` takes.
         let here = *wan.coordinate().borrow();
         let order = order::by_distance(&members, self.own_name(), here, &wan.coordinates());
-        self.sites.update(&members, &order);
+        self.remotes.update(&members, &order);
 
         let mut hasher = DefaultHasher::new();
         for member in members.iter() {
@@ -164,7 +166,7 @@ impl ServerWan {
 
             tokio::select! {
                 changed = changes.changed() => if changed.is_err() { return },
-                () = sleep(ORDER_PERIOD), if self.sites.sites().len() > 1 => {}
+                () = sleep(ORDER_PERIOD), if self.remotes.remotes().len() > 1 => {}
             }
         }
     }
@@ -181,7 +183,10 @@ impl ServerWan {
             .iter()
             .map(|it| Listed::new(it, coordinates.get(&it.id)))
             .collect();
-        Pool { members, order: self.sites.sites().iter().map(|site| site.name.clone()).collect() }
+        Pool {
+            members,
+            order: self.remotes.remotes().iter().map(|remote| remote.name.clone()).collect(),
+        }
     }
 
     /// Whether a peer is a server of any datacenter. `stated` is the peer's own claim, which older versions do not send.
@@ -203,7 +208,7 @@ impl ServerWan {
             // A server of another datacenter is recognised by the name in its certificate.
             (Role::Agent, Some(certificate)) if certificate.agent.is_none() => {
                 let own = peer.identity.iter().map(|it| it.datacenter.as_str());
-                let domain = self.sites.options.domain.trim_matches('.');
+                let domain = self.remotes.options.domain.trim_matches('.');
                 own.chain(distant.map(order::datacenter))
                     .any(|name| certificate.has_name(&format!("server.{name}.{domain}")))
             }
@@ -224,7 +229,7 @@ impl ServerWan {
             Operation::Members(()) => self.pool().encode_to_vec(),
             Operation::Relay(relay) => {
                 let unknown = || Failure::new(Cause::Unavailable, "No path to datacenter");
-                let datacenter = self.sites.get(&relay.datacenter).ok_or_else(unknown)?;
+                let datacenter = self.remotes.get(&relay.datacenter).ok_or_else(unknown)?;
                 return datacenter.relay(&relay.server, relay.request).await;
             }
             Operation::Fire(content) => {
@@ -258,8 +263,9 @@ impl ServerWan {
             .find(|it| Some(&it.address) == address.as_ref())
             .cloned();
 
-        let operation =
-            agents::Operation::Sites(Request { operation: Some(Operation::Replication(true)) });
+        let operation = agents::Operation::Datacenters(Request {
+            operation: Some(Operation::Replication(true)),
+        });
         let call = async {
             let messenger = self.members.messenger.as_ref()?;
             let statement = agents::Statement { is_server: true, ..Default::default() };
@@ -361,12 +367,12 @@ pub(crate) fn in_wan(tags: &gossip::Tags) -> gossip::Tags {
 }
 
 impl Wan for ServerWan {
-    fn sites(&self) -> Arc<Vec<Arc<Site>>> {
-        self.sites.sites()
+    fn remotes(&self) -> Arc<Vec<Arc<RemoteDatacenter>>> {
+        self.remotes.remotes()
     }
 
-    fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<Site>>>) -> BoxFuture<'w, ()> {
-        Box::pin(self.sites.changed(since))
+    fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<RemoteDatacenter>>>) -> BoxFuture<'w, ()> {
+        Box::pin(self.remotes.changed(since))
     }
 
     fn members(&self) -> BoxFuture<'_, Result<Vec<WanMember>, MembershipError>> {
@@ -403,12 +409,13 @@ impl Wan for ServerWan {
         });
 
         // An outdated address matters only while a datacenter is missing.
-        let sites = self.sites.sites();
-        let is_lost =
-            |site: &Arc<Site>| site.access.reader.following() == rutter_core::Following::Lost;
-        let is_any_missing = sites.is_empty() || sites.iter().any(is_lost);
+        let remotes = self.remotes.remotes();
+        let is_lost = |remote: &Arc<RemoteDatacenter>| {
+            remote.access.reader.following() == rutter_core::Following::Lost
+        };
+        let is_any_missing = remotes.is_empty() || remotes.iter().any(is_lost);
 
-        let mut problems = self.sites.problems();
+        let mut problems = self.remotes.problems();
         if is_any_missing {
             problems.extend(unjoined);
         }

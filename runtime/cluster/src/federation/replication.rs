@@ -10,7 +10,7 @@ use catalog::{Command, Held, Outcome, Reply, View, Watch};
 use model::acl::{Kind, Object, Token};
 use model::{Author, Index, Origin, Owner, Tenant, Text, Timestamp};
 use rutter_core::{CatalogAccess, Replication};
-use rutter_core::{Consistency, Proposal, Site};
+use rutter_core::{Consistency, Proposal, RemoteDatacenter};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::time::{sleep, timeout};
@@ -51,7 +51,7 @@ pub(super) async fn run(
             continue;
         }
 
-        let datacenter = datacenters.get(&primary).map(|followed| Arc::clone(&followed.site));
+        let datacenter = datacenters.get(&primary).map(|followed| Arc::clone(&followed.remote));
         // Subscribing before the round ensures that no change during the round is missed.
         let changes = datacenter
             .as_ref()
@@ -94,7 +94,7 @@ pub(super) async fn run(
 }
 
 /// Brings this datacenter's copies into line with the primary. Returns the index of the primary's ACLs.
-async fn round(access: &CatalogAccess, primary: &Site) -> Result<Index, String> {
+async fn round(access: &CatalogAccess, primary: &RemoteDatacenter) -> Result<Index, String> {
     let there = &*primary.access.reader;
     let view = there
         .current(Consistency::Default)

@@ -24,7 +24,7 @@ use crate::log::Log;
 use crate::machine::Published;
 use crate::metrics::Metrics;
 use crate::network::Messenger;
-use crate::reader::Reader;
+use crate::reader::ServerReader;
 use crate::writer::Writer;
 use leading::Leading;
 use model::NodeName;
@@ -89,8 +89,8 @@ pub(crate) fn connect(parts: Parts) -> Connected {
         log,
     });
 
-    let reader = Reader::new(&leading, Arc::clone(&route));
-    let reader: Arc<dyn rutter_core::Reader> = Arc::new(reader);
+    let reader = ServerReader::new(&leading, Arc::clone(&route));
+    let reader: Arc<dyn rutter_core::CatalogReader> = Arc::new(reader);
     let sessions = Arc::new(Renewals { leading: Arc::clone(&leading), route: Arc::clone(&route) });
 
     let limit = parts.max_entry_bytes;

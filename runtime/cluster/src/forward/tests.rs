@@ -6,7 +6,7 @@ use algorithms::sync::lock;
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, Outcome, Reply};
 use consensus::ProposeError;
 use model::{Index, KvKey, Nanos, Node, NodeName, Session, SessionId, Tenant};
-use rutter_core::{Consistency, Credential, LeaderContact, ReadError, Reader, WriteError};
+use rutter_core::{CatalogReader, Consistency, Credential, LeaderContact, ReadError, WriteError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -211,7 +211,7 @@ async fn a_read_at_a_follower_has_every_write_that_was_acknowledged_before() {
 async fn reads_wait_for_an_election_and_fail_without_a_leader() {
     let network = Network::of(3);
     let reader = Arc::clone(&network.server(1).connected().access.reader);
-    let current = |reader: Arc<dyn Reader>| async move {
+    let current = |reader: Arc<dyn CatalogReader>| async move {
         reader.current(Consistency::Default).await.map(|view| view.index())
     };
     let waits = tokio::spawn(current(Arc::clone(&reader)));

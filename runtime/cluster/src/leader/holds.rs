@@ -25,7 +25,7 @@ mod tests {
     use catalog::{Acl, Command};
     use doubles::FakeCatalog;
     use model::{Instance, Node};
-    use rutter_core::Reader;
+    use rutter_core::CatalogReader;
 
     #[test]
     fn a_hold_expires_after_its_maximum_duration() {

@@ -416,7 +416,7 @@ mod tests {
     use catalog::Acl;
     use doubles::FakeCatalog;
     use gossip::Tags;
-    use rutter_core::Reader;
+    use rutter_core::CatalogReader;
 
     const CLUSTER: u128 = 7;
     const HOUR: Duration = Duration::from_secs(3600);

@@ -5,7 +5,7 @@ use super::members::PERIOD;
 use catalog::why::LIVENESS;
 use catalog::{Command, NodeKey, Outcome, Watch};
 use model::{Author, CheckId, Index, Node, Origin, Owner, Status, Tenant};
-use rutter_core::{CatalogAccess, Proposal, Reader, Surroundings, WriteError};
+use rutter_core::{CatalogAccess, CatalogReader, Proposal, Surroundings, WriteError};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -85,7 +85,7 @@ pub(crate) async fn follow(
 ///
 /// The leader removes the instances of a predecessor first, so the agent must then compare its own again.
 pub(crate) async fn follow_registration(
-    reader: Arc<dyn Reader>,
+    reader: Arc<dyn CatalogReader>,
     own: Node,
     surroundings: watch::Sender<Surroundings>,
 ) {

@@ -14,7 +14,7 @@ use catalog::{NodeKey, View};
 use futures_util::future::join_all;
 use gossip::{Member, Status};
 use model::{CheckId, Tenant, Timestamp};
-use rutter_core::{Condition, ConditionKind, Reader};
+use rutter_core::{CatalogReader, Condition, ConditionKind};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -95,7 +95,7 @@ fn recorded(view: &View, member: &Member) -> Option<Timestamp> {
 }
 
 /// A background task. While this server leads, publishes the silent agents in [`Members::silent`].
-pub(crate) async fn follow(members: Arc<Members>, reader: Arc<dyn Reader>) {
+pub(crate) async fn follow(members: Arc<Members>, reader: Arc<dyn CatalogReader>) {
     let mut leadership = members.consensus.leadership();
 
     while leadership.wait_for(|now| now.is_leader).await.is_ok() {
@@ -107,7 +107,7 @@ pub(crate) async fn follow(members: Arc<Members>, reader: Arc<dyn Reader>) {
     }
 }
 
-async fn lead(members: &Members, reader: &dyn Reader) {
+async fn lead(members: &Members, reader: &dyn CatalogReader) {
     let mut missing = Missing::default();
 
     loop {

@@ -5,7 +5,7 @@ use super::*;
 use catalog::{Acl, View};
 use doubles::{FakeCatalog, entry};
 use model::{Check, CheckDefinition, Index, Instance, Nanos, Node, Status};
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 
 fn start(catalog: &Arc<FakeCatalog>, leadership: watch::Receiver<Leadership>) -> Duties {
     let access = catalog.access();

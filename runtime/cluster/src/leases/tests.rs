@@ -42,7 +42,7 @@ struct Shared {
 /// The job of one node, and its way to the leader.
 struct Member {
     name: &'static str,
-    reader: Arc<dyn Reader>,
+    reader: Arc<dyn CatalogReader>,
     shared: Arc<Shared>,
 }
 

@@ -112,7 +112,7 @@ pub(crate) enum Operation {
     #[prost(message, tag = "40")]
     Authority(crate::protocol::authority::Request),
     #[prost(message, tag = "50")]
-    Sites(crate::protocol::federation::Request),
+    Datacenters(crate::protocol::federation::Request),
     #[prost(message, tag = "30")]
     Save(Save),
     /// The next chunk of the backup or the response with this number.

@@ -25,7 +25,7 @@ use openraft::{AsyncRuntime, EntryPayload, Instant, LogState, OptionalSend};
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::data_directory::IdentityFile;
-use crate::shared::Shared;
+use crate::shared::EngineState;
 use crate::types::{Entry, LogId, Types, Vote};
 
 pub(crate) use chunks::Chunks;
@@ -106,7 +106,7 @@ impl Formats {
 pub(crate) struct LogStore<Rt> {
     wal: Arc<Mutex<Box<dyn Wal>>>,
     formats: Formats,
-    shared: Arc<Shared>,
+    shared: Arc<EngineState>,
     appends: Arc<Semaphore>,
     runtime: PhantomData<fn() -> Rt>,
 }
@@ -124,7 +124,7 @@ impl<Rt> Clone for LogStore<Rt> {
 }
 
 impl<Rt> LogStore<Rt> {
-    pub(crate) fn new(wal: Box<dyn Wal>, shared: Arc<Shared>, formats: Formats) -> Self {
+    pub(crate) fn new(wal: Box<dyn Wal>, shared: Arc<EngineState>, formats: Formats) -> Self {
         let appends = Arc::new(Semaphore::new(APPENDS));
         shared.set_synced(wal.state().last.map_or(0, |id| id.index));
         let wal = Arc::new(Mutex::new(wal));

@@ -17,7 +17,7 @@ use crate::fsm::Fsm;
 use crate::handle::Consensus;
 use crate::log::{Mark, Wal};
 use crate::options::{Limits, Options, Origin};
-use crate::shared::Shared;
+use crate::shared::EngineState;
 use crate::snapshot::Snapshots;
 use crate::space::Space;
 
@@ -75,7 +75,7 @@ pub(super) fn open(
         wal: Box::new(wal),
         snapshots,
         recovered,
-        shared: Shared::new(Some("/sim".into()), Some(space), wake),
+        shared: EngineState::new(Some("/sim".into()), Some(space), wake),
         mark: Some(mark),
         lock: None,
         address,

@@ -9,7 +9,7 @@ use crate::other::Other;
 use crate::table::Table;
 use catalog::query::Resolved;
 use catalog::{Held, View};
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -112,7 +112,7 @@ impl Slow {
     fn table_and_reader<'s>(
         &'s self,
         datacenter: Option<&'s Other>,
-    ) -> (&'s Arc<Table>, &'s dyn Reader) {
+    ) -> (&'s Arc<Table>, &'s dyn CatalogReader) {
         match datacenter {
             Some(other) => (&other.table, &*other.reader),
             None => (&self.table, &*self.own),
@@ -123,7 +123,7 @@ impl Slow {
     /// Returns `None` if that fails or takes too long.
     async fn in_time<T, F: Future<Output = Held<Option<T>>>>(
         &self,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
         attempt: impl FnMut(Arc<View>) -> F,
     ) -> Option<T> {
         let evaluation = rutter_core::evaluate_async(reader, reader.view(), self.hold, 0, attempt);

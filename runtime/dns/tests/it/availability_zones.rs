@@ -4,7 +4,7 @@ use crate::why::Random;
 use catalog::why::{Cause, Nearness};
 use dns::{Channel, Config, Live, Outcome, Prefer, Responder};
 use harness::dns::world::World;
-use rutter_core::{NameQuestion, Names, Reader};
+use rutter_core::{CatalogReader, NameQuestion, Names};
 use std::collections::BTreeSet;
 use testkit::dns::{qtype, query, read};
 

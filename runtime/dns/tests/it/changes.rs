@@ -6,7 +6,7 @@ use harness::dns::schemes::{Spaces, ids};
 use harness::dns::world::World;
 use model::Tenant;
 use proptest::prelude::*;
-use rutter_core::{Projection, Reader};
+use rutter_core::{CatalogReader, Projection};
 use serde_json::Value;
 use std::sync::Arc;
 use testkit::dns::{query, read};

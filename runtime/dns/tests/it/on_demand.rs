@@ -8,7 +8,7 @@ use harness::dns::server::{framed, own, serve, take};
 use harness::dns::world::World;
 use model::{PreparedQuery, QueryId, ServiceQuery, Tenant};
 use proptest::prelude::*;
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use doubles::FakeCatalog;
 use harness::dns::server::*;
 use harness::dns::world::World;
 use rutter_core::{
-    BoxFuture, Consistency, Leadership, Projection, ReadError, Reader, Subscription,
+    BoxFuture, CatalogReader, Consistency, Leadership, Projection, ReadError, Subscription,
 };
 use serde_json::json;
 use std::io::Write;
@@ -306,7 +306,7 @@ fn rows_that_are_not_held_are_obtained_and_returned() {
 /// A reader that never obtains any rows.
 struct Stuck(Arc<FakeCatalog>);
 
-impl Reader for Stuck {
+impl CatalogReader for Stuck {
     fn view(&self) -> Arc<catalog::View> {
         self.0.view()
     }

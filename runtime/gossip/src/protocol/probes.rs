@@ -2,7 +2,7 @@
 
 use super::{Protocol, Time};
 use crate::vivaldi::{Coordinate, Vivaldi};
-use crate::wire::{BODY_MAX, Identity, Reader, Record, SUSPICION_LENGTH, read_header};
+use crate::wire::{BODY_MAX, Identity, Record, SUSPICION_LENGTH, WireReader, read_header};
 use foca::{Header, Message};
 use rand::RngExt;
 
@@ -23,7 +23,7 @@ pub(super) struct Acknowledgement {
 impl Acknowledgement {
     /// `None` for any other message of foca.
     pub(super) fn of(payload: &[u8], coordinate: Option<Coordinate>) -> Option<Acknowledgement> {
-        let header = read_header(&mut Reader::new(payload)).ok()?;
+        let header = read_header(&mut WireReader::new(payload)).ok()?;
         matches!(header.message, Message::Ack(_)).then_some(Acknowledgement { header, coordinate })
     }
 }
@@ -44,7 +44,7 @@ impl Protocol {
     /// Sends a message of foca.
     pub(super) fn send_message(&mut self, to: Identity, payload: &[u8]) {
         let mut records = Vec::new();
-        let Ok(header) = read_header(&mut Reader::new(payload)) else { return };
+        let Ok(header) = read_header(&mut WireReader::new(payload)) else { return };
         if header.src == self.identity() && header.src_incarnation > self.incarnation {
             // foca has refuted a suspicion.
             self.incarnation = header.src_incarnation;

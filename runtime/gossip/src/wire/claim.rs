@@ -1,7 +1,7 @@
 //! What a node states about a member: foca's `Member` as a value that can be copied and compared with what is known.
 
 use super::codec::{Identity, put_member, read_member};
-use super::reader::{Malformed, Reader};
+use super::reader::{Malformed, WireReader};
 use foca::{Identity as _, Member, State};
 
 /// What a node states about a run of a member.
@@ -43,7 +43,7 @@ impl Claim {
         put_member(&Member::from(*self), out);
     }
 
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Claim, Malformed> {
+    pub(crate) fn read(reader: &mut WireReader<'_>) -> Result<Claim, Malformed> {
         read_member(reader).map(|member| Claim::from(&member))
     }
 }

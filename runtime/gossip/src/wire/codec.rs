@@ -1,7 +1,7 @@
 //! The identity of a running node, and foca's messages in our format.
 
 use super::Claim;
-use super::reader::{Malformed, Reader};
+use super::reader::{Malformed, WireReader};
 use bytes::{Buf, BufMut};
 use foca::{Header, Member, Message, State};
 use std::net::{IpAddr, SocketAddr};
@@ -50,7 +50,7 @@ impl Identity {
         out.extend(self.address.port().to_be_bytes());
     }
 
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Identity, Malformed> {
+    pub(crate) fn read(reader: &mut WireReader<'_>) -> Result<Identity, Malformed> {
         Ok(Identity { id: reader.u128()?, generation: reader.u64()?, address: reader.address()? })
     }
 }
@@ -106,16 +106,16 @@ impl foca::Codec<Identity> for Codec {
 /// Reads one item and advances the buffer behind it. The buffer is contiguous (foca's `Codec`).
 fn read<T>(
     mut buf: impl Buf,
-    item: fn(&mut Reader<'_>) -> Result<T, Malformed>,
+    item: fn(&mut WireReader<'_>) -> Result<T, Malformed>,
 ) -> Result<T, Malformed> {
-    let mut reader = Reader::new(buf.chunk());
+    let mut reader = WireReader::new(buf.chunk());
     let item = item(&mut reader)?;
     let length = buf.remaining() - reader.rest().len();
     buf.advance(length);
     Ok(item)
 }
 
-pub(crate) fn read_header(reader: &mut Reader<'_>) -> Result<Header<Identity>, Malformed> {
+pub(crate) fn read_header(reader: &mut WireReader<'_>) -> Result<Header<Identity>, Malformed> {
     Ok(Header {
         src: Identity::read(reader)?,
         src_incarnation: reader.u16()?,
@@ -133,7 +133,7 @@ fn put_header(header: &Header<Identity>, out: &mut Vec<u8>) {
 
 /// Reads a message of foca. After the header, it may have the number of claims and then each one.
 pub(crate) fn decode_message(payload: &[u8]) -> Result<(Header<Identity>, Vec<Claim>), Malformed> {
-    let mut reader = Reader::new(payload);
+    let mut reader = WireReader::new(payload);
     let header = read_header(&mut reader)?;
     let count = if reader.is_empty() { 0 } else { reader.u16()? };
     let claims = (0..count).map(|_| Claim::read(&mut reader)).collect::<Result<_, _>>()?;
@@ -161,7 +161,7 @@ pub(super) fn put_member(member: &Member<Identity>, out: &mut Vec<u8>) {
     });
 }
 
-pub(super) fn read_member(reader: &mut Reader<'_>) -> Result<Member<Identity>, Malformed> {
+pub(super) fn read_member(reader: &mut WireReader<'_>) -> Result<Member<Identity>, Malformed> {
     let id = Identity::read(reader)?;
     let incarnation = reader.u16()?;
     let state = match reader.u8()? {
@@ -194,7 +194,7 @@ fn put_message(message: &Message<Identity>, out: &mut Vec<u8>) {
     }
 }
 
-fn read_message(reader: &mut Reader<'_>) -> Result<Message<Identity>, Malformed> {
+fn read_message(reader: &mut WireReader<'_>) -> Result<Message<Identity>, Malformed> {
     let kind = reader.u8()?;
     let probe_number = if kind < 6 { reader.u8()? } else { 0 };
     Ok(match kind {

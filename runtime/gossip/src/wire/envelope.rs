@@ -10,7 +10,7 @@
 //!
 //! A node that reads these begins its challenge with [`READS_ENVELOPES`]. Others get the bare request.
 
-use super::{Malformed, Reader, put_block, put_text};
+use super::{Malformed, WireReader, put_block, put_text};
 use crate::introduction::{Affiliation, Expected, Introduction};
 use crate::member::check_name;
 use std::net::SocketAddr;
@@ -65,10 +65,10 @@ impl RequestHead {
 
     /// The head of a message, if it has one, and the request.
     pub(crate) fn split(bytes: &[u8]) -> Result<(Option<RequestHead>, &[u8]), Malformed> {
-        let Some(mut outer) = marked(bytes, REQUEST).map(Reader::new) else {
+        let Some(mut outer) = marked(bytes, REQUEST).map(WireReader::new) else {
             return Ok((None, bytes));
         };
-        let mut head = Reader::new(outer.block()?);
+        let mut head = WireReader::new(outer.block()?);
         let caller = decode(&mut head)?;
         let expected = match (head.u8()?, head.u128()?, head.text()?.to_owned()) {
             (0, ..) => Expected::Anyone,
@@ -96,10 +96,10 @@ impl ResponseHead {
 
     /// The head of a message, if it has one, and the response.
     pub(crate) fn split(bytes: &[u8]) -> Result<(Option<ResponseHead>, &[u8]), Malformed> {
-        let Some(mut outer) = bytes.strip_prefix(&[RESPONSE]).map(Reader::new) else {
+        let Some(mut outer) = bytes.strip_prefix(&[RESPONSE]).map(WireReader::new) else {
             return Ok((None, bytes));
         };
-        let mut head = Reader::new(outer.block()?);
+        let mut head = WireReader::new(outer.block()?);
         let callee = decode(&mut head)?;
         let knows_caller = head.u8()? != 0;
         let holder = head.text()?.parse().ok();
@@ -126,7 +126,7 @@ pub(crate) fn encode_datagrams(datagrams: &[Vec<u8>]) -> Vec<u8> {
 
 /// The datagrams in the response to a probe; none if it is another response.
 pub(crate) fn decode_datagrams(response: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let mut reader = Reader::new(response.strip_prefix(&[PROBE_RESPONSE]).unwrap_or_default());
+    let mut reader = WireReader::new(response.strip_prefix(&[PROBE_RESPONSE]).unwrap_or_default());
     std::iter::from_fn(move || reader.block().ok())
 }
 
@@ -145,7 +145,7 @@ fn encode(node: &Introduction) -> Vec<u8> {
     out
 }
 
-fn decode(reader: &mut Reader<'_>) -> Result<Introduction, Malformed> {
+fn decode(reader: &mut WireReader<'_>) -> Result<Introduction, Malformed> {
     let id = reader.u128()?;
     let [cluster, former] = [reader.u128()?, reader.u128()?].map(|id| (id != 0).then_some(id));
     let name = reader.text()?.to_owned();

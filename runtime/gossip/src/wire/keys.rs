@@ -8,7 +8,7 @@
 //!
 //! A state has 4 or 6 in place of the last zero, so versions without these requests close the connection.
 
-use super::{Malformed, Reader, put_block, put_text};
+use super::{Malformed, WireReader, put_block, put_text};
 use crate::keyring::{KeyChange, Keyring};
 use crate::options::Key;
 
@@ -64,7 +64,7 @@ impl KeyRequest {
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<KeyRequest, Malformed> {
         let (nonce, rest) = bytes.split_first_chunk().ok_or(Malformed)?;
-        let mut reader = Reader::new(rest.strip_prefix(&MARK).ok_or(Malformed)?);
+        let mut reader = WireReader::new(rest.strip_prefix(&MARK).ok_or(Malformed)?);
         let datacenter = reader.text()?.to_owned();
         let key = Key::new(reader.block()?).ok_or(Malformed)?;
         let kind = reader.u8()?;
@@ -98,7 +98,7 @@ pub(crate) fn decode_keys(
     bytes: &[u8],
 ) -> Result<Result<Keyring, String>, Malformed> {
     let rest = bytes.strip_prefix(&[RESPONSE]).and_then(|rest| rest.strip_prefix(nonce));
-    let mut reader = Reader::new(rest.ok_or(Malformed)?);
+    let mut reader = WireReader::new(rest.ok_or(Malformed)?);
     if reader.u8()? != 0 {
         return Ok(Err(String::from_utf8_lossy(reader.rest()).into_owned()));
     }
@@ -111,7 +111,7 @@ fn put_keyring(out: &mut Vec<u8>, keyring: &Keyring) {
     keyring.keys.iter().for_each(|key| put_block(out, key.bytes()));
 }
 
-fn read_keyring(reader: &mut Reader<'_>) -> Result<Keyring, Malformed> {
+fn read_keyring(reader: &mut WireReader<'_>) -> Result<Keyring, Malformed> {
     let mut keyring = Keyring { version: reader.u64()?, keys: Vec::new() };
     while !reader.is_empty() {
         keyring.keys.push(Key::new(reader.block()?).ok_or(Malformed)?);

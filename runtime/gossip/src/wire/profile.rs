@@ -1,7 +1,7 @@
 //! What a node publishes about itself. The tags stay encoded: a node holds those of all members, and rarely reads them.
 
 use super::put_text;
-use super::reader::{Malformed, Reader};
+use super::reader::{Malformed, WireReader};
 use crate::member::{TAG_COUNT_MAX, TAGS_MAX, Tags, check_name};
 
 /// What a node publishes about itself.
@@ -41,7 +41,7 @@ impl Profile {
     }
 
     fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
-        let mut reader = Reader::new(&self.tags);
+        let mut reader = WireReader::new(&self.tags);
         std::iter::from_fn(move || Some((reader.text().ok()?, reader.text().ok()?)))
     }
 
@@ -52,7 +52,7 @@ impl Profile {
         out.extend_from_slice(&self.tags);
     }
 
-    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Profile, Malformed> {
+    pub(super) fn read(reader: &mut WireReader<'_>) -> Result<Profile, Malformed> {
         let id = reader.u128()?;
         let version = reader.u64()?;
         let name = reader.text()?;

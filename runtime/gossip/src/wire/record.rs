@@ -1,6 +1,6 @@
 //! News about members. A datagram has those that fit; an exchange of the state has them all.
 
-use super::reader::{Malformed, Reader};
+use super::reader::{Malformed, WireReader};
 use super::{Claim, Profile, put_block, put_text};
 use crate::event::{EVENT_MAX, Event};
 use crate::member::check_name;
@@ -116,7 +116,7 @@ impl Record {
 
     /// Reads a record; `None` if its kind is unknown, from a newer version.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Option<Record>, Malformed> {
-        let mut reader = Reader::new(bytes);
+        let mut reader = WireReader::new(bytes);
         Ok(Some(match reader.u8()? {
             1 => Record::Profile(Profile::read(&mut reader)?),
             2 => Record::Departure {
@@ -145,7 +145,7 @@ impl Record {
     }
 }
 
-fn read_name(reader: &mut Reader<'_>) -> Result<String, Malformed> {
+fn read_name(reader: &mut WireReader<'_>) -> Result<String, Malformed> {
     let name = reader.text()?;
     check_name(name).map_err(|_| Malformed)?;
     Ok(name.to_owned())
@@ -164,7 +164,7 @@ fn put_event(out: &mut Vec<u8>, event: &Event, age: Duration, datacenter: &str) 
     put_block(out, &event.content);
 }
 
-fn read_event(reader: &mut Reader<'_>) -> Result<Record, Malformed> {
+fn read_event(reader: &mut WireReader<'_>) -> Result<Record, Malformed> {
     let time = reader.u64()?;
     let age = Duration::from_micros(reader.u64()?);
     let datacenter = read_name(reader)?;
@@ -181,7 +181,7 @@ fn put_coordinate(out: &mut Vec<u8>, coordinate: &Coordinate) {
     out.extend(vector.iter().chain([error, adjustment, height]).flat_map(|it| it.to_be_bytes()));
 }
 
-fn read_coordinate(reader: &mut Reader<'_>) -> Result<Coordinate, Malformed> {
+fn read_coordinate(reader: &mut WireReader<'_>) -> Result<Coordinate, Malformed> {
     let mut vector = Coordinate::default().vector;
     for part in &mut vector {
         *part = reader.f64()?;

@@ -5,7 +5,7 @@
 //! | request | a nonce (16), 8 zeros, 1, datacenter, the user's bytes |
 //! | response | 4, the nonce, then 0 and the user's bytes, or 1 and a text |
 
-use super::{Malformed, Nonce, Reader, put_text};
+use super::{Malformed, Nonce, WireReader, put_text};
 
 /// A state has 4 or 6 in the last place, and a request about keys 0.
 const MARK: [u8; 9] = [0, 0, 0, 0, 0, 0, 0, 0, 1];
@@ -34,7 +34,7 @@ impl UserRequest {
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<UserRequest, Malformed> {
         let (nonce, rest) = bytes.split_first_chunk().ok_or(Malformed)?;
-        let mut reader = Reader::new(rest.strip_prefix(&MARK).ok_or(Malformed)?);
+        let mut reader = WireReader::new(rest.strip_prefix(&MARK).ok_or(Malformed)?);
         Ok(UserRequest {
             nonce: *nonce,
             datacenter: reader.text()?.to_owned(),

@@ -101,7 +101,7 @@ impl Call {
     pub(crate) fn may_forward(&self) -> bool {
         let settings = &self.context.settings;
         settings.access.server.is_some()
-            && self.site.is_none()
+            && self.remote.is_none()
             && when(self).is_some()
             && !settings.blocks_any(&[Data::Keys, Data::Services, Data::Nodes, Data::Sessions])
             && !has_stricter_acl(&self.here().reader.view())
@@ -118,7 +118,7 @@ impl Call {
         match when {
             When::Always => true,
             When::Filtered => is_filtered,
-            When::Distant => is_filtered && self.site.is_some(),
+            When::Distant => is_filtered && self.remote.is_some(),
             When::NodesHidden => {
                 let permissions = view.authorizer(&self.token);
                 is_filtered
@@ -169,7 +169,7 @@ impl Call {
             .split('&')
             .filter(|pair| !pair.starts_with("token="));
         let pairs = pairs.map(|pair| match pair {
-            "near=_agent" if self.site.is_none() => {
+            "near=_agent" if self.remote.is_none() => {
                 format!("near={}", query_escape(self.context.identity.node_name.as_str()))
             }
             other => other.to_owned(),

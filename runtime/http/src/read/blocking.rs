@@ -16,7 +16,7 @@ use crate::scheduler::OnOverload;
 use crate::streaming::Recipients;
 use catalog::Watch;
 use model::Index;
-use rutter_core::{ReadError, Reader, Subscription};
+use rutter_core::{CatalogReader, ReadError, Subscription};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -79,7 +79,7 @@ impl PreviousResult {
 
 impl ReadRequest<'_> {
     /// The result, once it is newer than the request's index or the time is over.
-    pub(super) async fn wait(&mut self, reader: &dyn Reader) -> Result<ReadOutput, Problem> {
+    pub(super) async fn wait(&mut self, reader: &dyn CatalogReader) -> Result<ReadOutput, Problem> {
         if self.options.consistency.is_none() && self.options.index > reader.view().index().0 {
             // The client got this index from another server, so an older result would go back in time.
             Box::pin(catch_up(reader, Index(self.options.index), self.options.wait)).await;
@@ -110,7 +110,7 @@ impl ReadRequest<'_> {
     /// Evaluations are boxed, so that a request needs no memory for them while it waits.
     pub(super) async fn wait_on(
         &mut self,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
         previous: &mut PreviousResult,
     ) -> Result<ReadOutput, Problem> {
         let began = Instant::now();
@@ -174,7 +174,7 @@ impl ReadRequest<'_> {
     }
 
     /// Joins the requests that wait for the same read, to share its response.
-    fn join_group(&self, reader: &dyn Reader) -> Arc<WaiterGroup> {
+    fn join_group(&self, reader: &dyn CatalogReader) -> Arc<WaiterGroup> {
         self.call.cache.join(&self.read_key(&reader.view().authorizer(&self.call.token)))
     }
 
@@ -183,7 +183,7 @@ impl ReadRequest<'_> {
     /// `is_touched` is true if a change of a watched key woke the request, and false if it only may have missed one.
     async fn evaluate_changed(
         &mut self,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
         previous: &mut PreviousResult,
         group: Option<&Arc<WaiterGroup>>,
         is_touched: bool,
@@ -221,7 +221,7 @@ impl ReadRequest<'_> {
     /// consistency needs a leader and there is none, this is an error.
     async fn evaluate_at_timeout(
         &mut self,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
         previous: &mut PreviousResult,
     ) -> Result<ReadOutput, Problem> {
         self.call.context.metrics.count_wake(Wake::TimedOut);

@@ -10,14 +10,14 @@ use crate::problem::Problem;
 use crate::scheduler::OnOverload;
 use crate::streaming::Recipients;
 use model::Index;
-use rutter_core::{Consistency, Reader};
+use rutter_core::{CatalogReader, Consistency};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// A read that is followed.
 pub struct Watcher {
     request: ReadRequest<'static>,
-    reader: Arc<dyn Reader>,
+    reader: Arc<dyn CatalogReader>,
     previous: PreviousResult,
 }
 
@@ -58,7 +58,7 @@ impl Watcher {
     }
 
     /// The catalog that it reads.
-    pub fn reader(&self) -> &dyn Reader {
+    pub fn reader(&self) -> &dyn CatalogReader {
         &*self.reader
     }
 

@@ -2,7 +2,7 @@
 
 use super::At;
 use catalog::View;
-use rutter_core::{Consistency, LeaderContact, ReadError, Reader};
+use rutter_core::{CatalogReader, Consistency, LeaderContact, ReadError};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ impl Default for ReadOptions {
 
 impl ReadOptions {
     /// A view that is as up to date as required.
-    pub async fn view(&mut self, reader: &dyn Reader) -> Result<Arc<View>, ReadError> {
+    pub async fn view(&mut self, reader: &dyn CatalogReader) -> Result<Arc<View>, ReadError> {
         if self.cached && self.consistency.is_some() && reader.is_complete() {
             if let Some(view) = confirmed(reader).await {
                 return Ok(view);
@@ -61,12 +61,12 @@ impl ReadOptions {
     }
 
     /// Whether this node's own view is sufficient for a stale read.
-    pub(super) fn accepts_view_of(&self, reader: &dyn Reader) -> bool {
+    pub(super) fn accepts_view_of(&self, reader: &dyn CatalogReader) -> bool {
         reader.is_complete() && self.most_behind.is_none_or(|most| reader.contact().age <= most)
     }
 
     /// Whether there is a leader, and how old a view from [`view`](Self::view) may be.
-    pub fn contact(&self, reader: &dyn Reader) -> LeaderContact {
+    pub fn contact(&self, reader: &dyn CatalogReader) -> LeaderContact {
         match self.consistency {
             None => self
                 .age
@@ -78,7 +78,7 @@ impl ReadOptions {
 }
 
 /// The current view; `None` without a leader, at once if that is known.
-async fn confirmed(reader: &dyn Reader) -> Option<Arc<View>> {
+async fn confirmed(reader: &dyn CatalogReader) -> Option<Arc<View>> {
     let has_leader = reader.contact().has_leader;
     if has_leader { reader.current(Consistency::Default).await.ok() } else { None }
 }

@@ -11,7 +11,7 @@ use jiff::civil::{DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Span, Zoned};
 use model::{Index, Timestamp};
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use std::fmt;
 use std::sync::Arc;
 
@@ -146,7 +146,7 @@ fn with_name_of_zone(text: &str, zone: &TimeZone) -> Option<jiff::Timestamp> {
 
 impl ReadRequest<'_> {
     /// Responds with a past state. That never changes, so the request does not wait.
-    pub(super) async fn answer_at(mut self, at: At, reader: &dyn Reader) -> Answer {
+    pub(super) async fn answer_at(mut self, at: At, reader: &dyn CatalogReader) -> Answer {
         let found = async {
             self.options.view(reader).await?;
             let limit = self.call.context.settings.hold_limit;

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use catalog::Authorizer;
 use model::Index;
 use model::acl::SecretDigest;
-use rutter_core::{ApiResponse, ReadError, Reader};
+use rutter_core::{ApiResponse, CatalogReader, ReadError};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -80,7 +80,7 @@ impl ReadRequest<'_> {
     pub(super) async fn answer_remotely(
         &mut self,
         mut problem: Problem,
-        reader: &dyn Reader,
+        reader: &dyn CatalogReader,
     ) -> Result<Answer, Problem> {
         let deadline = Instant::now() + self.options.wait;
         let accepts_last = self.options.consistency.is_none() || self.options.cached;

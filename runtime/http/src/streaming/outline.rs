@@ -2,7 +2,7 @@
 
 use super::{Fingerprint, LongList, Position, Source};
 use crate::cache::{Chunk, Chunks};
-use crate::call::Shared;
+use crate::call::HttpState;
 use algorithms::sync::lock;
 use bytes::Bytes;
 use std::net::IpAddr;
@@ -26,7 +26,7 @@ pub(crate) struct Outline {
 /// The first request for a list. Its share of permits is used to render and compress the chunks.
 pub(super) struct Origin {
     /// Weak, because the cache is a part of it.
-    pub shared: Weak<Shared>,
+    pub shared: Weak<HttpState>,
     pub client: IpAddr,
     pub endpoint: usize,
     pub path: String,

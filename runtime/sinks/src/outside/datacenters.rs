@@ -2,7 +2,7 @@
 
 use super::{LIMIT, Outside, RETRY, Slot, limited};
 use catalog::{Interest, View};
-use rutter_core::{Following, Reader};
+use rutter_core::{CatalogReader, Following};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -21,11 +21,11 @@ impl Outside {
         name: &str,
         rows: &BTreeSet<Interest>,
     ) -> Result<(), String> {
-        let site = self
-            .site(name)
+        let remote = self
+            .remote(name)
             .await
             .ok_or_else(|| format!("there is no path to the datacenter {name:?}"))?;
-        let reader = &site.access.reader;
+        let reader = &remote.access.reader;
         let token = self.permissions.token();
         let in_use =
             rutter_core::TokenInUse::new(token.clone(), format!("the sink {}", self.label));
@@ -48,8 +48,8 @@ impl Outside {
         let is_same = || {
             self.datacenters
                 .as_ref()
-                .and_then(|it| it.site(name))
-                .is_some_and(|now| Arc::ptr_eq(&now, &site))
+                .and_then(|it| it.remote(name))
+                .is_some_and(|now| Arc::ptr_eq(&now, &remote))
         };
         while timeout(RETRY, changes.changed()).await.is_err()
             && reader.following() == following
@@ -59,22 +59,22 @@ impl Outside {
     }
 
     /// An agent that has just started knows no datacenter yet.
-    async fn site(&self, name: &str) -> Option<Arc<rutter_core::Site>> {
+    async fn remote(&self, name: &str) -> Option<Arc<rutter_core::RemoteDatacenter>> {
         let wan = self.datacenters.as_ref()?.wan()?;
         let until = Instant::now() + LIMIT;
         loop {
-            let sites = wan.sites();
-            if let Some(site) = sites.iter().find(|site| site.name == name) {
-                return Some(Arc::clone(site));
+            let remotes = wan.remotes();
+            if let Some(remote) = remotes.iter().find(|remote| remote.name == name) {
+                return Some(Arc::clone(remote));
             }
-            timeout_at(until, wan.changed(&sites)).await.ok()?;
+            timeout_at(until, wan.changed(&remotes)).await.ok()?;
         }
     }
 
     /// A view with these rows, as far as the sink may read them.
     async fn visible(
         &self,
-        reader: &Arc<dyn Reader>,
+        reader: &Arc<dyn CatalogReader>,
         rows: &BTreeSet<Interest>,
     ) -> Result<Arc<View>, String> {
         rutter_core::introduce(&**reader, &self.permissions.token()).await;

@@ -2,7 +2,7 @@
 
 use super::world::World;
 use dns::{Config, Metrics, Server, StartError};
-use rutter_core::Reader;
+use rutter_core::CatalogReader;
 use serde_json::Value;
 use std::io::Read;
 use std::net::{SocketAddr, TcpStream, UdpSocket};
@@ -29,7 +29,7 @@ pub fn runtime() -> Runtime {
         .expect("threads")
 }
 
-pub fn serve(world: World, readers: Arc<dyn Reader>) -> Running {
+pub fn serve(world: World, readers: Arc<dyn CatalogReader>) -> Running {
     let runtime = runtime();
     let server = start(&runtime, "127.0.0.1:0", &world, readers).expect("starts");
     let address = server.addresses()[0];
@@ -40,7 +40,7 @@ pub fn start(
     runtime: &Runtime,
     address: &str,
     world: &World,
-    readers: Arc<dyn Reader>,
+    readers: Arc<dyn CatalogReader>,
 ) -> Result<Server, StartError> {
     let _inside = runtime.enter();
     let listen = [address.parse().expect("an address")];
@@ -48,8 +48,8 @@ pub fn start(
     dns::start(sockets, &world.config, &world.table, readers, &Metrics::default())
 }
 
-pub fn own(world: &World) -> Arc<dyn Reader> {
-    Arc::clone(&world.catalog) as Arc<dyn Reader>
+pub fn own(world: &World) -> Arc<dyn CatalogReader> {
+    Arc::clone(&world.catalog) as Arc<dyn CatalogReader>
 }
 
 pub fn small_world(config: Config) -> World {

@@ -13,7 +13,7 @@ use aws_sdk_ecs::config::Credentials;
 use aws_sdk_ecs::config::endpoint::{DefaultResolver, Params, ResolveEndpoint};
 use aws_sdk_ecs::error::ProvideErrorMetadata;
 use aws_sdk_ecs::types::{DesiredStatus, TaskField};
-use ecs::judged::{Access, Aws, AwsError, Endpoints, Failure, Login, Variant};
+use ecs::judged::{Access, Aws, AwsError, Endpoints, FailureKind, Login, Variant};
 use fakes::http::{Reply, Request, Server};
 use model::Text;
 use model::acl::Secret;
@@ -141,7 +141,7 @@ async fn an_error_has_the_code_and_message_that_the_sdk_reads() -> Result<()> {
         let theirs = court.sdk.list_clusters().send().await.unwrap_err();
 
         assert_eq!(theirs.code(), Some("ClientException"));
-        assert_eq!(ours.failure, Failure::Service(400, "ClientException".into()));
+        assert_eq!(ours.failure, FailureKind::Service(400, "ClientException".into()));
         assert_eq!(Some(ours.message.as_str()), theirs.message());
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! The management token of `operator secure`, and the rules with which clients without a token go on working.
 
 use super::{cause, has_status, repeat};
-use crate::failure::Failure;
+use crate::failure::CommandFailure;
 use crate::flags::ClientFlags;
 use crate::output;
 use client::{Client, Query};
@@ -36,7 +36,10 @@ pub(super) struct Session<'s> {
 
 impl<'s> Session<'s> {
     /// Uses the token in the file of an earlier run, if the cluster knows it.
-    pub async fn begin(flags: &'s ClientFlags, file: &'s Path) -> Result<Session<'s>, Failure> {
+    pub async fn begin(
+        flags: &'s ClientFlags,
+        file: &'s Path,
+    ) -> Result<Session<'s>, CommandFailure> {
         let mut session =
             Session { client: flags.client()?, flags, file, uses_file: false, advice: Vec::new() };
         if session.saved().is_some() && session.has_tokens().await {

@@ -2,8 +2,8 @@
 
 use super::{HELD, Writer, command_name, refusal_name};
 use catalog::{
-    AnyRow, Cause, Command, Condition, Expectation, Failure, Operation, RowName, Selection, Shown,
-    View,
+    AnyRow, Cause, Command, Condition, Expectation, Operation, OperationFailure, RowName,
+    Selection, Shown, View,
 };
 use model::{Index, Tenant};
 use uuid::Uuid;
@@ -100,7 +100,11 @@ impl Writer {
         }
     }
 
-    pub(super) fn count_failures(&mut self, operations: &[Operation], failures: &[Failure]) {
+    pub(super) fn count_failures(
+        &mut self,
+        operations: &[Operation],
+        failures: &[OperationFailure],
+    ) {
         assert!(!failures.is_empty() && failures.is_sorted_by_key(|failure| failure.operation));
         if failures.len() > 1 {
             self.add("several failed");

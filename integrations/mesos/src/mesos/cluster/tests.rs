@@ -2,7 +2,7 @@
 
 use super::super::loose;
 use super::super::records::{Received, Records};
-use super::super::state::{Reader, STATE};
+use super::super::state::{STATE, StateReader};
 use super::*;
 
 const STREAM: &str =
@@ -13,7 +13,7 @@ fn apply(cluster: &mut Cluster, event: &str) -> Effect {
 }
 
 fn state(json: &str) -> Snapshot {
-    let mut reader = Reader::new(&STATE, Arc::default());
+    let mut reader = StateReader::new(&STATE, Arc::default());
     reader.push(json.as_bytes()).expect(json);
     reader.state().expect(json)
 }

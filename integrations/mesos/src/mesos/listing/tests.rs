@@ -1,12 +1,12 @@
 //! The fixture's cluster as instances.
 
 use super::super::members::HostPort;
-use super::super::state::{Reader, STATE};
+use super::super::state::{STATE, StateReader};
 use super::*;
 use std::fmt::Write;
 
 fn cluster(json: &[u8]) -> Cluster {
-    let mut reader = Reader::new(&STATE, Arc::default());
+    let mut reader = StateReader::new(&STATE, Arc::default());
     reader.push(json).expect("valid");
     let mut cluster = Cluster::default();
     cluster.replace(reader.state().expect("valid"), Duration::ZERO);

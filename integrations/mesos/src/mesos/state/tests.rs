@@ -13,7 +13,7 @@ fn fixture(name: &str) -> Vec<u8> {
 }
 
 fn read(json: &[u8], known: &Arc<Marks>) -> Result<Snapshot, ReadError> {
-    let mut reader = Reader::new(&STATE, Arc::clone(known));
+    let mut reader = StateReader::new(&STATE, Arc::clone(known));
     for part in json.chunks(1000) {
         reader.push(part)?;
     }

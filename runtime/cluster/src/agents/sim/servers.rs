@@ -14,8 +14,8 @@ use flate2::Compression;
 use flate2::write::DeflateEncoder;
 use model::{Index, Timestamp};
 use rutter_core::{
-    BoxFuture, Consistency, Consumers, Leadership, LogPosition, ReadError, Reader, Subscription,
-    Waiters,
+    BoxFuture, CatalogReader, Consistency, Consumers, Leadership, LogPosition, ReadError,
+    Subscription, Waiters,
 };
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -169,7 +169,7 @@ impl LogState for Arc<Applied> {
     }
 }
 
-impl Reader for Applied {
+impl CatalogReader for Applied {
     fn view(&self) -> Arc<View> {
         self.published.view.load_full()
     }

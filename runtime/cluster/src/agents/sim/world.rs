@@ -12,7 +12,7 @@ use catalog::{
 };
 use model::acl::{self, AgentRules, Enabled, Kind, Links, Object, Policy, Secret, Settings};
 use model::{Instance, Node, Tenant};
-use rutter_core::{AgentTokens, Reader, TokenUse};
+use rutter_core::{AgentTokens, CatalogReader, TokenUse};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ pub struct Agent {
 }
 
 impl Agent {
-    pub fn reader(&self) -> Arc<dyn Reader> {
+    pub fn reader(&self) -> Arc<dyn CatalogReader> {
         Arc::clone(&self.client.access.reader)
     }
 }

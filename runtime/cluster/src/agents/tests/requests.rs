@@ -136,8 +136,8 @@ fn of_operator(dice: &mut Rng) -> Operation {
     use crate::protocol::authority::{Operation as OfAuthority, Signing};
     let of_authority =
         |it| Operation::Authority(crate::protocol::authority::Request { operation: Some(it) });
-    let of_sites =
-        |it| Operation::Sites(crate::protocol::federation::Request { operation: Some(it) });
+    let of_datacenters =
+        |it| Operation::Datacenters(crate::protocol::federation::Request { operation: Some(it) });
     let all = [
         Operation::Save(Default::default()),
         Operation::AdmitBackup(Default::default()),
@@ -153,8 +153,8 @@ fn of_operator(dice: &mut Rng) -> Operation {
             digest: vec![0; 32],
             ..Signing::default()
         })),
-        of_sites(crate::protocol::federation::Operation::Keys(Default::default())),
-        of_sites(crate::protocol::federation::Operation::Fire(Vec::new())),
+        of_datacenters(crate::protocol::federation::Operation::Keys(Default::default())),
+        of_datacenters(crate::protocol::federation::Operation::Fire(Vec::new())),
     ];
     dice.choice(all).unwrap()
 }

@@ -13,7 +13,7 @@ use model::{
     Author, Check, Instance, InstanceId, Node, NodeId, NodeName, Owner, Session, SessionId, Status,
     Tenant,
 };
-use rutter_core::{Proposal, Reader, Writer};
+use rutter_core::{CatalogReader, Proposal, Writer};
 use std::sync::Arc;
 use tokio::sync::watch;
 

@@ -12,7 +12,9 @@ use super::*;
 use crate::protocol::detector::INDIRECT_PROBES;
 use crate::protocol::{Queue, Topic, repetitions};
 use crate::wire::envelope::encode_datagrams;
-use crate::wire::{Claim, Datagram, PAYLOAD_MAX, Reader, Record, decode_message, encode_message};
+use crate::wire::{
+    Claim, Datagram, PAYLOAD_MAX, Record, WireReader, decode_message, encode_message,
+};
 use foca::{Header, Message};
 
 /// The period of gossip, and how many of them the period of probes and the wait for a response have.
@@ -215,7 +217,7 @@ impl World {
         let limit = repetitions(&Timing::default(), self.members());
         let own = self.stand_in(index);
         let claims = own.claims.take(PAYLOAD_MAX / 4, 2 * limit);
-        let claims = claims.iter().map(|bytes| Claim::read(&mut Reader::new(bytes)).unwrap());
+        let claims = claims.iter().map(|bytes| Claim::read(&mut WireReader::new(bytes)).unwrap());
         let header = Header { src: run_of(index), src_incarnation: 0, dst, message };
         let payload = encode_message(&header, &Vec::from_iter(claims));
         let records = own.suspicions.take(PAYLOAD_MAX - payload.len(), limit);

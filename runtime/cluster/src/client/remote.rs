@@ -11,7 +11,7 @@ use crate::authority::Local;
 use crate::backups::restoring::Restorer;
 use crate::forward::route::TIMEOUT;
 use crate::machine::Published;
-use crate::options::SiteOptions;
+use crate::options::DatacenterOptions;
 use crate::protocol::agents::{self as wire, Cause, Failure, Response};
 use crate::protocol::federation::{KeyChange, Keyrings, Operation, Request};
 use crate::tags::{server_address, servers};
@@ -22,8 +22,8 @@ use model::Node;
 use net::peers::{Peers, Secrets};
 use prost::Message;
 use rutter_core::{
-    BoxFuture, Credential, Following, KeyAction, KeyReport, MembershipError, Site, SiteGossip,
-    Waiters,
+    BoxFuture, Credential, DatacenterGossip, Following, KeyAction, KeyReport, MembershipError,
+    RemoteDatacenter, Waiters,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,7 +65,7 @@ impl Home {
 }
 
 fn federation_request(operation: Operation) -> wire::Operation {
-    wire::Operation::Sites(Request { operation: Some(operation) })
+    wire::Operation::Datacenters(Request { operation: Some(operation) })
 }
 
 fn decode<T: Message + Default>(response: Response) -> Result<T, Failure> {
@@ -74,7 +74,7 @@ fn decode<T: Message + Default>(response: Response) -> Result<T, Failure> {
 
 /// A datacenter that is followed until this is dropped.
 pub(crate) struct Followed {
-    pub site: Arc<Site>,
+    pub remote: Arc<RemoteDatacenter>,
     shared: Arc<ClientState>,
     servers: watch::Sender<Arc<Vec<Member>>>,
     replicator: JoinHandle<()>,
@@ -88,7 +88,7 @@ impl Drop for Followed {
 
 impl Followed {
     /// Nothing is sent before the first request.
-    pub fn start(name: &str, node: &Node, way: &Way, options: &SiteOptions) -> Followed {
+    pub fn start(name: &str, node: &Node, way: &Way, options: &DatacenterOptions) -> Followed {
         let route = match way {
             Way::Direct(secrets) => {
                 let server_name = format!("server.{name}.{}", options.domain.trim_matches('.'));
@@ -121,7 +121,7 @@ impl Followed {
             is_pinned: false.into(),
             proof: None,
         };
-        let site = Site {
+        let remote = RemoteDatacenter {
             name: name.to_owned(),
             membership: Arc::new(LogServers { shared: Arc::clone(&shared), members }),
             backups: Arc::new(ClientBackups {
@@ -137,7 +137,7 @@ impl Followed {
             access,
         };
 
-        Followed { site: Arc::new(site), shared, servers, replicator }
+        Followed { remote: Arc::new(remote), shared, servers, replicator }
     }
 
     /// Replaces its servers.
@@ -188,7 +188,7 @@ impl Followed {
 /// The gossip of another datacenter, in which one of its servers acts for this node.
 struct RemoteGossip(Arc<ClientState>);
 
-impl SiteGossip for RemoteGossip {
+impl DatacenterGossip for RemoteGossip {
     fn fire(&self, content: Vec<u8>) -> BoxFuture<'_, Result<(), MembershipError>> {
         let request = federation_request(Operation::Fire(content)).own();
         Box::pin(async move {

@@ -39,9 +39,9 @@ impl GossipPool for Pool {
 
         Some(Box::pin(async move {
             let gossip::KeyReport { members, is_sent } = self.0.manage_keys(change).await;
-            let members = members
-                .into_iter()
-                .map(|(member, keys)| (shown(&member), keys.map(bytes).map_err(MemberError)));
+            let members = members.into_iter().map(|(member, keys)| {
+                (shown(&member), keys.map(bytes).map_err(|error| MemberError(error.0)))
+            });
             KeyReport { members: members.collect(), is_sent }
         }))
     }
@@ -52,7 +52,7 @@ impl GossipPool for Pool {
                 .clocks()
                 .await
                 .into_iter()
-                .map(|(member, ahead)| (member.name, ahead.map_err(MemberError)))
+                .map(|(member, ahead)| (member.name, ahead.map_err(|error| MemberError(error.0))))
                 .collect()
         })
     }

@@ -46,11 +46,16 @@ pub enum KeyChange {
     Remove(Key),
 }
 
+/// Why a member did not answer a request, or its own words for refusing it.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct RequestError(pub String);
+
 /// What the members have answered.
 #[derive(Debug, Clone)]
 pub struct KeyReport {
     /// Each member that is alive, with its keys or with the reason of its failure.
-    pub members: Vec<(Member, Result<Keyring, String>)>,
+    pub members: Vec<(Member, Result<Keyring, RequestError>)>,
     /// Whether a change was sent to them. If not, nothing has changed.
     pub is_sent: bool,
 }

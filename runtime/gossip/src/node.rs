@@ -3,7 +3,7 @@
 use crate::counts::Counts;
 use crate::event::{EVENT_MAX, Event, EventTooLong};
 use crate::introduction::{Affiliation, Expected};
-use crate::keyring::{KeyChange, KeyReport};
+use crate::keyring::{KeyChange, KeyReport, RequestError};
 use crate::member::{Member, ProfileError, Tags, check_name, check_tags};
 use crate::notice::Notice;
 use crate::options::{Options, Sockets};
@@ -206,7 +206,7 @@ impl Gossip {
 
     /// By how many milliseconds the clock of each member that is alive is at least ahead of this node's; negative if it
     /// is behind.
-    pub async fn clocks(&self) -> Vec<(Member, Result<i64, String>)> {
+    pub async fn clocks(&self) -> Vec<(Member, Result<i64, RequestError>)> {
         self.shell.read_clocks().await
     }
 

@@ -141,11 +141,11 @@ pub(crate) struct Keyrings {
 
 impl From<gossip::KeyReport> for Keyrings {
     fn from(report: gossip::KeyReport) -> Keyrings {
-        let listed = |(member, keys): (Member, Result<_, String>)| match keys {
+        let listed = |(member, keys): (Member, Result<_, gossip::RequestError>)| match keys {
             Ok(keyring) => {
                 Listed { keys: crate::pool::bytes(keyring), ..Listed::new(&member, None) }
             }
-            Err(why) => Listed { error: Some(why), ..Listed::new(&member, None) },
+            Err(why) => Listed { error: Some(why.0), ..Listed::new(&member, None) },
         };
         Keyrings {
             members: report.members.into_iter().map(listed).collect(),

@@ -7,7 +7,7 @@
 use super::Shell;
 use super::calls::CallError;
 use crate::introduction::Expected;
-use crate::keyring::{KeyChange, KeyReport, Keyring};
+use crate::keyring::{KeyChange, KeyReport, Keyring, RequestError};
 use crate::member::{Member, Status};
 use crate::options::Key;
 use crate::seal::Ring;
@@ -40,7 +40,7 @@ impl Shell {
         let node = Arc::clone(self);
         let managed = self.runtime.spawn(async move { node.list_and_change(change).await });
         managed.await.unwrap_or_else(|_| {
-            let stopped = |member| (member, Err("This node stops".to_owned()));
+            let stopped = |member| (member, Err(RequestError("This node stops".to_owned())));
             KeyReport { members: self.alive().into_iter().map(stopped).collect(), is_sent: true }
         })
     }
@@ -59,7 +59,7 @@ impl Shell {
             match answered.as_ref().map(|keyring| keyring.after(&change)) {
                 Ok(Ok(_)) => {}
                 Ok(Err(why)) => {
-                    *answered = Err(why);
+                    *answered = Err(RequestError(why));
                     is_refused = true;
                 }
                 // A key that only some members have does no harm.
@@ -83,16 +83,17 @@ impl Shell {
         self: &Arc<Self>,
         members: Vec<Member>,
         operation: &KeyOperation,
-    ) -> Vec<(Member, Answered)> {
+    ) -> Vec<(Member, Result<Keyring, RequestError>)> {
         let request = |node: Arc<Shell>, member: Member| {
             let operation = operation.clone();
             async move {
-                match member.id == node.options.id {
+                let answered = match member.id == node.options.id {
                     true => node.execute(operation).await,
                     false => {
                         node.request(member.address, &Expected::Exactly(member.id), operation).await
                     }
-                }
+                };
+                answered.map_err(RequestError)
             }
         };
         self.for_each(members, request).await

@@ -2,6 +2,7 @@
 
 use super::Shell;
 use super::calls::CallError;
+use crate::RequestError;
 use crate::introduction::Expected;
 use crate::member::Member;
 use crate::stream::ReadError;
@@ -30,13 +31,15 @@ impl Shell {
         self.for_each(self.alive(), move |node, member| node.send_to(member, body.clone())).await
     }
 
-    pub(crate) async fn read_clocks(self: &Arc<Self>) -> Vec<(Member, Result<i64, String>)> {
+    pub(crate) async fn read_clocks(self: &Arc<Self>) -> Vec<(Member, Result<i64, RequestError>)> {
         let read = async |node: Arc<Shell>, member| {
             let sent = wall_clock_ms();
             let response = node.send_to(member, CLOCK.to_vec()).await;
             let time =
                 response.ok().and_then(|bytes| bytes.try_into().ok()).map(i64::from_be_bytes);
-            let time = time.ok_or("it does not respond, or its version is older")?;
+            let time = time.ok_or_else(|| {
+                RequestError("it does not respond, or its version is older".to_owned())
+            })?;
             // The member has read its clock at some moment during the exchange.
             Ok(time.saturating_sub(time.max(sent).min(wall_clock_ms())))
         };

@@ -1,4 +1,6 @@
-//! View → apps → routes → configuration.
+//! Builds HAProxy's configuration: views yield apps, apps yield routes, and routes are rendered.
+//!
+//! Most views change only tasks, so [`Inputs::update`] is tried before a full [`Inputs::build`].
 
 use crate::apps::datacenters::{self, Place};
 use crate::apps::{Apps, namesakes};
@@ -42,7 +44,7 @@ pub struct Built {
 }
 
 impl Inputs {
-    /// With the apps of these datacenters.
+    /// Reads the apps of these datacenters.
     pub fn read(views: &[Place], options: Arc<Options>, memory: Arc<Memory>) -> Held<Inputs> {
         let mut apps = datacenters::apps(views, &options)?;
         namesakes::rename(&mut apps.apps, &options, &memory);
@@ -50,31 +52,34 @@ impl Inputs {
         Ok(Inputs { apps: Arc::new(apps), options, memory })
     }
 
-    /// The same as [`Inputs::build`] with less work, if only the tasks of apps have changed since this was built. `None`
+    /// The same as [`Inputs::build`] with less work, if only the tasks of apps have changed since `before` was built. `None`
     /// if more has changed, or HAProxy would need a reload.
     pub fn update(&self, before: &Built) -> Option<Built> {
         let Inputs { apps, options, memory } = &before.inputs;
-        let is_same = Arc::ptr_eq(options, &self.options) && Arc::ptr_eq(memory, &self.memory);
+        let has_same_settings =
+            Arc::ptr_eq(options, &self.options) && Arc::ptr_eq(memory, &self.memory);
         let old = &apps.apps;
         let new = &self.apps.apps;
-        if !is_same || before.has_refused || old.len() != new.len() {
+        if !has_same_settings || before.has_refused || old.len() != new.len() {
             return None;
         }
+
         let mut routes = Vec::new();
         for (old, new) in old.iter().zip(new) {
             let is_same_app =
                 old.id == new.id && old.source == new.source && old.is_defined == new.is_defined;
-            if !is_same_app
-                || old.definition != new.definition
-                || old.is_suspended != new.is_suspended
-            {
+            let has_same_definition =
+                || old.definition == new.definition && old.is_suspended == new.is_suspended;
+            if !is_same_app || !has_same_definition() {
                 return None;
             }
-            if (old.since, &old.tasks) != (new.since, &new.tasks) {
+
+            if old.since != new.since || old.tasks != new.tasks {
                 let routed = &before.routed;
                 routes.extend(routed.with_tasks(old, new, options, memory)?);
             }
         }
+
         let rendered = Rendered {
             unused: before.unused.clone(),
             ..update(&before.configuration, &routes, options)?
@@ -83,7 +88,7 @@ impl Inputs {
         Some(Built::new(self, routed, rendered, before.structure.clone()))
     }
 
-    /// The configuration. Definitions that cannot be rendered are refused in the memory.
+    /// Builds the whole configuration. Definitions that cannot be rendered are refused in the memory.
     pub fn build(&mut self) -> Built {
         let mut round = 1;
         loop {
@@ -93,6 +98,8 @@ impl Inputs {
                 let structure = rendered.configuration.structure();
                 return Built::new(self, Arc::new(routed), rendered, structure);
             }
+
+            // In the next round, these apps fall back to their last good definition, if they have one.
             let memory = Arc::make_mut(&mut self.memory);
             for (app, diagnostic) in &rendered.refused {
                 let app_itself = format!("app {}: ", app.escape_debug());
@@ -109,20 +116,20 @@ impl Built {
         let (mut left_out, refused): (Vec<_>, Vec<_>) = rendered.refused.into_iter().unzip();
         let has_refused = !left_out.is_empty();
         left_out.extend(routed.left_out.iter().cloned());
-        let others = routed
-            .diagnostics
-            .iter()
-            .cloned()
-            .chain(rendered.unused.clone())
-            .chain(rendered.diagnostics)
-            .chain(refused);
+
+        let mut diagnostics = inputs.apps.diagnostics.clone();
+        diagnostics.extend_from_slice(&routed.diagnostics);
+        diagnostics.extend_from_slice(&rendered.unused);
+        diagnostics.extend(rendered.diagnostics);
+        diagnostics.extend(refused);
+
         Built {
             inputs: inputs.clone(),
             unused: rendered.unused,
             has_refused,
             configuration: Arc::new(rendered.configuration),
             structure,
-            diagnostics: inputs.apps.diagnostics.iter().cloned().chain(others).collect(),
+            diagnostics,
             left_out,
             routed,
         }

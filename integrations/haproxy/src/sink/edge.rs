@@ -1,4 +1,7 @@
 //! One HAProxy: what is done with each view, and when it must be reloaded.
+//!
+//! Servers and maps change at once, through the runtime API. Any other change needs a deploy, which writes the file and
+//! reloads HAProxy. A deploy runs in the background, so that servers keep following the catalog meanwhile.
 
 use super::Block;
 use super::access::{Access, Requests, Snapshot};
@@ -40,10 +43,10 @@ pub struct Edge {
     access: Arc<Access>,
     live: Live,
     files: Files,
-    /// The index of the view that was built last, with the result; `None` if it must be built again.
-    built: Option<(Index, Built)>,
-    /// What HAProxy has loaded, as far as it is known, with its [`Configuration::structure`].
-    loaded: Option<(Arc<Configuration>, String)>,
+    /// `None` if the next view must be built from scratch.
+    last_build: Option<LastBuild>,
+    /// What HAProxy has loaded, as far as it is known.
+    loaded: Option<Loaded>,
     deploying: Option<Deploying>,
     /// What the last deploy had to leave out, or why it has failed.
     deploy_diagnostics: Vec<Diagnostic>,
@@ -53,12 +56,26 @@ pub struct Edge {
     forced: Option<String>,
 }
 
+/// The configuration of the view that was built last.
+struct LastBuild {
+    /// The index of that view, or 0 after [`Edge::forget_index`].
+    index: Index,
+    built: Built,
+}
+
+/// A configuration that HAProxy runs with.
+struct Loaded {
+    configuration: Arc<Configuration>,
+    /// Its [`Configuration::structure`].
+    structure: String,
+}
+
 /// A deploy in the background.
 struct Deploying {
     reason: String,
     loading: Loading,
     task: AbortOnDropHandle<Result<(Deployed, Selection), Diagnostic>>,
-
+    /// Set when the task has ended, and handled by the next [`Edge::apply`].
     result: Option<Result<(Deployed, Selection), Diagnostic>>,
 }
 
@@ -75,7 +92,7 @@ impl Edge {
             newest: Arc::default(),
             reviews: Reviews::default(),
             datacenters: Datacenters::new(&block.settings, &block.outside),
-            built: None,
+            last_build: None,
             loaded: None,
             deploying: None,
             deploy_diagnostics: Vec::new(),
@@ -98,18 +115,21 @@ impl Edge {
     /// Makes HAProxy match the view: its servers and maps at once, the rest by a reload in the background.
     pub async fn apply(&mut self, view: &Arc<View>) -> Applied {
         let began = Instant::now();
-        self.take_requests();
+        self.handle_requests();
         self.finish_deploy();
+
         let built = match self.build(view).await {
             Ok(built) => built,
             Err(diagnostic) => {
                 return Applied { is_complete: false, diagnostics: vec![diagnostic] };
             }
         };
+
         let followed = self.follow(&built.configuration).await;
         let servers = self.servers(&built.configuration);
-        self.count(&followed, began, &servers);
-        let reason = self.reason(&built, &followed);
+        self.update_metrics(&followed, began, &servers);
+
+        let reason = self.reload_reason(&built, &followed);
         if reason.is_none() {
             self.note_loaded(&built);
         }
@@ -118,21 +138,10 @@ impl Edge {
             && (self.forced.is_some() || self.retry.is_due())
         {
             self.forced = None;
-            self.deploy(&built, reason);
+            self.start_deploy(&built, reason);
         }
-        let mut diagnostics = built.diagnostics.clone();
-        diagnostics.extend(self.unread_templates.iter().cloned());
-        diagnostics.extend(self.deploy_diagnostics.iter().cloned());
-        diagnostics.extend(followed.diagnostics.iter().cloned());
-        if let (Some(detail), true) = (&followed.error, self.loaded.is_some()) {
-            // Not at the first start, when it cannot run yet.
-            diagnostics.push(Diagnostic {
-                cause: "HAProxy does not run or respond",
-                detail: detail.clone(),
-            });
-        }
-        diagnostics.extend(self.files.diagnostic.clone());
-        diagnostics.extend(self.datacenters.diagnostics());
+
+        let mut diagnostics = self.diagnostics(&built, &followed);
         let is_complete = reason.is_none() && followed.is_done;
         self.access.publish(Snapshot {
             process: self.process.clone(),
@@ -147,9 +156,33 @@ impl Edge {
             is_reloading: self.deploying.is_some(),
             is_complete,
         });
+
+        // The snapshot keeps all diagnostics, but the result has only those on which an operator must act.
         let redirects = built.routed.routes.iter().any(|route| route.redirects_to_https);
         diagnostics.retain(|diagnostic| !self.options.has_expected(diagnostic, redirects));
         Applied { is_complete, diagnostics }
+    }
+
+    /// Everything that is wrong with the apps, the files and HAProxy.
+    fn diagnostics(&self, built: &Built, followed: &Followed) -> Vec<Diagnostic> {
+        let mut diagnostics = built.diagnostics.clone();
+        diagnostics.extend(self.unread_templates.iter().cloned());
+        diagnostics.extend(self.deploy_diagnostics.iter().cloned());
+        diagnostics.extend(followed.diagnostics.iter().cloned());
+
+        // Before its first configuration, HAProxy is not expected to run.
+        if self.loaded.is_some()
+            && let Some(detail) = &followed.error
+        {
+            diagnostics.push(Diagnostic {
+                cause: "HAProxy does not run or respond",
+                detail: detail.clone(),
+            });
+        }
+
+        diagnostics.extend(self.files.diagnostic.clone());
+        diagnostics.extend(self.datacenters.diagnostics());
+        diagnostics
     }
 
     /// Changes the servers and maps of the running HAProxy.
@@ -168,7 +201,8 @@ impl Edge {
         }
     }
 
-    fn take_requests(&mut self) {
+    /// Handles the requests of operators to read the templates again or to reload.
+    fn handle_requests(&mut self) {
         let Requests { read_again, reload } = self.access.take_requests();
         if read_again || reload {
             let (options, unread) = self.block.options(&self.process);
@@ -189,25 +223,29 @@ impl Edge {
 
     /// Builds the next view even if it has the index of the last.
     fn forget_index(&mut self) {
-        self.built.iter_mut().for_each(|(index, _)| *index = Index(0));
+        if let Some(last) = &mut self.last_build {
+            last.index = Index(0);
+        }
     }
 
     /// Gives the definitions that HAProxy has rejected another chance.
     fn try_refused_again(&mut self) {
         Arc::make_mut(&mut self.memory).forget_refusals();
-        self.built = None;
+        self.last_build = None;
     }
 
+    /// The configuration for a view. It reuses as much of the last build as it can.
     async fn build(&mut self, view: &Arc<View>) -> Result<Built, Diagnostic> {
-        if let Some((index, built)) = &self.built
+        if let Some(LastBuild { index, built }) = &self.last_build
             && *index == view.index()
         {
             return Ok(built.clone());
         }
+
         let options = Arc::clone(&self.options);
         let memory = Arc::clone(&self.memory);
         let views = self.datacenters.views(view).await?;
-        let before = self.built.as_ref().map(|(_, built)| built.clone());
+        let before = self.last_build.as_ref().map(|last| last.built.clone());
         let build = move || {
             let mut inputs = Inputs::read(&views, options, memory)?;
             let updated = before.and_then(|before| inputs.update(&before));
@@ -221,10 +259,13 @@ impl Edge {
             .map_err(|catalog::NotHeld(interest)| {
                 failed(format!("this agent does not hold {interest:?}"))
             })?;
+
         self.memory = Arc::clone(&inputs.memory);
         *lock(&self.newest) = Some(inputs);
-        if let Some((_, before)) = &self.built {
+
+        if let Some(LastBuild { built: before, .. }) = &self.last_build {
             if before.structure != built.structure {
+                // A new structure need not wait because an earlier one has failed.
                 self.process.changed();
                 self.retry = Retry::new();
                 self.check = Check::new();
@@ -232,12 +273,13 @@ impl Edge {
                 built.configuration = Arc::clone(&before.configuration);
             }
         }
-        self.built = Some((view.index(), built.clone()));
+
+        self.last_build = Some(LastBuild { index: view.index(), built: built.clone() });
         Ok(built)
     }
 
-    /// Why HAProxy needs a reload.
-    fn reason(&self, built: &Built, followed: &Followed) -> Option<String> {
+    /// Why HAProxy needs a reload; `None` if the runtime API is enough.
+    fn reload_reason(&self, built: &Built, followed: &Followed) -> Option<String> {
         if let Some(error) = &followed.error {
             return Some(match self.loaded {
                 Some(_) => format!("HAProxy does not run or respond: {error}"),
@@ -246,7 +288,7 @@ impl Edge {
         }
         if followed.structure != built.structure {
             return Some(reason::difference(
-                self.loaded.as_ref().map(|(loaded, _)| &**loaded),
+                self.loaded.as_ref().map(|loaded| &*loaded.configuration),
                 &built.configuration,
             ));
         }
@@ -255,19 +297,21 @@ impl Edge {
 
     /// Notes that HAProxy has this structure, and the same servers as far as possible.
     fn note_loaded(&mut self, built: &Built) {
-        let is_new =
-            self.loaded.as_ref().is_none_or(|(_, structure)| *structure != built.structure);
+        let is_new = self.loaded.as_ref().is_none_or(|loaded| loaded.structure != built.structure);
         let is_routed_anew = self.compared.as_ptr() != Arc::as_ptr(&built.routed);
-        if is_new || is_routed_anew && !self.memory.has_holders_of(&built.routed) {
+        if is_new || (is_routed_anew && !self.memory.has_holders_of(&built.routed)) {
             Arc::make_mut(&mut self.memory).accept(&built.routed);
         }
 
         self.compared = Arc::downgrade(&built.routed);
-        self.loaded = Some((Arc::clone(&built.configuration), built.structure.clone()));
+        self.loaded = Some(Loaded {
+            configuration: Arc::clone(&built.configuration),
+            structure: built.structure.clone(),
+        });
         self.files.follow(&built.configuration, &self.memory);
     }
 
-    fn deploy(&mut self, built: &Built, reason: String) {
+    fn start_deploy(&mut self, built: &Built, reason: String) {
         let selection = Selection::new(built.clone(), Arc::clone(&self.newest));
         let loading = Arc::clone(&selection.loading);
 
@@ -278,12 +322,14 @@ impl Edge {
         self.deploying = Some(Deploying { reason, loading, task, result: None });
     }
 
+    /// Takes over the result of the deploy, if it has ended.
     fn finish_deploy(&mut self) {
         let is_done = |deploying: &mut Deploying| deploying.result.is_some();
         let Some(Deploying { reason, result: Some(result), .. }) = self.deploying.take_if(is_done)
         else {
             return;
         };
+
         let metrics = &self.block.metrics;
         match result {
             Ok((deployed, selection)) => {
@@ -294,21 +340,25 @@ impl Edge {
                 if selection.has_refused() {
                     metrics.rejected();
                 }
+
                 selection.remember(&mut self.memory);
                 Arc::make_mut(&mut self.memory).accept(&selection.built.routed);
                 self.reviews = Reviews::default();
+
                 let configuration = Arc::new(deployed.configuration);
                 // A reload that changes nothing must not be repeated at once.
-                if self.loaded.as_ref().is_some_and(|(loaded, _)| *loaded == configuration) {
+                if self.loaded.as_ref().is_some_and(|loaded| loaded.configuration == configuration)
+                {
                     self.retry.postpone();
                 } else {
                     self.retry = Retry::new();
                 }
+
                 self.deploy_diagnostics = deployed.diagnostics;
                 self.live.loaded(Arc::clone(&configuration));
                 let structure = configuration.structure();
-                self.loaded = Some((configuration, structure));
-                self.built = None;
+                self.loaded = Some(Loaded { configuration, structure });
+                self.last_build = None;
             }
             Err(diagnostic) => {
                 metrics.reloaded(Reload::Failed);
@@ -318,14 +368,15 @@ impl Edge {
         }
     }
 
-    fn count(&self, followed: &Followed, began: Instant, servers: &[ServerState]) {
+    fn update_metrics(&self, followed: &Followed, began: Instant, servers: &[ServerState]) {
         let metrics = &self.block.metrics;
         let (succeeded, failed) = followed.commands;
         if succeeded + failed > 0 {
             metrics.ran_commands(succeeded, failed);
             metrics.applied(Way::Runtime, began.elapsed());
         }
-        if let Some((_, built)) = &self.built {
+
+        if let Some(LastBuild { built, .. }) = &self.last_build {
             metrics.set_excluded_apps(built.left_out.len());
             metrics.set_servers(|state| servers.iter().filter(|one| **one == state).count());
         }
@@ -348,7 +399,11 @@ impl Edge {
     /// Resolves when [`Edge::apply`] has something to do. Can be dropped at any time.
     pub async fn changed(&mut self) {
         let is_waiting = self.deploying.is_none() && !self.retry.is_due();
-        let idle = self.built.as_ref().map(|(_, built)| built).filter(|_| self.deploying.is_none());
+        let idle = match &self.last_build {
+            Some(last) if self.deploying.is_none() => Some(&last.built),
+            _ => None,
+        };
+
         tokio::select! {
             () = self.live.changed() => {}
             () = self.files.changed() => {}

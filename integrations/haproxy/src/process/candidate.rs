@@ -5,6 +5,7 @@ use super::culprits::Fault;
 use super::renewal::Loaded;
 use super::validate::Rejection;
 use crate::configuration::Configuration;
+use crate::settings::{PORT_NOT_OPENED, UNUSABLE_CERTIFICATE};
 use crate::templates::section;
 use model::Text;
 use rutter_core::Diagnostic;
@@ -84,7 +85,7 @@ impl Candidate {
             let whose =
                 apps.get(address.as_str()).map_or("shared".to_owned(), |app| format!("app {app}:"));
             Diagnostic {
-                cause: "port not opened",
+                cause: PORT_NOT_OPENED,
                 detail: format!("{whose} port {address}: {reason}"),
             }
         });
@@ -94,7 +95,7 @@ impl Candidate {
                 None => "it is left out",
             };
             Diagnostic {
-                cause: "certificate cannot be used",
+                cause: UNUSABLE_CERTIFICATE,
                 detail: format!("{path}: {}; {result}", bad.reason),
             }
         });

@@ -164,12 +164,12 @@ impl Options {
         let Diagnostic { cause, detail } = diagnostic;
         match *cause {
             LIMIT_TOO_LOW => !self.is_maxconn_set,
-            "port not opened" => {
+            PORT_NOT_OPENED => {
                 let is_shared = detail.starts_with("shared port");
                 let is_needed = self.has_own_certificates || redirects_to_https;
                 !is_needed && is_shared && detail.contains(DEFAULT_CERTIFICATE)
             }
-            "certificate cannot be used" => {
+            UNUSABLE_CERTIFICATE => {
                 let is_missing = detail.contains("does not exist");
                 !self.has_own_certificates && is_missing && detail.starts_with(DEFAULT_CERTIFICATE)
             }

@@ -3,7 +3,7 @@
 use crate::counts::Counts;
 use algorithms::sync::lock;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 /// Connections whose requests wait leave one in so many of all connections to the others, up to [`MAX_RESERVE`].
 const RESERVED_SHARE: usize = 16;
@@ -53,11 +53,6 @@ impl std::fmt::Debug for Open {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} connections", self.all)
     }
-}
-
-/// The counts stay consistent after a panic elsewhere, because each change is one step.
-fn lock(open: &Mutex<Open>) -> MutexGuard<'_, Open> {
-    lock(open)
 }
 
 impl Connections {

@@ -75,8 +75,8 @@ impl Own {
         let conflicts = integration::all().iter().filter_map(|it| {
             let block = it.block.as_ref()?.name;
             let served = (it.extension)(&setup)?;
-            let checked =
-                served.check(&setup).and(served.ports(&setup).iter().try_for_each(is_free));
+            let checked = served.check(&setup).map_err(|error| error.to_string());
+            let checked = checked.and(served.ports(&setup).iter().try_for_each(is_free));
             checked.err().map(|why| format!("{}: {block}: {why}", place(typed, block)))
         });
         conflicts.collect()

@@ -13,7 +13,7 @@ use std::time::Duration;
 /// The provider.
 pub const PROVIDER: Provider = Provider {
     name: "aws",
-    check: |arguments| Search::read(arguments).map(drop),
+    check: |arguments| Search::read(arguments).map(drop).map_err(integration::ConfigError),
     find: |arguments| Box::pin(async { find(arguments).await.map_err(rutter_core::LookupError) }),
 };
 

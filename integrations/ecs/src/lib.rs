@@ -89,7 +89,7 @@ const NOT_BUILT: &str = "this program was built without the client of ECS; \
 #[cfg(not(feature = "ecs"))]
 const PROVIDER: integration::join::Provider = integration::join::Provider {
     name: "aws",
-    check: |_| Err(NOT_BUILT.to_owned()),
+    check: |_| Err(integration::ConfigError(NOT_BUILT.to_owned())),
     find: |_| unreachable!("`check` refuses each entry"),
 };
 
@@ -130,6 +130,7 @@ mod tests {
     fn joining_by_tags_names_the_feature_unless_it_is_built() {
         let checked =
             (INTEGRATION.join_providers[0].check)(&[("tag_key".into(), "a".into())].into());
-        assert_eq!(checked.err().as_deref(), cfg!(not(feature = "ecs")).then_some(NOT_BUILT));
+        let why = checked.err().map(|error| error.0);
+        assert_eq!(why.as_deref(), cfg!(not(feature = "ecs")).then_some(NOT_BUILT));
     }
 }

@@ -7,7 +7,7 @@ mod runner;
 
 use gocompat::settings::{Diagnostic, Key};
 use gocompat::tree::Tree;
-use integration::{Block, Extension, Integration, Parts, Setup, block};
+use integration::{Block, ConfigError, Extension, Integration, Parts, Setup, block};
 use net::Network;
 use rutter_core::BoxFuture;
 use std::sync::Arc;
@@ -52,9 +52,9 @@ fn networks(texts: &[String]) -> Result<Vec<Network>, String> {
 }
 
 impl Extension for ExternalChecks {
-    fn check(&self, setup: &Setup) -> Result<(), String> {
+    fn check(&self, setup: &Setup) -> Result<(), ConfigError> {
         if !setup.server {
-            return Err("only servers run external checks; put the block into the configuration of each server".to_owned());
+            return Err(ConfigError("only servers run external checks; put the block into the configuration of each server".to_owned()));
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ use std::time::Duration;
 /// Declares `provider=k8s`.
 pub const PROVIDER: Provider = Provider {
     name: "k8s",
-    check: |arguments| uses_host_network(arguments).map(drop),
+    check: |arguments| uses_host_network(arguments).map(drop).map_err(integration::ConfigError),
     find: |arguments| {
         Box::pin(async {
             find(arguments).await.map_err(|failure| rutter_core::LookupError(failure.text))

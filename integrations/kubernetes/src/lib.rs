@@ -44,7 +44,7 @@ const NOT_BUILT: &str = "this program was built without the client of Kubernetes
 #[cfg(not(feature = "kubernetes"))]
 const PROVIDER: integration::join::Provider = integration::join::Provider {
     name: "k8s",
-    check: |_| Err(NOT_BUILT.to_owned()),
+    check: |_| Err(integration::ConfigError(NOT_BUILT.to_owned())),
     find: |_| unreachable!("`check` refuses each entry"),
 };
 

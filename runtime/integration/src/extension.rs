@@ -1,5 +1,6 @@
 //! What an integration serves inside an agent besides sources and sinks: ports, names in DNS, and tasks.
 
+use crate::ConfigError;
 use rutter_core::{BoxFuture, CatalogAccess, Datacenters, Subscribers};
 use rutter_http::dialect::Dialect;
 use std::net::{IpAddr, SocketAddr};
@@ -45,7 +46,7 @@ impl Setup {
 /// An integration inside an agent. Making one has no effects, because validation makes one too.
 pub trait Extension: Send + Sync {
     /// Why its block cannot be served beside the agent's own settings.
-    fn check(&self, _setup: &Setup) -> Result<(), String> {
+    fn check(&self, _setup: &Setup) -> Result<(), ConfigError> {
         Ok(())
     }
 

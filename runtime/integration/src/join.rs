@@ -4,6 +4,7 @@
 //!
 //! Source: the documentation of go-discover and go-netaddrs.
 
+use crate::ConfigError;
 use rutter_core::{Finding, Lookup, LookupError};
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -23,7 +24,7 @@ pub struct Provider {
     /// The value of `provider`.
     pub name: &'static str,
     /// Says what is wrong with an entry, without a request.
-    pub check: fn(&Arguments) -> Result<(), String>,
+    pub check: fn(&Arguments) -> Result<(), ConfigError>,
     /// Lists the addresses.
     pub find: fn(Arguments) -> Finding,
 }
@@ -31,7 +32,7 @@ pub struct Provider {
 /// The targets of SRV records. It needs no cloud, so it belongs to no integration.
 static SRV: Provider = Provider {
     name: "srv",
-    check: |arguments| srv_name(arguments).map(drop),
+    check: |arguments| srv_name(arguments).map(drop).map_err(ConfigError),
     find: |arguments| Box::pin(find_by_srv(arguments)),
 };
 
@@ -56,10 +57,10 @@ async fn find_by_srv(arguments: Arguments) -> Result<Vec<String>, LookupError> {
 }
 
 /// The lookup for an entry, or why it cannot be used; `None` for an address.
-pub fn lookup(entry: &str) -> Option<Result<Lookup, String>> {
+pub fn lookup(entry: &str) -> Option<Result<Lookup, ConfigError>> {
     match entry.trim_start().strip_prefix("exec=") {
-        Some(command) => Some(of_program(command)),
-        None => entry.contains("provider=").then(|| of_provider(entry)),
+        Some(command) => Some(of_program(command).map_err(ConfigError)),
+        None => entry.contains("provider=").then(|| of_provider(entry).map_err(ConfigError)),
     }
 }
 
@@ -173,7 +174,7 @@ mod tests {
             "provider=x key=\"s3cret",
             "exec=a \"s3cret",
         ] {
-            assert!(!lookup(entry).unwrap().unwrap_err().contains("s3cret"), "{entry}");
+            assert!(!lookup(entry).unwrap().unwrap_err().0.contains("s3cret"), "{entry}");
         }
     }
 

@@ -2,6 +2,7 @@
 
 pub mod addresses;
 pub mod block;
+mod error;
 mod extension;
 pub mod join;
 pub mod sockaddr;
@@ -13,6 +14,7 @@ use rutter_http::dialect::{Route, WebPage};
 use std::ffi::OsString;
 use std::sync::{Arc, OnceLock};
 
+pub use error::ConfigError;
 pub use extension::{Extension, OwnPorts, Parts, Port, Served, Setup};
 
 static INSTALLED: OnceLock<&[&Integration]> = OnceLock::new();

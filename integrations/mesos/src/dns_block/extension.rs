@@ -2,7 +2,7 @@
 
 use super::{MesosDns, keys};
 use crate::dns_api;
-use integration::{Block, Extension, Port, Setup};
+use integration::{Block, ConfigError, Extension, Port, Setup};
 use std::sync::Arc;
 
 pub const BLOCK: Block = Block {
@@ -27,12 +27,15 @@ pub fn new(setup: &Setup) -> Option<Box<dyn Extension>> {
 }
 
 impl Extension for Served {
-    fn check(&self, setup: &Setup) -> Result<(), String> {
-        self.add_names(setup, &mut setup.dns.clone()).map_err(|why| why.to_string())?;
+    fn check(&self, setup: &Setup) -> Result<(), ConfigError> {
+        self.add_names(setup, &mut setup.dns.clone())
+            .map_err(|why| ConfigError(why.to_string()))?;
         let domain = &self.at_start.zone.domain;
         let is_same = |other: &String| other.trim_end_matches('.').eq_ignore_ascii_case(domain);
         if is_same(&setup.dns.domain) || setup.dns.alt_domain.as_ref().is_some_and(is_same) {
-            return Err(format!("domain {domain:?} is the domain of the agent's own names"));
+            return Err(ConfigError(format!(
+                "domain {domain:?} is the domain of the agent's own names"
+            )));
         }
         Ok(())
     }

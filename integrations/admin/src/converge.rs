@@ -112,7 +112,6 @@ struct Lagging {
     name: String,
     index: Option<Index>,
     behind: Option<Duration>,
-    #[serde(rename = "Complaints")]
     diagnostics: Vec<Diagnostic>,
 }
 

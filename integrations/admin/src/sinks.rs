@@ -44,7 +44,6 @@ struct Sink {
     label: String,
     index: Option<Index>,
     behind: Option<Duration>,
-    #[serde(rename = "Complaints")]
     diagnostics: Vec<Diagnostic>,
     lease: Option<LeaseReport>,
 }

@@ -45,7 +45,6 @@ struct SourceShape<'r> {
 struct Source {
     own: Option<SourceReport>,
     lease: Option<LeaseReport>,
-    #[serde(rename = "Complaints")]
     diagnostics: Vec<Diagnostic>,
 }
 

@@ -198,7 +198,7 @@ fn sink_labels(mapper: &mut Mapper<'_, '_>, of: Described<'_>) -> Attributes {
     found.into_iter().collect()
 }
 
-/// Complains about a task that runs and cannot be reached.
+/// Reports a task that runs and cannot be reached.
 fn explain(mapper: &mut Mapper<'_, '_>, of: Described<'_>, addresses: Addresses, port: &Port) {
     if !addresses.is_empty()
         && let Port::OfContainer(_, port) = port

@@ -302,7 +302,7 @@ impl Mapper<'_, '_> {
         })
     }
 
-    /// Complains once for all tasks of a group.
+    /// Adds one diagnostic for all tasks of a group.
     pub fn diagnose(&mut self, of: Described<'_>, cause: &'static str, why: &str) {
         let detail = format!("{} in cluster {}: {why}", of.task.group, self.cluster);
         self.item.diagnostics.push(Diagnostic { cause, detail });

@@ -7,7 +7,7 @@ mod registry;
 mod task;
 
 use clap::Args;
-use client::failure::{FailureKind, Outcome};
+use client::failure::{CommandFailure, Outcome};
 use client::signals;
 use client::{output, status};
 use metadata::Metadata;
@@ -130,7 +130,7 @@ impl RegisterEcsTask {
         metadata: &Metadata,
         registry: &Registry,
         progress: &mut Progress,
-    ) -> FailureKind {
+    ) -> CommandFailure {
         let requested = Requested {
             container: self.container.as_deref(),
             port: self.port,

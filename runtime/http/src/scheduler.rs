@@ -301,7 +301,7 @@ impl Scheduler {
     }
 }
 
-/// The permits for a chunk of work. The fields are dropped in this order.
+/// The permits for a unit of work. The fields are dropped in this order.
 struct Admission {
     permit: Option<Permit>,
     _search: Option<Permit>,

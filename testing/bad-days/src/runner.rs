@@ -76,12 +76,12 @@ impl Runner {
         machine.args(plan.to_string().split(' ')).arg("--live-in").arg(&directory);
 
         let ended = machine.output().context("start a machine for the day")?;
-        let complaint = String::from_utf8_lossy(&ended.stderr);
+        let diagnostic = String::from_utf8_lossy(&ended.stderr);
         ensure!(
             ended.status.success(),
             "the day could not be lived ({}): {}\nlogs: {}",
             ended.status,
-            complaint.trim(),
+            diagnostic.trim(),
             directory.display()
         );
 

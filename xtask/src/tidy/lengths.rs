@@ -15,7 +15,7 @@ const PRODUCTION_LINES: usize = 600;
 /// The limit for lines of a file that consists of tests.
 const TEST_LINES: usize = 1000;
 
-/// Complains about long files.
+/// Reports long files.
 pub(super) fn short_files(checkout: &Checkout) -> Vec<Diagnostic> {
     let mut diagnostics = Vec::new();
 

@@ -72,7 +72,7 @@ fn path_attribute(attributes: &[syn::Attribute]) -> Option<String> {
     })
 }
 
-/// Complains about Rust files that belong to no crate.
+/// Reports Rust files that belong to no crate.
 pub(super) fn no_dead_files(checkout: &Checkout) -> Vec<Diagnostic> {
     let reached = reached(checkout);
     let dead = checkout.rust.iter().filter(|file| !reached.contains_key(&file.path));

@@ -10,7 +10,7 @@ const MACHINE_PATHS: &[&str] =
 /// The only source of foreign crates.
 const REGISTRY: &str = "registry+https://github.com/rust-lang/crates.io-index";
 
-/// Complains about such a path in any file.
+/// Reports such a path in any file.
 pub(super) fn no_paths_of_one_machine(checkout: &Checkout) -> Vec<Diagnostic> {
     let mut diagnostics = Vec::new();
     for (path, text) in &checkout.texts {

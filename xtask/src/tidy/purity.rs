@@ -25,7 +25,7 @@ const BANNED: &[(&[&str], &str)] = &[
 /// Names that are forbidden inside macros, where there are no paths to parse.
 const BANNED_IN_MACROS: &[&str] = &["async", "await", "tokio"];
 
-/// Complains about these modules and about `async` in pure crates, except in their tests.
+/// Reports these modules and about `async` in pure crates, except in their tests.
 pub(super) fn no_side_effects(checkout: &Checkout) -> Vec<Diagnostic> {
     let pure = checkout.crates.iter().filter(|krate| PURE_CRATES.contains(&krate.name.as_str()));
     let mut diagnostics = Vec::new();

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 /// | `/hold` | the same, after it has read the body |
 /// | `/slow` | echoes; notifies `began` before it reads the body |
 /// | `/large`, `/shared` | a large body; on `/shared` always the same one |
-/// | `/chunks` | a large body in chunks |
+/// | `/pieces` | a large body in chunks |
 /// | `/news` | waits until `news` is notified, and counts in `polls` how often it is polled |
 struct Echo {
     ending: CancellationToken,
@@ -114,7 +114,7 @@ impl Service for Echo {
     }
 }
 
-/// A text with the URL, in chunks if the query string has `chunks`.
+/// A text with the URL, in chunks if the query string has `pieces`.
 fn news_of(uri: &http::Uri) -> Response {
     let news = format!("news of {uri}");
     match uri.query().is_some_and(|query| query.contains("pieces")) {

@@ -4,7 +4,7 @@
 
 use std::fmt::Write;
 
-/// What surrounds a chunk of text in a line.
+/// What surrounds a piece of text in a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Quotes {
     /// Nothing.

@@ -1,4 +1,4 @@
-//! A queue for work of which only a few chunks may run at a time. Unlike with a semaphore, whoever leaves the queue can
+//! A queue for work of which only a few jobs may run at a time. Unlike with a semaphore, whoever leaves the queue can
 //! return to the same place.
 
 use algorithms::sync::lock;

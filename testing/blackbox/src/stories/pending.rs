@@ -241,11 +241,11 @@ mod tests {
     }
 
     #[track_caller]
-    fn check(story: &str, differences: &[(u32, &str)], complaint: Option<&str>) {
+    fn check(story: &str, differences: &[(u32, &str)], diagnostic: Option<&str>) {
         let judged = Pending::of(story, LIST).unwrap().judge(story, &replay(&[], differences));
         let message = judged.err().map(|error| error.to_string()).unwrap_or_default();
-        assert!(message.contains(complaint.unwrap_or_default()), "{message}");
-        assert_eq!(message.is_empty(), complaint.is_none(), "{message}");
+        assert!(message.contains(diagnostic.unwrap_or_default()), "{message}");
+        assert_eq!(message.is_empty(), diagnostic.is_none(), "{message}");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Protocols without tokens have the rights of a configured one, and follow its changes.
+//! Protocols without tokens have the permissions of a configured one, and follow its changes.
 
 use super::{Caller, ROOT, finds, protected, start};
 use anyhow::{Result, ensure};
@@ -22,7 +22,7 @@ fn comes_to(file: &Path, is_expected: impl Fn(&str) -> bool) -> Result<()> {
     })
 }
 
-fn complains(root: &Caller, words: &str) -> Result<()> {
+fn has_diagnostic(root: &Caller, words: &str) -> Result<()> {
     eventually(words, || {
         let sinks = root.get("/v1/rutter/sinks")?.text();
         ensure!(sinks.contains(words), "{sinks}");
@@ -32,7 +32,7 @@ fn complains(root: &Caller, words: &str) -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn dns_has_the_rights_of_its_token_or_else_of_the_default_one() -> Result<()> {
+fn dns_has_the_permissions_of_its_token_or_else_of_the_default_one() -> Result<()> {
     let server = start(&protected(Launch::dev(), ""))?;
     let root = Caller::new(&server, ROOT);
     root.register("n1", "web", "10.0.0.1")?;
@@ -81,13 +81,13 @@ fn a_template_shows_what_its_token_may_read_and_stays_when_that_is_deleted() -> 
     let root = Caller::new(&server, ROOT);
     root.register("n1", "web", "10.0.0.1")?;
     root.register("n1", "db", "10.0.0.1")?;
-    complains(&root, "token does not exist")?;
+    has_diagnostic(&root, "token does not exist")?;
     let token = root.issue_with("sink", &finds("web"), json!({ "SecretID": LATER }))?;
     comes_to(&file, |text| text == "web ")?;
     root.change(&token, &finds("db"))?;
     comes_to(&file, |text| text == "db ")?;
     root.change(&token, "")?;
-    complains(&root, "token may read no instance")?;
+    has_diagnostic(&root, "token may read no instance")?;
     comes_to(&file, |text| text == "db ")
 }
 
@@ -105,7 +105,7 @@ fn haproxy_routes_only_what_the_default_token_may_read() -> Result<()> {
                 &json!({ "Node": "n1", "Address": "127.0.0.1", "Service": instance }),
             )?;
         }
-        complains(&root, "token may read no instance")?;
+        has_diagnostic(&root, "token may read no instance")?;
         let shop = root.issue("shop", &finds("shop"))?;
         let books = root.issue("books", &finds("books"))?;
         root.assign("default", &shop)?;
@@ -118,7 +118,7 @@ fn haproxy_routes_only_what_the_default_token_may_read() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn an_access_key_has_the_rights_of_its_token() -> Result<()> {
+fn an_access_key_has_the_permissions_of_its_token() -> Result<()> {
     let keys = format!(
         "signatures = \"lenient\" access_keys {{ {ACCESS_KEY} = {SECRET:?} }} acl_tokens {{ {ACCESS_KEY} = {ROOT:?} }}"
     );

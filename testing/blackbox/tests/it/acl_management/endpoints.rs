@@ -184,7 +184,7 @@ fn wrong_auth_methods_and_binding_rules_are_rejected() -> Result<()> {
 }
 
 #[test]
-fn reading_and_managing_need_their_rights() -> Result<()> {
+fn reading_and_managing_need_their_permissions() -> Result<()> {
     let agent = server(Launch::dev())?;
     let root = Caller::root(&agent)?;
     let token =

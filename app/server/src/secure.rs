@@ -63,6 +63,7 @@ impl Coordinator {
             self.gossip.request_all(serde_json::json!(request).to_string().into_bytes()).await
         {
             match answer
+                .map_err(|error| error.to_string())
                 .and_then(|bytes| serde_json::from_slice(&bytes).map_err(|error| error.to_string()))
             {
                 Ok(report) => reports.push((member.name.to_string(), report)),

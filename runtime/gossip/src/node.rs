@@ -7,7 +7,7 @@ use crate::keyring::{KeyChange, KeyReport, RequestError};
 use crate::member::{Member, ProfileError, Tags, check_name, check_tags};
 use crate::notice::Notice;
 use crate::options::{Options, Sockets};
-use crate::shell::{Answered, Answerer, Shell, Stopped};
+use crate::shell::{Answerer, Shell, Stopped};
 use crate::vivaldi::Coordinate;
 use std::io;
 use std::net::SocketAddr;
@@ -200,7 +200,10 @@ impl Gossip {
     }
 
     /// Sends a request to all members that are alive, also to this one, and returns their responses.
-    pub async fn request_all(&self, request: Vec<u8>) -> Vec<(Member, Answered)> {
+    pub async fn request_all(
+        &self,
+        request: Vec<u8>,
+    ) -> Vec<(Member, Result<Vec<u8>, RequestError>)> {
         self.shell.send_to_all(request).await
     }
 

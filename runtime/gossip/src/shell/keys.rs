@@ -87,13 +87,12 @@ impl Shell {
         let request = |node: Arc<Shell>, member: Member| {
             let operation = operation.clone();
             async move {
-                let answered = match member.id == node.options.id {
+                match member.id == node.options.id {
                     true => node.execute(operation).await,
                     false => {
                         node.request(member.address, &Expected::Exactly(member.id), operation).await
                     }
-                };
-                answered.map_err(RequestError)
+                }
             }
         };
         self.for_each(members, request).await
@@ -107,7 +106,7 @@ impl Shell {
         self: &Arc<Self>,
         members: Vec<Member>,
         request: impl Fn(Arc<Shell>, Member) -> F,
-    ) -> Vec<(Member, Result<T, String>)> {
+    ) -> Vec<(Member, Result<T, RequestError>)> {
         let permits = Arc::new(Semaphore::new(AT_ONCE));
         let end = Instant::now() + ROUND_TIME;
         let start = |member: &Member| {
@@ -125,7 +124,8 @@ impl Shell {
         let mut answers = Vec::new();
         for (member, request) in members.into_iter().zip(requests) {
             let answered = request.await.ok().and_then(Result::ok);
-            answers.push((member, answered.unwrap_or_else(|| Err(NO_RESPONSE.to_owned()))));
+            let answered = answered.unwrap_or_else(|| Err(NO_RESPONSE.to_owned()));
+            answers.push((member, answered.map_err(RequestError)));
         }
         answers
     }

@@ -27,7 +27,10 @@ pub type Answerer =
     Box<dyn Fn(Vec<u8>) -> Pin<Box<dyn Future<Output = Answered> + Send>> + Send + Sync>;
 
 impl Shell {
-    pub(crate) async fn send_to_all(self: &Arc<Self>, body: Vec<u8>) -> Vec<(Member, Answered)> {
+    pub(crate) async fn send_to_all(
+        self: &Arc<Self>,
+        body: Vec<u8>,
+    ) -> Vec<(Member, Result<Vec<u8>, RequestError>)> {
         self.for_each(self.alive(), move |node, member| node.send_to(member, body.clone())).await
     }
 
@@ -37,9 +40,7 @@ impl Shell {
             let response = node.send_to(member, CLOCK.to_vec()).await;
             let time =
                 response.ok().and_then(|bytes| bytes.try_into().ok()).map(i64::from_be_bytes);
-            let time = time.ok_or_else(|| {
-                RequestError("it does not respond, or its version is older".to_owned())
-            })?;
+            let time = time.ok_or("it does not respond, or its version is older")?;
             // The member has read its clock at some moment during the exchange.
             Ok(time.saturating_sub(time.max(sent).min(wall_clock_ms())))
         };

@@ -51,7 +51,8 @@ impl Watch {
     /// Prints the result once, or runs the program until it fails.
     pub async fn run(self) -> Outcome {
         let plan =
-            Plan::of(&self.subject, self.connection.datacenter.as_deref(), self.connection.stale)?;
+            Plan::of(&self.subject, self.connection.datacenter.as_deref(), self.connection.stale)
+                .map_err(|error| error.to_string())?;
         let client = self.connection.client()?;
         let mut shutdown = child::listen_for_stop()?;
         client.check_agent().await?;
@@ -95,7 +96,8 @@ impl Watch {
 
     async fn run_program(&self, index: &str, result: &Value) -> Outcome {
         let mut forwarded = Forwarded::listen()?;
-        let mut command = child::command(&self.program, self.shell)?;
+        let mut command =
+            child::command(&self.program, self.shell).map_err(|error| error.to_string())?;
         command.env("CONSUL_INDEX", index).env_remove(os::child::NOTIFY_SOCKET);
         command.stdin(Stdio::piped());
         let spawned = command.spawn();

@@ -155,7 +155,7 @@ fn read_watch(tree: &Tree, warnings: &mut Vec<String>) -> Result<Option<Watch>, 
         kind,
     };
     let plan = Plan::of(&subject, block.text("datacenter")?.as_deref(), block.flag("stale")?);
-    let plan = plan.map_err(|what| (block.place, what))?;
+    let plan = plan.map_err(|error| (block.place, error.to_string()))?;
     let token = block.text("token")?.filter(|token| !token.is_empty());
     let token = token.map(|token| header_value(&token).ok_or_else(|| block.wrong("token", ASCII)));
     let token = token.transpose()?;

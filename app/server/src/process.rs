@@ -10,7 +10,9 @@ use crate::notify::Manager;
 use crate::watches;
 use algorithms::sync::lock;
 use config::{Fingerprint, Inputs, Loaded, Own, changed};
-use rutter_core::{BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError, TokenUse};
+use rutter_core::{
+    BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError, SetTokenError, TokenUse,
+};
 use rutter_http::rates::Rates;
 use serde_json::Value;
 use std::sync::{Arc, OnceLock};
@@ -252,7 +254,7 @@ impl Lifecycle for Process {
         &self,
         of: TokenUse,
         secret: model::acl::Secret,
-    ) -> BoxFuture<'_, Result<(), String>> {
+    ) -> BoxFuture<'_, Result<(), SetTokenError>> {
         Box::pin(async move {
             let _turn = self.reloading.lock().await;
             // DNS uses its old token a moment longer.
@@ -268,7 +270,7 @@ impl Lifecycle for Process {
                 info!(token = of.names()[0], "token of the agent replaced");
                 Ok(())
             });
-            set.await.unwrap_or_else(|error| Err(error.to_string()))
+            set.await.unwrap_or_else(|error| Err(error.to_string())).map_err(SetTokenError)
         })
     }
 

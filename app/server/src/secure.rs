@@ -16,7 +16,7 @@ use gossip::{Gossip, Status};
 use member::Request;
 pub use member::{Member, Switches};
 use plan::Report;
-use rutter_core::{AuthorityChange, BoxFuture, Credential, Progress, Securing};
+use rutter_core::{AuthorityChange, BoxFuture, Credential, Progress, Securing, SecuringError};
 use std::sync::Arc;
 
 /// The most members that an error names; the others are counted.
@@ -167,10 +167,10 @@ fn listed(mut causes: Vec<String>) -> Result<(), String> {
 }
 
 impl Securing for Coordinator {
-    fn progress(&self) -> BoxFuture<'_, Result<Progress, String>> {
+    fn progress(&self) -> BoxFuture<'_, Result<Progress, SecuringError>> {
         Box::pin(async move {
-            let reports = self.request(&Request::default()).await?;
-            let next = plan::next(&reports)?.map(Step::name);
+            let reports = self.request(&Request::default()).await.map_err(SecuringError)?;
+            let next = plan::next(&reports).map_err(SecuringError)?.map(Step::name);
             let done = |(name, it): (String, Report)| {
                 (name, it.steps.done.into_iter().map(Step::name).collect())
             };
@@ -182,14 +182,14 @@ impl Securing for Coordinator {
         &'s self,
         credential: Credential,
         step: &'s str,
-    ) -> BoxFuture<'s, Result<(), String>> {
-        Box::pin(self.take_step(credential, step))
+    ) -> BoxFuture<'s, Result<(), SecuringError>> {
+        Box::pin(async move { self.take_step(credential, step).await.map_err(SecuringError) })
     }
 
     fn files_for_new_node(
         &self,
         is_server: bool,
-    ) -> BoxFuture<'_, Result<Vec<(String, String)>, String>> {
-        Box::pin(self.files(is_server))
+    ) -> BoxFuture<'_, Result<Vec<(String, String)>, SecuringError>> {
+        Box::pin(async move { self.files(is_server).await.map_err(SecuringError) })
     }
 }

@@ -60,7 +60,7 @@ pub use leases::{
     Application, Candidacy, HolderState, Job, JobStatus, LeaseReport, Leases, NoLeases, RunsOn,
     SystemIdentity, Trial, sink_of, sink_owner,
 };
-pub use lifecycle::{Lifecycle, ReloadError};
+pub use lifecycle::{Lifecycle, ReloadError, SetTokenError};
 pub use logged::LoggedDiagnostics;
 pub use membership::{
     DiskSpace, LEAVE_LIMIT, LogServer, Member, MemberStatus, Membership, MembershipError,
@@ -81,7 +81,7 @@ pub use reader::{
 };
 pub use reconciler::{Reconciled, Reconciler};
 pub use registrar::{ExistingChecks, GuestId, RegisterError, Registrar};
-pub use securing::{Progress, Securing};
+pub use securing::{Progress, Securing, SecuringError};
 pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;
 pub use sink::{Applied, AtEdge, Page, Sink, SinkAccess, SinkReport, Sinks};

@@ -21,7 +21,7 @@ pub trait Lifecycle: Send + Sync {
         &self,
         of: crate::TokenUse,
         secret: model::acl::Secret,
-    ) -> BoxFuture<'_, Result<(), String>>;
+    ) -> BoxFuture<'_, Result<(), SetTokenError>>;
 
     /// The metadata of this node, if a reload has set it.
     fn node_meta(&self) -> Option<model::TextMap> {
@@ -33,3 +33,8 @@ pub trait Lifecycle: Send + Sync {
         None
     }
 }
+
+/// Why one of the agent's tokens was not replaced.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct SetTokenError(pub String);

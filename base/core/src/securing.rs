@@ -11,21 +11,26 @@ pub struct Progress {
     pub next: Option<String>,
 }
 
+/// Why securing the cluster cannot go on. The text is for the operator.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct SecuringError(pub String);
+
 /// Sends steps to all members. An error names the members and what an operator must do.
 pub trait Securing: Send + Sync {
     /// Queries all members.
-    fn progress(&self) -> BoxFuture<'_, Result<Progress, String>>;
+    fn progress(&self) -> BoxFuture<'_, Result<Progress, SecuringError>>;
 
     /// Has all members take the next step. After an error some may have taken it, which cuts off none.
     fn take<'s>(
         &'s self,
         credential: Credential,
         step: &'s str,
-    ) -> BoxFuture<'s, Result<(), String>>;
+    ) -> BoxFuture<'s, Result<(), SecuringError>>;
 
     /// The files that a new node needs in its data directory, each with its path there. They have secrets.
     fn files_for_new_node(
         &self,
         is_server: bool,
-    ) -> BoxFuture<'_, Result<Vec<(String, String)>, String>>;
+    ) -> BoxFuture<'_, Result<Vec<(String, String)>, SecuringError>>;
 }

@@ -7,6 +7,10 @@ use rutter_http::problem::Problem;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
+fn problem(error: rutter_core::SecuringError) -> Problem {
+    Problem::Invalid(error.to_string())
+}
+
 fn securing(call: &Call) -> Result<Arc<dyn Securing>, Problem> {
     let securing = call.context.lifecycle.securing();
     securing.ok_or_else(|| {
@@ -24,7 +28,7 @@ fn must_manage(call: &Call) -> Result<(), Problem> {
 /// `GET`: the steps of each member, and the next one.
 pub async fn progress(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
-    let progress = securing(&call)?.progress().await.map_err(Problem::invalid)?;
+    let progress = securing(&call)?.progress().await.map_err(problem)?;
     let members = progress.members.iter().map(|(name, done)| json!({"Name": name, "Done": done}));
     Ok(Answer::json(&json!({"Next": progress.next, "Members": members.collect::<Value>()})))
 }
@@ -36,7 +40,7 @@ pub async fn run_step(call: Call) -> Result<Answer, Problem> {
         let why = "other datacenters are joined, and would be cut off; give all of them certificates in files, and the same key";
         return Err(Problem::invalid(why));
     }
-    securing(&call)?.take(call.credential(), &call.name()).await.map_err(Problem::invalid)?;
+    securing(&call)?.take(call.credential(), &call.name()).await.map_err(problem)?;
     Ok(Answer::empty())
 }
 
@@ -48,7 +52,7 @@ pub async fn files(call: Call) -> Result<Answer, Problem> {
         "agent" => false,
         _ => return Err(Problem::bad("a new node is a server or an agent")),
     };
-    let files = securing(&call)?.files_for_new_node(is_server).await.map_err(Problem::invalid)?;
+    let files = securing(&call)?.files_for_new_node(is_server).await.map_err(problem)?;
     Ok(Answer::json(
         &files.into_iter().map(|(path, text)| (path, text.into())).collect::<Map<_, _>>(),
     ))

@@ -365,7 +365,10 @@ impl Block<'_> {
     fn url(&mut self, key: &Key) -> Option<Url> {
         let parsed = sources::upstream::server(&self.given(key)?);
         // The hint of other sources names keys that this one does not have.
-        let why = |why: String| why.replace("; use user and password_file", "");
+        let why = |error| match error {
+            sources::upstream::UrlError::HasPassword => "a URL must not have a password".to_owned(),
+            other => other.to_string(),
+        };
         parsed.map_err(|error| self.wrong.push(format!("{}: {}", key.name, why(error)))).ok()
     }
 

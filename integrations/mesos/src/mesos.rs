@@ -72,7 +72,7 @@ fn check(settings: &Settings) -> Vec<String> {
         Err(_) if url.starts_with("zk://") => {
             Some("a directory in ZooKeeper is written as zk = \"zk://HOST:2181/mesos\"".to_owned())
         }
-        result => result.err(),
+        result => result.err().map(|error| error.to_string()),
     });
     wrong.extend(masters.map(|why| format!("masters: {why}")));
     let zk = settings.text(&ZK);

@@ -140,7 +140,7 @@ pub async fn with_rows(
 
 async fn fetch(shared: &SinkContext, interests: Vec<Interest>) -> Result<Arc<View>, String> {
     let reader = shared.agent.reader.as_ref().ok_or("there is no catalog")?;
-    outside::hold_all(reader, interests.into_iter()).await
+    outside::hold_all(reader, interests.into_iter()).await.map_err(|error| error.to_string())
 }
 
 impl Sink for TemplateSink {

@@ -12,10 +12,30 @@ use std::process::ExitStatus;
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
 
+/// Why a child process did not run to a successful end, worded as in Go.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ChildError {
+    /// The command line is empty.
+    #[error("need an executable to run")]
+    NoProgram,
+    /// It exited with a status other than 0.
+    #[error("exit status {0}")]
+    Exited(i32),
+    /// A signal ended it.
+    #[error("signal: {}", go_name(*.0))]
+    Signalled(Signal),
+    /// It has neither an exit code nor a known signal.
+    #[error("unknown exit status")]
+    UnknownStatus,
+    /// Waiting for it has failed.
+    #[error("{0}")]
+    NotAwaited(String),
+}
+
 /// The command for a program and its arguments; with `shell` they are joined into one shell command line.
-pub fn command(command_line: &[String], shell: bool) -> Result<Command, String> {
+pub fn command(command_line: &[String], shell: bool) -> Result<Command, ChildError> {
     let mut command = match command_line {
-        [] => return Err("need an executable to run".to_owned()),
+        [] => return Err(ChildError::NoProgram),
         [program, arguments @ ..] if !shell => {
             let mut command = Command::new(program);
             command.args(arguments);
@@ -33,19 +53,19 @@ pub fn command(command_line: &[String], shell: bool) -> Result<Command, String> 
 }
 
 /// Sends a signal to a child that has not been reaped.
-pub fn send(child: &Child, signal: Signal) -> Result<(), String> {
+fn send(child: &Child, signal: Signal) -> Result<(), String> {
     let Some(id) = child.id().and_then(|id| i32::try_from(id).ok()) else { return Ok(()) };
     signal::kill(Pid::from_raw(id), signal).map_err(|error| error.to_string())
 }
 
 /// Converts an exit status; the error is worded as in Go.
-pub fn check_status(status: ExitStatus) -> Result<(), String> {
+pub fn check_status(status: ExitStatus) -> Result<(), ChildError> {
     use std::os::unix::process::ExitStatusExt;
     match (status.code(), status.signal().and_then(|n| Signal::try_from(n).ok())) {
         (Some(0), _) => Ok(()),
-        (Some(code), _) => Err(format!("exit status {code}")),
-        (None, Some(signal)) => Err(format!("signal: {}", go_name(signal))),
-        (None, None) => Err("unknown exit status".to_owned()),
+        (Some(code), _) => Err(ChildError::Exited(code)),
+        (None, Some(signal)) => Err(ChildError::Signalled(signal)),
+        (None, None) => Err(ChildError::UnknownStatus),
     }
 }
 
@@ -96,11 +116,11 @@ impl Forwarded {
 }
 
 /// Waits for a child to exit and forwards signals to it.
-pub async fn wait(child: &mut Child, forwarded: &mut Forwarded) -> Result<(), String> {
+pub async fn wait(child: &mut Child, forwarded: &mut Forwarded) -> Result<(), ChildError> {
     loop {
         tokio::select! {
             status = child.wait() => {
-                return status.map_err(|error| error.to_string()).and_then(check_status);
+                return status.map_err(|error| ChildError::NotAwaited(error.to_string())).and_then(check_status);
             }
             signal = forwarded.next() => {
                 if let Err(error) = send(child, signal) {
@@ -118,6 +138,7 @@ mod tests {
 
     #[test]
     fn an_exit_status_is_worded_as_in_go() {
+        let check_status = |status| check_status(status).map_err(|error| error.to_string());
         assert_eq!(check_status(ExitStatus::from_raw(0)), Ok(()));
         assert_eq!(check_status(ExitStatus::from_raw(3 << 8)), Err("exit status 3".to_owned()));
         assert_eq!(check_status(ExitStatus::from_raw(15)), Err("signal: terminated".to_owned()));

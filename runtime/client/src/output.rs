@@ -62,16 +62,17 @@ impl Format {
 
 /// Prints JSON; Consul's commands differ in their `indent`.
 pub fn print_json(value: &Value, indent: &str) -> Outcome {
-    print(&escaped_json(&json(value, indent)?));
+    let text = json(value, indent).map_err(|error| error.to_string())?;
+    print(&escaped_json(&text));
     Ok(())
 }
 
 /// Formats JSON with an indent.
-pub fn json(value: &Value, indent: &str) -> Result<String, String> {
+pub fn json(value: &Value, indent: &str) -> Result<String, serde_json::Error> {
     let mut text = Vec::new();
     let formatter = serde_json::ser::PrettyFormatter::with_indent(indent.as_bytes());
     let mut serializer = serde_json::Serializer::with_formatter(&mut text, formatter);
-    serde::Serialize::serialize(value, &mut serializer).map_err(|error| error.to_string())?;
+    serde::Serialize::serialize(value, &mut serializer)?;
     Ok(String::from_utf8_lossy(&text).into_owned())
 }
 

@@ -131,38 +131,61 @@ struct Position {
     hash: String,
 }
 
+/// Why a subject cannot be watched, in Consul's words.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PlanError {
+    /// It has no type.
+    #[error("Watch type must be specified")]
+    NoType,
+    /// No watch has this type.
+    #[error("Unsupported watch type: {0}")]
+    UnsupportedType(String),
+    /// Its type requires this parameter.
+    #[error("Must specify a single {0} to watch")]
+    Missing(&'static str),
+    /// `passingonly` is not a boolean.
+    #[error("Failed to parse passingonly flag: {0}")]
+    PassingOnly(String),
+    /// It selects checks in two ways.
+    #[error("Cannot specify service and state")]
+    ServiceAndState,
+}
+
 impl Plan {
     /// The plan for a subject; an error if it lacks what its type requires.
-    pub fn of(watch: &Subject, datacenter: Option<&str>, is_stale: bool) -> Result<Plan, String> {
+    pub fn of(
+        watch: &Subject,
+        datacenter: Option<&str>,
+        is_stale: bool,
+    ) -> Result<Plan, PlanError> {
         let query = Query::new().with_some("dc", datacenter).with_flag("stale", is_stale);
         let filtered = || query.clone().with_some("filter", watch.filter.as_deref());
-        let required = |given: &Option<String>, error: &str| {
-            given.clone().filter(|given| !given.is_empty()).ok_or_else(|| error.to_owned())
+        let required = |given: &Option<String>, name: &'static str| {
+            given.clone().filter(|given| !given.is_empty()).ok_or(PlanError::Missing(name))
         };
         let plain = |path: String, query: Query| Plan { path, query, shape: Shape::Whole };
         Ok(match watch.kind.as_str() {
-            "" => return Err("Watch type must be specified".to_owned()),
+            "" => return Err(PlanError::NoType),
             "key" => {
-                let key = required(&watch.key, "Must specify a single key to watch")?;
+                let key = required(&watch.key, "key")?;
                 let path = path(KEYS, key.trim_start_matches('/'));
                 Plan { path, query, shape: Shape::Single }
             }
             "keyprefix" => {
-                let prefix = required(&watch.prefix, "Must specify a single prefix to watch")?;
+                let prefix = required(&watch.prefix, "prefix")?;
                 let path = path(KEYS, prefix.trim_start_matches('/'));
                 plain(path, query.with("recurse", ""))
             }
             "services" => plain("/v1/catalog/services".to_owned(), filtered()),
             "nodes" => plain("/v1/catalog/nodes".to_owned(), filtered()),
             "service" => {
-                let service = required(&watch.service, "Must specify a single service to watch")?;
+                let service = required(&watch.service, "service")?;
                 let mut query = filtered();
                 for tag in &watch.tag {
                     query = query.with("tag", tag);
                 }
                 let passing = watch.passingonly.as_deref().map_or(Ok(false), go_bool);
-                let passing = passing
-                    .map_err(|error| format!("Failed to parse passingonly flag: {error}"))?;
+                let passing = passing.map_err(PlanError::PassingOnly)?;
                 let query = if passing { query.with("passing", "1") } else { query };
                 plain(path("/v1/health/service/", &service), query)
             }
@@ -170,7 +193,7 @@ impl Plan {
                 let service = watch.service.as_deref().filter(|service| !service.is_empty());
                 let state = watch.state.as_deref().filter(|state| !state.is_empty());
                 let path = match (service, state) {
-                    (Some(_), Some(_)) => return Err("Cannot specify service and state".to_owned()),
+                    (Some(_), Some(_)) => return Err(PlanError::ServiceAndState),
                     (Some(service), None) => path("/v1/health/checks/", service),
                     (None, state) => path("/v1/health/state/", state.unwrap_or("any")),
                 };
@@ -181,10 +204,10 @@ impl Plan {
                 Plan { path: "/v1/event/list".to_owned(), query, shape: Shape::Events }
             }
             "agent_service" => {
-                let id = required(&watch.service_id, "Must specify a single service_id to watch")?;
+                let id = required(&watch.service_id, "service_id")?;
                 plain(path("/v1/agent/service/", &id), query)
             }
-            other => return Err(format!("Unsupported watch type: {other}")),
+            other => return Err(PlanError::UnsupportedType(other.to_owned())),
         })
     }
 

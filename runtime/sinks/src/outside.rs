@@ -130,17 +130,13 @@ impl Outside {
 pub async fn hold_all(
     reader: &Arc<dyn rutter_core::CatalogReader>,
     rows: impl Iterator<Item = Interest>,
-) -> Result<Arc<View>, String> {
+) -> Result<Arc<View>, rutter_core::ReadError> {
     let mut all = tokio::task::JoinSet::new();
     for interest in rows {
         let reader = Arc::clone(reader);
         all.spawn(async move { reader.hold(interest, LIMIT).await.map(drop) });
     }
-    all.join_all()
-        .await
-        .into_iter()
-        .collect::<Result<(), _>>()
-        .map_err(|error| error.to_string())?;
+    all.join_all().await.into_iter().collect::<Result<(), _>>()?;
     Ok(reader.view())
 }
 

@@ -322,26 +322,47 @@ pub fn at(server: &Url, path: &str) -> Result<Url, ClientError> {
     Url::parse(&text).map_err(|error| ClientError::Failed { url: text, why: error.to_string() })
 }
 
+/// What is wrong with the URL of a server. No variant holds a text that may contain a password.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum UrlError {
+    /// It is no HTTP URL, and contains `@`.
+    #[error("a URL begins with http:// or https:// and has no password")]
+    MalformedWithUser,
+    /// It is no HTTP URL.
+    #[error("{text:?} is no URL; write it like \"http://{at}\"")]
+    Malformed {
+        /// What was given.
+        text: String,
+        /// The host and port to suggest.
+        at: String,
+    },
+    /// It has a user or a password.
+    #[error("a URL must not have a password; use user and password_file")]
+    HasPassword,
+    /// It has a query or a fragment.
+    #[error("{0:?} must not have a query")]
+    HasQuery(String),
+}
+
 /// Parses the URL of a server; the error says what is wrong with it.
-pub fn server(text: &str) -> Result<Url, String> {
-    let wrong = |why: &str| Err(format!("{text:?} {why}"));
+pub fn server(text: &str) -> Result<Url, UrlError> {
     let url = match Url::parse(text) {
         Ok(url) if matches!(url.scheme(), "http" | "https") => url,
         // Not shown, because it may contain a password.
         _ if text.contains('@') => {
-            return Err("a URL begins with http:// or https:// and has no password".to_owned());
+            return Err(UrlError::MalformedWithUser);
         }
         _ => {
             let at = Some(text).filter(|text| is_host_and_port(text)).unwrap_or("HOST:PORT");
-            return Err(format!("{text:?} is no URL; write it like \"http://{at}\""));
+            return Err(UrlError::Malformed { text: text.to_owned(), at: at.to_owned() });
         }
     };
     if !url.username().is_empty() || url.password().is_some() {
         // Not shown, because the password is part of it.
-        return Err("a URL must not have a password; use user and password_file".to_owned());
+        return Err(UrlError::HasPassword);
     }
     if url.query().is_some() || url.fragment().is_some() {
-        return wrong("must not have a query");
+        return Err(UrlError::HasQuery(text.to_owned()));
     }
     Ok(url)
 }

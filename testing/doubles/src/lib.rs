@@ -18,8 +18,8 @@ use model::{
 use rutter_core::{
     BoxFuture, CatalogAccess, CatalogReader, Committed, Consistency, Consumers, Credential,
     Datacenters, ExistingChecks, KeyVersions, Leadership, Lifecycle, LogPosition, NoLeases,
-    Projection, Proposal, ReadError, RegisterError, Registrar, ReloadError, Sessions, Subscription,
-    Waiters, WriteError, Writer,
+    Projection, Proposal, ReadError, RegisterError, Registrar, ReloadError, Sessions,
+    SetTokenError, Subscription, Waiters, WriteError, Writer,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -544,8 +544,8 @@ impl Lifecycle for FakeProcess {
         &self,
         _: rutter_core::TokenUse,
         _: model::acl::Secret,
-    ) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async { Err("this process has no tokens".to_owned()) })
+    ) -> BoxFuture<'_, Result<(), SetTokenError>> {
+        Box::pin(async { Err(SetTokenError("this process has no tokens".to_owned())) })
     }
 
     fn leave(&self) {

@@ -280,7 +280,7 @@ impl Lock {
     }
 
     fn start(&self, program: &[String]) -> Result<Child, String> {
-        let mut command = child::command(program, self.shell)?;
+        let mut command = child::command(program, self.shell).map_err(|error| error.to_string())?;
         command.env("CONSUL_LOCK_HELD", "true");
         command.stdin(if self.pass_stdin { Stdio::inherit() } else { Stdio::null() });
         command.spawn().map_err(|error| error.to_string())

@@ -64,7 +64,10 @@ impl Program<'_> {
             std::future::pending::<Infallible>().await
         };
         let result = tokio::select! {
-            status = child.wait() => status.map_err(|error| error.to_string()).and_then(child::check_status),
+            status = child.wait() => match status {
+                Ok(status) => child::check_status(status).map_err(|error| error.to_string()),
+                Err(error) => Err(error.to_string()),
+            },
             never = talk => match never {},
             () = self.too_long() => Err(format!("it was ended after {} s", RUN_LIMIT.as_secs())),
             () = stop.cancelled() => Ok(()),

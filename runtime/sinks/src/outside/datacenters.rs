@@ -80,7 +80,9 @@ impl Outside {
         rutter_core::introduce(&**reader, &self.permissions.token()).await;
         let mut view = reader.view();
         while rows.iter().any(|it| view.require(it.clone()).is_err()) {
-            view = super::hold_all(reader, rows.iter().cloned()).await?;
+            view = super::hold_all(reader, rows.iter().cloned())
+                .await
+                .map_err(|error| error.to_string())?;
         }
         let reads_keys = rows.iter().any(|it| matches!(it, Interest::Key(_) | Interest::Kv(_)));
         let own = self.permissions.clone();

@@ -41,8 +41,9 @@ fn the_url_of_a_server_has_no_password_and_no_query() {
         ("http://u:p@x", Err("a URL must not have a password; use user and password_file")),
         ("http://x/?a", Err("\"http://x/?a\" must not have a query")),
     ] {
-        let url =
-            server(text).map(|url| at(&url, "/v2/apps?embed=apps.tasks").unwrap().to_string());
+        let url = server(text)
+            .map_err(|error| error.to_string())
+            .map(|url| at(&url, "/v2/apps?embed=apps.tasks").unwrap().to_string());
         assert_eq!(url.as_deref().map_err(String::as_str), expected, "{text}");
     }
 }

@@ -59,7 +59,7 @@ pub struct Peer {
     pub certificate: Option<NodeCertificate>,
 }
 
-/// Why a node may not be connected. The text is sent to that node.
+/// Why a node may not be connected. A server sends the text to the client that it refuses.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct NotAdmitted(pub String);

@@ -46,7 +46,7 @@ impl GossipPool for Pool {
         }))
     }
 
-    fn clocks(&self) -> BoxFuture<'_, Vec<(String, Result<i64, String>)>> {
+    fn clocks(&self) -> BoxFuture<'_, Vec<(String, Result<i64, MemberError>)>> {
         Box::pin(async move {
             self.0
                 .clocks()

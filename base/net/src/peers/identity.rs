@@ -7,6 +7,7 @@
 //!
 //! An absent ID is a 0, and a present one a 1 and 16 bytes. Texts follow their length (2). Further bytes are ignored.
 
+use super::NotAdmitted;
 use super::handshake::{Rejection, send};
 use bytes::{Buf, BufMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
@@ -44,8 +45,8 @@ pub struct Target {
 
 impl Target {
     /// Checks that a server is this one, of this datacenter. The error says what it is instead.
-    pub(super) fn check(&self, datacenter: &str, found: &Identity) -> Result<(), String> {
-        let other = |what: String| Err(format!("the address now belongs to {what}"));
+    pub fn check(&self, datacenter: &str, found: &Identity) -> Result<(), NotAdmitted> {
+        let other = |what: String| Err(NotAdmitted(format!("the address now belongs to {what}")));
         if found.datacenter != datacenter {
             let theirs = &found.datacenter;
             return other(format!("a server of the datacenter {theirs:?}, not {datacenter:?}"));
@@ -80,7 +81,7 @@ pub(super) async fn as_client<S: AsyncRead + AsyncWrite + Unpin>(
     let response = read(stream).await?;
     let input = &mut response.as_slice();
     let (found, refusal) = Identity::decode(input).zip(text(input)).ok_or(Rejection::Protocol)?;
-    target.check(datacenter, &found).map_err(Rejection::Identity)?;
+    target.check(datacenter, &found).map_err(|error| Rejection::Identity(error.0))?;
     if refusal.is_empty() { Ok(()) } else { Err(Rejection::Identity(refusal)) }
 }
 
@@ -92,7 +93,8 @@ pub(super) async fn as_server<S: AsyncRead + AsyncWrite + Unpin>(
 ) -> Result<Identity, Rejection> {
     let (client, datacenter, target) =
         decode_request(&mut read(stream).await?.as_slice()).ok_or(Rejection::Protocol)?;
-    let checked = target.check(&datacenter, own).and_then(|()| admit(&client));
+    let checked =
+        target.check(&datacenter, own).map_err(|error| error.0).and_then(|()| admit(&client));
     let mut response = own.encode();
     put_text(&mut response, checked.as_ref().err().map_or("", String::as_str));
     write(stream, &response).await?;

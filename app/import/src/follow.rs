@@ -23,7 +23,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 /// The wait time of blocking queries.
 const WAIT: Duration = Duration::from_secs(30);
 
-/// The wait time for lists whose index shows changes that do not end the wait.
+/// The wait time for lists in which a change can raise the index without waking a blocking query. Such a change is
+/// noticed only when the query times out.
 const SHORT_WAIT: Duration = Duration::from_secs(2);
 
 /// The shortest time between two requests for a list that has changed.
@@ -41,7 +42,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(5);
 /// How often all instances are read, and refused rows are sent, although nothing has changed.
 const FULL_PERIOD: Duration = Duration::from_secs(300);
 
-/// The time that a new agent gets to register its instances, before a round is started that withholds the others.
+/// The time that a new agent gets to register its instances, before a round withholds the imported instances
+/// of its node that it has not registered.
 const CLAIM_TIME: Duration = Duration::from_secs(3);
 
 /// Follows one part.
@@ -114,6 +116,7 @@ impl Replicator<'_> {
 
             let pause = (began.elapsed() / 2).clamp(PAUSE, MAX_PAUSE);
             match result {
+                // `has_ended` handles the new phase at the top of the loop.
                 Err(Error::PhaseChanged) => continue,
                 Err(error) => {
                     self.report_failure(error);
@@ -142,7 +145,9 @@ impl Replicator<'_> {
         Ok(store.record.phase(self.part))
     }
 
-    /// Whether another command has changed the phase. A rutter that has lost its data gets all of it again.
+    /// Whether another command has changed the phase.
+    ///
+    /// If rutter has lost the record of an import, this writes the phase again, so that the next round copies everything.
     async fn has_ended(&self, own: Phase) -> Result<bool, Error> {
         let text = match self.phase().await? {
             Some(phase) if phase == own => return Ok(false),

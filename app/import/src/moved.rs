@@ -43,6 +43,7 @@ impl Place {
 /// The nodes on which an agent of this system is alive.
 pub fn live_agents(system: &Inventory) -> BTreeSet<Id> {
     let passing = system.rows.iter().filter(|(_, row)| row.text("Status") == "passing");
+    // `Id::liveness` gives the liveness check of a row's node, so only that check maps to itself.
     let liveness = passing.filter(|(id, _)| id.liveness().as_ref() == Some(id));
     liveness.filter_map(|(id, _)| id.host()).collect()
 }
@@ -62,6 +63,7 @@ fn has_new_agent(rutter: &Inventory, id: &Id) -> bool {
 /// Excludes the instances that nobody checks any more: their node's new agent does not have them, and Consul's agent is
 /// not among `running`. The new agent's liveness would otherwise make them healthy for good.
 pub fn exclude_unclaimed(consul: &mut Inventory, rutter: &Inventory, running: &BTreeSet<Id>) {
+    // `Inventory::liveness` is `None` for a node without an agent. `managed` has the rows that rutter maintains itself.
     let is_unclaimed = |id: &&Id| {
         consul.liveness(id).is_some()
             && id.host().is_some_and(|node| !running.contains(&node))
@@ -123,6 +125,7 @@ impl<'m> Machines<'m> {
     /// Counts the instances that came from an agent of Consul, on nodes that are alive in rutter. A node that had failed
     /// before the import has served nothing.
     fn imported_from_agents(&self, marks: &Marks) -> BTreeMap<Place, usize> {
+        // The record has a mark for each row that the import tracks.
         let is_recorded = |id: &Id| marks.contains_key(&id.digest());
 
         let mut counts = BTreeMap::new();
@@ -162,7 +165,9 @@ impl<'m> Machines<'m> {
         self.claimed(&awaited.place) < awaited.instances
     }
 
-    /// Machines also end for other reasons. One that has not returned is a loss only if its service has ended with it.
+    /// Whether missing instances count as lost by the move. They always do if their node has a new agent.
+    ///
+    /// A machine without a new agent may just have been retired, so it counts only if no node serves the service any more.
     fn is_loss(&self, awaited: &Awaited) -> bool {
         let Place { node, service } = &awaited.place;
         has_new_agent(self.rutter, &Id::node(node)) || !self.served.contains(service)

@@ -37,8 +37,8 @@ pub async fn within<T>(
 }
 
 impl Connection {
-    /// A handle of the cluster's client, which does not repeat calls. After a failure, ask for a new handle: that reads
-    /// the files again and leaves connections that may be dead.
+    /// A handle of the cluster's client, which does not retry calls. After a failure, ask for a new handle: that reads
+    /// the configuration and credentials again, and abandons connections that may be dead.
     pub async fn client(&self) -> Result<Client, ApiError> {
         Cluster::behind(self).handle().await
     }

@@ -75,6 +75,7 @@ impl Extension for Neighbours {
 
     fn reconfigure(&self, setup: &Setup) {
         let own = setup.sources.iter().filter(|it| it.factory.kind == crate::source::FACTORY.kind);
+        // Errors in the settings are dropped here, because each source reports its own.
         let sources = own
             .map(|it| (it.name.clone(), Connection::read(&it.settings, &mut Vec::new())))
             .collect();

@@ -5,6 +5,7 @@
 //!
 //! | in this order, the copy keeps running that | because |
 //! |---|---|
+//! | has not yielded already | a copy that has yielded is stopping |
 //! | has a leader together with other servers | the cluster works with it |
 //! | has run clearly longer | it may have acknowledged writes since the copy was made |
 //! | is at the address that the log had at its start | the copy is on another machine |
@@ -37,7 +38,7 @@ const TIMEOUT: Duration = Duration::from_millis(1500);
 /// For how long after its start a server looks at its former address.
 const FORMER_ADDRESS_TIME: Duration = Duration::from_secs(600);
 
-/// How often an address from gossip is tried.
+/// How many times an address is challenged after gossip has reported a node with this server's node ID there.
 const MAX_ATTEMPTS: usize = 5;
 
 /// By how much longer a server must have run for that to count.
@@ -181,6 +182,7 @@ impl Clones {
         let mut own = self.claim();
         // If another process responds at this server's own address, this one is not there.
         own.has_moved |= address == own.address;
+        // A planted bug is a deliberate fault that exists only in the simulation.
         if own.has_yielded || planted::is(Bug::UnnoticedClone) {
             return;
         }
@@ -194,7 +196,7 @@ impl Clones {
 
     /// Records which of the two servers yields. `other` is the other server's encoded claim.
     fn decide(&self, own: &Claim, other: Bytes) {
-        // The address may be a second one of this process.
+        // `run` is random for each process. If it is equal, this process has reached itself at another address.
         let Some(other) = Claim::decode(other).ok().filter(|it| it.run != own.run) else { return };
 
         if own.yields_to(&other) {

@@ -1,7 +1,8 @@
 //! Recovery from a lost majority by `raft/peers.json`, which lists the servers that are left and is put on each of them.
 //!
 //! The first one in the list makes a new cluster of its data. The others set their data aside and join it as new
-//! servers. If all kept their logs, one with an entry that the new leader lacks would have applied it for good.
+//! servers. They cannot keep their logs: a server may have applied an entry that the new leader lacks, and could never
+//! undo it.
 //!
 //! Source: Consul, "Disaster recovery", manual recovery using peers.json.
 
@@ -16,7 +17,8 @@ use tracing::warn;
 const FILE: &str = "raft/peers.json";
 const SET_ASIDE: &str = "raft/before-recovery";
 
-/// The files of the log, with the identity last: without it, the others would prevent a start.
+/// The files of the log, in the order in which they are moved. The identity goes last in case of a crash, because a
+/// server does not start if it finds the other files without it.
 const OF_THE_LOG: [&str; 5] = ["log", "snapshots", "synced", "removed", "identity"];
 
 /// Why a server did not recover. It has not started; the file is still there, so the next start repeats it.

@@ -29,6 +29,7 @@ fn port(name: &Option<String>, number: i32, protocol: &Option<String>) -> Option
 }
 
 pub fn service(given: core::Service) -> Service {
+    // A sink, ours or consul-k8s, has exported such a Service from a catalog to Kubernetes.
     let is_exported = given.labels().contains_key(SINK_LABEL) || crate::is_of_consul_k8s(&given);
     let annotations = given.annotations().iter();
     let annotations = annotations
@@ -73,6 +74,7 @@ pub fn slice(given: &discovery::EndpointSlice) -> Option<Slice> {
         service: Text::new(given.labels().get("kubernetes.io/service-name")?),
         version: crate::watched::version(given.metadata.resource_version.as_ref()),
         ports: ports.collect(),
+        // `endpoint` has dropped the endpoints that have a host name instead of an IP address.
         has_names: endpoints.len() < given.endpoints.len(),
         endpoints,
     })
@@ -97,6 +99,7 @@ fn endpoint(given: &discovery::Endpoint) -> Option<Endpoint> {
         target: target
             .map(|it| Target { kind: text(&it.kind), name: text(&it.name) })
             .unwrap_or_default(),
+        // A short hash is enough, because it only tells a Pod from its replacement with the same name.
         uid: target.and_then(|it| it.uid.as_ref()).map_or(0, |uid| fnv1(uid.as_bytes()) as u32),
         node: Text::pooled(given.node_name.as_deref().unwrap_or_default()),
         zone: text(&given.zone),

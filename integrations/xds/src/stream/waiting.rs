@@ -41,7 +41,7 @@ enum Fetched {
     /// It may be there now.
     Perhaps,
     AllTokens(Arc<dyn CatalogReader>),
-    /// The leader of this datacenter has confirmed that the catalog is current.
+    /// The leader of this datacenter has confirmed that the catalog is current. `None` is the local datacenter.
     Current(Option<Text>),
 }
 
@@ -79,6 +79,7 @@ pub(super) fn wait_for(
         Box::new(Waiting { since: now, fatal_since: None, fetch: None, has_all_tokens: Vec::new() })
     });
 
+    // An unknown token may just be newer than the view. It is invalid only if a current catalog still lacks it.
     let is_confirmed = |reader| waiting.has_all_tokens.iter().any(|it| Arc::ptr_eq(it, reader));
     if lacks.all.iter().any(|lack| matches!(lack, Lack::Token(reader) if is_confirmed(reader))) {
         return Err(Status::unauthenticated("the token does not exist or has expired"));
@@ -89,6 +90,7 @@ pub(super) fn wait_for(
     } else {
         waiting.fatal_since = None;
     }
+    // Without a fatal lack, the deadline is always in the future and only limits the next attempt.
     let deadline = waiting.fatal_since.unwrap_or(now) + TIMEOUT;
     if now >= deadline {
         return Err(Status::unavailable(first.text()));
@@ -106,6 +108,8 @@ pub(super) fn wait_for(
 }
 
 /// Waits for the end of the present attempt. Returns the datacenters whose catalogs are now known to be current.
+///
+/// Never returns if no attempt is running, so that the stream can always include it in its `select!`.
 pub(super) async fn fetched(waiting: Option<&mut Waiting>) -> Vec<Option<Text>> {
     let Some(waiting) = waiting else { return std::future::pending().await };
     let Some(fetch) = &mut waiting.fetch else { return std::future::pending().await };
@@ -151,7 +155,7 @@ async fn fetch(lack: Lack, hub: Arc<Hub>, pause: Duration) -> Fetched {
 
 /// Has DNS encode the zone of a name, on a thread that may block. Returns whether that has made progress.
 async fn encode(hub: &Hub, name: dns::ZoneName) -> bool {
-    // The streams that come second find the work done.
+    // Only one stream encodes at a time, so that other streams that need the same zone find the work done.
     let permit = Arc::clone(&hub.encoding).acquire_owned().await;
     let dns = hub.topics.dns.clone();
     let encoded = tokio::task::spawn_blocking(move || {

@@ -44,6 +44,7 @@ pub(crate) struct Sender {
 pub(crate) fn rules(view: &View, cluster: Option<u128>) -> AgentRules {
     // Until an operator decides, a cluster that was founded before servers checked their agents
     // goes on trusting them.
+    // Newer clusters are recognized by a mark in their ID.
     let are_trusted = cluster.is_some_and(|id| !consensus::is_marked(id));
     view.acl(Tenant::DEFAULT)
         .agent_rules()
@@ -56,7 +57,7 @@ pub(super) fn is_shut_out(view: &View, name: &str) -> bool {
 }
 
 impl Sender {
-    /// An agent; the caller finds out whether it is a server.
+    /// Takes the sender's statement out of a request. `is_server` starts as false, and the caller must set it.
     pub fn new(
         peer: Arc<Peer>,
         request: &mut Request,
@@ -67,6 +68,7 @@ impl Sender {
         let is_relayed = request.relayed.is_some();
         let Statement { node, tokens, own, .. } = request.sender.take().unwrap_or_default();
 
+        // A token's expiry is checked against the time at which it was presented.
         let present = |mut token: Token| {
             token.present_at(now);
             token
@@ -74,6 +76,7 @@ impl Sender {
         let mut tokens: Vec<_> =
             tokens.iter().flat_map(Tokens::read).take(MAX_TOKENS).map(present).collect();
         let own = own.map(|own| {
+            // The agent sends `acl.tokens.agent` first, and then `acl.tokens.default`.
             let mut both = own.read().map(present);
             let agent = both.next().unwrap_or_default();
             let default = both.next().unwrap_or_default();
@@ -150,7 +153,7 @@ impl Sender {
         self.peer.certificate.as_ref()?.agent.as_deref()
     }
 
-    /// Its node, if it has proved to be that one as far as it can.
+    /// The sender's node, if its certificate or its node ID proves the name. Never the node of a server.
     pub fn node(&self, view: &View) -> Option<Folded> {
         let name = self.name.as_str().into();
         let key = NodeKey::new(Tenant::DEFAULT, &name);
@@ -161,6 +164,7 @@ impl Sender {
             // The node's ID is proof enough, unless the node has a certificate that it could show.
             None => {
                 let id = view.node_row(&key).ok()??.id?.as_u128();
+                // Without `verify_incoming`, every peer has `Role::Server` and need not show a certificate.
                 let has_own_certificate = self.peer.role != Role::Server
                     && view.acl(Tenant::DEFAULT).enrolment(&self.name).is_some();
                 self.peer.identity.as_ref()?.node == id && !has_own_certificate
@@ -184,6 +188,7 @@ impl Sender {
 
     /// Whether its tokens decide what it may do.
     pub fn is_checked(&self, view: &View) -> bool {
+        // Exposures are ordered from the fewest rows to the most, so this means `OwnNode` or `Registry`.
         self.exposure(view) < Exposure::AllButSecrets
     }
 

@@ -109,6 +109,7 @@ fn check_quotas(
     {
         let allowed = commands.iter().zip(used).filter(|(_, by)| **by == Some(at));
         let allowed: Vec<_> = allowed.map(|(command, _)| command.clone()).collect();
+        // The outer error means that the view lacks rows, and the inner error that a quota is exceeded.
         quotas::check_all(view, permissions, &allowed)
             .map_err(|rows| Denied::Agent(rows.to_string()))??;
     }
@@ -120,7 +121,9 @@ pub(super) fn node_of(owner: &Owner) -> Option<Folded> {
     owner.as_agent().or_else(|| owner.as_source()?.node)
 }
 
-/// An agent completes the row of its node in the leader's name, and writes nothing else in that of another node.
+/// Whether the agent of `node` may write as the entry's owner.
+///
+/// It may write as the leader only to complete the row of its own node, and never as an owner on another node.
 fn may_use_owner<'n>(entry: &Entry, node: impl Fn() -> Option<&'n Folded>) -> bool {
     if entry.owner == Owner::leader() {
         let [Command::PutNode(row)] = &entry.commands[..] else { return false };
@@ -139,14 +142,16 @@ fn needs_no_token(
     command: &Command,
 ) -> bool {
     let Some(node) = node else { return false };
-    // A reconciler's entry neither replaces the rows of other reconcilers nor removes those of others.
+    // Only `Claim::Reconcile` is safe without a token: the catalog then keeps the entry from replacing the rows of other
+    // reconcilers, and from removing the rows of other owners.
     if entry.claim != Claim::Reconcile {
         return false;
     }
 
     let rules = sender.rules(view);
-    let is_of_node = node_of(&entry.owner).is_some();
-    if is_of_node && maintains(view, &entry.owner, command) {
+    // `may_use_owner` has already checked that the owner's node is the sender's.
+    let is_owner_on_node = node_of(&entry.owner).is_some();
+    if is_owner_on_node && maintains(view, &entry.owner, command) {
         return true;
     }
 
@@ -158,7 +163,7 @@ fn needs_no_token(
         }
         Some(token) => {
             token.is_anonymous()
-                && (is_of_node || entry.owner == Owner::leader())
+                && (is_owner_on_node || entry.owner == Owner::leader())
                 && is_on(view, node, command)
         }
     }
@@ -167,6 +172,7 @@ fn needs_no_token(
 /// Whether a command only removes rows of this owner, or reports the result of one of its checks.
 fn maintains(view: &View, owner: &Owner, command: &Command) -> bool {
     match command {
+        // The caller requires `Claim::Reconcile`, under which the catalog removes only the owner's rows.
         Command::RemoveInstance(..) | Command::RemoveCheck(..) => true,
         Command::PutCheck(new) => {
             let key = NodeKey::new(Tenant::DEFAULT, &new.node).check(&new.id);
@@ -207,8 +213,10 @@ fn is_of_reconciler(command: &Command) -> bool {
         || matches!(command, PutApp(_) | RemoveApp(_) | EndTask(..))
 }
 
-/// The actor is the token that has allowed the entry. What the agent writes for itself may have the token of the client
-/// that caused it, or else has the agent or its source.
+/// Replaces the author that the agent states by what the server can verify.
+///
+/// For a client's write, the actor is the token that has allowed it. An agent's own write keeps its stated actor if that
+/// is the anonymous token or a token of the request. Otherwise the actor becomes the source or the agent.
 fn set_author(
     entry: &mut Entry,
     sender: &Sender,

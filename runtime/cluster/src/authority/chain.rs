@@ -17,8 +17,8 @@ pub(super) fn stored_links(authority: &Authority, signer: usize) -> Vec<&str> {
     roots.map(|root| root.cross_signed.as_str()).take_while(|link| !link.is_empty()).collect()
 }
 
-/// For the certificate of a node: links from the signing root directly to the older roots that the stored links do not
-/// reach, as far as this server has their keys.
+/// Cross-signs the signing root with each older root that the stored links do not reach, for the certificate of a node.
+/// Returns the links as concatenated PEM. A root is skipped if this server lacks its key.
 ///
 /// Stored links end at a rotation that was forced, and at the roots that a restore has added.
 pub(super) fn direct_links(

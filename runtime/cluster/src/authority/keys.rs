@@ -44,6 +44,7 @@ impl Keys {
     pub fn open(data: Option<PathBuf>) -> Keys {
         let keys = Keys { directory: data.map(|data| data.join("ca")), known: Mutex::default() };
 
+        // A directory that is missing or cannot be listed counts as empty. `add` creates it with the first key.
         let files = keys.directory.iter().flat_map(fs::read_dir).flatten().flatten();
         let paths = files.map(|file| file.path());
         for path in paths.filter(|path| path.extension() == Some("pem".as_ref())) {

@@ -1,5 +1,7 @@
 //! The rows that a client agent holds, and for how long.
 //!
+//! An *interest* is a set of rows that is requested and held together, for example the instances of one service.
+//!
 //! Readers do not record what they use, so that a DNS answer costs the same as on a server. Instead, a sweep hides
 //! all interests from the views, while their rows stay up to date. The next reader finds its rows not held and requests
 //! them, which shows them again without a server. What is still hidden at the next sweep is released.
@@ -93,7 +95,10 @@ impl Cache {
         (self.max_bytes + self.pinned_bytes).saturating_sub(self.replica.bytes())
     }
 
-    /// What to request for an interest: the names of services are also in the instances.
+    /// The interest to request in place of this one.
+    ///
+    /// The names of services can be read from all instances. So the instances are requested instead if they are held
+    /// anyway, or if the server is too old to send the names alone.
     pub fn available(&self, interest: Interest) -> Interest {
         let held = self.replica.interests();
         match interest {
@@ -128,7 +133,7 @@ impl Cache {
         let is_new = !self.replica.interests().contains(interest);
         if is_new && self.is_full() {
             // Without a server there is no sweep to make room. If the held interests cover this one,
-            // show all of those instead of adding another. The test adds to a copy for that reason.
+            // show all of those instead of adding another. `add_covered` would add it, so it is called on a copy.
             let all = self.replica.interests().clone();
             let covers = self.replica.clone().add_covered(interest);
             if covers {
@@ -198,6 +203,7 @@ impl Cache {
         }
 
         self.release(&released);
+        // Pinned rows are not measured. They are estimated as all bytes beyond the remaining unpinned interests.
         self.pinned_bytes = self.replica.bytes().saturating_sub(bytes);
         released
     }
@@ -218,7 +224,9 @@ impl Cache {
         self.publish(&Touched::everything());
     }
 
-    /// Prepares for a server that filters nothing: it must send all rows, and takes one query for all.
+    /// Makes the next response contain all rows, after a change to an older server that filters nothing.
+    ///
+    /// Interests in single prepared queries are released, because such a server reads each as an interest in all queries.
     pub fn start_again(&mut self) {
         let queries =
             self.replica.interests().iter().filter(|it| matches!(it, Interest::Query(..)));

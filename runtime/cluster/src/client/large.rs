@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// After this time the size is requested again.
+/// How long an interest is remembered as large. Its rows may shrink, so the next reader then asks a server again.
 const REMEMBERED: Duration = Duration::from_secs(10);
 
 /// What is known of the rows of an interest that is not held.

@@ -67,7 +67,7 @@ pub(crate) struct Connected {
     pub leading: Arc<Leading>,
     /// Executes the writes of client agents too.
     pub writer: Arc<Writer>,
-    /// Passes their requests about leases to the leader.
+    /// Passes the requests of client agents about leases to the leader.
     pub board: Arc<dyn BoardAccess>,
 }
 
@@ -97,6 +97,7 @@ pub(crate) fn connect(parts: Parts) -> Connected {
     let writer = Writer::new(Arc::clone(&leading), route, parts.client, limit, parts.metrics);
     let writer = Arc::new(writer);
 
+    // `Renewals` forwards the requests about leases as well as the renewals of sessions.
     let board: Arc<dyn BoardAccess> = Arc::clone(&sessions) as _;
     let leases =
         Leases::new(Arc::clone(&reader), Arc::clone(&writer) as _, Arc::clone(&board), node);

@@ -42,7 +42,7 @@ impl Runner {
     /// Corrects the ACLs after each change and whenever a token expires. Never returns.
     pub(super) async fn follow_acl(&self, mut is_new_leader: bool) {
         let changes = self.access.reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
-        let mut later = self.member_sync.acl.later.subscribe();
+        let mut new_settings = self.member_sync.acl.later.subscribe();
 
         loop {
             if !self.correct_acl(is_new_leader).await {
@@ -59,7 +59,7 @@ impl Runner {
             };
             tokio::select! {
                 () = changes.changed() => {}
-                _ = later.changed() => {}
+                _ = new_settings.changed() => {}
                 () = tokio::time::sleep(wait.unwrap_or_default().min(MAX_WAIT)), if wait.is_some() => {}
             }
         }
@@ -106,6 +106,7 @@ fn due(view: &View, setup: &AclSetup, now: Timestamp, is_new_leader: bool) -> Ve
     changes.extend(missing.map(|(object, secret)| Change::Create(object, secret)));
 
     // The initial token is also missing after a snapshot from the time before ACLs was restored.
+    // `bootstrapped` is the index of the last bootstrap, or 0 if there was none.
     let may_lack_initial =
         is_new_leader || known.enabled().is_none() || known.bootstrapped().0 == 0;
     if may_lack_initial

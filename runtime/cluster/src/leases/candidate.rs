@@ -9,6 +9,9 @@
 //! | a lease for another system than this node reaches | reports that, and leaves the lease alone |
 //! | the lease of an older version, which sends no renewals | is on standby until gossip says that the holder has failed |
 //!
+//! The *system* is what the job reads or writes, for example one Kubernetes cluster. A *trial* tests whether the job would
+//! work on this node. A lease with a *tenure* must be renewed by its holder; older versions write leases without one.
+//!
 //! If two nodes take the same lease, the catalog gives it to one of them. A single server takes leases too: they show
 //! after a restart which sources it ran, so that it withdraws those that are no longer configured.
 
@@ -205,9 +208,10 @@ impl Candidate {
 
             if let Some(obstacle) = lease.as_ref().and_then(|lease| self.obstacle(lease)) {
                 // A node that cannot reach the system for now is still the standby of a node that has the lease.
-                let is_rival = matches!(*self.reached.borrow(), Some(SystemIdentity::Known(_)));
+                let reaches_other_system =
+                    matches!(*self.reached.borrow(), Some(SystemIdentity::Known(_)));
                 self.publish(match other {
-                    Some(holder) if !is_rival => RunsOn::Other(holder),
+                    Some(holder) if !reaches_other_system => RunsOn::Other(holder),
                     _ => RunsOn::Barred(obstacle),
                 });
 
@@ -223,15 +227,17 @@ impl Candidate {
                 return grant;
             }
 
-            let is_renewed = other.is_some() && lease.is_some_and(|lease| lease.tenure.is_some());
+            let holder_renews =
+                other.is_some() && lease.is_some_and(|lease| lease.tenure.is_some());
             tokio::select! {
                 () = changes.changed() => {}
-                () = self.stand_by(), if is_renewed => {}
-                () = sleep(PERIOD), if !is_renewed => {}
+                () = self.stand_by(), if holder_renews => {}
+                () = sleep(PERIOD), if !holder_renews => {}
             }
         }
     }
 
+    /// Why this node must leave the lease alone: it reaches another system than the holder, or has not reached any yet.
     fn obstacle(&self, lease: &Lease) -> Option<Diagnostic> {
         system::obstacle(lease, &self.leases.node, self.reached.borrow().as_ref())
     }
@@ -313,7 +319,7 @@ impl Candidate {
         match written {
             Ok(true) => {}
             Ok(false) => return None,
-            // Its `max_format` is from before leases.
+            // This single server's `max_format` predates leases. Nobody competes, so the job runs without a lease.
             Err(WriteError::Unsupported(_)) if lease.is_none() && leases.is_alone() => {
                 return Some(Grant { term: None, has_tenure: false, sent });
             }
@@ -330,7 +336,8 @@ impl Candidate {
             }
         }
 
-        // A repeated write returns the outcome of the first one, but its own index.
+        // The term is the index of the entry that took the lease. Read it from the view, because a retried write
+        // returns the outcome of the first attempt with the index of the retry.
         let view = leases.reader.view();
         let taken = view.lease(Tenant::DEFAULT, owner)?;
         let is_own = taken.names(&leases.node) && !taken.is_vacant() && Some(taken) != lease;
@@ -348,6 +355,7 @@ impl Candidate {
         };
         let reply = self.leases.call(Operation::StandBy(standby.clone())).await.unwrap_or_default();
 
+        // The job works on the present holder, so this node no longer needs to hold back its trials.
         if reply.has_succeeded {
             self.abstention = ABSTENTION;
             self.next_trial = Instant::now();
@@ -403,6 +411,8 @@ impl Candidate {
     }
 
     /// Ends this node's term, after its job has stopped. Returns whether that was written.
+    ///
+    /// The lease then names `holder`, which is the successor, or this node if the lease is left vacant.
     async fn release(&self, holder: NodeName, is_vacant: bool) -> bool {
         let Some(own) = self.holder.as_ref().filter(|own| own.grant.has_tenure) else {
             return false;

@@ -12,7 +12,7 @@ pub(crate) struct Failure {
     pub cause: i32,
     #[prost(string, tag = "2")]
     pub text: String,
-    /// A size, and its limit.
+    /// `amount` and `limit` are the size and its limit for `TooLarge`, and the free space and the reserve for `DiskFull`.
     #[prost(uint64, tag = "3")]
     amount: u64,
     #[prost(uint64, tag = "4")]
@@ -63,7 +63,7 @@ impl Failure {
         })
     }
 
-    /// Whether this is [`Failure::too_new`]. Older servers send no cause of its own for that failure,
+    /// Whether this is [`Failure::too_new`]. Older servers report it with the general cause `Unsupported`,
     /// so its text is a part of the protocol and must not change.
     pub fn is_too_new(&self) -> bool {
         *self == Failure::too_new()

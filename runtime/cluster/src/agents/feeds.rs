@@ -156,7 +156,7 @@ impl Feeds {
             // Thousands of feeds can end together, so they are dropped outside the lock, with pauses.
             for (agent, feed) in idle {
                 let node = self.subscribers().remove(&agent).map(|it| it.sender.name);
-                debug!(node, feed = agent, "idle feed forgotten");
+                debug!(node, "idle feed forgotten");
                 drop(feed);
                 tokio::task::consume_budget().await;
             }
@@ -190,7 +190,7 @@ impl Feeds {
             if request.cluster == cluster { request.position() } else { Position::default() };
         feed.update(&request, from, sender)?;
         feed.presented.update(&request, failovers)?;
-        let is_confirmed = self.catch_up(&request, from).await?;
+        let is_confirmed = self.catch_up(sender, &request, from).await?;
 
         let serving = Serving { feed: &mut feed, sender, request: &request, from };
         let delivery = self.deliver(serving).await?;
@@ -234,7 +234,6 @@ impl Feeds {
     fn record_subscriber(&self, agent: u64, sender: &Sender, feed: &Feed) {
         debug!(
             node = sender.name,
-            feed = agent,
             interests = feed.interests.len(),
             "feed's interests or tokens updated"
         );
@@ -279,19 +278,24 @@ impl Feeds {
         feeds.insert(agent, Arc::clone(&feed));
         drop(feeds);
 
-        debug!(node = sender.name, peer = %sender.peer.address, feed = agent, "feed opened");
+        debug!(node = sender.name, peer = %sender.peer.address, "feed opened");
         Ok(feed)
     }
 
     /// Waits until this server has what the agent has seen. Returns whether the leader has confirmed its view.
-    async fn catch_up(&self, request: &Follow, from: Position) -> Result<bool, Failure> {
+    async fn catch_up(
+        &self,
+        sender: &Sender,
+        request: &Follow,
+        from: Position,
+    ) -> Result<bool, Failure> {
         let reader = &*self.reader;
         let limit = CATCH_UP_LIMIT.max(self.log.heartbeat() * 3);
 
         let seen = from.index.max(Index(request.at_least));
         let is_behind = || reader.view().index() < seen;
         if is_behind() {
-            debug!(feed = request.agent, index = seen.0, "feed waits for this server to catch up");
+            debug!(node = sender.name, index = seen.0, "feed waits for this server to catch up");
             let _still_behind = timeout(limit, reader.reached(seen)).await;
         }
 

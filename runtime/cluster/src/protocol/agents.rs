@@ -139,7 +139,7 @@ pub(crate) struct Save {
 /// Requests the changes since a position. Interests are in the catalog's format.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Follow {
-    /// A random number of the agent's process.
+    /// A random number of the agent's process. Whoever knows it can read the agent's feed, so it must never be logged.
     #[prost(fixed64, tag = "1")]
     pub agent: u64,
     /// Counts the agent's requests, so that a delayed one is recognised.

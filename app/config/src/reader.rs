@@ -84,6 +84,11 @@ pub fn read_tree(tree: Tree, file: &str) -> Contents {
     reader.finish()
 }
 
+/// Whether a file says something like `acl = true`. It stays valid, but its author believes in a protection that is off.
+fn is_switch_for_a_block(path: &str, tree: &Tree) -> bool {
+    matches!(path, "acl" | "tls") && tree.value == Value::Bool(true)
+}
+
 struct FileReader<'f> {
     file: &'f str,
     /// The object from which `Raw` is deserialized at the end.
@@ -133,6 +138,12 @@ impl FileReader<'_> {
                 self.read_page(key, tree);
             }
             Target::Setting | Target::Protection => {
+                if is_switch_for_a_block(path, &tree) {
+                    self.contents.warnings.push(format!(
+                        "{path} = true has no effect, because {path} is a block of keys"
+                    ));
+                }
+
                 let settings = self.flatten(key, path, place, tree);
                 self.contents.settings.extend(settings);
             }
@@ -351,4 +362,22 @@ fn into_list(tree: Tree) -> Tree {
 /// Whether a value asks for the key's feature. A missing feature is off already, so turning it off needs no warning.
 fn is_turned_on(key: &Key, tree: &Tree) -> bool {
     if key.name.starts_with("disable_") { is_off(tree) } else { !is_off(tree) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_switch_in_place_of_a_block_of_protection_causes_a_warning() {
+        for block in ["acl", "tls"] {
+            let contents = parse(&format!("{block} = true"), Format::Hcl.parser(), "file");
+
+            assert_eq!(
+                contents.warnings,
+                [format!("{block} = true has no effect, because {block} is a block of keys")]
+            );
+            assert!(contents.diagnostics.is_empty());
+        }
+    }
 }

@@ -91,14 +91,13 @@ fn is_blurred(chronicle: &Chronicle, entry: &TroubleSpan) -> bool {
     })
 }
 
-/// Whether the reporting server has been connected for long enough to know. Without a majority, a report has a worse
-/// thing to tell.
+/// Whether the reporting server has been connected to a majority for long enough to know. Without a majority, no source
+/// runs, and a report has a worse thing to tell.
 fn is_from_a_working_cluster(chronicle: &Chronicle, report: &HealthReport) -> bool {
-    let mut recent = chronicle.troubles_during(Span::before(report.span.to, TROUBLED_BOUND));
+    let recently = Span::before(report.span.to, TROUBLED_BOUND);
 
-    !recent.any(|trouble| trouble.separates(report.server))
-        && Situation::at(chronicle, report.span.from).has_majority()
-        && Situation::at(chronicle, report.span.to).has_majority()
+    Situation::worst_during(chronicle, recently)
+        .all(|situation| situation.is_connected(report.server) && situation.has_majority())
 }
 
 /// Clients got wrong answers in a calm time, and no server had anything to report.

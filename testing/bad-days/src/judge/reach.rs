@@ -10,8 +10,19 @@ use crate::chronicle::{Chronicle, Instance, Observer, Span, Trouble, Way};
 pub(super) struct Situation(Vec<Trouble>);
 
 impl Situation {
-    pub(super) fn at(chronicle: &Chronicle, time: Duration) -> Situation {
+    fn at(chronicle: &Chronicle, time: Duration) -> Situation {
         Situation(chronicle.troubles_at(time).collect())
+    }
+
+    /// The situations at the start of a period and whenever a trouble begins in it. In between, it can only improve.
+    pub(super) fn worst_during(
+        chronicle: &Chronicle,
+        span: Span,
+    ) -> impl Iterator<Item = Situation> {
+        let beginnings = chronicle.troubles.iter().map(|entry| entry.span.from);
+        let moments = beginnings.filter(move |time| span.contains(*time)).chain([span.from]);
+
+        moments.map(|time| Situation::at(chronicle, time))
     }
 
     fn has(&self, trouble: Trouble) -> bool {
@@ -72,11 +83,8 @@ pub(super) fn had_a_way(
     observer: Observer,
     span: Span,
 ) -> bool {
-    // The situation can only get worse when a trouble begins.
-    let beginnings = chronicle.troubles.iter().map(|entry| entry.span.from);
-    let mut moments = beginnings.filter(|time| span.contains(*time)).chain([span.from]);
-
-    moments.all(|time| Situation::at(chronicle, time).can_relay(instance, observer))
+    Situation::worst_during(chronicle, span)
+        .all(|situation| situation.can_relay(instance, observer))
 }
 
 /// Whether the cluster had a reason to withhold a healthy instance from a client at some time in this period.

@@ -256,3 +256,16 @@ fn the_report_is_silent_when_all_is_well() {
     day().reporting(80..90, "a1 has no token.").breaks(&[]);
     day().reporting(80..92, "a1 has no token.").breaks(&[Rule::CalmIsSilent]);
 }
+
+#[test]
+fn the_time_to_report_a_trouble_begins_when_the_majority_is_back() {
+    let unreported_until = |end| {
+        Day::of(Service::Billing)
+            .with(Trouble::Down(Node::S2), 5..20)
+            .with(Trouble::Down(Node::S3), 5..20)
+            .with_unreported(Trouble::Unreachable(Orchestrator::Mesos), 5..end)
+    };
+
+    unreported_until(40).breaks(&[]);
+    unreported_until(50).breaks(&[Rule::TroubleIsReported]);
+}

@@ -5,17 +5,54 @@ use anyhow::Result;
 use blackbox::wait::let_pass;
 use nix::sys::signal::Signal;
 
-use super::{Mishap, Scene};
+use super::{Mishap, Scene, disk_rolled_back};
 use crate::cast::Node;
-use crate::chronicle::Trouble;
+use crate::chronicle::{Span, Trouble, TroubleSpan};
 use crate::diary::Lasting;
 use crate::site::Outage;
 
 pub(super) static MISHAP: Mishap = Mishap::new("recover", befall);
 
 fn befall(scene: &mut Scene) -> Result<()> {
-    let site = scene.site;
     let survivor = scene.server_that_keeps_its_data();
+    let began = scene.diary.now();
+
+    let outcome = recover_from(scene, survivor);
+    let attempt = scene.diary.since(began);
+    if outcome.is_ok() || !was_spoiled(scene, survivor, attempt) {
+        return outcome;
+    }
+
+    scene
+        .diary
+        .note("the operator repeats the recovery, which another mishap has spoiled".to_owned());
+    for server in Node::SERVERS.into_iter().filter(|server| *server != survivor) {
+        scene
+            .diary
+            .chronicle()
+            .troubles
+            .push(TroubleSpan { trouble: Trouble::Left(server), span: attempt });
+    }
+    recover_from(scene, survivor)
+}
+
+/// Whether another mishap explains why a new server has got no vote.
+///
+/// A survivor with a wrong clock issues a first certificate that nobody accepts. And while only two servers vote, a
+/// rollback of one of them to a time before the recovery loses the majority again.
+fn was_spoiled(scene: &Scene, survivor: Node, attempt: Span) -> bool {
+    let chronicle = scene.diary.chronicle();
+    let had_wrong_clock =
+        chronicle.troubles_during(attempt).any(|trouble| trouble == Trouble::WrongClock(survivor));
+    let had_rollback = chronicle.mishaps.iter().any(|episode| {
+        episode.mishap == disk_rolled_back::MISHAP.name && episode.span.overlaps(attempt)
+    });
+
+    had_wrong_clock || had_rollback
+}
+
+fn recover_from(scene: &mut Scene, survivor: Node) -> Result<()> {
+    let site = scene.site;
 
     let mut lost = Vec::new();
     for server in Node::SERVERS.into_iter().filter(|server| *server != survivor) {

@@ -87,7 +87,7 @@ fn apps() -> Result<String> {
     Ok(json!({ "apps": (0..APPS).map(app).collect::<Vec<Value>>() }).to_string())
 }
 
-/// Answers each request with this body, in one chunk. The fake Marathon would cut it into many.
+/// Answers each request with this body, in one piece. The fake Marathon would cut it into many.
 fn serve(body: String) -> Result<SocketAddr> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?;

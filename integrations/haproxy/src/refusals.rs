@@ -77,6 +77,9 @@ impl Selection {
 
 impl Subject for Selection {
     fn newest(&mut self) -> Configuration {
+        // A change that comes during the build below is not in its result. Until then, the last build is the best guess.
+        *lock(&self.loading) = Some(Arc::clone(&self.built.configuration));
+
         let newer = lock(&self.newest).clone();
         if let Some(mut inputs) =
             newer.or_else(|| self.has_refused().then(|| self.built.inputs.clone()))

@@ -23,9 +23,16 @@ use model::Index;
 use rutter_core::{Applied, Diagnostic};
 use sinks::{Reload, ServerState, Way};
 use std::sync::{Arc, Weak};
-use tokio::time::{Instant, sleep_until};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
+
+/// How long a reload waits if it would remove a backend and add none.
+///
+/// An app often lacks tasks only for a moment, for example when Mesos reports the end of the old ones before Marathon
+/// reports the new ones. While the backend exists they are served at once; otherwise they must wait for a second reload.
+const REMOVAL_DELAY: Duration = Duration::from_millis(500);
 
 /// A HAProxy and the configuration that it should have.
 pub struct Edge {
@@ -201,6 +208,14 @@ impl Edge {
         }
     }
 
+    fn only_loses_backends(&self, desired: &Configuration) -> bool {
+        let Some(Loaded { configuration: loaded, .. }) = &self.loaded else { return false };
+        let loses_any = loaded.limited_to_backends_of(desired).is_some();
+        let gains_any = desired.limited_to_backends_of(loaded).is_some();
+
+        loses_any && !gains_any
+    }
+
     /// Handles the requests of operators to read the templates again or to reload.
     fn handle_requests(&mut self) {
         let Requests { read_again, reload } = self.access.take_requests();
@@ -317,7 +332,13 @@ impl Edge {
 
         let process = self.process.clone();
         let why = reason.clone();
-        let task = tokio::spawn(async move { process.deploy(selection, why).await });
+        let is_delayed = self.only_loses_backends(&built.configuration);
+        let task = tokio::spawn(async move {
+            if is_delayed {
+                sleep(REMOVAL_DELAY).await;
+            }
+            process.deploy(selection, why).await
+        });
         let task = AbortOnDropHandle::new(task);
         self.deploying = Some(Deploying { reason, loading, task, result: None });
     }

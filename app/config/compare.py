@@ -21,8 +21,8 @@ MANUAL = Path(__file__).resolve().parents[2] / "docs/manual"
 # The blocks whose keys are listed on a page of their own.
 PAGES = {
     "cloud_map": "cloud-map.md",
-    "external_checks": "without-an-agent.md",
-    "flap_damping": "flap-damping.md",
+    "external_checks": "definitions.md",
+    "flap_damping": "checks.md",
     "mesos_dns": "mesos-dns.md",
     "snapshot": "backups.md",
     "xds": "xds.md",

@@ -258,9 +258,7 @@ mod tests {
 
     #[test]
     fn the_manual_has_each_key_with_its_default() {
-        let pages = ["cloud-map", "cloud-map-dns", "route53"]
-            .map(|page| format!("../../docs/manual/{page}.md"));
-        let text: String = pages.iter().flat_map(std::fs::read_to_string).collect();
+        let text = include_str!("../../../docs/manual/cloud-map.md");
         for row in KEYS.iter().map(Key::row) {
             assert!(text.contains(&row), "cloud-map.md lacks {row}");
         }

@@ -50,8 +50,16 @@ const MARK: &str = "-----8<-----";
 /// How long a page may take, in seconds, on a busy machine too.
 const LIMIT: &str = "120";
 
+/// Divides a page into parts that each get a shell and a server of their own.
+const NEW_SERVER: &str = "<!-- new server -->";
+
 impl Page {
-    /// Reads a page.
+    /// Reads a page whose parts run independently of each other.
+    pub fn read_parts(text: &str) -> Vec<Page> {
+        text.split(NEW_SERVER).map(Page::read).collect()
+    }
+
+    /// Reads a page as a whole.
     pub fn read(text: &str) -> Page {
         let server = (!text.contains("<!-- server: none -->")).then(|| "rutter dev".to_owned());
         let mut page = Page { server, ..Page::default() };

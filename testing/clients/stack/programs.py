@@ -81,17 +81,18 @@ def agent(program: str, at: str = LOCAL, join: str = "") -> Process:
     return process
 
 
-def block(page: str, number: int) -> str:
-    """A block of code in the manual."""
-    text = (Path(__file__).parents[3] / f"docs/manual/{page}.md").read_text()
+def block(program: str, number: int) -> str:
+    """A block of code in the manual's section about a program."""
+    page = (Path(__file__).parents[3] / "docs/manual/other-programs.md").read_text()
+    text = page.split(f"\n## {program.capitalize()}")[1]
     return str(re.findall(r"```\w+\n(.*?)```", text, re.DOTALL)[number])
 
 
-def configuration(page: str) -> str:
-    """The first block of a page, with a token for the policy in its second."""
-    api("acl/policy", {"Name": page, "Rules": block(page, 1)})
-    token = api("acl/token", {"Policies": [{"Name": page}]})
-    return block(page, 0).replace("TOKEN", token["SecretID"])
+def configuration(program: str) -> str:
+    """The first block about a program, with a token for the policy in the second."""
+    api("acl/policy", {"Name": program, "Rules": block(program, 1)})
+    token = api("acl/token", {"Policies": [{"Name": program}]})
+    return block(program, 0).replace("TOKEN", token["SecretID"])
 
 
 def nomad(path: str, body: Any = None) -> Any:

@@ -35,7 +35,7 @@ pub const TOP_LEVEL: &[Key] = &[
     field("data_dir", Text, "the directory in which the agent stores its state"),
     field("datacenter", Text, "the name of this node's datacenter"),
     field("default_query_time", Duration, "how long a blocking query without `wait` waits"),
-    field("disable_coordinates", Boolean, "turns [network coordinates](coordinates.md) off"),
+    field("disable_coordinates", Boolean, "turns [network coordinates](queries.md#coordinates) off"),
     field("disable_http_unprintable_char_filter", Boolean, "allows unprintable characters in paths"),
     field("disable_keyring_file", Boolean, "keeps the gossip keys out of the data directory"),
     field("disable_update_check", Boolean, "changes nothing, because rutter never checks for updates"),
@@ -44,11 +44,11 @@ pub const TOP_LEVEL: &[Key] = &[
     field("domain", Text, "the domain of the [DNS names](dns.md)"),
     field("enable_local_script_checks", Boolean, "allows script checks in configuration files"),
     field("enable_script_checks", Boolean, "allows script checks, also through the HTTP API"),
-    field("encrypt", Text, "the [gossip key](keyring.md), in base64"),
+    field("encrypt", Text, "the [gossip key](tls.md#gossip-keys), in base64"),
     field("encrypt_verify_incoming", Boolean, "`false` has no effect; use [`operator secure`](secure.md)"),
     field("encrypt_verify_outgoing", Boolean, "`false` has no effect; use [`operator secure`](secure.md)"),
     field("leave_on_terminate", Boolean, "whether the node leaves its cluster on SIGTERM"),
-    field("log_file", Text, "a file or directory that also receives the [log](logs.md)"),
+    field("log_file", Text, "a file or directory that also receives the [log](troubleshooting.md#logs)"),
     field("log_json", Boolean, "whether each line of the log is a JSON object"),
     field("log_level", Text, "`trace`, `debug`, `info`, `warn` or `err`").reloadable(),
     field("log_rotate_bytes", Integer, "the size at which the log file is rotated; 0 for no limit"),
@@ -144,7 +144,7 @@ pub const TOP_LEVEL: &[Key] = &[
         .lenient().reloadable(),
     setting("enable_syslog", Boolean, "whether syslog also receives the log").lenient(),
     setting("syslog_facility", Text, "the facility for syslog, for example `LOCAL0`").lenient(),
-    setting("telemetry", Block(TELEMETRY), "[metrics under Consul's names](consul-metrics.md#settings)").lenient(),
+    setting("telemetry", Block(TELEMETRY), "[metrics under Consul's names](metrics.md#settings)").lenient(),
     setting("translate_wan_addrs", Boolean, "whether nodes of other datacenters appear with their WAN addresses")
         .lenient(),
     setting("unix_sockets", Block(UNIX_SOCKETS), "who may use the unix sockets of `addresses.http`").lenient(),
@@ -182,7 +182,7 @@ pub const TOP_LEVEL: &[Key] = &[
     setting("cert_file", Text, OLDER_NAME).reloadable().replaced_by("tls.defaults.cert_file"),
     setting("config_entries", Block(CONFIG_ENTRIES), "[config entries](config-entries.md#in-the-configuration)")
         .lenient(),
-    setting("connect", Block(CONNECT), "the [certificate authority](certificates.md)").lenient(),
+    setting("connect", Block(CONNECT), "the [certificate authority](tls.md#certificates)").lenient(),
     setting("default_intention_policy", Text, "`allow` or `deny`, where no intention matches").lenient(),
     setting("key_file", Text, OLDER_NAME).reloadable().replaced_by("tls.defaults.key_file"),
     setting("server_name", Text, "the name that checks expect with `enable_agent_tls_for_checks`")
@@ -207,7 +207,7 @@ pub const TOP_LEVEL: &[Key] = &[
 
     // The blocks of the agent's basic settings.
     field("addresses", Block(ADDRESSES), "addresses that replace `client_addr`"),
-    field("autopilot", Block(AUTOPILOT), "how the leader [manages the servers](autopilot.md), until you store other settings"),
+    field("autopilot", Block(AUTOPILOT), "how the leader [manages the servers](cluster.md#autopilot), until you store other settings"),
     field("dns_config", Block(DNS_CONFIG), "[DNS](dns.md)").reloadable(),
     field("gossip_lan", Block(GOSSIP), "the timing of gossip within the datacenter"),
     field("gossip_wan", Block(GOSSIP), "the timing of gossip between datacenters"),
@@ -223,10 +223,10 @@ pub const TOP_LEVEL: &[Key] = &[
     own_key(&own::REPLICA_IDLE_TIME),
     own_key(&own::REPLICA_MAX_BYTES),
     own_block(own::SOURCE, "a [source](sources.md) of services").reloadable(),
-    own_block(own::SINK, "a [sink](cli-sinks.md) that follows the catalog").reloadable(),
+    own_block(own::SINK, "a [sink](deployments.md#sinks-and-taking-a-service-out-of-use) that follows the catalog").reloadable(),
     own_block(own::ZONE_RECURSORS, "the [resolvers](dns.md#recursors) for single zones").reloadable(),
     own_block(own::SNAPSHOT, "[scheduled snapshots](backups.md#scheduled-snapshots)"),
-    own_block(own::FLAP_DAMPING, "[withholds instances](flap-damping.md) that keep failing").reloadable(),
+    own_block(own::FLAP_DAMPING, "[withholds instances](checks.md#flap-damping) that keep failing").reloadable(),
     own_block(own::WATCHES, "[watches](watches.md); the start only logs an invalid watch").of(Blocks).reloadable(),
 
     // Older names of lists. Their items are added to the present list.
@@ -257,7 +257,7 @@ const ACL: &[Key] = &[
     ignored("policy_ttl").of(Duration),
     ignored("role_ttl").of(Duration),
     setting("token_ttl", Duration, "how long known tokens work before `down_policy` applies").strict_if_used(),
-    setting("tokens", Block(ACL_TOKENS), "the secrets of the [agent's tokens](acl-agents.md#tokens)").lenient(),
+    setting("tokens", Block(ACL_TOKENS), "the secrets of the [agent's tokens](acl.md#tokens)").lenient(),
 ];
 
 #[rustfmt::skip]

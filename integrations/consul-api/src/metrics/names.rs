@@ -1,6 +1,6 @@
 //! Consul's key metrics, computed from rutter's when they are read. So they cost a request nothing.
 //!
-//! Source: Consul, "Agent telemetry". `docs/manual/consul-metrics.md` describes each.
+//! Source: Consul, "Agent telemetry". `docs/manual/metrics.md` describes each.
 
 use super::{Families, RESIDENT, labels};
 use Kind::{Count, Counter, Gauge, Remaining, Timer};
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn the_manual_has_each_name() {
-        let page = include_str!("../../../../docs/manual/consul-metrics.md");
+        let page = include_str!("../../../../docs/manual/metrics.md");
         for (name, ..) in NAMES {
             assert!(page.contains(&format!("`{name}`")), "{name}");
         }

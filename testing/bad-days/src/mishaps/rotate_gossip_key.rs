@@ -1,4 +1,4 @@
-//! An operator replaces the gossip key, as `keyring.md` describes.
+//! An operator replaces the gossip key, as `tls.md` describes.
 
 use anyhow::{Context, Result, ensure};
 

@@ -1,6 +1,7 @@
 //! Runs the README, the manual and the READMEs of `examples/` as they are printed, and requires that whatever is not run
 //! here is run by another test or has a reason.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
@@ -49,7 +50,7 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("kubernetes.md", "{\n  \"JWKSURL", By("a_pod_logs_in_with_the_token_of_its_account")),
     ("kubernetes.md", "rutter ", By("a_pod_logs_in_with_the_token_of_its_account")),
     ("matrix.md", ALL, By("every_way_in_is_found_through_every_way_out")),
-    ("nomad.md", ALL, By("a_job_keeps_the_tokens_of_its_logins")),
+    ("other-programs.md", ALL, By("a_job_keeps_the_tokens_of_its_logins")),
     ("production.md", ALL, By("the_production_guide_leads_to_a_protected_cluster")),
     ("resolvers.md", "# /etc/resolv.conf", By("dnsmasq_forwards_as_printed")),
     ("resolvers.md", "# /etc/dnsmasq.d", By("dnsmasq_forwards_as_printed")),
@@ -65,10 +66,10 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("source-ecs.md", "\"dockerLabels\"", By("haproxy_balances_over_the_tasks_that_have")),
     ("source-ecs.md", "{ \"source\"", Never("it is a rule for EventBridge, which needs AWS")),
     ("source-kubernetes.md", ALL, By("pods_become_instances_under_the_names")),
-    ("terraform.md", ALL, By("opentofu_applies_the_example")),
-    ("traefik.md", ALL, By("traefik_routes_by_the_example")),
+    ("other-programs.md", ALL, By("opentofu_applies_the_example")),
+    ("other-programs.md", ALL, By("traefik_routes_by_the_example")),
     ("upgrades.md", "# rutter operator allow-join", By("data_of_the_first_release_grows")),
-    ("vault.md", ALL, By("a_job_and_a_vault_move")),
+    ("other-programs.md", ALL, By("a_job_and_a_vault_move")),
     ("xds.md", "{\n  \"node", Never("it needs Envoy, which the tests do not install")),
     ("examples/cluster", ALL, By("k2_k8_k9_k10_k11_k12_the_tutorial")),
     ("examples/compose", ALL, By("k1_the_image_runs_as_printed")),
@@ -101,17 +102,25 @@ fn manual() -> Result<Vec<String>> {
     names("docs/manual", is_page)
 }
 
-/// All pages, with the names that they have in [`ELSEWHERE`].
-fn pages() -> Result<Vec<(String, Page)>> {
-    let mut paths = vec![("README.md".to_owned(), "README.md".to_owned())];
-    paths.extend(manual()?.into_iter().map(|name| (name.clone(), format!("docs/manual/{name}"))));
-    for name in names("examples", Path::is_dir)? {
-        paths.push((format!("examples/{name}"), format!("examples/{name}/README.md")));
+/// The texts of all pages, by the names that they have in [`ELSEWHERE`].
+fn texts() -> Result<BTreeMap<String, String>> {
+    let read = |path: &str| fs::read_to_string(workspace().join(path)).context(path.to_owned());
+
+    let mut texts = BTreeMap::from([("README.md".to_owned(), read("README.md")?)]);
+    for name in manual()? {
+        let text = read(&format!("docs/manual/{name}"))?;
+        texts.insert(name, text);
     }
-    let read = |(name, path): (String, String)| {
-        Ok((name, Page::read(&fs::read_to_string(workspace().join(&path)).context(path)?)))
-    };
-    paths.into_iter().map(read).collect()
+    for name in names("examples", Path::is_dir)? {
+        texts.insert(format!("examples/{name}"), read(&format!("examples/{name}/README.md"))?);
+    }
+
+    Ok(texts)
+}
+
+/// The blocks of all pages, by the same names.
+fn pages() -> Result<BTreeMap<String, Page>> {
+    Ok(texts()?.into_iter().map(|(name, text)| (name, Page::read(&text))).collect())
 }
 
 /// How the blocks of a page begin that are not run here.
@@ -124,28 +133,42 @@ fn listed(name: &str) -> Vec<&'static str> {
 fn every_example_works_as_printed() -> Result<()> {
     require(&["curl", "dig", "haproxy", "ip", "openssl", "python3", "sh", "timeout", "unshare"]);
     installed("aws");
+
     let mut wrong = Vec::new();
-    for (name, page) in pages()? {
-        if page.examples.is_empty() || listed(&name).contains(&ALL) {
+    for (name, text) in texts()? {
+        if listed(&name).contains(&ALL) {
             continue;
         }
-        let files = name.starts_with("examples/").then(|| workspace().join(&name));
-        match page.run(files.as_deref()) {
-            Err(error) => wrong.push(format!("{name}: {error:#}")),
-            Ok(outputs) => {
-                let results = page.examples.iter().zip(outputs);
-                for (example, output) in results.filter(|(example, output)| !example.fits(output)) {
-                    let command = &example.command;
-                    let prints = example.prints.join("\n");
-                    wrong.push(format!(
-                        "{name}: {command}\n--- the page\n{prints}\n--- the output\n{output}"
-                    ));
-                }
-            }
+
+        for part in Page::read_parts(&text).iter().filter(|part| !part.examples.is_empty()) {
+            wrong.extend(differences(&name, part));
         }
     }
+
     ensure!(wrong.is_empty(), "{}", wrong.join("\n\n"));
     Ok(())
+}
+
+/// Runs a part of the page `name`, and describes each example that prints something else than the page shows.
+fn differences(name: &str, part: &Page) -> Vec<String> {
+    let files = name.starts_with("examples/").then(|| workspace().join(name));
+    let outputs = match part.run(files.as_deref()) {
+        Ok(outputs) => outputs,
+        Err(error) => return vec![format!("{name}: {error:#}")],
+    };
+
+    let mut differences = Vec::new();
+    for (example, output) in part.examples.iter().zip(outputs) {
+        if !example.fits(&output) {
+            let command = &example.command;
+            let prints = example.prints.join("\n");
+            differences.push(format!(
+                "{name}: {command}\n--- the page\n{prints}\n--- the output\n{output}"
+            ));
+        }
+    }
+
+    differences
 }
 
 #[test]
@@ -188,7 +211,7 @@ fn what_is_listed_exists() -> Result<()> {
     let executable = std::env::current_exe()?;
     let tests = run(&[&executable.to_string_lossy(), "--list"])?;
     for (name, start, how) in ELSEWHERE {
-        let (_, page) = pages.iter().find(|(page, _)| page == name).context(*name)?;
+        let page = pages.get(*name).context(*name)?;
         let has_block = *start == ALL || page.others.iter().any(|block| block.starts_with(start));
         ensure!(has_block, "{name} has no block that begins with {start}");
         match how {

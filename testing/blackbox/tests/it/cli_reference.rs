@@ -1,0 +1,244 @@
+//! Makes the command reference in `docs/manual/cli.md` from the help that the program prints.
+//!
+//! The introduction of that page describes the flags that most commands share, so the reference leaves them out.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use blackbox::binary::{rutter, workspace};
+use blackbox::golden;
+use blackbox::tools::printed;
+
+/// The title of the section with the flags that select an agent.
+const CONNECTION: &str = "Connection";
+
+/// Commands whose flags are only named. They keep the many flags of the programs that they replace.
+const NAMES_ONLY: &[&str] = &["acl", "intention", "marathon-lb", "servicerouter"];
+
+/// Lines with this indentation continue the description of an entry.
+const CONTINUATION: &str = "          ";
+
+/// What `-help` prints for one command.
+struct Help {
+    about: String,
+    usage: String,
+    entries: Vec<Entry>,
+}
+
+/// A subcommand, an argument or a flag.
+struct Entry {
+    section: String,
+    /// For example `get`, `[KEY]...` or `-separator <TEXT>`.
+    syntax: String,
+    description: String,
+    values: Vec<String>,
+}
+
+impl Help {
+    fn of(words: &[&str]) -> Result<Self> {
+        let mut command = Command::new(rutter());
+        command.args(words).arg("-help");
+        Self::parse(&printed(command)?).with_context(|| format!("the help of {words:?}"))
+    }
+
+    fn parse(text: &str) -> Result<Self> {
+        let (about, rest) = text.split_once("\n\nUsage: ").context("it has no usage")?;
+        let (usages, sections) = rest.split_once("\n\n").context("it has no sections")?;
+        let usage = usages.lines().next().context("its usage is empty")?;
+
+        let mut entries: Vec<Entry> = Vec::new();
+        let mut section = "";
+        for line in sections.lines().filter(|line| !line.trim().is_empty()) {
+            if line.starts_with(CONTINUATION) {
+                entries.last_mut().context("a description has no entry")?.describe(line.trim());
+            } else if line.starts_with(' ') {
+                entries.push(Entry::new(section, line.trim()));
+            } else if line == "Examples:" {
+                break;
+            } else {
+                section = line.trim_end_matches(':');
+            }
+        }
+
+        Ok(Self { about: about.to_owned(), usage: usage.to_owned(), entries })
+    }
+
+    fn section(&self, title: &str) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().filter(move |entry| entry.section == title)
+    }
+
+    fn own_flags(&self) -> impl Iterator<Item = &Entry> {
+        let flags = self.entries.iter().filter(|entry| entry.syntax.starts_with('-'));
+        flags.filter(|flag| flag.section != CONNECTION && !flag.syntax.starts_with("-h,"))
+    }
+}
+
+impl Entry {
+    fn new(section: &str, line: &str) -> Self {
+        let (syntax, description) = line.split_once("  ").unwrap_or((line, ""));
+        Self {
+            section: section.to_owned(),
+            syntax: syntax.to_owned(),
+            description: description.to_owned(),
+            values: Vec::new(),
+        }
+    }
+
+    fn describe(&mut self, line: &str) {
+        if let Some(item) = line.strip_prefix("- ") {
+            let (value, _meaning) = item.split_once(':').unwrap_or((item, ""));
+            self.values.push(value.to_owned());
+        } else if line != "Possible values:" {
+            self.description.push(' ');
+            self.description.push_str(line);
+        }
+    }
+
+    /// The flag as a user types it: `-recurse`, `-separator=TEXT` or `-format=pretty|json`.
+    fn label(&self) -> String {
+        if let Some((flag, value)) = self.syntax.split_once("[=<") {
+            // The help calls the value of a boolean `BOOL`, or repeats the flag's name.
+            let value = value.trim_end_matches(">]");
+            let is_boolean =
+                value == "BOOL" || flag.ends_with(&value.to_lowercase().replace('_', "-"));
+            return if is_boolean { flag.to_owned() } else { format!("{flag}[={value}]") };
+        }
+
+        match self.syntax.split_once(" <") {
+            Some((flag, _)) if !self.values.is_empty() => {
+                format!("{flag}={}", self.values.join("|"))
+            }
+            Some((flag, value)) => format!("{flag}={}", value.replace(['<', '>'], "")),
+            None => self.syntax.clone(),
+        }
+    }
+
+    fn explains_itself(&self) -> bool {
+        self.label() == "-format=pretty|json"
+            || self.description.contains("Sets the configuration key")
+    }
+
+    fn list_item(&self) -> String {
+        let description = markdown(self.description.trim());
+        match description.strip_suffix("; may be repeated") {
+            Some(description) => format!("- `{}...`: {description}\n", self.label()),
+            None => format!("- `{}`: {description}\n", self.label()),
+        }
+    }
+}
+
+/// Escapes what Markdown would read as markup or as a link. Inline code stays as it is.
+fn markdown(text: &str) -> String {
+    let escape = |prose: &str| {
+        let words = prose.split(' ').map(|word| {
+            if word.contains("://") {
+                let url = word.trim_end_matches([',', ';', ']', ')']);
+                word.replace(url, &format!("`{url}`"))
+            } else {
+                word.replace('<', "\\<").replace('*', "\\*")
+            }
+        });
+        words.collect::<Vec<_>>().join(" ")
+    };
+
+    let mut parts: Vec<_> = text.split('`').map(str::to_owned).collect();
+    for prose in parts.iter_mut().step_by(2) {
+        *prose = escape(prose);
+    }
+    parts.join("`")
+}
+
+/// The text about one command of the top level and its subcommands.
+#[derive(Default)]
+struct Chapter {
+    text: String,
+    is_names_only: bool,
+    /// The latest description of each label. Subcommands share many flags, which are described only once.
+    descriptions: BTreeMap<String, String>,
+}
+
+impl Chapter {
+    fn add_recursively(&mut self, words: &[&str]) -> Result<()> {
+        let help = Help::of(words)?;
+        let subcommands: Vec<_> = help.section("Commands").collect();
+
+        let is_only_a_group = !subcommands.is_empty() && help.usage.ends_with("<COMMAND>");
+        if !is_only_a_group || help.own_flags().next().is_some() {
+            self.add(&help)?;
+        }
+
+        for subcommand in subcommands.iter().filter(|it| it.syntax != "help") {
+            self.add_recursively(&[words, &[&subcommand.syntax]].concat())?;
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, help: &Help) -> Result<()> {
+        let mut list = String::new();
+        let mut named_flags = String::new();
+        for flag in help.own_flags() {
+            let label = flag.label();
+            let is_required = help.usage.contains(&flag.syntax);
+            if self.is_names_only && is_required {
+                continue;
+            }
+
+            if self.is_names_only || flag.explains_itself() || self.repeats(flag) {
+                write!(named_flags, " [{}]", label.replace(", ", "|"))?;
+            } else {
+                list.push_str(&flag.list_item());
+            }
+        }
+
+        let usage = help.usage.replace(" [OPTIONS]", &named_flags).replace(['<', '>'], "");
+        writeln!(self.text, "\n`{usage}`: {}.", markdown(help.about.trim_end_matches('.')))?;
+        if !list.is_empty() {
+            write!(self.text, "\n{list}")?;
+        }
+        Ok(())
+    }
+
+    /// Records the description of an entry, and returns whether its label last had the same description.
+    fn repeats(&mut self, entry: &Entry) -> bool {
+        let description = entry.description.trim();
+        let previous = self.descriptions.insert(entry.label(), description.to_owned());
+        previous.as_deref() == Some(description)
+    }
+}
+
+#[test]
+#[ignore = "full tier: it starts the program once for each command"]
+fn the_manual_describes_every_command() -> Result<()> {
+    let program = Help::of(&[])?;
+
+    let mut reference = String::new();
+    let mut group = "";
+    for command in program.entries.iter().filter(|entry| entry.section != "Options") {
+        if command.section != group {
+            group = &command.section;
+            writeln!(reference, "\n## {group}")?;
+        }
+
+        let is_names_only = NAMES_ONLY.contains(&command.syntax.as_str());
+        let mut chapter = Chapter { is_names_only, ..Chapter::default() };
+        chapter.add_recursively(&[&command.syntax])?;
+        write!(reference, "\n### {}\n{}", command.syntax, chapter.text)?;
+    }
+
+    reference.push('\n');
+    golden::table("cli.md", &reference)
+}
+
+#[test]
+fn the_introduction_has_a_row_for_every_connection_flag() -> Result<()> {
+    let page = std::fs::read_to_string(workspace().join("docs/manual/cli.md"))?;
+
+    for flag in Help::of(&["kv", "get"])?.section(CONNECTION) {
+        let label = flag.label();
+        let (name, _value) = label.split_once('=').unwrap_or((&label, ""));
+        ensure!(page.contains(&format!("\n| `{name}` |")), "docs/manual/cli.md lacks {name}");
+    }
+    Ok(())
+}

@@ -1,4 +1,4 @@
-//! Tables of the manual that tests make. With `UPDATE_GOLDEN=1` they are rewritten instead of compared.
+//! Golden files, and the tables of the manual that tests make. With `UPDATE_GOLDEN=1` they are rewritten instead of compared.
 
 use anyhow::{Context, Result, ensure};
 
@@ -19,6 +19,21 @@ pub fn table(page: &str, made: &str) -> Result<()> {
     ensure!(
         is == made,
         "docs/manual/{page} differs; `cargo xtask golden --update --full blackbox`:\n{made}"
+    );
+    Ok(())
+}
+
+/// Compares a whole file with `made`. `name` is its path within the workspace.
+pub fn file(name: &str, made: &str) -> Result<()> {
+    let path = workspace().join(name);
+    if std::env::var_os("UPDATE_GOLDEN").is_some() {
+        return Ok(std::fs::write(&path, made)?);
+    }
+
+    let expected = std::fs::read_to_string(&path).with_context(|| format!("cannot read {name}"))?;
+    ensure!(
+        expected == made,
+        "{name} differs; `cargo xtask golden --update --full blackbox`:\n{made}"
     );
     Ok(())
 }

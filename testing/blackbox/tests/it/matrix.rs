@@ -1,7 +1,7 @@
 //! Every way in through every way out, on three servers and two client agents with ACLs and TLS.
 //!
 //! Each way in registers a service of its own, and each way out looks for all of them, at a server and at a client agent
-//! that took no part in the registration. The results are the table of `docs/manual/matrix.md`.
+//! that took no part in the registration. The results are compared with `matrix/table.golden`.
 
 mod clients;
 mod site;
@@ -71,7 +71,7 @@ fn for_all(what: &str, cells: &[Cell<'_>], check: impl Fn(&Cell<'_>) -> Result<(
     pass().or_else(|_| eventually(what, pass))
 }
 
-/// The table of the manual. Each cell has been found to be as `Cell::is_shown` says.
+/// The results as a table. Each cell has been found to be as `Cell::is_shown` says.
 fn table(cells: &[Cell<'_>]) -> String {
     let titles: String = WAYS_IN.iter().map(|way| format!(" {} |", way.title)).collect();
     let mut table = format!("| way out |{titles}\n|---|{}\n", ":-:|".repeat(WAYS_IN.len()));
@@ -127,6 +127,6 @@ fn every_way_in_is_found_through_every_way_out() -> Result<()> {
     on_own_machine(&["curl", "dig", "haproxy", "nsenter", "python3"], || {
         let mut site = Site::start(xds_client)?;
         let table = site.prepare().and_then(|()| run(&site)).with_context(|| site.report())?;
-        golden::table("matrix.md", &table)
+        golden::file("testing/blackbox/tests/it/matrix/table.golden", &table)
     })
 }

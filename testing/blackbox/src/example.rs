@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use crate::binary::{fakes, rutter, workspace};
+use crate::binary::{rutter, workspace};
 use crate::manual::{Example, Page, fits};
 use crate::server::{Launch, Process};
 use crate::tools::{require, skip};
@@ -21,6 +21,18 @@ pub struct Play {
     /// Its first process.
     pub process: Process,
     script: PathBuf,
+}
+
+/// The output of each command in a script's `output` that begins with `command`, as one line with single spaces.
+pub fn outputs_of(output: &str, command: &str) -> Vec<String> {
+    let mut outputs = Vec::new();
+    for run in output.split("\n$ ").filter(|run| run.starts_with(command)) {
+        // A line with `#` introduces the next command.
+        let lines = run.lines().skip(1).take_while(|line| !line.starts_with("# "));
+        let words: Vec<&str> = lines.flat_map(str::split_whitespace).collect();
+        outputs.push(words.join(" "));
+    }
+    outputs
 }
 
 impl Play {
@@ -39,10 +51,7 @@ impl Play {
             skip("no private network");
         }
         let script = workspace().join(script);
-        let launch = Launch::bare(&[])
-            .program(&script)
-            .env("RUTTER_BIN", rutter())
-            .env("FAKES_BIN", fakes());
+        let launch = Launch::bare(&[]).program(&script).env("RUTTER_BIN", rutter());
         let temporary = launch.dir().join("tmp");
         std::fs::create_dir(&temporary)?;
         let launch = prepare(launch.env("TMPDIR", temporary));

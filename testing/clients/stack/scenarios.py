@@ -183,7 +183,7 @@ def tasks() -> None:
     examples, url = Path(__file__).parents[3] / "examples/ecs", f"http://{LOCAL}:5000"
     os.environ.update(AWS_ACCESS_KEY_ID="a", AWS_SECRET_ACCESS_KEY="b", AWS_ENDPOINT_URL=url)
     os.environ.update(AWS_DEFAULT_REGION="us-east-1")
-    start(sys.executable, str(examples / "moto_ecs.py"), "5000")
+    start(sys.executable, str(Path(__file__).parents[1] / "aws/moto_ecs.py"), "5000")
     until("moto", lambda: "moto listens" in Path("python3.log").read_text())
 
     def aws(words: str) -> str:

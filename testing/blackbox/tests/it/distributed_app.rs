@@ -1,12 +1,14 @@
 //! The example `distributed_app` with uWSGI on two hosts, and its client on a third host without an instance.
 //!
-//! There is one server, on host1, and no agent on the other hosts: the element on host2 registers with host1's agent
-//! under its own id and address, as the example's README describes.
+//! Its script runs a server on each host. In the other test only host1 has an agent, with which the element on host2
+//! registers under its own id and address, as the example's README describes.
 
 use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::workspace;
+use blackbox::example::{PLAY, Play, outputs_of};
+use blackbox::expect::contains;
 use blackbox::netns::{Host, Network};
 use blackbox::server::{Launch, Process};
 use blackbox::tools::{find, printed, require, skip};
@@ -136,4 +138,22 @@ fn elements_under_uwsgi_register_themselves_and_the_client_finds_them() -> Resul
     prints(&host3, &[], |_| both("10.0.77.22"))?;
     drop(server2);
     until("the killed element's check to run out", 2 * SOON, || passing(&host3, 1))
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn the_client_of_the_example_follows_the_application_on_three_hosts() -> Result<()> {
+    let tools = [TOOLS, &["dig", "setpriv"]].concat();
+    let play = Play::start("examples/distributed_app/play", &tools, |launch| launch)?;
+    let output = play.finish(PLAY)?;
+
+    let members = outputs_of(&output, "on host3 rutter members").concat();
+    ensure!(members.matches("alive server").count() == 3, "{output}");
+
+    let runs = outputs_of(&output, "on host3 python3 distributed_client.py");
+    let [before, after] = &runs[..] else { panic!("the client runs twice:\n{output}") };
+    contains(before, &["server1 on port 2001 of host1", "server2 on port 2002 of host2"])?;
+    contains(after, &["resolves to 10.0.77.22. Hello from server1"])?;
+    ensure!(!after.contains("server2"), "{output}");
+    Ok(())
 }

@@ -1,10 +1,10 @@
-//! `examples/edge/play` moves two nginx behind HAProxy while clients send requests.
+//! The examples with proxies in front of Marathon: `examples/edge` and `examples/service-ports`.
 
 use anyhow::{Context, Result, ensure};
-use blackbox::example::{PLAY, Play};
+use blackbox::example::{PLAY, Play, outputs_of};
 
 const TOOLS: &[&str] =
-    &["curl", "dig", "haproxy", "ip", "nginx", "nsenter", "setpriv", "unshare", "wrk"];
+    &["curl", "dig", "haproxy", "ip", "nginx", "nsenter", "python3", "setpriv", "unshare", "wrk"];
 
 #[test]
 #[ignore = "full tier: other programs"]
@@ -16,5 +16,21 @@ fn h4_two_nginx_move_between_ports_and_no_request_fails() -> Result<()> {
     let result = output.lines().find_map(|line| line.strip_suffix(" requests, none has failed"));
     let requests: u64 = result.with_context(|| output.clone())?.parse()?;
     ensure!(requests > 100, "{output}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn every_host_offers_the_service_port_with_and_without_marathon() -> Result<()> {
+    let play = Play::start("examples/service-ports/play", TOOLS, |launch| launch)?;
+    let output = play.finish(PLAY)?;
+
+    for host in ["host1", "host2"] {
+        let responses = outputs_of(&output, &format!("on {host} ./ask"));
+        let instances = responses.iter().map(|text| text.matches("Hello from").count());
+        // Through the bridge, through servicerouter after scaling, and through rutter's own proxy.
+        ensure!(instances.eq([2, 3, 2]), "{output}");
+    }
+    ensure!(!output.contains("curl: ("), "a request has failed:\n{output}");
     Ok(())
 }

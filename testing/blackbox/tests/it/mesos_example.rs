@@ -1,7 +1,7 @@
 //! `examples/mesos/play` runs the commands of the tutorials in network namespaces.
 
 use anyhow::{Context, Result, ensure};
-use blackbox::example::{PLAY, Play};
+use blackbox::example::{PLAY, Play, outputs_of};
 use blackbox::tools::installed;
 use blackbox::wait::until;
 use nix::sys::signal::Signal;
@@ -19,11 +19,7 @@ fn play() -> Result<Play> {
 
 /// The output of one command of the script, with single spaces.
 fn printed(output: &str, line: &str) -> Result<String> {
-    let after = output
-        .split_once(&format!("\n$ {line}"))
-        .with_context(|| format!("no {line}:\n{output}"))?;
-    let lines = after.1.split("\n$ ").next().unwrap_or_default();
-    Ok(lines.split_whitespace().collect::<Vec<_>>().join(" "))
+    outputs_of(output, line).pop().with_context(|| format!("no {line}:\n{output}"))
 }
 
 #[test]
@@ -43,14 +39,17 @@ fn v3_the_tutorials_lines_work_as_printed_and_reach_redis_on_both_datapaths() ->
     let [first, second] = pages[..] else { panic!("two pages are shown:\n{output}") };
     let host = |page: &str| page.rsplit_once(" on ").map(|(_, host)| host.to_owned());
     ensure!(host(first) != host(second), "nginx1 did not move:\n{output}");
-    for client in ["python3 count_keys.py", "on_agent python3 count_keys.py"] {
+    for client in ["python3 count_keys.py", "on agent2 python3 count_keys.py"] {
         ensure!(printed(&output, client)?.ends_with("number of keys: 1"), "{output}");
     }
     ensure!(printed(&output, "rutter vip explain")?.contains("Served by the kernel"), "{output}");
-    ensure!(
-        printed(&output, "on_agent \"$RUTTER_BIN\"")?.ends_with("11.202.66.36 1/1 user"),
-        "{output}"
-    );
+    let list = printed(&output, "on agent2 rutter vip list")?;
+    ensure!(list.ends_with("11.202.66.36 2/2 user"), "{output}");
+
+    let balanced = printed(&output, "./which-redis")?;
+    ensure!(balanced.contains("to 10.0.1.2") && balanced.contains("to 10.0.1.3"), "{output}");
+    let local = printed(&output, "on agent2 ./which-redis")?;
+    ensure!(local == "10 connections to 10.0.1.2", "{output}");
     Ok(())
 }
 
@@ -68,7 +67,7 @@ fn nothing_is_left_of_a_play_that_is_interrupted() -> Result<()> {
         Ok(all.filter(|one| one.file_name().to_str().is_some_and(marked)).count())
     };
     play.process.wait_for_output(&["$ curl"])?;
-    ensure!(running()? > 3, "rutter, the fakes and the script run");
+    ensure!(running()? > 3, "rutter, the stand-in and the script run");
     play.process.signal(Signal::SIGTERM)?;
     play.process.wait_end(PLAY)?;
     until("the end of all its processes", PLAY, || {

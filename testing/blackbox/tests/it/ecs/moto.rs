@@ -13,7 +13,7 @@ use super::*;
 
 /// Starts moto, and returns its process and its address.
 fn moto(packages: &std::path::Path) -> Result<(Process, std::net::SocketAddr)> {
-    let script = workspace().join("examples/ecs/moto_ecs.py");
+    let script = workspace().join("testing/clients/aws/moto_ecs.py");
     let launch = Launch::bare(&[]).program("python3".as_ref()).args(&[script]).args(&["0"]);
     let process =
         launch.env("PYTHONPATH", packages).env("AWS_EC2_METADATA_DISABLED", "true").spawn()?;
@@ -118,10 +118,11 @@ fn t1_c17_the_tasks_of_moto_are_records_in_dns_and_route_53() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn the_tutorial_of_the_example_works_as_it_is_printed() -> Result<()> {
     let packages = installed("aws");
-    let tools = ["curl", "dig", "ip", "python3", "setpriv", "unshare"];
-    let prepare = |launch: Launch| launch.env("AWS_PACKAGES", packages);
+    let tools = ["curl", "dig", "haproxy", "ip", "python3", "setpriv", "unshare"];
+    let path = format!("{}:{}", packages.join("bin").display(), std::env::var("PATH")?);
+    let prepare = |launch: Launch| launch.env("PATH", path).env("PYTHONPATH", packages);
     let play = Play::start("examples/ecs/play", &tools, prepare)?;
-    // Twenty starts of Python.
+    // Sixteen starts of Python.
     let output = play.finish(LONG * 3)?;
     // The lines that each run of a command has printed.
     let printed = |command: &str| -> Vec<Vec<&str>> {
@@ -130,7 +131,7 @@ fn the_tutorial_of_the_example_works_as_it_is_printed() -> Result<()> {
             str::lines(run)
                 .skip_while(|line| line.ends_with('\\'))
                 .skip(1)
-                .filter(|line| !line.is_empty())
+                .filter(|line| !line.is_empty() && !line.starts_with("# "))
         };
         runs.map(|run| lines(run).collect()).collect()
     };
@@ -160,6 +161,10 @@ fn the_tutorial_of_the_example_works_as_it_is_printed() -> Result<()> {
     );
     let health = printed("get-instances-health-status").concat().join(" ");
     ensure!(health.contains("\"HEALTHY\"") && health.contains("\"UNHEALTHY\""), "{output}");
+
+    ensure!(printed("dig +short www.tutorial.example A").concat() == ["10.0.0.2"], "{output}");
+    let pages = printed("curl http://www.tutorial.example").concat();
+    ensure!(two.iter().all(|ip| pages.iter().any(|page| page.ends_with(ip))), "{output}");
     Ok(())
 }
 

@@ -65,7 +65,30 @@ fn lay(program: &Path, components: &Components, source: &Path) -> Result<()> {
     shell::write(&debian.join("changelog"), changelog()?)?;
     shell::copy_into(&Path::new(SOURCES).join("rutter.hcl"), &built)?;
     shell::write(&built.join(components::LICENCES), components.licences()?)?;
+    copy_examples(&built)?;
     shell::copy(program, &built.join("rutter"))
+}
+
+/// Copies the directory `examples` into `destination`.
+pub fn copy_examples(destination: &Path) -> Result<()> {
+    copy_tree(Path::new("examples"), &destination.join("examples"))
+}
+
+/// Copies a directory without Python's caches. A link becomes a file, since its target may be elsewhere in the checkout.
+fn copy_tree(source: &Path, destination: &Path) -> Result<()> {
+    shell::make_directory(destination)?;
+
+    for entry in std::fs::read_dir(source).with_context(|| format!("read {}", source.display()))? {
+        let name = entry?.file_name();
+        let path = source.join(&name);
+        if !path.is_dir() {
+            shell::copy(&path, &destination.join(name))?;
+        } else if name != "__pycache__" {
+            copy_tree(&path, &destination.join(name))?;
+        }
+    }
+
+    Ok(())
 }
 
 /// Has the program in `built` write its completions and manual pages.

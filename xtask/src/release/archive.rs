@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use super::VERSION;
 use crate::architecture::Architecture;
 use crate::components::{self, Components};
-use crate::shell;
+use crate::{package, shell};
 
 /// The files of the checkout that an archive has unchanged.
 const FILES: [&str; 4] =
@@ -44,6 +44,8 @@ fn lay(program: &Path, components: &Components, top: &Path) -> Result<()> {
     for file in FILES {
         shell::copy_into(Path::new(file), top)?;
     }
+    package::copy_examples(top)?;
+
     // `/usr/bin` belongs to the package manager.
     let unit = std::fs::read_to_string("packaging/debian/service").context("read the unit")?;
     shell::write(&top.join("rutter.service"), unit.replace("=/usr/bin/", "=/usr/local/bin/"))?;

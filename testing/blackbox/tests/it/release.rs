@@ -30,11 +30,17 @@ fn an_archive_has_the_program_its_unit_and_the_licences_of_its_components() -> R
     let name = format!("rutter-{version}-linux-{architecture}");
     let list = format!("rutter-{version}-components.tsv");
     ensure!(sh("sha256sum --check SHA256SUMS")? == format!("{list}: OK\n{name}.tar.gz: OK\n"));
-    let members = sh("tar -xvzf *.tar.gz")?.replace(&format!("{name}/"), "");
-    let expected = "\nLICENSE-APACHE\nLICENSE-MIT\nREADME.md\nTHIRD-PARTY-LICENSES.txt\nrutter\nrutter.hcl\nrutter.service\n";
+    let members = sh("tar -xvzf *.tar.gz | grep -v /examples/.")?.replace(&format!("{name}/"), "");
+    let expected = "\nLICENSE-APACHE\nLICENSE-MIT\nREADME.md\nTHIRD-PARTY-LICENSES.txt\nexamples/\nrutter\nrutter.hcl\nrutter.service\n";
     ensure!(members == expected, "{members}");
     sh(&format!("cd {name}; cmp rutter \"$1\"; ./rutter validate rutter.hcl"))?;
     sh(&format!("grep -q '^ExecStart=/usr/local/bin/rutter agent' {name}/rutter.service"))?;
+
+    // On a bare machine, an example finds the program of its archive and asks for the rest.
+    sh(&format!(r#"diff -r -x __pycache__ "$0/examples" {name}/examples"#))?;
+    sh("mkdir bare; ln -s $(command -v dirname) $(command -v realpath) bare")?;
+    let advice = sh(&format!("! env -i PATH=$PWD/bare {name}/examples/edge/play 2>&1"))?;
+    ensure!(advice.contains("apt-get install") && !advice.contains("not found"), "{advice}");
 
     let list = std::fs::read_to_string(directory.path().join(list))?;
     let licence = |name| list.lines().find_map(|it| it.strip_prefix(name)?.split('\t').nth(1));

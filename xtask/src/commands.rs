@@ -18,11 +18,10 @@ pub fn check() -> Result<()> {
     dependencies::deny()?;
     linters::check(false)?;
     run(cargo(&CLIPPY).args(["--", "-D", "warnings"]))?;
-    // With `--examples` the dependencies have the features of the tests, as for clippy, and are not checked again. The
-    // program `fakes` has the name of its library, so their pages would collide.
-    [&["--lib"][..], &["--bins", "--exclude=fakes"]].into_iter().try_for_each(|targets| {
+    // With `--examples` the dependencies have the features of the tests, as for clippy, and are not checked again.
+    ["--lib", "--bins"].into_iter().try_for_each(|targets| {
         let mut doc = cargo(&["doc", "--workspace", "--examples", "--no-deps"]);
-        doc.arg("--document-private-items").args(targets);
+        doc.arg("--document-private-items").arg(targets);
         run(doc.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links"))
     })
 }

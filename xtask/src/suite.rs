@@ -84,14 +84,12 @@ impl Suite {
         }
     }
 
-    /// Builds the programs that black-box tests run; if all tests are run, in one go with them.
+    /// Builds the program that black-box tests run; if all tests are run, in one go with them.
     fn build(&self) -> Result<()> {
         match self.krate.as_deref() {
-            None => {
-                shell::run(cargo(&["build", "--bin=rutter", "--bin=fakes"]).args(self.selection()))
-            }
+            None => shell::run(cargo(&["build", "--bin=rutter"]).args(self.selection())),
             Some(BLACKBOX | BAD_DAYS) => {
-                shell::run(cargo(&["build-as-tested", "--bin=fakes"]).args(self.variant()))
+                shell::run(cargo(&["build-as-tested"]).args(self.variant()))
             }
             Some(_) => Ok(()),
         }

@@ -40,12 +40,6 @@ pub fn workspace() -> PathBuf {
         .to_path_buf()
 }
 
-/// The path of the program `fakes`.
-pub fn fakes() -> PathBuf {
-    let beside = rutter().with_file_name("fakes");
-    if beside.exists() { beside } else { build().with_file_name("fakes") }
-}
-
 /// Builds as `make dev` does; for tests of the full tier, with the default features.
 fn build() -> PathBuf {
     let here = std::env::current_exe().expect("a running test has an executable");
@@ -53,7 +47,7 @@ fn build() -> PathBuf {
     let is_full_tier =
         std::env::args().any(|word| word == "--ignored" || word == "--include-ignored");
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build-as-tested", "--quiet", "--bin=fakes"]);
+    cargo.args(["build-as-tested", "--quiet"]);
     cargo.args((!is_full_tier).then_some("--no-default-features"));
     cargo.args(profile_dir.ends_with("release").then_some("--release"));
     let built =

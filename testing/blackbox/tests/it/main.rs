@@ -36,6 +36,7 @@ mod cli_catalog;
 mod cli_connection;
 mod cli_kv;
 mod cli_lock;
+mod cli_reference;
 mod cli_paths;
 mod cli_terminal;
 mod cli_tls;

@@ -49,7 +49,6 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("kubernetes.md", "kubectl create clusterrolebinding", By("a_pod_logs_in_with_the_token")),
     ("kubernetes.md", "{\n  \"JWKSURL", By("a_pod_logs_in_with_the_token_of_its_account")),
     ("kubernetes.md", "rutter ", By("a_pod_logs_in_with_the_token_of_its_account")),
-    ("matrix.md", ALL, By("every_way_in_is_found_through_every_way_out")),
     ("other-programs.md", ALL, By("a_job_keeps_the_tokens_of_its_logins")),
     ("production.md", ALL, By("the_production_guide_leads_to_a_protected_cluster")),
     ("resolvers.md", "# /etc/resolv.conf", By("dnsmasq_forwards_as_printed")),
@@ -73,12 +72,13 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("xds.md", "{\n  \"node", Never("it needs Envoy, which the tests do not install")),
     ("examples/cluster", ALL, By("k2_k8_k9_k10_k11_k12_the_tutorial")),
     ("examples/compose", ALL, By("k1_the_image_runs_as_printed")),
-    ("examples/distributed_app", ALL, By("elements_under_uwsgi_register_themselves")),
+    ("examples/distributed_app", ALL, By("the_client_of_the_example_follows")),
     ("examples/ecs", ALL, By("the_tutorial_of_the_example_works_as_it_is_printed")),
     ("examples/edge", ALL, By("h4_two_nginx_move_between_ports")),
     ("examples/grafana", ALL, By("prometheus_has_data_for_every_panel")),
     ("examples/mesos", ALL, By("v3_the_tutorials_lines_work_as_printed")),
     ("examples/patroni", ALL, By("patroni_keeps_one_leader")),
+    ("examples/service-ports", ALL, By("every_host_offers_the_service_port")),
 ];
 
 /// Pages that have no example.

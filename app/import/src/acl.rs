@@ -1,4 +1,4 @@
-//! The objects of access control as rows, in one form for all versions of Consul. Pure.
+//! Converts ACL objects to rows, which have the same form for all versions of Consul. This module does no IO.
 
 use super::inventory::Inventory;
 use super::record::Marks;
@@ -47,7 +47,7 @@ pub const TOKEN: &AclKind = &AclKind {
     unlisted: Some("SecretID"),
 };
 
-/// All kinds, each after those that it refers to.
+/// All kinds of ACL objects. Each kind comes after the kinds that it refers to.
 pub const KINDS: [&AclKind; 5] = [POLICY, ROLE, METHOD, RULE, TOKEN];
 
 /// The fields that list links to other objects, each with the kind of those objects.
@@ -63,7 +63,8 @@ fn stored_fields(kind: &AclKind) -> Vec<&'static str> {
         "role" => &["Name", "Policies"],
         "auth-method" => &["Type", "DisplayName", "MaxTokenTTL", "TokenLocality", "Config"],
         "binding-rule" => &["AuthMethod", "Selector", "BindType", "BindName", "BindVars"],
-        // A token with `Rules` is not copied at all, and is reported.
+        // The remaining kind is the token. It keeps `Rules` so that a legacy token is recognised, reported and left
+        // out.
         _ => &["SecretID", "Policies", "Roles", "Local", "AuthMethod", "ExpirationTime", "Rules"],
     };
     [own, &IDENTITIES, &[kind.id, "Description"]].concat()
@@ -105,10 +106,12 @@ pub fn is_built_in(id: &str) -> bool {
     id.starts_with("00000000-0000-0000-0000-0000000000")
 }
 
-/// The row of an object; `None` if it is as each system creates it.
+/// Converts an ACL object to a row. Returns `None` for a built-in policy, and for the anonymous token if it grants
+/// nothing, because the target already has them.
 pub fn row(kind: &'static AclKind, mut body: Value) -> Option<(Id, Row)> {
     let mut id = text(&body[kind.id]).to_lowercase();
     if id.is_empty() {
+        // A legacy token may have no accessor id. The report then calls it "token of index 12".
         id = format!("of index {}", body["CreateIndex"]);
     } else if kind == TOKEN {
         // Consul keeps the case of an id that a user has chosen, and rutter does not.
@@ -120,6 +123,7 @@ pub fn row(kind: &'static AclKind, mut body: Value) -> Option<(Id, Row)> {
         return None;
     }
 
+    // A link also repeats the name of its object, but only the id is compared.
     for (field, _) in LINKS {
         for link in list_mut(&mut body, field) {
             *link = json!({ "ID": link["ID"] });
@@ -133,9 +137,9 @@ pub fn row(kind: &'static AclKind, mut body: Value) -> Option<(Id, Row)> {
     body["BindVars"] = variables(&body["BindVars"]);
 
     // rutter stores milliseconds.
-    let end = text(&body["ExpirationTime"]).parse::<jiff::Timestamp>().ok();
+    let expiry = text(&body["ExpirationTime"]).parse::<jiff::Timestamp>().ok();
     body["ExpirationTime"] =
-        end.filter(|it| it.as_second() > 0).map(|it| format!("{it:.3}")).into();
+        expiry.filter(|it| it.as_second() > 0).map(|it| format!("{it:.3}")).into();
 
     let created = text(&body["CreateTime"]).to_owned();
     let mut derived =
@@ -162,7 +166,7 @@ fn list_mut<'v>(body: &'v mut Value, list: &str) -> impl Iterator<Item = &'v mut
     body.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten()
 }
 
-/// JSON has `name`, and a snapshot `Name`.
+/// Normalises the variables of a template: the API spells the variable `name`, and a snapshot spells it `Name`.
 fn variables(given: &Value) -> Value {
     json!({ "name": given.get("name").unwrap_or(&given["Name"]) })
 }
@@ -175,8 +179,8 @@ pub fn ignored_keys(policy: &Row) -> BTreeSet<String> {
 
 /// Prepares the objects of the source for the target.
 ///
-/// One that the target has itself, with the same name or secret, gets the id and the description that it has there. Links
-/// to deleted objects, which only a snapshot has, are removed.
+/// If an object with the same name or secret was created in the target independently, the source's object takes over
+/// its id and description. Links to deleted objects, which occur only in snapshots, are removed.
 pub fn align(source: &mut Inventory, target: &Inventory, marks: &Marks) {
     let ids = ids_in_target(source, target, marks);
 

@@ -21,7 +21,7 @@ const EMPTY: &str = "empty";
 /// The longest value that is printed.
 const MAX_VALUE: usize = 120;
 
-/// Compares the responses about one part.
+/// Compares the responses of both systems for one part of the data, such as the catalog or the keys.
 pub struct Judge {
     /// Which system is the source.
     pub direction: Direction,
@@ -37,6 +37,7 @@ impl Judge {
 
     /// Ignores the rows of these inventories that are not copied, and returns the services that have such instances.
     pub fn ignore_uncopied(&mut self, source: &Inventory, target: &Inventory) -> BTreeSet<String> {
+        // Keys that the target manages are merely locked, so their values are still compared.
         let ignored = &mut self.ignored;
         ignored.extend(source.left_out().into_keys());
         ignored.extend(target.left_out().into_keys().filter(|id| !source.rows.contains_key(id)));
@@ -46,7 +47,8 @@ impl Judge {
         instances.filter(|(id, ..)| ignored.contains(id)).map(|(.., service)| service).collect()
     }
 
-    /// Whether a row is not compared.
+    /// Whether a row is left out of the comparison. Liveness checks are not copied back to Consul, and the check that
+    /// stands in for them exists only there.
     fn ignores(&self, id: &Id) -> bool {
         self.ignored.contains(id)
             || is_check(id, FAILED_IN_RUTTER)
@@ -62,7 +64,8 @@ impl Judge {
         });
     }
 
-    /// Removes and returns the rows that only the target ever had. A client of the source does not miss them.
+    /// Removes and returns the rows that only the target ever had. They are no difference, because no client of the
+    /// source depends on them.
     pub fn take_own(&self, source: &Inventory, target: &mut Inventory, marks: &Marks) -> Vec<Id> {
         let is_copy = |id: &Id| {
             marks
@@ -95,7 +98,7 @@ impl Judge {
                 (Some(one), Some(other)) if one.digest == other.digest => {}
                 (Some(one), Some(other)) => {
                     let mut fields = self.fields(&one.body, &other.body);
-                    // An older Consul has dropped these when a check was copied back.
+                    // An older Consul loses these fields when a check is copied back, so their absence is expected.
                     fields.retain(|it| {
                         !(NEWER_FIELDS.contains(&it.path.as_str()) && it.consul.is_null())
                     });
@@ -191,6 +194,7 @@ fn add_different_fields<'v>(
     }
 }
 
+/// Formats a value for the report, cut off after `MAX_VALUE` characters.
 fn shown(value: &Value) -> String {
     let text = if value.is_null() { EMPTY.to_owned() } else { value.to_string() };
     match text.char_indices().nth(MAX_VALUE) {

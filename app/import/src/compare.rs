@@ -21,14 +21,14 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The most tags of a service that are requested one by one.
 const MAX_TAGS: usize = 8;
 
-/// A request that both systems get.
+/// A request that is sent to both systems in order to compare their responses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Probe {
-    /// For a list of instances.
+    /// The path of a list of instances.
     Instances(String),
-    /// For the execution of a query.
+    /// The path that executes a prepared query.
     Execution(String),
-    /// For a name in DNS.
+    /// A DNS query.
     Name(Question),
 }
 
@@ -105,13 +105,13 @@ impl Comparison<'_> {
         }
 
         let mut judge = Judge::new(direction);
-        let mut managed = judge.ignore_uncopied(&source, &target);
+        let mut partly_ignored = judge.ignore_uncopied(&source, &target);
         // Queries return the instances of the catalog, so they are executed only if that is imported too.
         let has_catalog = import.store.lock().await.record.phase(Part::Catalog).is_some();
-        let executes = part == Part::Queries && has_catalog && !source.rows.is_empty();
-        if executes {
+        let executes_queries = part == Part::Queries && has_catalog && !source.rows.is_empty();
+        if executes_queries {
             let (source, target) = import.read(Part::Catalog, direction).await?;
-            managed = judge.ignore_uncopied(&source, &target);
+            partly_ignored = judge.ignore_uncopied(&source, &target);
         }
 
         judge.select(&mut source);
@@ -140,9 +140,10 @@ impl Comparison<'_> {
         }
 
         let probes = match part {
+            // A snapshot cannot answer requests.
             _ if import.consul.snapshot.is_some() => Vec::new(),
-            Part::Catalog => self.catalog_probes(&source, &target, &managed),
-            Part::Queries if executes => self.query_probes(&source, &managed),
+            Part::Catalog => self.catalog_probes(&source, &target, &partly_ignored),
+            Part::Queries if executes_queries => self.query_probes(&source, &partly_ignored),
             Part::Queries | Part::Keys | Part::Acl | Part::Config => Vec::new(),
         };
 
@@ -151,7 +152,8 @@ impl Comparison<'_> {
         Ok(report)
     }
 
-    /// The services that an agent or a source should have taken over. Their rows are not copied, so no request shows them.
+    /// Reports the services that an agent or a source of rutter should have taken over, but has not. Their rows are not
+    /// copied, so the other comparisons ignore them.
     async fn losses(&self, consul: &Inventory, rutter: &Inventory) -> Report {
         let running = match self.is_for_switch {
             true => moved::unreplaced_agents(consul, rutter),
@@ -169,7 +171,7 @@ impl Comparison<'_> {
         report
     }
 
-    /// Sends the probes that have not passed before. Those that have still count as compared.
+    /// Sends the probes that have not passed yet. A probe that passed earlier still counts as compared.
     async fn probe_all(&mut self, probes: Vec<Probe>, judge: &Judge) -> Result<Report, Error> {
         let (passed, probes): (Vec<_>, Vec<_>) =
             probes.into_iter().partition(|it| self.passed.contains(&it.title()));
@@ -200,12 +202,15 @@ impl Comparison<'_> {
         Ok(report)
     }
 
-    /// `managed` are the services with instances that are not compared, which DNS cannot distinguish from the others.
+    /// The requests that clients would send for each service and node.
+    ///
+    /// `partly_ignored` names the services of which some instances are not compared. They get no DNS probes, because
+    /// those instances cannot be filtered out of a DNS response.
     fn catalog_probes(
         &self,
         source: &Inventory,
         target: &Inventory,
-        managed: &BTreeSet<String>,
+        partly_ignored: &BTreeSet<String>,
     ) -> Vec<Probe> {
         let mut services: BTreeMap<String, ServiceSummary<'_>> = BTreeMap::new();
         for (_, row, service) in source.instances().chain(target.instances()) {
@@ -216,7 +221,7 @@ impl Comparison<'_> {
 
         let mut probes = Vec::new();
         for (service, ServiceSummary { name, tags }) in &services {
-            // The instances of such a service were compared as rows.
+            // Such a service cannot be requested by name. Its instances were already compared as rows.
             if !fits_in_path(name) {
                 continue;
             }
@@ -228,35 +233,37 @@ impl Comparison<'_> {
                 [path("/v1/catalog/service/", name), health.clone(), format!("{health}?passing")];
             probes.extend(plain.into_iter().chain(tagged).map(Probe::Instances));
 
-            if !managed.contains(service) {
-                probes.extend(self.names(&[name, "service"], &dns::OF_SERVICES));
-                probes
-                    .extend(tags.flat_map(|tag| self.names(&[tag, name, "service"], &[dns::SRV])));
+            if !partly_ignored.contains(service) {
+                probes.extend(self.dns_probes(&[name, "service"], &dns::OF_SERVICES));
+                probes.extend(
+                    tags.flat_map(|tag| self.dns_probes(&[tag, name, "service"], &[dns::SRV])),
+                );
             }
         }
 
         let nodes = source.rows.iter().filter(|(id, _)| matches!(id, Id::Node(_)));
         probes.extend(
-            nodes.flat_map(|(_, row)| self.names(&[row.text("Node"), "node"], &dns::OF_NODES)),
+            nodes.flat_map(|(_, row)| self.dns_probes(&[row.text("Node"), "node"], &dns::OF_NODES)),
         );
         probes
     }
 
-    /// A template is not executed: its result depends on the name that a client uses.
-    fn query_probes(&self, source: &Inventory, managed: &BTreeSet<String>) -> Vec<Probe> {
+    /// The requests that execute each prepared query. Templates are skipped, because their result depends on the name
+    /// that a client uses.
+    fn query_probes(&self, source: &Inventory, partly_ignored: &BTreeSet<String>) -> Vec<Probe> {
         let mut probes = Vec::new();
         for row in source.rows.values().filter(|row| is_empty(&row.body["Template"])) {
             let name = row.text("Name");
             probes.push(Probe::Execution(format!("{}/execute", path("/v1/query/", name))));
-            if !managed.contains(&text(&row.body["Service"]["Service"]).to_lowercase()) {
-                probes.extend(self.names(&[name, "query"], &[dns::SRV]));
+            if !partly_ignored.contains(&text(&row.body["Service"]["Service"]).to_lowercase()) {
+                probes.extend(self.dns_probes(&[name, "query"], &[dns::SRV]));
             }
         }
         probes
     }
 
     /// A DNS probe for each type; none if names are not compared, or if the labels make no host name.
-    fn names(&self, labels: &[&str], types: &[dns::Type]) -> Vec<Probe> {
+    fn dns_probes(&self, labels: &[&str], types: &[dns::Type]) -> Vec<Probe> {
         let question = |kind: &dns::Type| self.resolvers?.question(labels, *kind);
         types.iter().filter_map(question).map(Probe::Name).collect()
     }

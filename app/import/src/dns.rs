@@ -30,7 +30,8 @@ pub const OF_NODES: [Type; 2] = [A, AAAA];
 /// The timeout of a query.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A server that leaves this many queries in a row unanswered is down, and waiting for all others would take hours.
+/// After this many unanswered queries in a row, a server counts as down. Waiting for each remaining query to time out
+/// could take hours.
 const MAX_UNANSWERED: usize = 24;
 
 /// The records of a response as text without TTLs, or why there is no response.
@@ -79,6 +80,7 @@ impl Resolvers {
     /// The query for a name in the domain; `None` if it is no ordinary host name.
     pub fn question(&self, labels: &[&str], kind: Type) -> Option<Question> {
         let name = format!("{}.{}", labels.join("."), self.domain);
+        // DNS allows 63 bytes in a label and 253 in a name.
         let is_label = |label: &str| {
             (1..64).contains(&label.len())
                 && label.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it))

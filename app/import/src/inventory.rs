@@ -8,16 +8,17 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The check that says whether the agent of a node is alive.
 pub const LIVENESS: &str = "serfHealth";
 
-/// Its substitute in Consul, whose leader removes each node that has a `serfHealth` and is no member.
+/// The check that marks a failed node when it is copied back to Consul. It cannot be called `serfHealth`, because
+/// Consul's leader removes each node that has that check without being a member of its cluster.
 pub const FAILED_IN_RUTTER: &str = "rutterHealth";
 
 /// Fields of a check that only describe how its agent runs it, and that older versions of Consul reject.
 pub const NEWER_FIELDS: [&str; 3] = ["Interval", "Timeout", "ExposedPort"];
 
-/// The service of the servers.
+/// The name of the service under which the servers register themselves.
 pub const SERVERS: &str = "consul";
 
-/// The kinds of config entries, each after those that Consul validates it against.
+/// The kinds of config entries. Each kind comes after the kinds that Consul validates it against.
 pub const KINDS: [&str; 17] = [
     "proxy-defaults",
     "mesh",
@@ -78,7 +79,7 @@ pub enum LeftOut {
     LegacyToken,
     /// The catalog sync of consul-k8s has written it.
     SyncedFromKubernetes,
-    /// The agent of rutter that has taken over its node does not have it.
+    /// An agent of rutter has taken over the row's node, and has not registered the row.
     Unclaimed,
 }
 
@@ -103,10 +104,10 @@ impl LeftOut {
     }
 }
 
-/// The rows of a part.
+/// What one system contains of one part of the data, such as the catalog or the keys.
 #[derive(Debug, Clone, Default)]
 pub struct Inventory {
-    /// All that were read.
+    /// All rows that were read.
     pub rows: BTreeMap<Id, Row>,
     /// Rows that the system's own agents, sources or locks maintain, and that are therefore never written.
     pub managed: BTreeSet<Id>,
@@ -145,6 +146,7 @@ impl Inventory {
     /// Adds the intentions of a Consul before 1.9 as the config entries that later versions make of them.
     pub fn add_old_intentions(&mut self, list: Value) {
         let mut all = Vec::from_iter(items(list));
+        // Sorting groups the intentions by destination, and puts the wildcard source last in each group.
         all.sort_by_key(|it| {
             (
                 text(&it["DestinationName"]).to_owned(),
@@ -268,8 +270,8 @@ impl Inventory {
         unused.chain(servers.iter().map(|(id, ..)| (*id).clone())).collect()
     }
 
-    /// Removes the time limit of critical checks. rutter's leader would apply it, which Consul's does not, and the next
-    /// round would bring the instance again.
+    /// Removes `DeregisterCriticalServiceAfter` from critical checks. Unlike Consul's leader, rutter's leader would
+    /// apply that limit and remove the instance, which the next round would then copy again.
     pub fn drop_limits_of_critical_checks(&mut self) {
         for row in self.rows.values_mut().filter(|row| row.text("Status") == "critical") {
             row.remove("/Definition", "DeregisterCriticalServiceAfter");
@@ -278,7 +280,7 @@ impl Inventory {
 
     /// Changes the rows of a source into those that the target should have.
     pub fn adapt(&mut self, direction: Direction, target: &Inventory) {
-        // The agent that has an instance runs its checks.
+        // If the target maintains an instance itself, it also runs the checks, so the source's checks are not copied.
         let is_taken =
             |row: &Row| row.checked_instance().is_some_and(|id| target.managed.contains(&id));
         self.rows.retain(|id, row| !(matches!(id, Id::Check(..)) && is_taken(row)));
@@ -288,7 +290,8 @@ impl Inventory {
             self.replace_liveness(target);
         }
 
-        // Writing a node with the id of another one would remove that, with everything on it.
+        // Writing a node with the id of another node would remove that other node and everything on it, so such an id
+        // is left out.
         let nodes = target.rows.iter().filter(|(id, _)| matches!(id, Id::Node(_)));
         let holders: BTreeMap<&str, &Id> = nodes.map(|(id, row)| (row.text("ID"), id)).collect();
         for (id, row) in self.rows.iter_mut().filter(|(id, _)| matches!(id, Id::Node(_))) {
@@ -302,6 +305,8 @@ impl Inventory {
     fn replace_liveness(&mut self, target: &Inventory) {
         let checks = self.rows.extract_if(.., |id, _| is_check(id, LIVENESS)).collect::<Vec<_>>();
         for (id, row) in checks {
+            // The substitute is needed only if Consul's own liveness check does not describe the same agent, and no
+            // agent of Consul is alive on the node.
             let is_unknown_to_consul = self.managed.contains(&id) || !target.rows.contains_key(&id);
             let has_agent = id.host().is_some_and(|node| target.managed.contains(&node));
             if row.text("Status") == "critical" && is_unknown_to_consul && !has_agent {

@@ -17,7 +17,8 @@ fn is_from_kubernetes(row: &Row) -> bool {
     row.body["Meta"]["external-source"] == "kubernetes"
 }
 
-/// Excludes the synced instances, and each sync node that has no other instances.
+/// Excludes the synced instances from the copy, and also the nodes that consul-k8s has created for them, unless a node
+/// has other instances too.
 pub fn exclude_synced(consul: &mut Inventory) {
     let is_sync_node = |id: &&Id| matches!(id, Id::Node(_)) && consul.liveness(id).is_none();
     let marked = consul.rows.iter().filter(|(_, row)| is_from_kubernetes(row));

@@ -2,6 +2,10 @@
 //!
 //! It works through the HTTP APIs of both systems, so both directions are the same code.
 //!
+//! A *row* is one object, such as a node, a check or a key. Rows are copied in *parts*, such as the catalog or the
+//! keys, and a *round* copies one part once. The *record* keeps a *mark* for each row, with digests of what both
+//! systems contained when they last agreed. The *switch* ends the import, after which the data belongs to rutter.
+//!
 //! | pure | with IO |
 //! |---|---|
 //! | `row`, `inventory`: the data of a system | `system`, `read`: its API |
@@ -205,7 +209,8 @@ fn at_most_one(flags: &[(&str, bool)]) -> Result<(), String> {
     Ok(())
 }
 
-/// The prefixes without those that another one includes; the empty one if none is given.
+/// Drops each prefix that a shorter prefix covers, so that no key is read twice. If no prefix is given, returns the
+/// empty prefix, which covers all keys.
 fn disjoint(given: &[String]) -> Vec<String> {
     if given.is_empty() {
         return vec![String::new()];

@@ -1,6 +1,7 @@
 //! Decides which rows of the target are written and removed. Pure.
 //!
-//! It is a three-way merge: the record has what both systems had when they last agreed.
+//! It is a three-way merge. Its base is the record, which keeps a mark for each row with what both systems contained
+//! when they last agreed. A removal is *held*, that is postponed, if the source may have lost the row by accident.
 //!
 //! | source | target | result |
 //! |---|---|---|
@@ -32,7 +33,7 @@ pub struct Rules {
     pub overwrite: bool,
     /// Whether the user has confirmed that missing rows are gone.
     pub allow_removals: bool,
-    /// Whether an index of the source is lower than it was.
+    /// Whether an index of the source is lower than before, which suggests that it was reset or restored from a backup.
     pub has_index_fallen: bool,
     /// Whether a mass loss has lasted long enough to be believed.
     pub is_mass_loss_confirmed: bool,
@@ -58,7 +59,7 @@ pub enum Kept {
     Managed,
     /// It was changed in the target.
     Conflict,
-    /// Rows of the target's own are registered on it.
+    /// Removing it would also remove rows that must stay, or it is a check of such an instance.
     InUse,
     /// Its removal is held.
     Held(Hold),
@@ -75,7 +76,7 @@ pub struct Plan {
     pub kept: BTreeMap<Id, Kept>,
     /// The number of rows that need no change, by table.
     pub unchanged: BTreeMap<&'static str, usize>,
-    /// Changes of the marks of rows that are not written.
+    /// The new marks of rows that are not written, by the digest of the row's id. `None` removes the mark.
     pub marks: Vec<(u64, Option<Mark>)>,
 }
 
@@ -83,7 +84,7 @@ pub struct Plan {
 pub struct Planner<'p> {
     /// The rows that the target should have.
     pub source: &'p Inventory,
-    /// The rows of the source that are not among those, and why.
+    /// The rows of the source that are not copied, each with the reason.
     pub left_out: &'p BTreeMap<Id, LeftOut>,
     /// The rows that the target has.
     pub target: &'p Inventory,
@@ -134,7 +135,8 @@ impl Planner<'_> {
         self.source.is_complete()
     }
 
-    /// Whether the source no longer provides a row. Rows that are only left out do not count, except those of servers.
+    /// Whether the target's copy of a row is a candidate for removal: the source no longer lists the row, or the row is
+    /// excluded or describes a server. A row that is left out for another reason keeps its copy.
     fn is_missing(&self, id: &Id) -> bool {
         if self.source.excluded.contains_key(id) {
             return true;
@@ -217,7 +219,8 @@ impl Planner<'_> {
         let mut mark = self.marks.get(&id.digest()).copied().unwrap_or_default();
         let (_, recorded) = self.rules.direction.order(&mut mark.consul, &mut mark.rutter);
         let old = self.target.rows.get(id);
-        // The content that is replaced may be that of an interrupted write.
+        // Record what the target contains now. It may stem from an interrupted write, known only through `pending`,
+        // which is overwritten below.
         *recorded = old.map_or(0, |old| old.digest);
         mark.is_brought |= self.rules.direction == Direction::In && old.is_none();
 
@@ -236,6 +239,8 @@ impl Planner<'_> {
         let is_mass_loss = lost >= MASS_LOSS_ROWS && lost * 100 >= total * MASS_LOSS_PERCENT;
 
         for &(id, mark) in missing {
+            // A fallen index takes precedence over incomplete lists, because only that hold is recorded for later
+            // rounds.
             let hold = if !self.is_complete() && !self.rules.has_index_fallen {
                 Some(Hold::Incomplete)
             } else if self.rules.allow_removals && self.is_complete() {
@@ -264,6 +269,7 @@ impl Planner<'_> {
     fn keep_used(&self, plan: &mut Plan) {
         let rows = self.target.rows.iter().filter(|(id, _)| id.host().is_some());
         let staying = rows.filter(|(id, _)| !plan.removals.contains(id));
+        // A check that is rewritten may move to another instance, so its new content decides what it needs.
         let staying = staying.map(|(id, row)| match plan.writes.contains_key(id) {
             true => (id, self.source.rows.get(id).unwrap_or(row)),
             false => (id, row),

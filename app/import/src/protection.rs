@@ -16,12 +16,12 @@ use serde_json::Value;
 pub struct Protection {
     /// Whether it is known to allow what no rule denies.
     pub default_allows: bool,
-    /// The token; null for the anonymous one.
+    /// The token's own description from the API; null for the anonymous token.
     token: Value,
 }
 
 impl Protection {
-    /// `None` if the system has no ACLs.
+    /// Asks a system about the token in use. Returns `None` if the system has no ACLs.
     pub async fn of(system: &System) -> Result<Option<Protection>, Error> {
         if system.lacks_acl_api.get() {
             return Ok(None);
@@ -69,7 +69,7 @@ impl Protection {
     }
 }
 
-/// Whether the lists of a part may lack rows without being marked.
+/// Whether ACLs may remove rows from the lists of a part without the response header that says so.
 pub async fn may_hide(system: &System, part: Part, prefixes: &[String]) -> Result<bool, Error> {
     let Some(protection) = Protection::of(system).await? else { return Ok(false) };
     if !protection.token.is_object() {

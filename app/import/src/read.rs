@@ -32,7 +32,7 @@ pub const ENTRIES: &str = "/v1/config/";
 /// The list of intentions, which are config entries since Consul 1.9.
 pub const INTENTIONS: &str = "/v1/connect/intentions";
 
-/// The instances of at most this many services are read in each round.
+/// Up to this number of services, the instances are not cached but read again in each round.
 const FEW_SERVICES: usize = 32;
 
 /// The list of the keys with a prefix.
@@ -61,7 +61,7 @@ struct CachedInstances {
 /// Reads a system, and caches what takes many requests.
 pub struct InventoryReader {
     pub system: System,
-    /// The file that is read in its place.
+    /// If set, this snapshot is read instead of the running system.
     pub snapshot: Option<Snapshot>,
     /// The objects of access control that need a request of their own, by the digest of their entry in the list.
     objects: RefCell<BTreeMap<&'static AclKind, Objects>>,
@@ -84,7 +84,7 @@ impl InventoryReader {
         self.instances.take();
     }
 
-    /// Reads a part; of the keys, those with the prefixes.
+    /// Reads all rows of a part. Keys are read only if they begin with one of the `prefixes`.
     pub async fn read(&self, part: Part, prefixes: &[String]) -> Result<Inventory, Error> {
         if let Some(snapshot) = &self.snapshot {
             return Ok(snapshot.read(part, prefixes));
@@ -109,7 +109,8 @@ impl InventoryReader {
                 }
             }
             Part::Config => self.entries(&mut found).await?,
-            // In this order, all that an object refers to is listed.
+            // Tokens are read first and policies last, so that a link never points to an object that was created after
+            // its list was read.
             Part::Acl => {
                 for kind in acl::KINDS.into_iter().rev() {
                     self.objects(kind, &mut found).await?;
@@ -170,7 +171,8 @@ impl InventoryReader {
         Ok(())
     }
 
-    /// Completes an entry of a list.
+    /// Converts an entry of a list to a row, and requests the full object if the list omits a field. Returns `None` if
+    /// the object is built in or was deleted in the meantime.
     async fn object(
         &self,
         kind: &'static AclKind,
@@ -190,7 +192,8 @@ impl InventoryReader {
             return Ok(acl::row(kind, object));
         }
 
-        // Consul says the same about a deleted object and about the expired token of the request.
+        // Consul answers "ACL not found" both for a deleted object and when our own token has expired. So the object
+        // counts as deleted only if our token still works.
         let is_gone = response.status == StatusCode::NOT_FOUND
             || self.system.error_text(&response).contains("ACL not found");
         if is_gone && self.system.find("/v1/acl/token/self").await?.is_some() {
@@ -237,7 +240,8 @@ impl InventoryReader {
         let checks = self.list(CHECKS, found).await?;
         let services = self.list(SERVICES, found).await?;
 
-        // Every cluster has a server. Older versions of Consul do not mark filtered lists.
+        // Every cluster lists at least one server, so an empty list must have been filtered by ACLs. Older versions of
+        // Consul do not say so in a header.
         for (path, list) in [(NODES, &nodes), (SERVICES, &services)] {
             if list.as_array().is_some_and(Vec::is_empty)
                 || list.as_object().is_some_and(|it| it.is_empty())
@@ -318,7 +322,7 @@ impl InventoryReader {
                 found.add(Row::instance(text(&node["Node"]), instance));
             }
 
-            // An instance that is newer than the list of checks must not be served without its own.
+            // The instance may be newer than the list of checks, and must not be served without its checks.
             let checks = items(node["Checks"].take());
             for check in checks.filter(|it| !text(&it["ServiceID"]).is_empty()) {
                 if !fits_in_path(text(&check["ServiceName"])) {
@@ -329,7 +333,8 @@ impl InventoryReader {
         Ok(())
     }
 
-    /// The instances of a service, from the catalog's endpoint if there is none for health, and the path for reports.
+    /// Reads the instances of a service from the health endpoint, or from the catalog endpoint if the system lacks the
+    /// former. Also returns the path to name in reports.
     async fn service(&self, name: &str) -> Result<(String, Option<Listing>), Error> {
         let health = path("/v1/health/service/", name);
         let list = match self.system.read(&health).await? {
@@ -376,6 +381,7 @@ impl InventoryReader {
         found.managed.extend(list("Instances").map(|it| Id::instance(text(&it[0]), text(&it[1]))));
         found.managed.extend(list("Checks").map(|it| Id::check(text(&it[0]), text(&it[1]))));
 
+        // A node whose liveness check rutter maintains is a member of its cluster, so the node is managed too.
         let members = found.managed.iter().filter(|id| is_check(id, LIVENESS)).filter_map(Id::host);
         let members: BTreeSet<Id> = members.collect();
         found.managed.extend(members);

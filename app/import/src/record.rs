@@ -1,13 +1,15 @@
 //! The record of an import: for each row, what both systems had when they last agreed. Pure.
 //!
-//! It is stored in rutter as pages of text. `head` is JSON. The others have a line for each row whose number begins with
-//! the same byte, so that a change of one row rewrites 1/256 of a part:
+//! It is stored in rutter as pages of text. The page `head` is JSON, and the other pages contain one line per row. A
+//! row's number is the digest of its id. The first byte of the number selects the page, so that a change of one row
+//! rewrites only 1/256 of a part:
 //!
 //! | page | line |
 //! |---|---|
 //! | `keys-3f` | `NUMBER STATE CONSUL RUTTER PENDING`; numbers are hexadecimal; `RUTTER` is `=` if it equals `CONSUL` |
 //!
-//! `STATE` is `b` if the import has brought the row, and otherwise `s`. It is a capital letter while the row is held.
+//! `STATE` is `b` if the import has created ("brought") the row, and otherwise `s`. It is a capital letter while the
+//! removal of the row is held back.
 
 use super::moved::Awaited;
 use super::row::Part;
@@ -34,12 +36,13 @@ pub enum Phase {
     Returning,
 }
 
-/// What is known about a row. Contents are digests, and 0 is none.
+/// What the record knows about a row. Each content is stored as a digest, and 0 means that there is no content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Mark {
     /// Whether the import created the row in rutter, and so may remove it there.
     pub is_brought: bool,
-    /// Whether it was missing in the source when that had lost data, so that its absence proves nothing.
+    /// Whether the row went missing while the source seemed to have lost data. Its absence then proves nothing, so its
+    /// copy is not removed.
     pub is_held: bool,
     /// The content in Consul.
     pub consul: u64,
@@ -79,7 +82,7 @@ pub struct Record {
 pub struct Update {
     /// Members of the head to set.
     pub head: Head,
-    /// Marks to set or remove.
+    /// The marks to set, each with its part and the number of its row. `None` removes the mark.
     pub marks: Vec<(Part, u64, Option<Mark>)>,
 }
 
@@ -122,7 +125,8 @@ impl Record {
         self.head.phases.get(&part).copied()
     }
 
-    /// Applies changes, and returns the pages that differ now; `None` for those that are empty.
+    /// Applies changes, and returns the name and text of each changed page. The text is `None` if the page is now
+    /// empty.
     pub fn apply(&mut self, update: &Update) -> Vec<(String, Option<String>)> {
         let mut changed = BTreeSet::new();
         for &(part, number, mark) in &update.marks {
@@ -149,7 +153,8 @@ impl Record {
             self.head.awaited.clone_from(&update.head.awaited);
         }
         if self.head != old {
-            // It is last, because a lower index must not be recorded before the rows that are held because of it.
+            // The head is written last. If a fallen index were saved before the holds that it causes, a crash in
+            // between would lose those holds.
             pages.push((HEAD.to_owned(), serde_json::to_string(&self.head).ok()));
         }
         pages

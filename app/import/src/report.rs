@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
-/// The most rows that the text names for one reason. JSON has all.
+/// The most rows that the text output names for one reason. The JSON output names all rows.
 const MAX_NAMED: usize = 10;
 
 /// The most differences in the text.
@@ -146,7 +146,8 @@ impl Report {
         self.differences.extend(other.differences);
     }
 
-    /// Adds services that rutter lacks, if there are any, as one answer that is different.
+    /// Adds the services that rutter lacks, if any, and a warning with the remedy. Together they count as one compared
+    /// answer.
     pub fn add_losses(&mut self, losses: Vec<Difference>, remedy: &str) {
         if losses.is_empty() {
             return;

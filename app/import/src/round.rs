@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
-/// How long a mass loss must last before it is applied, as in decision 0015.
+/// How long many rows must stay missing in the source before their copies are removed, as in decision 0015.
 const CONFIRMED_AFTER: Duration = Duration::from_secs(30);
 
 /// The time between two lines of progress.
@@ -30,9 +30,9 @@ pub struct Import {
     pub store: Mutex<Store>,
     /// The fields of Consul's rows that rutter has refused.
     pub unknown_fields: RefCell<UnknownFields>,
-    /// Which is the source.
+    /// Which system is copied to the other.
     pub direction: Direction,
-    /// The prefixes of the keys; the empty one for all.
+    /// The prefixes of the keys to copy. The empty prefix selects all keys.
     pub prefixes: Vec<String>,
     /// Whether the source wins conflicts.
     pub overwrite: bool,
@@ -40,7 +40,7 @@ pub struct Import {
     pub is_dry_run: bool,
 }
 
-/// What the rounds of a part remember.
+/// The state that is carried from one round of a part to the next.
 pub struct Progress {
     pub part: Part,
     /// The phase that the part must be in. A round fails if another command has changed it.
@@ -53,6 +53,7 @@ pub struct Progress {
     pub refused: BTreeMap<Id, RefusedRow>,
     /// The last index of each list of the source. The record may have older ones, because idle rounds do not write it.
     indexes: BTreeMap<String, u64>,
+    /// Since when so many rows have been missing in the source that their removal is held back.
     mass_loss_since: Option<Instant>,
 }
 
@@ -139,7 +140,8 @@ impl Import {
         Ok(direction.order(consul, rutter))
     }
 
-    /// The nodes on which Consul's agent still runs its checks. A snapshot shows only those of the past.
+    /// The nodes on which Consul's agent still runs its checks. A snapshot shows only the past, so there an agent
+    /// counts as running until rutter replaces it.
     pub fn running_agents(&self, consul: &Inventory, rutter: &Inventory) -> BTreeSet<Id> {
         match self.consul.snapshot {
             Some(_) => moved::unreplaced_agents(consul, rutter),
@@ -147,7 +149,8 @@ impl Import {
         }
     }
 
-    /// Records what the machines have served on which Consul's agent has stopped, before the round removes those rows.
+    /// Records the services of machines on which Consul's agent has stopped, and warns if their new agents lack some of
+    /// them. This must happen before the round removes those rows.
     async fn record_moves(
         &self,
         consul: &Inventory,
@@ -156,7 +159,8 @@ impl Import {
     ) -> Result<(), Error> {
         let mut running = self.running_agents(consul, rutter);
 
-        // Checks are read before instances. If an agent leaves in between, it seems to have deregistered its instances.
+        // Checks are read before instances. If an agent leaves in between, it seems to be alive and to have
+        // deregistered its instances. Reading the checks again tells the two cases apart.
         let has_vanished = |id: &Id| {
             !consul.rows.contains_key(id)
                 && !rutter.managed.contains(id)
@@ -240,8 +244,8 @@ impl Import {
         }
     }
 
-    /// Returns whether rutter has refused a row for a field that can be left out. The objects of access control have their
-    /// own list of fields.
+    /// Remembers the unknown fields for which rutter has refused rows. Returns whether any field is new, so that a
+    /// retry may succeed. ACL objects are skipped, because `acl::drop_unknown_fields` has already cleaned them.
     fn learn_unknown_fields(&self, progress: &Progress) -> bool {
         if self.direction == Direction::Back || progress.part == Part::Acl {
             return false;
@@ -308,7 +312,7 @@ impl Import {
         Ok(report)
     }
 
-    /// Makes the plan and records it.
+    /// Makes the plan, and saves the intended writes in the record so that they are recognised after a crash.
     async fn plan(
         &self,
         progress: &mut Progress,
@@ -340,6 +344,7 @@ impl Import {
 
         let marks = store.record.marks(part);
         let mut plan = Planner { source: &source, left_out, target: &target, marks, rules }.plan();
+        // A refused row is not sent again until its content changes.
         progress
             .refused
             .retain(|id, row| plan.writes.get(id).is_some_and(|it| it.pending == row.digest));
@@ -461,7 +466,7 @@ impl Import {
     }
 }
 
-/// Notes what the source has and is not copied, and what it does not show.
+/// Reports what is not copied, what will work differently in the target, and which lists of the source are incomplete.
 fn note_gaps(
     source: &Inventory,
     left_out: &BTreeMap<Id, LeftOut>,
@@ -512,6 +517,7 @@ fn note_gaps(
     report.note_incomplete(source, from);
 }
 
+/// The topic and text under which the report lists a row that stays different. `from` and `to` name the systems.
 fn reason_for(kept: Kept, from: &str, to: &str) -> (Topic, String) {
     let allow = "-allow-removals removes them";
     match kept {

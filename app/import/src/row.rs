@@ -1,4 +1,5 @@
-//! A row of either system, without what each system assigns itself: indexes, hashes and derived fields.
+//! A row is one object of either system, such as a node, a check or a key. It omits what each system assigns itself:
+//! indexes, hashes and derived fields.
 //!
 //! Versions of Consul differ in whether they return an empty field or omit it. So an empty field equals a missing one,
 //! except in maps whose keys users choose.
@@ -82,9 +83,9 @@ pub struct AclKind {
 pub enum Id {
     /// A node.
     Node(String),
-    /// An instance on a node.
+    /// An instance, by the name of its node and its own id.
     Instance(String, String),
-    /// A check on a node.
+    /// A check, by the name of its node and its own id.
     Check(String, String),
     /// A key.
     Key(String),
@@ -136,7 +137,7 @@ impl Id {
         }
     }
 
-    /// The number under which the record has the row.
+    /// The number under which the import's record stores this row.
     pub fn digest(&self) -> u64 {
         let (table, first, second) = self.names();
         Digest::new().text(table).text(first).text(second).finish()
@@ -191,7 +192,7 @@ pub struct Row {
 }
 
 impl Row {
-    /// A row without the `derived` fields.
+    /// Creates a row, dropping the `derived` fields and the fields that each system assigns itself.
     pub fn new(mut body: Value, context: String, derived: &[&str]) -> Row {
         let index = body["ModifyIndex"].as_u64().unwrap_or(0);
         if let Some(fields) = body.as_object_mut() {
@@ -234,7 +235,7 @@ impl Row {
         let id = Id::Key(text(&body["Key"]).to_owned());
         let row = Row::new(body, String::new(), &["Session", "LockIndex"]);
 
-        // A new map has no room for the removed fields, which is half of the memory of a key.
+        // Rebuilding the map frees the capacity of the removed fields, which is half of the memory of a key.
         let Value::Object(fields) = row.body else { return (id, row) };
         (id, Row { body: Value::Object(fields.into_iter().collect()), ..row })
     }
@@ -247,6 +248,7 @@ impl Row {
 
         let name = text(&body["Name"]);
         let id = text(&body["ID"]).to_owned();
+        // For a template, the empty name is a real name: it matches every query.
         let is_named = !name.is_empty() || !is_empty(&body["Template"]);
         let name = if is_named { name.to_lowercase() } else { id.clone() };
         (Id::Query(name), Row::new(pruned(body), id, &["ID"]))
@@ -265,7 +267,8 @@ impl Row {
         }
 
         if let Some(fields) = body.as_object_mut() {
-            // An older Consul may not know these. Deeper ones stay, because there empty and missing can differ.
+            // Empty objects at the top level are dropped, because an older Consul may not know them. Nested objects
+            // stay, because there an empty object can mean something else than a missing object.
             fields.retain(|name, value| !(value.is_object() && is_empty_field(name, value)));
         }
 
@@ -283,7 +286,7 @@ impl Row {
         &self.context
     }
 
-    /// The instance that a check is of.
+    /// The instance that this check belongs to; `None` for the check of a node.
     pub fn checked_instance(&self) -> Option<Id> {
         let id = self.text("ServiceID");
         (!id.is_empty()).then(|| Id::instance(self.node_name(), id))
@@ -298,8 +301,10 @@ impl Row {
     }
 }
 
-/// Consul Enterprise names the default namespace and partition in an object and in each reference within it, where the
-/// community edition and rutter reject them. An object that does not name them itself is not of Consul Enterprise.
+/// Removes the default namespace and partition from an object and from each reference within it.
+///
+/// Consul Enterprise adds them, but the community edition and rutter reject them. An object that lacks them at its top
+/// level does not come from Consul Enterprise, and is left unchanged.
 fn remove_default_tenancy(object: &mut Value) {
     fn remove(value: &mut Value) {
         match value {
@@ -340,7 +345,7 @@ pub fn is_empty(value: &Value) -> bool {
     }
 }
 
-/// The same for a field, which may be a user's map.
+/// Whether a field equals a missing field. A map whose keys users choose is empty only if it has no keys.
 pub fn is_empty_field(name: &str, value: &Value) -> bool {
     match value {
         Value::Object(members) if is_user_map(name) => members.is_empty(),

@@ -22,7 +22,7 @@ const MAX_RECORD_BYTES: u64 = 64 << 20;
 /// A verified snapshot.
 #[derive(Default)]
 pub struct Snapshot {
-    /// It stays compressed, and is decoded again for each part.
+    /// The content of the file. It stays compressed, and is decoded again for each part.
     bytes: Vec<u8>,
     /// Its datacenter; empty if it does not say.
     pub datacenter: String,
@@ -32,14 +32,14 @@ pub struct Snapshot {
     pub left_out: BTreeMap<String, usize>,
 }
 
-/// Why a record of a part is not copied.
+/// Why a record is not copied although its type normally is; `None` if it is copied.
 fn exclusion(record: &Value) -> Option<&'static str> {
-    let has = |field| {
+    let is_non_default = |field| {
         [record, &record["Service"], &record["Check"]]
             .iter()
             .any(|it| !["", "default"].contains(&text(&it[field])))
     };
-    if has("PeerName") || has("Namespace") || has("Partition") {
+    if is_non_default("PeerName") || is_non_default("Namespace") || is_non_default("Partition") {
         return Some("records of peers, or of other namespaces or partitions");
     }
 
@@ -86,7 +86,7 @@ impl Snapshot {
         Ok(())
     }
 
-    /// The rows of a part; of the keys, those with the prefixes.
+    /// Reads all rows of a part. Keys are read only if they begin with one of the `prefixes`.
     pub fn read(&self, part: Part, prefixes: &[String]) -> Inventory {
         let mut found = Inventory::default();
         let mut intentions = Vec::new();
@@ -124,7 +124,7 @@ impl Snapshot {
     }
 }
 
-/// Adds a node, which comes first, or one of its instances or checks.
+/// Adds the row of a registration record. Each record describes a node, one of its instances, or one of its checks.
 fn register(mut record: Value, found: &mut Inventory) {
     let service = record["Service"].take();
     let check = record["Check"].take();
@@ -141,7 +141,7 @@ fn register(mut record: Value, found: &mut Inventory) {
     }
 }
 
-/// Calls `visit` for each file of the archive, and reads to the checksum of gzip.
+/// Calls `visit` for each file of the archive. Then reads the remaining bytes, so that gzip verifies its checksum.
 fn files(
     bytes: &[u8],
     mut visit: impl FnMut(&str, &mut dyn BufRead) -> io::Result<()>,
@@ -182,6 +182,7 @@ fn verify(bytes: &[u8]) -> Result<(), String> {
     }
 
     match (read, state_sum) {
+        // An error after `meta.json` was read means a damaged snapshot rather than some other kind of file.
         (Err(error), _) if error.kind() == io::ErrorKind::UnexpectedEof || !meta.is_empty() => {
             Err(format!("is cut or damaged: {error}"))
         }

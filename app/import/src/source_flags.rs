@@ -1,4 +1,5 @@
-//! The flags for the connection to Consul. The `CONSUL_*` variables are those of rutter's agent, and are not used here.
+//! The flags for the connection to Consul. The `CONSUL_*` variables configure the connection to rutter's agent, and are
+//! not used here.
 
 use super::system::{Product, System};
 use clap::Args;

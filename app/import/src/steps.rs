@@ -24,10 +24,10 @@ use std::time::Duration;
 /// How often a part is copied and compared while the source keeps changing.
 const ATTEMPTS: usize = 5;
 
-/// The pause before a comparison is repeated, in which a follower can catch up.
+/// The pause before a comparison is repeated, in which a running `-follow` can catch up.
 const SETTLING: Duration = Duration::from_millis(300);
 
-/// The lists of what ends with its system.
+/// The name and path of each list whose data is never copied, and only counted for the report.
 const NEVER_COPIED: [(&str, &str); 4] = [
     ("sessions", "/v1/session/list"),
     ("events", "/v1/event/list"),
@@ -97,7 +97,8 @@ impl Steps {
         }
     }
 
-    /// Checks that both systems are the right ones. Returns Consul's datacenter, and notes if rutter's is another one.
+    /// Loads the record, and checks that it belongs to this Consul. Returns Consul's datacenter, and warns if rutter's
+    /// datacenter has a different name.
     async fn connect(&self, report: &mut Report) -> Result<String, Error> {
         let Import { consul, rutter, store, .. } = &self.import;
         let mut store = store.lock().await;
@@ -158,7 +159,7 @@ impl Steps {
         Ok(())
     }
 
-    /// Counts what the source has besides the parts.
+    /// Reports how much data of the source is not copied, such as sessions and events.
     async fn count_left_out(&self, report: &mut Report) -> Result<(), Error> {
         let source = self.import.source();
         let skips_acls = !self.parts.borrow().contains(&Part::Acl);
@@ -203,7 +204,8 @@ impl Steps {
             .collect()
     }
 
-    /// The parts that may be copied in the chosen direction, which are put into its phase.
+    /// Returns the selected parts that may be copied in the chosen direction. Unless this is a dry run, it also records
+    /// that they are now being copied.
     async fn begin(
         &self,
         datacenter: &str,
@@ -343,12 +345,12 @@ impl Steps {
         }
 
         let datacenter = self.connect(&mut report).await.map_err(unchanged)?;
-        let open = self.unswitched_parts().await;
+        let unswitched = self.unswitched_parts().await;
         self.count_left_out(&mut report).await.map_err(unchanged)?;
-        self.import.enter(&open, Phase::Importing, &datacenter).await.map_err(unchanged)?;
+        self.import.enter(&unswitched, Phase::Importing, &datacenter).await.map_err(unchanged)?;
 
         let comparison = Comparison { is_for_switch: true, ..self.comparison() };
-        self.copy_parts(&open, comparison, &mut report).await.map_err(interrupted)?;
+        self.copy_parts(&unswitched, comparison, &mut report).await.map_err(interrupted)?;
         if !report.is_clean() && !self.force {
             return self.finish(
                 &report,
@@ -357,15 +359,15 @@ impl Steps {
             );
         }
 
-        self.import.enter(&open, Phase::Switched, &datacenter).await.map_err(interrupted)?;
-        if let Err(error) = self.after_switch(&open, &mut report).await {
+        self.import.enter(&unswitched, Phase::Switched, &datacenter).await.map_err(interrupted)?;
+        if let Err(error) = self.after_switch(&unswitched, &mut report).await {
             report.remark(
                 Topic::Warning,
                 format!("changes of Consul since the comparison may be missing: {error}"),
             );
         }
 
-        let names = open.iter().map(|part| part.name()).collect::<Vec<_>>().join(", ");
+        let names = unswitched.iter().map(|part| part.name()).collect::<Vec<_>>().join(", ");
         self.finish(
             &report,
             &format!("Switched: {names}. The data is rutter's own, and following ends"),
@@ -379,15 +381,16 @@ impl Steps {
 
     /// Whether an earlier switch has left nothing to do for the selected parts.
     async fn is_switched(&self) -> bool {
-        let open = self.unswitched_parts().await;
+        let unswitched = self.unswitched_parts().await;
         let never_imported = self.parts_in(|phase| phase.is_none()).await;
-        if open.is_empty() {
+        if unswitched.is_empty() {
             return true;
         }
 
-        // If a system has no ACLs, that part stays open after the switch of all others.
-        let lacks_only_acls =
-            open == [Part::Acl] && never_imported == open && self.parts.borrow().len() > 1;
+        // If a system has no ACLs, the part `acl` is never imported, so it remains after all other parts are switched.
+        let lacks_only_acls = unswitched == [Part::Acl]
+            && never_imported == unswitched
+            && self.parts.borrow().len() > 1;
         if !lacks_only_acls {
             return false;
         }
@@ -400,7 +403,8 @@ impl Steps {
         }
     }
 
-    /// Copies what has changed during the comparison, with the time limits of checks. Notes checks that no agent runs.
+    /// Copies what has changed during the comparison, now including `DeregisterCriticalServiceAfter` of critical
+    /// checks. Warns about checks that no agent runs.
     async fn after_switch(&self, parts: &[Part], report: &mut Report) -> Result<(), Error> {
         for part in parts {
             let last = self.import.round(&mut Progress::new(*part, Phase::Switched, false)).await?;

@@ -1,4 +1,5 @@
-//! Loads the record from rutter and saves changes of it. Several commands may do so at the same time.
+//! Loads the import's record, which says what has been copied, from rutter and saves changes to it. Several commands
+//! may do so at the same time, so each write names the revision that it is based on.
 
 use super::record::{Phase, Record, Update};
 use super::row::{Part, text};
@@ -60,7 +61,7 @@ impl Store {
         Ok(())
     }
 
-    /// Saves changes, if there are any; with a `guard`, only while this part is in this phase.
+    /// Saves changes, if there are any. With a `guard`, it fails unless the given part is still in the given phase.
     pub async fn save(
         &mut self,
         rutter: &System,
@@ -86,7 +87,8 @@ impl Store {
     }
 }
 
-/// Writes pages and returns the new revision; `None` if the record had another one.
+/// Writes pages, deleting each page without text, and returns the new revision. Returns `None` if another command has
+/// changed the record since `revision`.
 async fn put(
     rutter: &System,
     mut revision: String,

@@ -94,7 +94,7 @@ impl System {
         System { datacenter, secrets, ..System::with_backend(product, backend) }
     }
 
-    /// A Consul of which only this file is left.
+    /// A stand-in for Consul when a snapshot is imported. It provides a name for messages, and rejects all requests.
     pub fn of_snapshot(file: &str) -> System {
         System::with_backend(Product::Consul, Backend::Snapshot { file: file.to_owned() })
     }
@@ -135,7 +135,8 @@ impl System {
         }
     }
 
-    /// Sends a request; `path` may have parameters. The error is for responses that any request would get.
+    /// Sends a request; `path` may include parameters. Fails if the system is unavailable as a whole. A response that
+    /// rejects only this request is returned as `Ok`.
     pub async fn send(
         &self,
         method: Method,
@@ -165,7 +166,8 @@ impl System {
         self.listing(path, &self.get(path).await?, |bytes| serde_json::from_slice(bytes))
     }
 
-    /// The same for a long list, whose objects are parsed one at a time and are not in the result.
+    /// Like `read`, but passes the objects of a list to `each` one at a time, which saves memory. The returned listing
+    /// does not contain them.
     pub async fn read_each(
         &self,
         path: &str,
@@ -205,7 +207,7 @@ impl System {
             {
                 return Ok(Some(Listing { is_filtered: true, ..Listing::default() }));
             }
-            _ if is_about_kind(response) => return Ok(None),
+            _ if is_unknown_entry_kind(response) => return Ok(None),
             _ => return Err(self.rejected("GET", path, &self.diagnostic(response))),
         };
 
@@ -293,6 +295,6 @@ fn is_unavailable(response: &Response) -> bool {
 }
 
 /// Whether a version of Consul rejects a kind of config entry that it does not know.
-fn is_about_kind(response: &Response) -> bool {
+fn is_unknown_entry_kind(response: &Response) -> bool {
     String::from_utf8_lossy(&response.body).contains("invalid config entry kind")
 }

@@ -46,10 +46,11 @@ impl UnknownFields {
             for name in self.0.get(id).into_iter().flatten() {
                 let holders = objects_with(name, &row.body, "");
 
-                // If different parts of the row have this name, one may be a field that rutter knows. The row stays refused.
-                let parts: BTreeSet<_> =
+                // If the name occurs at different paths, apart from array indexes, one of them may be a field that
+                // rutter knows. Nothing is removed then, and the row stays refused.
+                let paths: BTreeSet<_> =
                     holders.iter().map(|it| it.replace(char::is_numeric, "")).collect();
-                if parts.len() != 1 {
+                if paths.len() != 1 {
                     continue;
                 }
 

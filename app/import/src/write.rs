@@ -95,7 +95,8 @@ impl Writer<'_> {
         }
     }
 
-    /// Removals are first, so that their names are free. An object is written after those that it refers to.
+    /// Changes the ACL objects. Removals come first, so that their names are free. An object is written after the
+    /// objects that it refers to.
     async fn objects(&self) -> Result<RowFailures, Error> {
         let mut failures = RowFailures::new();
         for kind in acl::KINDS.into_iter().rev() {
@@ -183,7 +184,10 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// A node that is alive keeps its name from any other id. Its liveness check is removed first; the next round restores it.
+    /// The requests that allow nodes to be registered with a new id.
+    ///
+    /// The target refuses a new id for a node that is alive. So the node's liveness check is removed first, and the
+    /// next round restores it.
     fn name_releases(&self) -> impl Iterator<Item = Request> {
         let nodes = self.writes().filter(|(id, _)| matches!(id, Id::Node(_)));
         let has_new_id = |(id, new): &(&Id, &Row)| {
@@ -259,14 +263,15 @@ impl Writer<'_> {
         request.with("cas", self.index_of(id))
     }
 
-    /// Removals are first, so that a renamed query gets its id again.
+    /// The requests that change prepared queries. Removals come first, so that a renamed query can reuse its id.
     fn queries(&self) -> impl Iterator<Item = Request> {
-        let at = |row: &Row| path("/v1/query/", &row.context);
-        let removals =
-            self.removals().map(move |(id, row)| Request::new(id, Method::DELETE, at(row), None));
+        let path_of = |row: &Row| path("/v1/query/", &row.context);
+        let removals = self
+            .removals()
+            .map(move |(id, row)| Request::new(id, Method::DELETE, path_of(row), None));
         removals.chain(self.writes().map(move |(id, row)| {
             match self.target.rows.get(id) {
-                Some(old) => Request::new(id, Method::PUT, at(old), Some(&row.body)),
+                Some(old) => Request::new(id, Method::PUT, path_of(old), Some(&row.body)),
                 None => Request::new(id, Method::POST, "/v1/query", Some(&row.body))
                     .with("import-id", &row.context),
             }
@@ -331,13 +336,14 @@ impl Writer<'_> {
         self.system.unwritten.update(|rows| rows.saturating_sub(ids.len()));
 
         let failure = match response.status {
+            // The body `false` means that the check-and-set failed.
             StatusCode::OK if is_false(&response) => RowFailure::Raced,
             StatusCode::OK => return Ok(RowFailures::new()),
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
                 let why = self.system.diagnostic(&response);
                 return Err(self.system.rejected(method.as_str(), &path, &why));
             }
-            // Both systems refuse such a path without a word.
+            // Both systems refuse such a path without giving a reason, so the reason is supplied here.
             StatusCode::BAD_REQUEST if ids.iter().any(is_unprintable_key) => {
                 RowFailure::refused(format!(
                     "the key has an unprintable character; rename it, or set disable_http_unprintable_char_filter in {}",
@@ -407,6 +413,7 @@ fn registration(rows: &[(&Id, &Row)]) -> Request {
                 for (name, value) in row.body.as_object().into_iter().flatten() {
                     body[if name == "Meta" { "NodeMeta" } else { name }] = value.clone();
                 }
+                // A registration without an address is accepted only with this flag.
                 body["SkipNodeUpdate"] = row.text("Address").is_empty().into();
                 continue;
             }

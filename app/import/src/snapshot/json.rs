@@ -23,7 +23,7 @@ const WITH_NANOSECONDS: [&str; 2] = ["JWKSCluster", "TimeoutFilter"];
 
 /// Structures in which a number that is 0 differs from a missing one.
 const WITH_ZEROS: [&str; 2] = ["Weights", "Limits"];
-/// Other fields of that kind.
+/// Individual fields for which 0 differs from a missing value.
 const ZEROS: [&str; 4] =
     ["BaseEjectionTime", "EnforcingConsecutive5xx", "MaxEjectionPercent", "MaxRequestHeadersKB"];
 
@@ -37,17 +37,17 @@ pub fn decode(mut source: impl Read) -> io::Result<Packed> {
     Ok(rmpv::decode::read_value_with_max_depth(&mut source, MAX_DEPTH)?)
 }
 
-/// Converts a record. `code` is that of its [`RecordType`].
+/// Converts a record to JSON. `code` is the byte that encodes its [`RecordType`].
 pub fn record(code: u8, record: Packed) -> io::Result<Value> {
     let kind = RecordType::of(code);
 
     let mut object = Map::new();
     let record = match (kind, record.as_slice()) {
-        // A config entry is bytes, with its kind and then a request.
+        // A config entry is a byte string that contains two encoded values: its kind, and a request with the entry.
         (RecordType::ConfigEntry, Some(mut bytes)) => {
             object.insert("Kind".into(), value(&decode(&mut bytes)?, "", false));
             let entry = &decode(bytes)?["Entry"];
-            // `proxy-defaults` is bytes once more.
+            // An entry of the kind `proxy-defaults` is wrapped in another byte string.
             entry.as_slice().map_or_else(|| Ok(entry.clone()), decode)?
         }
         _ => record,
@@ -116,8 +116,8 @@ fn field(parent: &str, name: String, packed: &Packed) -> Option<(String, Value)>
         value(packed, &name, false)
     };
 
-    let is_given = value.is_number() && (WITH_ZEROS.contains(&parent) || ZEROS.contains(&&*name));
-    let is_kept = value.is_object() || value.is_array() || is_given || !is_empty(&value);
+    let keeps_zero = value.is_number() && (WITH_ZEROS.contains(&parent) || ZEROS.contains(&&*name));
+    let is_kept = value.is_object() || value.is_array() || keeps_zero || !is_empty(&value);
     (is_kept && !INTERNAL.contains(&&*name)).then_some((name, value))
 }
 

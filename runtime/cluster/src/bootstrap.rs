@@ -1,7 +1,8 @@
 //! When a server without a cluster creates one, and of which servers.
 //!
-//! Each waiting server decides for itself from the members that it knows. Only one of them may create the cluster:
-//! that with the lowest ID in the log among those with an expectation. The others wait until it adds them.
+//! Each waiting server decides for itself from the members that it knows. Only one server may
+//! create the cluster: among the servers with `-bootstrap-expect`, the server with the lowest Raft
+//! ID. The others wait until it adds them.
 //!
 //! | the alive servers of the datacenter | this server |
 //! |---|---|
@@ -22,7 +23,7 @@ pub(crate) struct Candidate {
     pub name: String,
     /// Its address for other servers, as `ip:port`.
     pub address: String,
-    /// What it publishes.
+    /// What it publishes about itself by gossip.
     pub tags: ServerTags,
 }
 
@@ -31,12 +32,12 @@ pub(crate) struct Candidate {
 pub(crate) enum Step {
     /// Wait for more servers.
     Wait {
-        /// How many it expects.
+        /// How many servers it expects; 0 if no server was started with `-bootstrap-expect`.
         expected: u32,
-        /// How many there are, with itself.
+        /// How many servers are alive, including this one.
         found: u32,
     },
-    /// Wait until the cluster of this server adds it, or until this server has created one.
+    /// Wait to be added to the cluster that the named server is in, or is going to create.
     Join(String),
     /// Wait until an operator has corrected the configuration.
     Blocked(String),

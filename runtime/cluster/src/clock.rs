@@ -1,4 +1,5 @@
-//! The two times of a node, neither of which one wrong clock changes (invariant 3).
+//! A node keeps two times, and a single wrong clock in the cluster affects neither of them
+//! (invariant 3).
 //!
 //! **The time of day** is the median of the servers' wall clocks (`agreement`, `comparison`). Tokens and certificates
 //! are judged by it.
@@ -54,9 +55,10 @@ pub(crate) struct Clock {
 enum Trust {
     /// Too few servers have responded since the start. The time of the log goes on from the catalog's.
     Unknown,
-    /// Their clocks differ, and no majority decides.
+    /// The servers' clocks differ, and there is no majority for one time.
     Guessed,
-    /// From now on, the time of the log makes no steps.
+    /// The time of day is reliable. From now on the time of the log is only slewed towards it, and
+    /// no longer jumps to it.
     Settled,
 }
 
@@ -117,11 +119,12 @@ impl Clock {
 
     /// Waits until the time of day rests on enough clocks.
     pub async fn known(&self) {
-        // The sender is part of `self`.
+        // This cannot fail, because `self` owns the sender.
         let _ = self.trust.subscribe().wait_for(|trust| *trust != Trust::Unknown).await;
     }
 
-    /// Takes over the time of a view, before that is published.
+    /// Keeps the time of the log from falling behind the catalog's time. Called before a view of
+    /// the catalog is published.
     pub fn follow(&self, catalog: Timestamp) {
         let mut reading = self.advanced();
         let time = Duration::from_millis(catalog.0);
@@ -136,7 +139,8 @@ impl Clock {
         }
     }
 
-    /// Forgets how far the time of the log had come: an operator has set it.
+    /// Restarts the time of the log after an operator has set it: from the catalog's time, or from
+    /// the time of day if that is known and later.
     pub fn begin_again(&self, catalog: Timestamp) {
         let mut reading = self.advanced();
         reading.catalog = Duration::from_millis(catalog.0);
@@ -186,11 +190,13 @@ impl Clock {
         *self.trust.borrow() == Trust::Settled
     }
 
+    /// By how many milliseconds `time` is ahead of the monotonic clock now.
     fn offset(&self, time: Timestamp) -> Offset {
         time.0.cast_signed().saturating_sub(milliseconds(self.machine.monotonic()))
     }
 
-    /// The wall clock, unless it is clearly outside of what the other clocks allow.
+    /// The time of day: the wall clock or, if that is clearly outside the range that the other
+    /// clocks allow, the nearest end of the range.
     fn corrected(&self, monotonic: Duration) -> Duration {
         let wall = self.machine.wall();
         let base = milliseconds(monotonic);

@@ -1,6 +1,7 @@
 //! The faults that each server sees, for `operator health` and `doctor`. No leader is needed for them.
 //!
-//! A server tries its connection to each other one when it is requested to, so no finding outlives its cause.
+//! Each request makes a server test its connections to the other servers anew, so no finding
+//! outlives its cause.
 
 use crate::leader::silence;
 use crate::log::all;
@@ -140,6 +141,7 @@ fn of_agent_clocks(listed: &[gossip::Member]) -> impl Iterator<Item = Condition>
     })
 }
 
+/// Reports a reachable server that uses ACLs without verifying the certificates of other servers.
 /// ACLs protect nothing from a machine that can pass for a server.
 fn of_tls(members: &Members) -> Option<Condition> {
     let tls = members.tls.as_ref()?;
@@ -160,7 +162,8 @@ fn of_tls(members: &Members) -> Option<Condition> {
         return Some(condition);
     }
 
-    // `operator secure` leaves the TLS of configured files alone.
+    // The usual remedy, `operator secure`, does not change TLS that is set up with configured
+    // files.
     Some(condition.with_remedy(
         "set verify_incoming and verify_server_hostname in tls.internal_rpc on all servers, and run `rutter reload` \
          on each",

@@ -26,10 +26,12 @@ const RATE: u32 = 64;
 /// A coordinate is written again when distances may have changed by this many seconds.
 const MOVEMENT_MIN: f64 = 0.0005;
 
-/// So many of the first writes do not depend on movement: short distances are learned in steps below that limit.
+/// This many writes after the start happen even without movement, because short distances are
+/// learned in steps below `MOVEMENT_MIN`.
 const SETTLING_WRITES: u32 = 3;
 
-/// The format of the log that has coordinates. A server that reads only earlier ones would stop at such an entry.
+/// The log format that introduced coordinates. A server that reads only earlier formats would stop
+/// at such an entry.
 const LOG_FORMAT: u32 = 8;
 
 /// How long a client agent waits for the row of its node.
@@ -46,7 +48,7 @@ pub fn publish_coordinate(
     Box::pin(publisher.run(gossip.coordinate()))
 }
 
-/// A coordinate of gossip as the catalog has it.
+/// Converts gossip's coordinate into the catalog's type.
 pub(crate) fn convert(coordinate: Coordinate) -> model::Coordinate {
     let Coordinate { vector, error, adjustment, height } = coordinate;
     model::Coordinate { vec: vector, error, adjustment, height }

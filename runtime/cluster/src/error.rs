@@ -1,4 +1,4 @@
-//! The errors of a start.
+//! Why a node fails to start.
 
 use crate::peers_file::PeersFileError;
 use std::io;

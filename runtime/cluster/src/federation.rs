@@ -1,5 +1,6 @@
-//! The other datacenters. Each node follows each of them as a client agent follows its own, from the first request until
-//! nobody has needed it for a while. Servers connect directly; client agents go through their server.
+//! Access to other datacenters. A node follows the catalog of another datacenter in the way that a
+//! client agent follows its own, from the first request until nobody has needed it for a while.
+//! Servers connect directly, and client agents go through their server.
 //!
 //! | to find | look in |
 //! |---|---|
@@ -31,7 +32,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tracing::info;
 
-/// From this difference between the clocks of two datacenters on, it is reported.
+/// A difference between the clocks of two datacenters is reported if it is at least this large.
 const CLOCKS_APART: Duration = Duration::from_secs(60);
 
 /// Another datacenter that this node follows.
@@ -126,10 +127,12 @@ impl Datacenters {
     }
 
     async fn changed(&self, since: &Arc<Vec<Arc<RemoteDatacenter>>>) {
-        // The sender is part of `self`.
+        // This cannot fail, because `self` owns the sender.
         let _ = self.list.subscribe().wait_for(|now| !Arc::ptr_eq(now, since)).await;
     }
 
+    /// The findings for an operator: shared names, unreachable datacenters, differing clocks, and a
+    /// missing primary.
     fn problems(&self) -> Vec<Condition> {
         let twins = lock(&self.twins).clone();
         let mut problems =

@@ -1,7 +1,7 @@
-//! Follows the members: what each server does with them, as the leader or not.
+//! How every server, whether it leads or not, reacts to changes of the gossip members.
 //!
 //! A server publishes its cluster, remembers where the others are, and, as long as it has no cluster, decides whether
-//! to create one (`bootstrap`). Without a leader it searches the others.
+//! to create one (`bootstrap`). Without a leader it searches for the other servers.
 
 use crate::addresses::Addresses;
 use crate::bootstrap::{Candidate, Step, next_step};
@@ -32,13 +32,13 @@ pub(crate) async fn follow(this: Arc<Members>, gossip: Gossip, addresses: Arc<Ad
     let mut members = gossip.members();
     let mut leadership = this.consensus.leadership();
     let mut last_step = None;
-    let mut is_reported = false;
+    let mut has_warned_of_join = false;
     let mut remembered = Remembered::default();
 
     loop {
         let now = Arc::clone(&members.borrow_and_update());
-        if !is_reported && this.port.is_closed() && gossip.counts().dropped_closed > 0 {
-            is_reported = true;
+        if !has_warned_of_join && this.port.is_closed() && gossip.counts().dropped_closed > 0 {
+            has_warned_of_join = true;
             warn!(
                 "another node tries to join, which this server's data from an older version does not allow; if that \
                  is intended, run `rutter operator allow-join`"
@@ -63,7 +63,7 @@ pub(crate) async fn follow(this: Arc<Members>, gossip: Gossip, addresses: Arc<Ad
                 if !is_settled || this.consensus.status().cluster_id.is_some() {
                     continue;
                 }
-                found(&this, servers).await;
+                create_cluster(&this, servers).await;
             } else if is_new {
                 report_step(&step);
             }
@@ -104,6 +104,7 @@ pub(crate) async fn search(
         let now = Arc::clone(&members.borrow_and_update());
         let has_leader = leadership.borrow_and_update().leader.is_some();
 
+        // A lone server can be its own leader, but still searches if it knows addresses to try.
         if has_leader && (now.len() > 1 || !has_addresses) {
             this.search.end();
             drop(now);
@@ -169,7 +170,7 @@ fn candidates(members: &[Member]) -> Vec<Candidate> {
 }
 
 /// Creates a cluster of these servers. After a failure it pauses, and the caller tries again.
-async fn found(this: &Members, servers: &[Candidate]) {
+async fn create_cluster(this: &Members, servers: &[Candidate]) {
     let names: Vec<&str> = servers.iter().map(|server| server.name.as_str()).collect();
     info!(servers = format!("[{}]", names.join(" ")), "cluster founded");
 
@@ -186,7 +187,8 @@ async fn found(this: &Members, servers: &[Candidate]) {
 pub(crate) struct Remembered(Option<Vec<SocketAddr>>);
 
 impl Remembered {
-    /// The addresses to store, servers first; `None` if they are the same, or after a restart not known yet.
+    /// Returns the addresses to store, servers first. Returns `None` if they have not changed, or
+    /// if this node knows only itself, so that a restart does not erase the stored addresses.
     pub fn update(&mut self, own: &str, members: &[Member]) -> Option<Vec<SocketAddr>> {
         let others = members.iter().filter(|member| {
             member.name != own && matches!(member.status, Status::Alive | Status::Failed)

@@ -1,4 +1,5 @@
-//! The format of the cluster: the lowest that any of its servers reads. The leader appends no entry above it.
+//! The format of the cluster: the newest version of the log's encoding that all its servers can
+//! read. The leader appends no entry in a newer format.
 //!
 //! So during an upgrade no server receives what it cannot apply, and each can go back until the last one is upgraded.
 //! A server that has failed still counts, because it may return with its old version.
@@ -14,10 +15,11 @@ use tokio::sync::watch;
 /// The members, and their changes.
 type Members = watch::Receiver<Arc<Vec<Member>>>;
 
-/// Decides which entries the leader may append. It allows all until it follows a cluster.
+/// Decides which entries the leader may append. Until `follow` is called, every entry is allowed.
 #[derive(Default)]
 pub(crate) struct ClusterFormat {
-    /// The log has entries of this format already, so nearly all entries need one comparison.
+    /// The newest format that the log is known to contain. Entries up to it are allowed without
+    /// looking at the servers, which is the usual case.
     used: AtomicU32,
     cluster: OnceLock<FollowedCluster>,
 }
@@ -59,7 +61,7 @@ impl ClusterFormat {
 
 /// Why the cluster cannot use a format yet.
 ///
-/// A server that gossip has forgotten does not count: if it returns with an older version, it ends with a message.
+/// A server that gossip has forgotten does not count: if it returns with an older version, it exits with an error.
 fn obstacle(format: u32, own: u32, status: &Status, members: &[Member]) -> Option<String> {
     if format > own {
         return Some(format!(

@@ -1,4 +1,5 @@
-//! How far each server of the log has come. Each reports it itself.
+//! The health of the Raft servers. Each server is asked for its own position in the log, its last
+//! contact with the leader and its disk space.
 
 use crate::log::all;
 use crate::members::Members;
@@ -38,9 +39,12 @@ pub(crate) async fn examine(members: &Members) -> Result<Vec<ServerHealth>, Memb
     for request in requests {
         states.push(match request {
             Some(sent) => {
+                // The three errors are a failed task, the timeout and a failed call. All mean no
+                // contact.
                 let response = sent.await.ok().and_then(Result::ok).and_then(Result::ok);
                 response.and_then(|response| State::decode(&response))
             }
+            // This server sends no request to itself.
             None => Some(own_state(members)),
         });
     }

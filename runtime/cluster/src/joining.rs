@@ -40,7 +40,8 @@ const CLUSTERS_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a cloud or a program may take to list the nodes.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The most nodes of such a list that are joined; one is enough to learn of all.
+/// The most nodes that are joined from the result of one lookup. A single node is enough to learn
+/// of all others.
 const MAX_FOUND: usize = 256;
 
 /// The most addresses whose problem a condition names.
@@ -49,9 +50,10 @@ const MAX_NAMED: usize = 5;
 /// Whose members a node joins after its start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pool {
-    /// Those of its cluster, or of any one cluster while it has none.
+    /// The members of its own cluster, or of any single cluster while it belongs to none.
     OwnCluster,
-    /// Any of the datacenter: a server that has never had another member, such as one with `-dev`.
+    /// Any node of the datacenter. This is for a server that has never had another member, such as
+    /// one with `-dev`.
     AnyCluster,
     /// The servers of all datacenters.
     Wan,
@@ -208,7 +210,8 @@ pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(),
         attempt.run(gossip).await;
 
         if attempt.problems.is_empty() {
-            // The other nodes may not be listed yet.
+            // A lookup may not list the other nodes yet. Recording a problem makes the loop try
+            // again if no node was joined.
             for lookup in &join.lookups {
                 attempt.problems.push(format!("{}: found only this node", lookup.name));
             }
@@ -300,7 +303,8 @@ pub(crate) fn split(text: &str, default_port: u16) -> Option<(&str, u16)> {
     (!host.is_empty()).then_some((host, port))
 }
 
-/// At the configured address of a failed server, expects its datacenter: an unrelated one may have the address now.
+/// Where a target is the address of a failed server, accepts only a server of the same datacenter.
+/// An unrelated datacenter may have taken over the address.
 pub(crate) fn expect_known(attempt: &mut Attempt, wan: &Gossip) {
     for member in wan.members().borrow().iter().filter(|it| it.status == gossip::Status::Failed) {
         if let Some(expected) = attempt.targets.get_mut(&member.address) {

@@ -44,7 +44,8 @@ use tracing::{info, warn};
 /// How long after a rejected or failed write a duty tries again.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// If the task wakes this much too late, renewals may be waiting too, and sessions are extended.
+/// If the task wakes this much too late, the process was starved of CPU time. Renewals may then be
+/// waiting unread, so sessions are extended.
 const STARVED: Duration = Duration::from_millis(200);
 
 /// The maximum number of sessions that one entry ends.
@@ -186,8 +187,9 @@ impl Runner {
         // If the clocks are not compared in time, the time of the log goes on from the catalog's time.
         let _ = tokio::time::timeout(COMPARISON_WAIT, self.clock.known()).await;
 
-        // Before this server is ready, so that its first clients find the initial token.
-        let has_acl = self.correct_acl(true).await;
+        // ACLs are set up before this server reports ready, so that its first clients find the
+        // initial token. If that fails, `follow_acl` repeats the setup of a new leader.
+        let is_acl_set_up = self.correct_acl(true).await;
 
         let servers = async {
             match LogServers::new(&self.member_sync) {
@@ -214,13 +216,13 @@ impl Runner {
             () = schedule => {}
             () = servers => {}
             () = self.forget_enrolments() => {}
-            () = self.follow_acl(!has_acl) => {}
+            () = self.follow_acl(!is_acl_set_up) => {}
         }
     }
 
     /// Sleeps until a session expires, a duty is due or the members change, and does what is due. Never returns.
     async fn run_schedule(&self) {
-        // A renewal between two terms may have started a timer.
+        // Reset the timers, because a renewal that arrived between two terms may have started one.
         self.sessions.pause();
 
         let subscription = self.access.reader.subscribe(&[Watch::Sessions(Tenant::DEFAULT)]);
@@ -284,7 +286,7 @@ impl Runner {
         }
     }
 
-    /// Ends expired sessions and runs the duties that are due, except that for critical checks.
+    /// Ends expired sessions and runs the duties that are due, except `deregister_critical`.
     async fn run_due(&self, schedule: &mut Schedule, state: &mut SyncState) {
         let now = Instant::now();
 
@@ -393,7 +395,8 @@ impl Runner {
     }
 }
 
-/// Waits for a change of what is known about the members; for ever if this server is always alone.
+/// Waits for the next value of a channel about the members. Never returns if the channel is closed,
+/// as on a server that is always alone.
 async fn next_change<T>(members: &mut watch::Receiver<T>) {
     if members.changed().await.is_err() {
         std::future::pending().await

@@ -1,6 +1,7 @@
 //! Backups of the catalog: `rutter snapshot` and `/v1/snapshot`.
 //!
-//! A server writes an archive from an immutable view while it is sent. Any node restores one, by ordinary writes.
+//! A server writes an archive from an immutable view of the catalog, and streams it as it goes. Any
+//! node can restore an archive, because a restore consists of ordinary writes.
 //!
 //! | to find | look in |
 //! |---|---|
@@ -69,7 +70,8 @@ impl ServerBackups {
     /// Refuses the archive of another cluster if it would replace what clients have written to this one. Otherwise
     /// decides which certificate authority the cluster has after the restore.
     ///
-    /// So a new cluster accepts any archive, and afterwards the others of the same origin.
+    /// `origin` is the ID of the cluster that wrote the archive. A new cluster accepts any archive,
+    /// and after that restore it also accepts further archives of the same origin.
     pub async fn admit(&self, origin: Uuid) -> Result<RestoredAuthority, BackupError> {
         let view = self.reader.current(Consistency::Default).await?;
         let own = self.cluster()?;
@@ -123,7 +125,7 @@ impl ServerBackups {
         let index = view.index();
         let view = view.for_backup();
         tokio::task::spawn_blocking(move || {
-            let mut out = BufWriter::with_capacity(CHUNK_BYTES, Sending(&sender));
+            let mut out = BufWriter::with_capacity(CHUNK_BYTES, ChunkWriter(&sender));
             if let Err(error) = archive::write(&view, provenance, sealed_key, &mut out) {
                 // Usually the error is that the receiver has gone.
                 let _ = sender.blocking_send(Err(refused(error)));
@@ -134,7 +136,9 @@ impl ServerBackups {
         Ok(Backup { index, chunks })
     }
 
-    /// The value of [`Archive::sealed_key`]. If the key is lost, the catalog is saved without it.
+    /// Encrypts the key of the active root certificate with the operator's secret, for
+    /// [`Archive::sealed_key`]. Returns an empty text if the cluster has no authority, and `None`
+    /// if the key is lost.
     async fn sealed_key(&self, view: &View, secret: Secret) -> Result<Option<String>, BackupError> {
         let Ok(Some(authority)) = view.authority() else { return Ok(Some(String::new())) };
 
@@ -176,9 +180,9 @@ fn refused(error: impl ToString) -> BackupError {
 }
 
 /// Sends what is written as chunks, and blocks while the receiver is behind.
-struct Sending<'s>(&'s mpsc::Sender<Result<Bytes, BackupError>>);
+struct ChunkWriter<'s>(&'s mpsc::Sender<Result<Bytes, BackupError>>);
 
-impl Write for Sending<'_> {
+impl Write for ChunkWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let sent = self.0.blocking_send(Ok(Bytes::copy_from_slice(bytes)));
         sent.map(|()| bytes.len()).map_err(|_| io::ErrorKind::BrokenPipe.into())

@@ -22,7 +22,7 @@ struct Download {
 }
 
 impl Pages {
-    /// Keeps an archive until its next chunk is requested.
+    /// Keeps an archive until its next chunk is requested, or until `IDLE_LIMIT` has passed.
     pub fn keep(&self, id: u64, backup: Backup) {
         self.lock().insert(id, Download { backup, last_request: Instant::now() });
 

@@ -23,11 +23,11 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 use uuid::Uuid;
 
-/// The size of a chunk. Other writes wait for at most one.
+/// The size of a chunk. Each chunk is one log entry, so other writes never wait for more than this.
 const CHUNK_BYTES: usize = 512 << 10;
 
-/// How long a step is repeated while there is no leader or its outcome is unknown. The catalog remembers outcomes for
-/// longer.
+/// How long a step is repeated while there is no leader or its outcome is unknown. The catalog
+/// remembers the outcomes of requests for longer than this, so it recognises every repetition.
 const TIMEOUT: Duration = Duration::from_millis(catalog::REQUEST_WINDOW * 3 / 4);
 
 /// The time between two attempts of a step.
@@ -75,27 +75,29 @@ impl Restorer {
         let origin = archive.provenance.cluster;
         let keeps_settings = check(protection)?;
         let authority = match destination.admit(credential.clone(), origin).await {
-            // The cluster is in use, so its nodes and services depend on its roots.
+            // `force` overrides the refusal. The cluster is in use, so it keeps the root
+            // certificates on which its nodes and services depend.
             Err(BackupError::Refused(_)) if force => RestoredAuthority::OfCluster,
             admitted => admitted?,
         };
 
-        // The key comes first, so that its root is never without it.
+        // Store the key first, so that the restored root certificate is never without its key.
         if let Some(key) = unseal(&archive, secret).await? {
             destination.keep_key(credential.clone(), key).await?;
         }
 
+        // Only entries of a newer format keep the cluster's ACL settings through a restore.
         let stored = archive.contents.format;
-        let with_settings =
+        let entry_format =
             if keeps_settings { stored.max(Restore::KEEPS_SETTINGS) } else { stored };
 
         let mut steps =
             chunks.into_iter().map(RestoreStep::Chunk).chain([RestoreStep::Finish(origin)]);
         let step = steps.next().expect("the last step exists");
-        let best =
-            Restore { id: Uuid::new_v4(), format: with_settings, number: 0, step, authority };
+        let preferred =
+            Restore { id: Uuid::new_v4(), format: entry_format, number: 0, step, authority };
 
-        let first = self.begin(best, stored, &author, &credential).await?;
+        let first = self.begin(preferred, stored, &author, &credential).await?;
         let mut index = Index(0);
         for (number, step) in (1..).zip(steps) {
             index =
@@ -159,6 +161,8 @@ impl Restorer {
         };
 
         let deadline = Instant::now() + TIMEOUT;
+        // Once the last step may have been applied, no later error may claim that nothing has
+        // changed.
         let mut unknown = None;
         loop {
             let error = match self.writer.propose(proposal.clone()).await {
@@ -171,11 +175,14 @@ impl Restorer {
 
             let may_repeat = match error {
                 WriteError::Unknown(_) | WriteError::Busy => true,
+                // A restore that has begun waits for a new leader, so that its chunks are not
+                // wasted.
                 WriteError::NoLeader => !is_first,
                 _ => false,
             };
 
-            // Whatever became of an earlier step, the catalog is unchanged without the last one.
+            // Only the last step changes the catalog. An unknown outcome of an earlier step is
+            // therefore reported as a plain failure.
             let error = match error {
                 WriteError::Unknown(_) if is_last => {
                     unknown = Some(error.clone());
@@ -216,10 +223,10 @@ struct Received {
 
 /// Verifies an archive, and returns its state in compressed chunks. Blocks.
 fn receive(chunks: mpsc::Receiver<Bytes>) -> Result<Received, ArchiveError> {
-    let mut state = DeflateEncoder::new(Cutting::default(), Compression::fast());
-    let archive = archive::read(&mut Receiving { chunks, current: Bytes::new() }, &mut state)?;
+    let mut state = DeflateEncoder::new(ChunkSplitter::default(), Compression::fast());
+    let archive = archive::read(&mut ChunkReader { chunks, current: Bytes::new() }, &mut state)?;
 
-    let Cutting { mut chunks, last } = state.finish()?;
+    let ChunkSplitter { mut chunks, last } = state.finish()?;
     chunks.push(last.into());
 
     let protection = Protection::of_backup(&archive.contents, &chunks).map_err(io::Error::other)?;
@@ -227,12 +234,12 @@ fn receive(chunks: mpsc::Receiver<Bytes>) -> Result<Received, ArchiveError> {
 }
 
 /// Reads the chunks of a channel as one stream.
-struct Receiving {
+struct ChunkReader {
     chunks: mpsc::Receiver<Bytes>,
     current: Bytes,
 }
 
-impl Read for Receiving {
+impl Read for ChunkReader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while self.current.is_empty()
             && let Some(next) = self.chunks.blocking_recv()
@@ -248,12 +255,12 @@ impl Read for Receiving {
 
 /// Cuts what is written into chunks.
 #[derive(Default)]
-struct Cutting {
+struct ChunkSplitter {
     chunks: Vec<Bytes>,
     last: Vec<u8>,
 }
 
-impl Write for Cutting {
+impl Write for ChunkSplitter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.last.len() == CHUNK_BYTES {
             let full = std::mem::replace(&mut self.last, Vec::with_capacity(CHUNK_BYTES));

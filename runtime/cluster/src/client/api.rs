@@ -25,6 +25,7 @@ pub(super) struct Api(pub Arc<ClientState>);
 impl ServerApi for Api {
     fn send(&self, request: ApiRequest) -> BoxFuture<'_, Result<ApiResponse, WriteError>> {
         Box::pin(async move {
+            // The server keeps the rest of a long response under this ID, as it does with a backup.
             let id = super::replicator::random();
             let is_read = request.method == "GET";
             let response = self.0.pass_on(Forwarded::new(id, request), is_read).await?;
@@ -63,7 +64,8 @@ impl ClientState {
         }
     }
 
-    /// Repeats a request at the next server, unless it may have changed something.
+    /// Sends a request to the server. If that server is lost, repeats the request at the next
+    /// server, unless it is a write that may have been executed.
     async fn pass_on(&self, request: Forwarded, is_read: bool) -> Result<Response, Failure> {
         // The client's token is in the HTTP request, and the agent lends it none of its own.
         let request = Operation::Forward(request).authorized_by(Credential::of(&Token::default()));
@@ -79,7 +81,8 @@ impl ClientState {
                 result => return result,
             };
 
-            // A blocking query may outlive several servers, and gets the full time to replace each.
+            // A blocking query may outlive several servers. After each long attempt, the time for
+            // finding another server starts again.
             if sent.elapsed() > TIMEOUT {
                 deadline = None;
             }

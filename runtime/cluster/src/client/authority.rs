@@ -1,4 +1,5 @@
-//! The certificate authority as a client agent reaches it: the roots are among its rows, and a server signs.
+//! The certificate authority as a client agent uses it. The agent reads the root certificates from
+//! its copy of the catalog, and asks a server to sign certificates.
 
 use super::{ClientState, replicator, servers};
 use crate::authority::Server;
@@ -20,10 +21,10 @@ use tokio::time::Instant;
 pub(super) struct Remote {
     pub shared: Arc<ClientState>,
     pub members: tokio::sync::watch::Receiver<Arc<Vec<gossip::Member>>>,
-    /// Whether the agent holds the authority from now on. It does so only after the first use, because older servers
-    /// do not know it.
+    /// Whether the authority's row is pinned in the agent's cache. It is pinned only at its first
+    /// use, because older servers do not know this kind of row.
     pub is_pinned: AtomicBool,
-    /// `None` for another datacenter.
+    /// `None` if this is the authority of another datacenter.
     pub proof: Option<NodeProof>,
 }
 
@@ -64,7 +65,8 @@ impl Remote {
         self.stored().ok_or_else(late)
     }
 
-    /// Adds this node's secret to the request for its certificate; without TLS only the digest.
+    /// Adds this node's secret to the request for its certificate. Without TLS, only the secret's
+    /// digest is sent.
     fn prove(&self, signing: &mut Signing) -> Result<(), CertificateError> {
         let Some(NodeProof { kept, tls }) = &self.proof else { return Ok(()) };
         let secret = kept.node_secret().map_err(|error| {
@@ -84,12 +86,14 @@ impl Remote {
             .ok_or_else(|| CertificateError::Unavailable("no server is known yet".to_owned()))
     }
 
+    /// Executes an operation at a server. Unless it signs this node's own certificate, also waits
+    /// until the agent's rows show its effect.
     async fn call(
         &self,
         credential: Credential,
         mut operation: Operation,
     ) -> Result<Signed, CertificateError> {
-        // A repeated change could rotate twice.
+        // Repeating a change of the configuration could rotate the root certificate twice.
         let is_repeatable = !matches!(operation, Operation::Configure(_));
         let is_for_node = matches!(&operation, Operation::Sign(it) if it.service.is_empty());
         if is_for_node && let Operation::Sign(signing) = &mut operation {

@@ -28,7 +28,7 @@ pub struct BareOptions {
     pub members: BareMembers,
     /// Its own tokens.
     pub tokens: AgentTokens,
-    /// The rows that it holds.
+    /// The rows that it holds even if nobody reads them.
     pub pinned: Interests,
 }
 
@@ -37,7 +37,8 @@ pub struct BareOptions {
 pub struct BareMembers(watch::Sender<Arc<Vec<Member>>>);
 
 impl BareMembers {
-    /// Living servers with these node IDs and addresses, and so many agents.
+    /// Lists living servers with these node IDs and addresses, and `agents` client agents.
+    /// `servers` must not be empty.
     pub fn new(servers: &[(u128, SocketAddr)], agents: usize) -> BareMembers {
         let mut all: Vec<_> = servers.iter().map(|&(id, address)| server(id, address)).collect();
 
@@ -53,6 +54,7 @@ pub struct BareClient {
     /// The interfaces to the catalog.
     pub access: CatalogAccess,
     replicator: JoinHandle<()>,
+    /// Keeps the channel open from which the replicator reads the members.
     _members: BareMembers,
 }
 
@@ -89,6 +91,7 @@ impl BareClient {
         let BareOptions { node, members, tokens, pinned, .. } = options;
         let link = Link::new(route, Presenter::new(node.name.as_str(), Some(tokens)), None);
         let published = Arc::new(Published::new(Acl::Off, Vec::new(), Waiters::default()));
+        // The cache has no practical limit on its size.
         let cache = Cache::new(Acl::Off, Arc::clone(&published), pinned, u64::MAX / 2);
         let shared = ClientState::new(node, published, cache, link, None);
 

@@ -17,9 +17,10 @@ const MAX_BYTES: usize = 2 << 30;
 /// Larger lists of changes are applied on a thread that may block.
 const BLOCKING_BYTES: usize = 64 << 10;
 
-/// An agent's end of a feed.
+/// An agent's end of a feed: a sequence of requests for changes, between which the server remembers
+/// the agent's interests (the sets of rows that it follows).
 pub(super) struct Feed {
-    /// The random number by which the server finds its end.
+    /// A random ID, under which the server keeps its state of this feed.
     agent: u64,
     /// The number of the last request.
     sequence: u64,
@@ -30,7 +31,9 @@ impl Feed {
         Feed { agent: super::replicator::random(), sequence: 0 }
     }
 
-    /// The next request for these rows of a cluster, without tokens.
+    /// Builds the next request for changes to `replica`; the caller adds the tokens. A first
+    /// request lists all interests, because the server does not know them yet. `requested` are new
+    /// interests, whose rows must be sent in full.
     pub fn request(
         &mut self,
         replica: &Replica,
@@ -80,7 +83,8 @@ impl Feed {
 }
 
 impl ClientState {
-    /// For the server that passes a request on to another datacenter: adds the names of the queries.
+    /// If the request is for another datacenter, adds the names of the prepared queries among the
+    /// interests. The local server that relays the request needs them.
     pub(super) fn add_queries(
         &self,
         request: &mut Follow,
@@ -94,7 +98,8 @@ impl ClientState {
     }
 }
 
-/// Decodes changes and applies them, if they are long on a thread that may block.
+/// Decodes changes and applies them. A long list is handled on a blocking thread, so that it does
+/// not stall other tasks.
 pub(super) async fn apply<T: Send + 'static, F: Future<Output = Result<T, Failure>>>(
     bytes: Vec<u8>,
     apply: impl FnOnce(Changes) -> F + Send + 'static,

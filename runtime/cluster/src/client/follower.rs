@@ -1,8 +1,9 @@
 //! Decides which server an agent follows, and when it tries again: a state machine without I/O, clocks or randomness.
 //!
-//! A *round* is one request that a server has answered, or an attempt at every server. After a failure the next server is
-//! tried soon, and all servers again after a pause. Both times grow with the number of members, unless a client waits.
-//! `replicator` performs the actions.
+//! A *round* is one request for changes. It ends when a server has answered, or when every server
+//! has failed. After a failure the next server is tried soon, and after all have failed the agent
+//! pauses. Both delays grow with the number of members, unless a client waits. `replicator`
+//! performs the actions.
 
 use super::leaderless::LeaderlessTimer;
 use super::link::Reached;
@@ -16,7 +17,8 @@ use tokio::time::Instant;
 /// The shortest pause after all servers have failed. It is jittered, so that agents do not return together.
 pub(super) const PAUSE: Duration = Duration::from_secs(1);
 
-/// For each member, the time over which agents spread their next connections.
+/// Agents spread their new connections over a time window, the *spread*. Each member adds this much
+/// to it.
 const SPREAD: Duration = Duration::from_micros(250);
 
 /// The pause grows to this multiple of the spread, so that servers that cannot accept all connections get fewer.
@@ -41,7 +43,7 @@ pub(super) enum Input {
     Started,
     /// The time of a wait has passed, or something has made it pointless.
     Waited,
-    /// A client has ended the wait for this agent's turn.
+    /// A client needs a server now, so the agent has stopped waiting for its turn to connect.
     ClientWaits,
     /// Gossip has ended a pause, because it knows other servers now.
     ServersChanged,
@@ -68,9 +70,11 @@ pub(super) enum Exchange {
         has_leader: bool,
         is_confirmed: bool,
     },
-    /// The request only waited for changes, and has made way for one with more in it.
+    /// The request was only waiting for changes, and was cancelled so that the next request can ask
+    /// for more.
     Cancelled,
-    /// The server must get a first request, which states all that the agent has.
+    /// The agent must start over with a *first request*, which lists all its interests (the sets of
+    /// rows that it follows) and tokens.
     Resend(Resend),
     Failed(String),
 }
@@ -78,15 +82,17 @@ pub(super) enum Exchange {
 /// Why a first request must be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Resend {
-    /// It has restarted, or has forgotten this agent while the agent was stopped.
+    /// The server has restarted, or has forgotten this agent while the agent was stopped.
     #[error("the server does not have this agent's interests")]
     Forgotten,
-    /// Clients have come with tokens of the last run. The response would remove these, and end their requests.
+    /// Since the request was sent, clients have presented tokens that are among the rows saved by
+    /// the last run. Applying the response would remove these tokens, and fail the clients'
+    /// requests.
     #[error("further tokens are in use")]
     NewTokens,
     #[error("the server must send all rows")]
     NeedsAllRows,
-    /// It is of an older version.
+    /// The server is too old to send the names of services without their instances.
     #[error("the server does not send the names of services")]
     LacksNames,
 }
@@ -99,7 +105,7 @@ pub(super) struct Step {
     pub action: Action,
 }
 
-/// Something that takes no time.
+/// A change of state that the replicator publishes at once, before it performs the action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Effect {
     /// The agent no longer follows a server.
@@ -159,7 +165,8 @@ pub(super) struct Follower {
     /// The servers that have failed since the last pause, or since the last response with a leader.
     failed: Vec<Target>,
     last_failure: Option<String>,
-    /// The servers as gossip had them at the last choice.
+    /// The servers that gossip listed when a server was last chosen. A pause ends early if that
+    /// list changes.
     tried: Vec<Member>,
     leaderless: LeaderlessTimer,
     /// The present interval between two choices; see [`REBALANCE`].
@@ -230,7 +237,7 @@ impl Follower {
         match input {
             Input::Started | Input::ServersChanged => Step::only(self.await_turn(known)),
             Input::Waited if is_in_round => self.attempt(known, now),
-            // Only the next round has what this client waits for.
+            // What this client needs is part of the next round, so end the present round early.
             Input::ClientWaits if is_in_round => self.end_round(Reached::Server),
             Input::Waited | Input::ClientWaits => Step::only(Action::BeginRound),
             Input::RoundBegun(demand) => self.on_round(demand, known, now),
@@ -244,6 +251,7 @@ impl Follower {
         }
     }
 
+    /// Begins a round, or rests if nobody has needed this other datacenter for `idle_time`.
     fn on_round(&mut self, demand: Demand, known: Known<'_>, now: Instant) -> Step {
         if demand.is_requested {
             self.needed_until = now + self.idle_time;
@@ -272,6 +280,8 @@ impl Follower {
         }
     }
 
+    /// Starts over with a first request. If first requests keep ending this way, the server counts
+    /// as failed.
     fn on_resend(&mut self, reason: Resend, known: Known<'_>, now: Instant) -> Step {
         let was_first = self.present.as_ref().is_some_and(|present| present.is_new);
         if was_first {
@@ -327,7 +337,8 @@ impl Follower {
         }))
     }
 
-    /// Whether the agent keeps its server without looking at the others. One that finds no leader counts as failed.
+    /// Whether the agent keeps its server without looking at the others. A server that has been
+    /// without a leader for too long is added to `failed`.
     fn stays(&mut self, known: Known<'_>, now: Instant) -> bool {
         let Some(present) = &self.present else { return false };
         let round = self.round.unwrap_or_default();
@@ -359,6 +370,7 @@ impl Follower {
         let Some(server) = chosen.or_else(|| former.clone()) else { return };
 
         let is_new = former.as_ref() != Some(&server);
+        // Back off with each voluntary move, in case the preferred server keeps failing.
         if former.is_some() && self.failed.is_empty() {
             self.rebalance = if is_new { MAX_REBALANCE.min(2 * self.rebalance) } else { REBALANCE };
         }
@@ -367,6 +379,7 @@ impl Follower {
         self.present = Some(Present { server, is_new, until });
     }
 
+    /// Ends a round in which every server has failed, and pauses before all are tried again.
     fn give_up(&mut self, known: Known<'_>) -> Step {
         self.round = None;
         self.has_contact = false;
@@ -384,7 +397,7 @@ impl Follower {
         Step { effects, action: Action::Pause { time, tried: std::mem::take(&mut self.tried) } }
     }
 
-    /// A time between half of this one and all of it.
+    /// A random duration between half of `time` and all of it.
     fn jittered(&mut self, time: Duration) -> Duration {
         time / 2 + self.jitter.below(time / 2)
     }

@@ -1,4 +1,5 @@
-//! Decides when an agent leaves a server that has no leader: it may be cut off, but more often there is an election.
+//! Decides when an agent leaves a server that has no leader. The server may be cut off from the
+//! others, but more often an election is under way, so the agent first waits a moment.
 
 use std::time::Duration;
 use tokio::time::Instant;
@@ -11,7 +12,8 @@ const LIMIT: Duration = Duration::from_secs(1);
 pub(super) struct LeaderlessTimer(Option<Instant>);
 
 impl LeaderlessTimer {
-    /// Notes a response. The time since the one before does not count, because that is long while nothing changes.
+    /// Records a response. The timer starts at the first response without a leader, and not at the
+    /// last response with one, because responses are far apart while nothing changes.
     pub fn on_response(&mut self, has_leader: bool, now: Instant) {
         if has_leader {
             self.0 = None;

@@ -1,4 +1,6 @@
-//! The connection to the server that an agent follows: what is known of it, and the requests for the follower.
+//! The connection to the server that an agent follows. Writes and other calls are sent directly.
+//! Readers that need rows or a confirmation add their needs to the next *round*, the follower's
+//! next request for changes, and wait for its end.
 
 use super::ClientState;
 use super::tokens::Presenter;
@@ -35,7 +37,8 @@ pub(super) struct Link {
     /// What clients have requested since the present round began.
     next: Mutex<Round>,
     wake: Notify,
-    /// How many further pages of changes have arrived.
+    /// Counts the pages of long responses, so that waiting callers can tell that a round makes
+    /// progress.
     pages: AtomicU64,
 }
 
@@ -109,9 +112,10 @@ pub(super) struct Contact {
     pub pool: u64,
     /// By how much the server's clock differs.
     pub clocks_apart: Duration,
-    /// How the last round for another datacenter ended, or that there is none.
+    /// For another datacenter: whether the last round reached a server, or whether the feed is
+    /// idle.
     pub following: rutter_core::Following,
-    /// Whether gossip has no server of that datacenter as alive.
+    /// For another datacenter: whether gossip lists none of its servers as alive.
     pub has_failed: bool,
 }
 
@@ -177,7 +181,8 @@ fn too_slow() -> Failure {
 }
 
 impl Link {
-    /// A link without a server; `age` is that of the rows from the last run.
+    /// A link without a server. `age` is the age of the rows that the last run has saved, if there
+    /// are any.
     pub fn new(route: Route, tokens: Presenter, age: Option<Duration>) -> Link {
         let now = Instant::now();
         let contact = Contact {
@@ -204,7 +209,7 @@ impl Link {
         }
     }
 
-    /// Waits for the end of a round that begins after this call, with what `add` adds to it.
+    /// Lets `add` put the caller's needs into the next round, and waits until that round has ended.
     pub async fn round(&self, add: impl FnOnce(&mut Round)) -> Reached {
         let (sender, reached) = oneshot::channel();
         {
@@ -219,8 +224,8 @@ impl Link {
 
     /// Repeats rounds until one reaches `needed`; returns false if the deadline comes first and no rows arrive.
     ///
-    /// So callers do not notice a change of the server or of the leader. When no server has responded for longer than
-    /// such a change takes, one round is enough to fail.
+    /// The repetition hides a change of the server or of the leader from callers. If no server has
+    /// responded for longer than such a change takes, this gives up after one round.
     pub async fn rounds(
         &self,
         needed: Reached,
@@ -399,7 +404,7 @@ impl Link {
     }
 
     /// Sends a request until a server has executed or refused it, or the time for a change of servers is over.
-    /// `request` gets whether an earlier attempt may have been executed.
+    /// The argument of `request` says whether an earlier attempt may have been executed.
     pub async fn call_repeatedly(
         &self,
         request: impl Fn(bool) -> Authorized,

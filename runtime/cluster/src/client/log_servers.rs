@@ -1,4 +1,4 @@
-//! The servers of a log that this node follows, and an operator's requests about them.
+//! The Raft servers of a datacenter that this node follows, and an operator's requests about them.
 
 use super::ClientState;
 use crate::forward::route::TIMEOUT;
@@ -15,7 +15,8 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// The servers among some members. This is all that a node knows of the members of another datacenter.
+/// The Raft servers of a datacenter. For another datacenter this is the whole `Membership`, because
+/// a node knows only the servers there.
 pub(super) struct LogServers {
     pub shared: Arc<ClientState>,
     pub members: watch::Receiver<Arc<Vec<gossip::Member>>>,
@@ -26,7 +27,7 @@ impl LogServers {
         Arc::clone(&self.members.borrow())
     }
 
-    async fn at_server(
+    async fn call_server(
         &self,
         credential: Credential,
         operation: Operation,
@@ -37,7 +38,7 @@ impl LogServers {
 }
 
 /// Refuses a request that only a member of that datacenter can execute.
-fn elsewhere() -> BoxFuture<'static, Result<(), MembershipError>> {
+fn refuse_as_non_member() -> BoxFuture<'static, Result<(), MembershipError>> {
     let text = "send this to a node of that datacenter";
     Box::pin(std::future::ready(Err(MembershipError::Refused(text.to_owned()))))
 }
@@ -48,14 +49,14 @@ impl Membership for LogServers {
     }
 
     fn join(&self, _: SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>> {
-        elsewhere()
+        refuse_as_non_member()
     }
 
     fn force_leave(&self, _: String, _: bool) -> BoxFuture<'_, Result<(), MembershipError>> {
-        elsewhere()
+        refuse_as_non_member()
     }
 
-    /// This node is no member there.
+    /// Does nothing, because this node is not a member of that datacenter.
     fn leave(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
     }
@@ -87,14 +88,14 @@ impl Membership for LogServers {
         credential: Credential,
     ) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
         Box::pin(async move {
-            let response = self.at_server(credential, Operation::ListServers(())).await?;
+            let response = self.call_server(credential, Operation::ListServers(())).await?;
             Ok(response.servers.into_iter().map(Into::into).collect())
         })
     }
 
     fn conditions(&self, credential: Credential) -> BoxFuture<'_, Vec<Condition>> {
         Box::pin(async move {
-            let response = self.at_server(credential, Operation::ListConditions(())).await;
+            let response = self.call_server(credential, Operation::ListConditions(())).await;
             crate::protocol::conditions::decode(response.unwrap_or_default().bytes)
         })
     }
@@ -105,7 +106,7 @@ impl Membership for LogServers {
         is_stale: bool,
     ) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>> {
         Box::pin(async move {
-            let response = self.at_server(credential, Operation::ReadAutopilot(is_stale)).await?;
+            let response = self.call_server(credential, Operation::ReadAutopilot(is_stale)).await?;
             let unreadable = || MembershipError::Refused("the server's response is invalid".into());
             let configuration = decode_autopilot(&response.bytes).ok_or_else(unreadable)?;
             Ok((configuration, Index(response.index)))
@@ -118,7 +119,7 @@ impl Membership for LogServers {
         server: ServerRef,
     ) -> BoxFuture<'_, Result<(), MembershipError>> {
         let operation = Operation::RemoveServer(Some(server).into());
-        Box::pin(async move { self.at_server(credential, operation).await.map(drop) })
+        Box::pin(async move { self.call_server(credential, operation).await.map(drop) })
     }
 
     fn transfer_leadership(
@@ -127,10 +128,10 @@ impl Membership for LogServers {
         to: Option<ServerRef>,
     ) -> BoxFuture<'_, Result<(), MembershipError>> {
         let operation = Operation::TransferLeadership(to.into());
-        Box::pin(async move { self.at_server(credential, operation).await.map(drop) })
+        Box::pin(async move { self.call_server(credential, operation).await.map(drop) })
     }
 
     fn allow_joining(&self) -> BoxFuture<'_, Result<(), MembershipError>> {
-        elsewhere()
+        refuse_as_non_member()
     }
 }

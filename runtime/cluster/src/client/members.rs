@@ -28,10 +28,11 @@ const REGISTERED_LIMIT: Duration = Duration::from_secs(1);
 /// How long an agent that leaves waits until its name is free.
 const RELEASE_LIMIT: Duration = Duration::from_secs(1);
 
-/// The members of a client agent.
+/// A client agent's implementation of `Membership`.
 pub(super) struct ClientMembers {
     pub gossip: Gossip,
     pub shared: Arc<ClientState>,
+    /// The files that the agent keeps between runs.
     pub kept: Arc<LocalState>,
     pub identity: OwnIdentity,
     pub search: SearchState,
@@ -62,7 +63,9 @@ impl ClientMembers {
         Arc::clone(&self.gossip.members().borrow())
     }
 
-    /// Remembers the cluster and the members for the next run, and publishes what anti-entropy depends on.
+    /// Saves the cluster's ID and the members for the next run whenever they change. Also publishes
+    /// `surroundings`, from which anti-entropy decides when to compare the agent's registrations
+    /// with the catalog.
     pub async fn follow(self: Arc<Self>, surroundings: watch::Sender<Surroundings>) {
         let mut members = self.gossip.members();
         let mut own = self.shared.own.subscribe();
@@ -147,6 +150,8 @@ impl Membership for ClientMembers {
         Box::pin(async move {
             self.kept.set_left();
 
+            // The secret reserves this node's name for certificates. Free the name for other
+            // machines.
             if self.kept.has_node_secret() {
                 let release =
                     self.shared.link.call(Operation::ReleaseName(()).own(), Instant::now());

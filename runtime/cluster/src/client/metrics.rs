@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 pub(super) struct Metrics {
     /// Rows that servers have sent.
     pub rows: Counter,
-    /// How often it began to follow a server.
+    /// How often the agent began to follow a server.
     pub servers: Counter,
     /// The size of the rows at the last request.
     pub bytes: AtomicU64,

@@ -1,4 +1,6 @@
-//! Reads on a client agent: from the rows that it holds, after a round with its server if they must be current (invariant 4).
+//! Reads on a client agent. They are answered from the rows that the agent holds. A read that must
+//! be current first waits for a *round*, which is one request for changes to the server (invariant
+//! 4). An *interest* names a set of rows that the agent follows, such as one service.
 
 use super::ClientState;
 use super::large::LargeState;
@@ -14,7 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often a reader waits for the transfer of large rows. One fails if its server does.
+/// How many transfers of large rows a reader waits for before it gives up. A transfer fails if its
+/// server is lost.
 const MAX_TRANSFERS: u32 = 3;
 
 /// The reader of a client agent.
@@ -96,11 +99,14 @@ impl ClientState {
         }
     }
 
-    /// Shows an interest if its rows are here; otherwise returns what to fetch for it.
+    /// If the cache already contains the rows of an interest, makes them visible to readers and
+    /// returns `None`. Otherwise returns the interest to fetch, which may be wider than `asked`.
     async fn show(&self, asked: &Interest) -> Option<Interest> {
         let mut cache = self.cache.lock().await;
         let mut interest = cache.available(asked.clone());
 
+        // Once many services of another datacenter are in use, its whole registry is followed
+        // instead.
         if self.remote_datacenter.is_some() {
             let wide = cache.widened(interest.clone());
             match self.large.state(&wide) {

@@ -50,13 +50,14 @@ pub(crate) enum Way {
 pub(crate) struct Home(pub(super) Arc<ClientState>);
 
 impl Home {
-    /// Waits until its server has another version of the pool than this one.
+    /// Waits until the agent's server reports a version of the WAN pool's member list other than
+    /// `known`, and returns that version.
     pub async fn other_version(&self, known: u64) -> u64 {
         let mut contact = self.0.link.contact.subscribe();
         contact.wait_for(|now| now.pool != known).await.map_or(known, |now| now.pool)
     }
 
-    /// Sends a request about datacenters to its server.
+    /// Sends a request about datacenters to the agent's server.
     pub async fn request<T: Message + Default>(&self, operation: Operation) -> Result<T, Failure> {
         decode(
             self.0.link.call(federation_request(operation).own(), Instant::now() + TIMEOUT).await?,
@@ -87,7 +88,7 @@ impl Drop for Followed {
 }
 
 impl Followed {
-    /// Nothing is sent before the first request.
+    /// Prepares to follow the datacenter `name`. Nothing is sent there until a client needs it.
     pub fn start(name: &str, node: &Node, way: &Way, options: &DatacenterOptions) -> Followed {
         let route = match way {
             Way::Direct(secrets) => {
@@ -102,7 +103,8 @@ impl Followed {
         };
         let link = Link::new(route, Presenter::new(node.name.as_str(), tokens), None);
 
-        // `Acl::Off` is only the start: the settings of that datacenter's leader are among its rows.
+        // `Acl::Off` is only the initial value. The datacenter's real ACL settings arrive with its
+        // rows.
         let projections = options.projection.iter().map(|make| make(name)).collect();
         let published = Arc::new(Published::new(Acl::Off, projections, Waiters::default()));
         let mut cache =
@@ -140,7 +142,7 @@ impl Followed {
         Followed { remote: Arc::new(remote), shared, servers, replicator }
     }
 
-    /// Replaces its servers.
+    /// Replaces the list of the datacenter's servers.
     pub fn set_servers(&self, servers: Vec<Member>) {
         let has_failed = !servers.iter().any(|it| it.status == Status::Alive);
         self.shared.link.contact.send_if_modified(|contact| {
@@ -158,18 +160,20 @@ impl Followed {
         });
     }
 
-    /// By how much the clock of its server differed from this node's, unless that is long ago.
+    /// By how much the clock of the datacenter's server differs from this node's; `None` while the
+    /// datacenter is not actively followed.
     pub fn clocks_apart(&self) -> Option<Duration> {
         let contact = self.shared.link.contact.borrow();
         (contact.following == Following::Active).then_some(contact.clocks_apart)
     }
 
-    /// Why its last server that was tried did not respond; empty if none has failed.
+    /// Why the server that was tried last did not respond; empty if no server has failed.
     pub fn failure(&self) -> String {
         self.shared.link.contact.borrow().failure.clone()
     }
 
-    /// Passes the request of a client agent on, but only to one of its servers.
+    /// Passes the request of a client agent on to the address `server`, which must belong to a
+    /// server of this datacenter.
     pub async fn relay(&self, server: &str, request: Bytes) -> Result<Response, Failure> {
         let members = Arc::clone(&self.servers.borrow());
         // A server that has failed may have left its address to a living one.

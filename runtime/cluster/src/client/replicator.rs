@@ -1,7 +1,8 @@
 //! Keeps an agent's rows up to date: performs what the `follower` decides.
 //!
-//! A request waits at the server until a row changes. It is cancelled when a reader needs new rows or a confirmation,
-//! or a writer its own write; the next request then has what all of them need.
+//! A request waits at the server until a row changes. It is cancelled when a reader needs new rows
+//! or a confirmation, or when a writer needs to see its own write. The next request, or *round*,
+//! then combines all these needs.
 
 mod request;
 
@@ -24,7 +25,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 use uuid::Uuid;
 
-/// How often an agent without a server or without room says so.
+/// The minimum time between two warnings that no server responds, or that the cache is full.
 const WARNING_PERIOD: Duration = Duration::from_secs(60);
 
 /// How long an agent that has just started may be without a server before it warns. Joining takes a moment.
@@ -38,14 +39,17 @@ pub(super) struct Replicator {
     /// What clients want from the present round.
     round: Round,
     feed: Feed,
-    /// The transfer of a large interest, of which there is one at a time.
+    /// The background fetch of a large interest (a set of rows to follow). At most one runs at a
+    /// time.
     transfers: JoinSet<Transferred>,
-    /// A transfer that has its rows, which the next round takes over.
+    /// A completed transfer, whose rows the next round takes over.
     fetched: Option<(Interest, Transfer)>,
-    /// Interests that the server has, and the agent no longer.
+    /// Interests that the agent has dropped, of which the server must still be told.
     released: Vec<Interest>,
     idle_time: Duration,
+    /// When unused rows are next released.
     sweep_at: Instant,
+    /// The earliest time for the next warning that no server responds.
     warn_at: Instant,
     warned_of_room: Option<Instant>,
 }
@@ -73,7 +77,7 @@ impl Replicator {
         Replicator::seeded(shared, members, idle_time, random())
     }
 
-    /// The same with a seed, which decides the order of the servers and all random delays.
+    /// Like `new`, with a seed that decides the order of the servers and all random delays.
     pub fn seeded(
         shared: Arc<ClientState>,
         members: watch::Receiver<Arc<Vec<Member>>>,
@@ -100,7 +104,7 @@ impl Replicator {
     /// Follows for ever.
     pub async fn run(self) {
         let shared = Arc::clone(&self.shared);
-        // The first request has the agent's tokens.
+        // The tokens are polled first, so that the very first request already carries them.
         tokio::select! {
             biased;
             () = shared.link.tokens.follow_agent(|| shared.link.wake()) => {}
@@ -216,7 +220,8 @@ impl Replicator {
         self.transfers.spawn(async move {
             let result = Transfer::fetch(shared, server, interest.clone()).await;
             if result.is_err() {
-                // The readers try again as soon as they learn of the failure.
+                // Readers try again as soon as they learn of the failure, so delay it to avoid a
+                // busy loop.
                 sleep(jittered(PAUSE)).await;
             }
             Transferred { interest, result }
@@ -246,7 +251,7 @@ impl Replicator {
     }
 
     fn report_outage(&mut self, reason: &str) {
-        // Nobody waits for another cause, so nobody is woken.
+        // No task waits for a change of this text, so it is stored without a notification.
         self.shared.link.contact.send_if_modified(|contact| {
             reason.clone_into(&mut contact.failure);
             false

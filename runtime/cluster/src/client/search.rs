@@ -23,14 +23,16 @@ const MAX_REMEMBERED: usize = 8;
 /// may only be restarting, and one address outdated.
 const MOVE_DELAY: Duration = Duration::from_secs(20);
 
-/// For each member, over how much more time the attempts of all agents are spread: 5 s with 10,000.
+/// Each member adds this much to the time over which agents spread their attempts: 5 s with 10,000
+/// members.
 const MEMBER_SPREAD: Duration = Duration::from_micros(500);
 
 /// How often an agent says that the leader does not register it.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
 impl ClientMembers {
-    /// For ever: joins the servers whenever this agent has lost all of them, or they have lost it.
+    /// Joins the servers again whenever this agent has lost all of them, or the leader no longer
+    /// lists it as alive. Runs until gossip ends.
     ///
     /// Gossip itself tries failed members only now and then, and not at all after it has forgotten them.
     pub async fn search(self: Arc<Self>, configured: Join, remembered: Vec<SocketAddr>) {
@@ -90,7 +92,9 @@ impl ClientMembers {
         jittered(pause) + Jitter::default().below(MEMBER_SPREAD * members)
     }
 
-    /// Makes one attempt. Returns whether another cluster is at the configured addresses.
+    /// Tries the known and the configured addresses once, and moves to another cluster if the rules
+    /// at the top of this file allow it. Returns whether another cluster was found at the
+    /// configured addresses.
     async fn search_once(
         &self,
         configured: Option<&Join>,
@@ -117,9 +121,10 @@ impl ClientMembers {
             return false;
         };
 
-        let has_own = self.follows_server() || has_living(&self.now(), self.shared.cluster());
+        let has_own_server =
+            self.follows_server() || has_living(&self.now(), self.shared.cluster());
         let is_majority = count * 2 > given.len();
-        if !has_own && (is_majority || lost_at.elapsed() >= MOVE_DELAY) {
+        if !has_own_server && (is_majority || lost_at.elapsed() >= MOVE_DELAY) {
             self.move_to(
                 id,
                 "it responds at the addresses of -retry-join, and no server of the former one does",
@@ -152,7 +157,9 @@ impl ClientMembers {
         self.shared.link.contact.borrow().server.is_some()
     }
 
-    /// The other cluster of a member at this address: one that had none when it was joined, or of an older version.
+    /// The cluster of the living server at this address, if it is not this agent's cluster. Such a
+    /// server can be a member because it had no cluster yet when it was joined, or because it runs
+    /// an older version.
     fn other_cluster_at(&self, address: SocketAddr) -> Option<u128> {
         let own = self.shared.cluster()?;
         let members = self.now();
@@ -162,7 +169,8 @@ impl ClientMembers {
     }
 
     fn move_to(&self, cluster: u128, reason: &str) {
-        // The other members decide for themselves.
+        // Forget the former members, so that gossip does not pull them into the new cluster. Each
+        // of them decides for itself whether to move.
         if !has_living(&self.now(), Some(cluster)) {
             self.gossip.begin_again();
         }

@@ -19,9 +19,9 @@ pub(crate) fn choose(
     failed: &[Target],
     seed: u64,
 ) -> Option<Target> {
-    let has_own = has_living(members, cluster);
+    let has_own_server = has_living(members, cluster);
     let is_usable = |tags: &ServerTags| match cluster.zip(tags.cluster) {
-        Some((own, its)) => own == its || (!has_own && tags.former == cluster),
+        Some((own, its)) => own == its || (!has_own_server && tags.former == cluster),
         None => true,
     };
 
@@ -38,14 +38,15 @@ pub(crate) fn choose(
     candidates.into_iter().map(|(target, _)| target).max_by_key(rank)
 }
 
-/// Whether a server of this cluster is alive; of any, without one.
+/// Whether a server of `cluster` is alive. With `None`, any server counts.
 pub(super) fn has_living(members: &[Member], cluster: Option<u128>) -> bool {
     servers(members).any(|(it, tags)| {
         it.status == Status::Alive && (cluster.is_none() || tags.cluster == cluster)
     })
 }
 
-/// The server that a member is. If it has published no cluster yet, it must turn out to be in `cluster`.
+/// The address and the expected identity for a connection to this server. If the server has
+/// published no cluster yet, it is expected to be in `cluster`.
 pub(super) fn target(member: &Member, tags: &ServerTags, cluster: Option<u128>) -> Target {
     let address = server_address(member, tags);
     let cluster = tags.cluster.or(cluster);

@@ -13,10 +13,12 @@ use rutter_core::{AgentTokens, Credential, TokenInUse, TokenUse};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// Tokens that do not exist are dropped when there may be this many, except those of the last requests.
+/// After this many new tokens, the list is cleared of tokens that the catalog does not know.
+/// Recently used tokens are spared.
 const MANY_UNKNOWN: usize = 2048;
 
-/// A longer secret is not presented, and so is unknown.
+/// The most bytes of a secret. A longer one is never sent to the server, so its token counts as
+/// unknown.
 const MAX_SECRET: usize = 1024;
 
 /// The tokens of one agent for one datacenter.
@@ -35,7 +37,8 @@ struct Lists {
     added: usize,
     /// How many tokens the last [`Lists::make_room`] has left.
     kept: usize,
-    /// The tokens of clients that the server lacks; `None` if it needs all again.
+    /// The tokens of clients that were not sent to the server yet; `None` if the whole list must be
+    /// sent again.
     unsent: Option<Vec<Token>>,
     /// The configured tokens, by the part of the process that uses them.
     configured: TokensInUse,
@@ -53,7 +56,8 @@ impl Presenter {
         Presenter { node: node.to_owned(), agent, lists: Mutex::default() }
     }
 
-    /// What a request with this credential states.
+    /// The sender's name and the tokens, by which the server authorizes a request with this
+    /// credential.
     pub fn statement(&self, credential: &Credential) -> Statement {
         let own = match &self.agent {
             Some(agent) if credential.is_own => {
@@ -103,7 +107,8 @@ impl Presenter {
         self.lock().used.get(&row.token()?.digest).map(|used| used.token.clone())
     }
 
-    /// Replaces the configured tokens of a part; returns whether they are other ones.
+    /// Replaces the configured tokens of one part of the process. Returns whether they have
+    /// changed.
     pub fn configure(&self, part: &str, tokens: Vec<TokenInUse>) -> bool {
         let lists = &mut *self.lock();
 
@@ -115,7 +120,8 @@ impl Presenter {
         has_changed
     }
 
-    /// Takes over the agent's own tokens, and calls `changed` each time, for ever.
+    /// Keeps the agent's own tokens among the configured tokens, and calls `changed` after each
+    /// change. Never returns.
     pub async fn follow_agent(&self, changed: impl Fn()) {
         let Some(agent) = &self.agent else { return std::future::pending().await };
         loop {
@@ -150,14 +156,16 @@ impl Presenter {
         request.waits &= request.tokens.is_none() && request.configured.is_none();
     }
 
-    /// Adds all tokens to a request for another feed.
+    /// Adds all tokens to the request of a background transfer. They are not marked as sent,
+    /// because the server keeps a separate list for the transfer.
     pub fn add_all_to(&self, request: &mut Follow) {
         let lists = self.lock();
         lists.add_used_to(request);
         lists.add_configured_to(request);
     }
 
-    /// Whether a token is in use that the rows of the last run have, and that the server was not sent yet.
+    /// Whether a token that was not sent to the server yet is already known to `view`, as happens
+    /// with the rows saved by the last run.
     pub fn has_unsent(&self, view: &View) -> bool {
         let lists = self.lock();
         let is_in_rows = |token: &Token| view.authorizer(token).accessor().is_some();

@@ -1,4 +1,5 @@
-//! Fetches a large interest while the agent goes on following its server.
+//! Fetches a large interest (a set of rows to follow) in the background, while the agent goes on
+//! following its server.
 //!
 //! The rows go into a copy of the agent's rows, which has a feed of its own. When they are there, the copy catches up in
 //! one ordinary round and takes the place of the original. So the agent's view is always the catalog at one index.
@@ -24,6 +25,7 @@ pub(super) struct Transfer {
     feed: Feed,
     replica: Replica,
     cluster: Bytes,
+    /// Whether the addresses in the rows are replaced by their WAN addresses.
     translates: bool,
 }
 
@@ -50,8 +52,9 @@ impl Transfer {
         Ok(has_room.then_some(this))
     }
 
-    /// Brings the copy up to the agent's rows and interests, and replaces these. Returns the feed that follows them at
-    /// this server. No other request for changes may run meanwhile.
+    /// Lets the copy catch up with the agent's index and interests, and then replaces the agent's
+    /// rows with it. Returns the copy's feed, which the agent must use from now on. No other
+    /// request for changes may run meanwhile.
     pub async fn finish(mut self, server: &Target) -> Result<Feed, Failure> {
         let shared = Arc::clone(&self.shared);
         let cache = shared.cache.lock().await;
@@ -100,6 +103,7 @@ impl Transfer {
 
             match self.exchange(request, requested.clone(), FETCH_LIMIT).await {
                 Ok(_) => return Ok(()),
+                // The server has forgotten the feed, so all interests must be stated again.
                 Err(failure) if failure.cause() == Cause::NoFeed && !is_first => is_first = true,
                 Err(failure) => return Err(failure),
             }
@@ -115,7 +119,7 @@ impl Transfer {
         limit: Duration,
     ) -> Result<bool, Failure> {
         let shared = Arc::clone(&self.shared);
-        let is_last = request.at_least > 0;
+        let is_catching_up = request.at_least > 0;
         shared.link.tokens.add_all_to(&mut request);
         shared.add_queries(&mut request, self.replica.interests(), &requested);
 
@@ -128,9 +132,10 @@ impl Transfer {
             return Ok(false);
         }
 
-        // Rounds wait only for the last request, so only its pages extend their deadlines.
+        // Only catching up blocks the agent's other readers, so only its pages extend their
+        // deadlines.
         let on_page = || {
-            if is_last {
+            if is_catching_up {
                 shared.link.count_page();
             }
         };

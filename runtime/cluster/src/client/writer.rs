@@ -51,7 +51,8 @@ impl Writer {
             self.await_membership().await?;
         }
 
-        // The leader stamps the entry. No attempt is applied before the newest entry that this agent knows.
+        // The leader sets the entry's real timestamp. This time is only a lower bound for the first
+        // attempt, which cannot be applied before the newest entry that this agent knows.
         let time = Timestamp(shared.published.view.load().time().0.saturating_add(1));
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
         let credential = self.take_credential(&mut proposal);
@@ -63,6 +64,8 @@ impl Writer {
             return Err(WriteError::TooLarge { size: entry.len(), limit: MAX_ENTRY_BYTES });
         }
 
+        // The guard counts this entry towards the limit on waiting writes until the function
+        // returns.
         let _space = self.waiting.admit(entry.len(), priority)?;
         let kind =
             if credential.is_unchecked { Operation::UncheckedWrite } else { Operation::Write };
@@ -121,6 +124,7 @@ impl Writer {
                 denied @ WriteError::Denied(_) => denied,
                 _ => WriteError::NoLeader,
             })?;
+        // The index 0 means that the session does not exist.
         if response.index == 0 {
             return Ok(None);
         }

@@ -5,14 +5,14 @@
 //! | if | that time is |
 //! |---|---|
 //! | this server has settled on a time before | its time of the log, which has followed no jump |
-//! | another one has | that server's time of day |
-//! | none has | the earlier one, unless the log has passed it: a late time can still be put forward |
+//! | another server has settled | that server's time of day |
+//! | no server has settled | the earlier of the two, since it can still be put forward; the later if the log is well past the earlier |
 
 /// A time, as the milliseconds by which it is ahead of this machine's monotonic clock. In this form, a sample stays
 /// valid while time passes.
 pub(super) type Offset = i64;
 
-/// Clocks that differ by less agree.
+/// Two clocks count as agreeing if they differ by less than this.
 pub(super) const TOLERANCE_MS: u64 = 2_000;
 
 /// A clock that is this far behind the log is wrong.
@@ -40,11 +40,11 @@ pub(super) struct Own {
 pub(super) struct Agreement {
     pub earliest: Offset,
     pub latest: Offset,
-    /// Whether it is right if at most one clock is wrong.
+    /// Whether these limits are sure to be right, provided that at most one clock is wrong.
     pub is_certain: bool,
 }
 
-/// Compares the clocks.
+/// Computes the limits for this server's time of day from the clocks of the other servers.
 pub(super) fn agree(own: Own, others: &[Sample]) -> Agreement {
     let mut times: Vec<Offset> = others.iter().map(|other| other.wall).collect();
     let mut is_certain = true;
@@ -67,7 +67,8 @@ pub(super) fn agree(own: Own, others: &[Sample]) -> Agreement {
     Agreement { earliest, latest, is_certain }
 }
 
-/// The two in the middle of an even number of times; no limits without any.
+/// The two middle values of an even number of times, the earlier first. An empty list gives the
+/// widest possible range.
 fn middle(mut times: Vec<Offset>) -> (Offset, Offset) {
     times.sort_unstable();
     let (early, late) = times.split_at(times.len() / 2);

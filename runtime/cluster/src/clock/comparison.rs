@@ -1,7 +1,8 @@
 //! Reads the clocks of the other servers that have a vote.
 //!
-//! The request is empty. The response is the wall clock and the settled time of day, or 0, in milliseconds since 1970
-//! and 8 bytes each.
+//! The request is empty. The response is two big-endian `u64` values, in milliseconds since 1970:
+//! the server's wall clock, and its time of day. The second is 0 until the server has settled on a
+//! time.
 
 use super::Clock;
 use super::agreement::{Own, Sample, agree};
@@ -28,7 +29,7 @@ const FIRST_INTERVAL: Duration = Duration::from_millis(250);
 /// The time for a response.
 const TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// From this difference between the time of the log and the time of day on, an operator should set the former.
+/// If the time of the log differs from the time of day by this much, the operator is told about it.
 const LOG_TOLERANCE_MS: u64 = 60_000;
 
 /// The task of a server that compares its clock.
@@ -49,7 +50,8 @@ enum Round {
 }
 
 impl Comparison {
-    /// Must be called before the server appends an entry.
+    /// Marks the clock as unconfirmed until it has been compared, so this must be called before the
+    /// server appends an entry.
     pub fn new(
         clock: Arc<Clock>,
         consensus: Consensus,
@@ -58,6 +60,7 @@ impl Comparison {
         let comparison = Comparison { clock, consensus, messenger, samples: BTreeMap::new() };
         if !planted::is(Bug::TrustedClock) {
             comparison.clock.doubt();
+            // A sole voter is a majority by itself, and can trust its clock at once.
             comparison.conclude(Round::Complete);
         }
 
@@ -69,6 +72,7 @@ impl Comparison {
         let mut leadership = self.consensus.leadership();
         let mut was_wrong = false;
 
+        // The condition is always true, except in a simulation that plants this bug on purpose.
         while !planted::is(Bug::TrustedClock) {
             self.compare().await;
 
@@ -117,7 +121,8 @@ impl Comparison {
         let end = self.consensus.sleep(TIMEOUT);
 
         Box::pin(async move {
-            // After a stall, both are ready, and the response is old.
+            // The timeout is checked first. After a stall of this process both futures are ready,
+            // and the time in the response is outdated.
             let mut response = tokio::select! {
                 biased;
                 () = end => return None,

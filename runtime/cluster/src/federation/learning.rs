@@ -33,6 +33,8 @@ impl Learning {
     ) -> Arc<Learning> {
         let remotes = Datacenters::new(options, node.clone(), Way::Through(home.clone()));
         let members = kept.wan_members();
+        // Only other datacenters were saved, so none is excluded. Without coordinates they are
+        // sorted by name.
         remotes.update(&members, &order::by_distance(&members, "", None, &Default::default()));
 
         Arc::new(Learning { remotes, home, kept })
@@ -59,7 +61,8 @@ impl Learning {
             let is_other = |name: &str| pool.order.iter().any(|other| *other == name);
             members.retain(|it| it.status != Status::Left && is_other(order::datacenter(it)));
             let kept = Arc::clone(&self.kept);
-            let _ending = tokio::task::spawn_blocking(move || kept.set_wan_members(&members)).await;
+            // An error means that the process ends.
+            let _ = tokio::task::spawn_blocking(move || kept.set_wan_members(&members)).await;
         }
     }
 }
@@ -100,6 +103,7 @@ impl Wan for Learning {
 
     fn replication(&self) -> BoxFuture<'_, Result<Replication, MembershipError>> {
         Box::pin(async move {
+            // `false` says that the request has not been passed on to the leader yet.
             Ok(self.home.request::<Replicated>(Operation::Replication(false)).await?.into())
         })
     }

@@ -73,15 +73,16 @@ pub(super) fn servers_of(members: &[Member], name: &str, chosen: &mut Option<u12
     }
 
     let suffix = format!(".{name}");
-    let own_name = |it: &Member| Member {
+    let without_suffix = |it: &Member| Member {
         name: it.name.strip_suffix(&suffix).unwrap_or(&it.name).to_owned(),
         ..it.clone()
     };
 
-    all().filter(|it| cluster(it).is_none() || cluster(it) == *chosen).map(own_name).collect()
+    all().filter(|it| cluster(it).is_none() || cluster(it) == *chosen).map(without_suffix).collect()
 }
 
-/// A sentence for each name that several clusters have.
+/// A message for each datacenter name that several living clusters share. It names one server of
+/// each cluster.
 pub(super) fn twins(members: &[Member]) -> Vec<String> {
     let mut all: BTreeMap<&str, BTreeMap<u128, &str>> = BTreeMap::new();
     for member in members.iter().filter(|it| it.status == Status::Alive) {

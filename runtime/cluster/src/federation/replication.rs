@@ -18,7 +18,8 @@ use tracing::{info, warn};
 
 const TENANT: Tenant = Tenant::DEFAULT;
 
-/// The most changes in one entry of the log, and the bytes of rules from which it takes no more.
+/// An entry of the log is full when it contains this many changes, or this many bytes of policy
+/// rules.
 const AT_ONCE: usize = 256;
 const AT_ONCE_BYTES: usize = 128 << 10;
 
@@ -118,12 +119,12 @@ async fn round(access: &CatalogAccess, primary: &RemoteDatacenter) -> Result<Ind
     drop(own);
 
     let mut changes = changes.into_iter().peekable();
-    let mut is_whole = true;
+    let mut is_all_written = true;
     while changes.peek().is_some() {
-        is_whole &= write(access, next_batch(&mut changes)).await?;
+        is_all_written &= write(access, next_batch(&mut changes)).await?;
     }
 
-    if is_whole {
+    if is_all_written {
         Ok(index)
     } else {
         Err("a local token has the id or the secret of a global one; delete it".to_owned())
@@ -150,7 +151,7 @@ fn next_batch(changes: &mut impl Iterator<Item = Change>) -> Vec<Command> {
     commands
 }
 
-/// Returns whether all changes were made.
+/// Writes one batch. Returns false if a change was skipped because its condition failed.
 async fn write(access: &CatalogAccess, commands: Vec<Command>) -> Result<bool, String> {
     let author =
         Author { actor: "replication".into(), origin: Origin::Leader, ..Author::default() };
@@ -185,14 +186,15 @@ fn name(object: &Object) -> &str {
     }
 }
 
-/// The changes that make the copies equal. Removals come first, so that their names and secrets are free.
+/// The changes that make this datacenter's copies equal to the primary's objects. Removals come
+/// first, so that their names and secrets are free for other objects.
 fn differences(primary: &View, own: &View, now: Timestamp) -> Held<Vec<Change>> {
     let there = primary.acl(TENANT);
     let here = own.acl(TENANT);
     let mut removals = Vec::new();
     let mut others = Vec::new();
 
-    let is_own = |object: &Object| {
+    let is_local_token = |object: &Object| {
         object.token().is_some_and(|it| it.is_local || !it.auth_method.is_empty())
     };
     let digest = |object: &Object| object.token().map(|token| token.digest);
@@ -201,7 +203,7 @@ fn differences(primary: &View, own: &View, now: Timestamp) -> Held<Vec<Change>> 
         let is_gone = |row: &Object| there.get(row.key()).and_then(|it| copy(it, now)).is_none();
         removals.extend(
             here.all(kind)
-                .filter(|row| !is_own(row) && is_gone(row))
+                .filter(|row| !is_local_token(row) && is_gone(row))
                 .map(|row| Change::Remove(row.key())),
         );
 
@@ -212,14 +214,16 @@ fn differences(primary: &View, own: &View, now: Timestamp) -> Held<Vec<Change>> 
             match here.get(desired.key()) {
                 Some(old) if old.claim == desired => {}
                 Some(old)
-                    if !is_own(old) && digest(old) == digest(&desired) && !is_name_taken() =>
+                    if !is_local_token(old)
+                        && digest(old) == digest(&desired)
+                        && !is_name_taken() =>
                 {
                     others.push(Change::Update(desired));
                 }
                 // The object is new, or cannot be updated in place.
                 old => {
                     if let Some(old) = old
-                        && !is_own(old)
+                        && !is_local_token(old)
                     {
                         removals.push(Change::Remove(old.key()));
                     }
@@ -234,7 +238,7 @@ fn differences(primary: &View, own: &View, now: Timestamp) -> Held<Vec<Change>> 
         }
     }
 
-    // An update may free the name that a new object has.
+    // Creations come last, because an update may free the name that a new object needs.
     others.sort_by_key(|change| matches!(change, Change::Create(..)));
     removals.append(&mut others);
     Ok(removals)

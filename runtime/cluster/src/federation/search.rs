@@ -13,7 +13,8 @@ use tokio::time::sleep;
 /// The most addresses that are remembered as reached.
 const MAX_REACHED: usize = 4096;
 
-/// Searches for ever. `remembered` are the addresses that an older version has stored without their members.
+/// Searches until gossip ends. `own` is the name of this datacenter. `remembered` are addresses
+/// that an older version has stored without saying which member was at each.
 pub(super) async fn run(
     wan: &Gossip,
     own: &str,
@@ -62,14 +63,14 @@ pub(super) async fn run(
         }
 
         let has_work = !(attempt.targets.is_empty() && configured.is_empty());
-        let loses_more = async {
+        let more_servers_lost = async {
             changes.wait_for(|now| of_lost_datacenters(now).len() > lost.len()).await.is_ok()
         };
         tokio::select! {
             () = sleep(pause.peek(0)), if has_work => {
                 pause.step();
             }
-            is_running = loses_more => {
+            is_running = more_servers_lost => {
                 if !is_running {
                     return;
                 }
@@ -79,7 +80,7 @@ pub(super) async fn run(
     }
 }
 
-/// The failed servers of the datacenters that have none alive.
+/// The failed servers of every datacenter in which no server is alive.
 fn of_lost_datacenters(members: &[Member]) -> Vec<Member> {
     let with = |status| members.iter().filter(move |it| it.status == status);
     let alive: BTreeSet<&str> = with(Status::Alive).map(datacenter).collect();

@@ -29,7 +29,7 @@ pub(crate) enum Fault {
     ResponseLost,
     /// It is delivered a second time after its response.
     Repeated,
-    /// There is no response, but it is delivered.
+    /// It is delivered, and the sender waits for ever for a response.
     Silent,
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct Network {
     servers: OnceLock<Vec<Arc<TestServer>>>,
     /// The faults of the next messages; without any, a message is delivered once.
     pub faults: Mutex<VecDeque<Fault>>,
-    /// Added to the wall clock of all servers.
+    /// Added to the wall clock and the monotonic clock of all servers.
     pub skipped: Mutex<Duration>,
     /// What the leader's log answers instead of appending.
     pub refuses: Mutex<Option<ProposeError>>,
@@ -144,7 +144,8 @@ impl TestServer {
         self.published.view.load_full()
     }
 
-    /// From now on applies nothing that others propose, or again everything.
+    /// With `true`, the server stops applying what others propose. With `false`, it catches up and
+    /// follows again.
     pub fn set_behind(&self, is_behind: bool) {
         *lock(&self.is_behind) = is_behind;
         if !is_behind {
@@ -237,6 +238,8 @@ impl Log for TestServer {
     }
 }
 
+/// A clock that counts tokio's time since the given instant, plus the time that the test has
+/// skipped.
 struct FakeTime(Arc<Network>, Instant);
 
 impl Time for FakeTime {

@@ -35,9 +35,10 @@ pub(crate) struct Leading {
     pub published: Arc<Published>,
     pub in_flight: Arc<InFlight>,
     pub timers: Arc<SessionTimers>,
+    /// What the leader remembers about leases outside the log.
     pub board: Arc<Board>,
     pub format: ClusterFormat,
-    /// Confirm with a majority that this server still leads.
+    /// The rounds of messages in which a majority confirms that this server still leads.
     pub rounds: Rounds,
     /// This server's ID in the log.
     pub own: u64,
@@ -77,6 +78,7 @@ impl Leading {
             select(Box::pin(clock.known()), self.log.sleep(COMPARISON_WAIT)).await;
         }
 
+        // Declared here, so that whichever guard is taken lives until the entry is applied.
         let _shared;
         let _exclusive;
         if let [Command::SetTime(time)] = &mut entry.commands[..] {
@@ -87,7 +89,9 @@ impl Leading {
         }
 
         let now = clock.now();
-        // A time far ahead is from before the log's was set back. It then says nothing about earlier attempts.
+        // A time far in the future was taken before an operator set the log's time back. It says
+        // nothing about when earlier attempts were made, so they are assumed to be as old as
+        // possible.
         let plausible = |time: Timestamp| {
             if time.0 > now.0.saturating_add(REQUEST_WINDOW) { Timestamp(1) } else { time }
         };
@@ -110,13 +114,15 @@ impl Leading {
 
     /// Appends an entry that may have been appended before, here or by another server.
     ///
-    /// It gets a new timestamp if it has the time of its first attempt. Otherwise it keeps its own, by which the
-    /// catalog recognises a repetition whose outcome was dropped.
+    /// An entry with `first_tried` gets a new timestamp. Any other entry keeps its timestamp,
+    /// because the catalog needs one of the two to recognise a repetition whose outcome it no
+    /// longer remembers.
     pub async fn append_again(&self, entry: &[u8]) -> Result<Applied, Failure> {
         let unreadable = |error| Failure::Unreadable(format!("write not understood: {error}"));
         let mut entry = format::decode_entry(entry).map_err(unreadable)?;
         let stamp = if entry.first_tried.is_some() { Stamp::Now } else { Stamp::Unchanged };
 
+        // These bugs are switched on only by the simulation, to prove that it finds them.
         if planted::is(Bug::NewRequestKey) {
             entry.request = None;
         }
@@ -136,7 +142,7 @@ impl Leading {
         self.rounds.wait().await?;
 
         let view = self.published.view.load_full();
-        // The view of a server is complete.
+        // A server holds all rows, so the lookup cannot fail.
         let row = view.session(Tenant::DEFAULT, id).ok().and_then(|session| session.value);
         let is_alive = row.is_some_and(|row| self.timers.renew(row, Instant::now()));
         Ok(Renewed { is_alive, position: view.position_of(view.index()) })

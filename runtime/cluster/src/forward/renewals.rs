@@ -1,4 +1,4 @@
-//! Renewals of sessions and leases from any server; the leader has their timers.
+//! Passes renewals of sessions and leases from any server to the leader, which keeps their timers.
 
 use super::leading::{Leading, Renewed};
 use super::rounds::read_error;
@@ -66,7 +66,8 @@ impl Sessions for Renewals {
                 return Ok(None);
             }
 
-            // The response contains the session's row, which this server may not have yet.
+            // The caller needs the session's row, so wait until this server has applied as much of
+            // the log as the leader had.
             let applied = self.route.log.applied(position).await;
             applied.map_err(|error| write_error(read_error(error)))?;
 

@@ -1,4 +1,5 @@
-//! Confirmations that reads share: a round serves all reads that arrived before it began.
+//! A consistent read needs the leader to confirm the newest index. Concurrent reads share one such
+//! confirmation, called a *round*, which serves all reads that arrived before it began.
 
 use super::route::{Leader, Route};
 use crate::log::Log;

@@ -57,8 +57,8 @@ impl Route {
         self.messenger.is_some()
     }
 
-    /// The current leader. A server that is alone counts as the leader also while it is being elected,
-    /// which the log waits for.
+    /// The current leader. A server that is configured to be alone counts as the leader even before
+    /// it is elected, because its log makes requests wait for the election.
     pub fn leader(&self) -> Leader {
         if self.messenger.is_none() {
             return Leader::Here;
@@ -126,7 +126,7 @@ impl Route {
 /// The attempts to execute one request.
 pub(crate) struct Attempts<'r> {
     route: &'r Route,
-    /// Completes when the time is over; then `None`.
+    /// The timer for all attempts together; `None` once it has fired.
     end: Option<BoxFuture<'static, ()>>,
     /// The leader of the last attempt.
     tried: Option<LeaderInTerm>,

@@ -112,17 +112,18 @@ fn limit_of(view: &View, row: &Row<Check>) -> Held<Option<(Duration, Owner)>> {
 
     let node = NodeKey::new(Tenant::DEFAULT, &row.node);
     let liveness = view.check(&node.check(&CheckId::from(LIVENESS)))?;
-    let has_failed = liveness.is_some_and(|check| check.status == Status::Critical);
-    let is_gone = |owner: &Owner| has_failed && *owner == Owner::agent(&node.node);
+    let has_node_failed = liveness.is_some_and(|check| check.status == Status::Critical);
+    let is_failed_agent = |owner: &Owner| has_node_failed && *owner == Owner::agent(&node.node);
 
+    // A reconciler deregisters its own instances, unless it is the agent of a failed node.
     let is_critical = row.status == Status::Critical && !row.owner.reconciles();
-    if row.instance.is_empty() || !(is_critical || is_gone(&row.owner)) {
+    if row.instance.is_empty() || !(is_critical || is_failed_agent(&row.owner)) {
         return Ok(None);
     }
 
     let key: InstanceKey = node.instance(&row.instance);
     let owner = view.instance(&key)?.map(|instance| instance.owner.clone());
-    let owner = owner.filter(|owner| !owner.reconciles() || is_gone(owner));
+    let owner = owner.filter(|owner| !owner.reconciles() || is_failed_agent(owner));
     Ok(owner.map(|owner| (limit.max(MIN_LIMIT), owner)))
 }
 

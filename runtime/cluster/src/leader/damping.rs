@@ -15,11 +15,13 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-/// The least time between two steps. A release that a failure of other instances requires may wait so long.
+/// The minimum time between two steps. When other instances fail and a withheld instance is needed
+/// again, its release may be delayed by this much.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// The time between two steps while only metadata can switch damping on, and no such instance has failed. The duty then
-/// subscribes to nothing, so that writes do not even have to notify it.
+/// The time between two steps while the duty is dormant: damping is off in the settings, and no
+/// instance that enables it by its metadata has failed. The duty then polls instead of subscribing,
+/// so that writes need not notify it.
 const DORMANT_PAUSE: Duration = Duration::from_secs(5);
 
 /// A pause is at least this many times as long as the step before it, which limits the CPU time.
@@ -63,7 +65,8 @@ impl Damping {
         registry.register("flapping_withheld", help, self.withheld.clone());
     }
 
-    /// Sets the numbers of flapping instances.
+    /// Sets the gauges of flapping instances. A *spared* instance is still served, because its
+    /// service has too few stable ones.
     pub fn count(&self, withheld: usize, spared: usize) {
         self.withheld.set(withheld as i64);
         self.spared.set(spared as i64);
@@ -130,7 +133,8 @@ impl Runner {
             let pause = least.max(began.elapsed() * PAUSE_FACTOR);
 
             if !self.execute(plan.changes).await {
-                // The first refusal is usually a change of the instance in between.
+                // A first refusal usually means that the instance changed after the plan was made,
+                // so the first retry comes after the ordinary pause.
                 sleep(if has_failed { RETRY } else { pause }).await;
                 has_failed = true;
                 continue;

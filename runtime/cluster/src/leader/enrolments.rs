@@ -1,4 +1,5 @@
-//! Frees the names of nodes that are gone, so that other machines get certificates for them.
+//! Frees the names of nodes that are gone, so that other machines can get certificates for these
+//! names. An *enrolment* is the row that reserves a name for one client agent.
 
 use super::Runner;
 use catalog::acl::Change;

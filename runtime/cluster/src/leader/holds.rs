@@ -1,6 +1,7 @@
 //! Removes instances that the loss guard has held for too long.
 //!
-//! Their source neither confirmed the loss nor lists them again.
+//! When a source suddenly stops listing many instances, the loss guard keeps (*holds*) them in the
+//! catalog. A hold expires if the source neither confirms the loss nor lists the instances again.
 
 use catalog::{MAX_HOLD, View};
 use model::Timestamp;
@@ -9,11 +10,11 @@ use std::time::Duration;
 /// How often holds are examined.
 pub(crate) const PERIOD: Duration = Duration::from_secs(10);
 
-/// How long after this server became leader they are first examined. Without a leader, no source could
-/// register its instances again.
+/// How long a new leader waits before it first examines the holds. Sources need this time to
+/// register their instances again, which they could not do without a leader.
 pub(crate) const FIRST: Duration = Duration::from_secs(60);
 
-/// Instances that are held since this time or longer are to be removed; `None` if there are none.
+/// The cutoff time: holds that began at or before it have expired. `None` if no hold has expired.
 pub(crate) fn expired_since(view: &View, now: Timestamp) -> Option<Timestamp> {
     let latest = Timestamp(now.0.checked_sub(MAX_HOLD)?);
     view.held_since().any(|since| since <= latest).then_some(latest)

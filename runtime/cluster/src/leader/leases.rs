@@ -1,4 +1,6 @@
-//! Makes leases vacant whose renewals have stopped, and applies `stale_after` to the rows of their sources.
+//! Frees the leases whose renewals have stopped. A lease entitles one node to write the rows of a
+//! source, such as an orchestrator. If a source has not been read for its `stale_after`, its rows
+//! are marked as stale.
 
 use super::Runner;
 use crate::leases::PERIOD;
@@ -9,7 +11,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-/// How often the rows of stale sources are examined again. A row ages later if the other source of its task does.
+/// How often the rows of stale sources are examined again. A task that two sources report may
+/// become stale later, when the second source does.
 const RECHECK: Duration = Duration::from_secs(10);
 
 /// The most checks that one entry changes.
@@ -18,7 +21,7 @@ const CHANGED_AT_ONCE: usize = 256;
 impl Runner {
     /// Runs both duties for ever. They are separate, so that many rows that age do not delay a takeover.
     pub(super) async fn follow_leases(&self) {
-        // A request may have arrived after the last leadership of this server had ended.
+        // Forget any request that arrived after this server's previous term as leader had ended.
         self.board.clear();
 
         tokio::join!(self.expire_leases(), self.age_rows());
@@ -32,14 +35,16 @@ impl Runner {
                 let holder = vacancy.holder.clone().unwrap_or_default();
                 warn!(lease = %owner, %holder, "lease was not renewed, another node may take it");
 
-                let _repeated_in_the_next_round =
-                    self.write_as(owner, vec![Command::TakeLease(vacancy)]).await;
+                // If this fails, the next round repeats it.
+                let _ = self.write_as(owner, vec![Command::TakeLease(vacancy)]).await;
             }
 
             sleep(PERIOD).await;
         }
     }
 
+    /// Corrects the rows whenever the age of a source changes, and periodically while any source is
+    /// stale. Never returns.
     async fn age_rows(&self) {
         let mut applied = Ages::new();
         let mut next_recheck = Instant::now();
@@ -59,19 +64,21 @@ impl Runner {
         }
     }
 
+    /// Writes the changes of checks that the age of each source requires. Stops at the first failed
+    /// write.
     async fn apply_ages(&self, ages: &Ages) -> Result<(), ()> {
         for (source, age) in ages {
             let age_of = |owner: &_| ages.get(owner).copied();
 
-            // The view of a server is complete.
+            // A server holds all rows, so this cannot fail.
             let commands =
                 ageing::corrections(&self.access.reader.view(), source, age_of).unwrap_or_default();
             if commands.is_empty() {
                 continue;
             }
 
-            for some in commands.chunks(CHANGED_AT_ONCE) {
-                self.write(some.to_vec()).await?;
+            for batch in commands.chunks(CHANGED_AT_ONCE) {
+                self.write(batch.to_vec()).await?;
             }
 
             if *age == Age::Stale {

@@ -13,8 +13,9 @@
 //!
 //! Members of other clusters have no rows.
 //!
-//! After a change among many members, only the servers and the changed ones are compared with the catalog. All are
-//! compared in each period, after a failed write, and when a member is forgotten.
+//! In a large datacenter, a change makes the leader compare only the servers and the changed
+//! members with the catalog. All members are compared periodically, after a failed write, and when
+//! a member is forgotten.
 //!
 //! Source: Consul, "Leader reconciliation": `handleAliveMember`, `handleFailedMember`, `handleLeftMember`.
 
@@ -38,7 +39,8 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 use tracing::warn;
 
-/// How long a new leader waits for a node of the catalog that is no member, as after a restart of all servers.
+/// How long a registered node may be unknown to gossip before it counts as failed. After a restart
+/// of all servers, the members need time to join again.
 const UNKNOWN_FOR: Duration = Duration::from_secs(30);
 
 /// Up to this many members, all are compared after each change. That also repairs rows that were deregistered.
@@ -96,7 +98,7 @@ pub(crate) struct SyncState {
     missing_since: BTreeMap<Folded, Instant>,
     /// Nodes that were members during this leader's term. Gossip has forgotten those that are missing now.
     seen: BTreeSet<Folded>,
-    /// The members for which nothing was left to write, in their order.
+    /// The digests of the members at the last comparison, in the order of gossip's list.
     compared: Vec<Digest>,
     /// Until then, only changed members are compared.
     valid_until: Option<Instant>,
@@ -157,7 +159,7 @@ impl MemberSync {
         ServerRow { node: self.own_node.borrow().clone(), ..self.own.clone() }
     }
 
-    /// The roster of a running server.
+    /// Follows the members of a running server.
     pub fn new(
         own: ServerRow,
         acl: super::acl::AclSetup,
@@ -225,7 +227,8 @@ impl MemberSync {
         Ok(expected)
     }
 
-    /// Whether a node of the catalog is a former name of this server, which is alive: it has the same ID.
+    /// Whether `node` is the row of the living `server` under a former name: it has the server's
+    /// ID, and no living member uses its name.
     pub fn is_former_name(&self, server: &ServerRow, node: &Row<Node>) -> bool {
         let name = node.name.fold();
         if name == server.node.name.fold() {
@@ -332,7 +335,9 @@ fn liveness_of(
         return Ok(Some(passing));
     }
 
-    // Instances may have ended while the node was away. An older agent cannot say when it has removed them.
+    // Instances may have ended while the node was away, so the check stays critical until the agent
+    // confirms by gossip that it has corrected its rows after this failure. An older agent cannot
+    // confirm that, and passes at once.
     let has_failed = old.status == model::Status::Critical;
     if has_failed && vouched(member).is_some_and(|index| index != old.modified) {
         return Ok(None);
@@ -385,7 +390,8 @@ fn add_unknown(
     Ok(())
 }
 
-/// The node of another member. What it does not publish by gossip stays as it is: it writes that itself.
+/// The node row for another member. The existing row is kept if its ID and address still match,
+/// because the member itself writes the fields that gossip does not carry.
 fn node_of(member: &Member, view: &View) -> Held<Node> {
     let name = NodeName::from(member.name.as_str());
     let id = member.tags.get("id").and_then(|id| id.parse().ok());

@@ -108,7 +108,7 @@ pub(super) fn agent_rows(node: &Node, liveness: Option<&Check>, view: &View) -> 
         commands.push(Command::PutNode(node.clone()));
     }
 
-    // A server had this name before.
+    // If a server had this name before, its instance of the service `consul` must go.
     let server = view.instance(&key.instance(&InstanceId::from(SERVERS)))?;
     if server.is_some_and(|row| row.owner == Owner::leader()) {
         commands.push(Command::RemoveInstance(node.name.clone(), InstanceId::from(SERVERS)));
@@ -124,7 +124,7 @@ pub(super) fn agent_rows(node: &Node, liveness: Option<&Check>, view: &View) -> 
     Ok(commands)
 }
 
-/// Whether the catalog has another machine as the member with this node's name.
+/// Whether a member with this node's name but another ID is registered in the catalog.
 pub(super) fn has_predecessor(node: &Node, view: &View) -> Held<bool> {
     let row = view.node_row(&NodeKey::new(Tenant::DEFAULT, &node.name))?;
     let has_other_id =
@@ -133,8 +133,9 @@ pub(super) fn has_predecessor(node: &Node, view: &View) -> Held<bool> {
     Ok(has_other_id && is_member(view, &node.name))
 }
 
-/// The command that frees the name of a member, if a node with another id and a client's liveness check has it, as after
-/// an import from Consul. The same entry must write the member's node and its passing check.
+/// The command that frees a member's name, if a node with another ID reserves it by a liveness
+/// check that an API client wrote, as after an import from Consul. Making that check critical ends
+/// the reservation. The same entry must then write the member's node and its passing check.
 fn release_name(node: &Node, view: &View) -> Held<Option<Command>> {
     let key = NodeKey::new(Tenant::DEFAULT, &node.name);
     let has_other_id =

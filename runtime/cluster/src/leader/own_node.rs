@@ -1,4 +1,5 @@
-//! Completes the row of this node, which the leader has registered with what gossip publishes.
+//! Completes this node's row in the catalog. The leader registers only what gossip publishes, so
+//! the node itself adds the rest, such as its metadata.
 
 use super::RETRY;
 use super::members::PERIOD;
@@ -11,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::warn;
 
-/// What the catalog has of this node.
+/// This node's state according to the catalog.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct OwnNode {
     /// The index at which the leader registered it; `None` unless it is registered with its whole row.
@@ -30,7 +31,8 @@ pub(crate) async fn follow(
 ) {
     let key = NodeKey::new(Tenant::DEFAULT, &desired.borrow().name);
     let subscription = access.reader.subscribe(&[Watch::Node(key.clone())]);
-    // Without the permission, the row stays as the leader has written it, and services are registered on that.
+    // If ACLs deny the write, the leader's incomplete row counts as registered, so that services
+    // can still be added to the node.
     let mut is_denied = false;
 
     loop {
@@ -40,7 +42,8 @@ pub(crate) async fn follow(
         let liveness = view.check(&key.check(&CheckId::from(LIVENESS))).ok().flatten();
         let row = view.node(&key).ok().and_then(|row| row.value);
         let is_complete = row.is_some_and(|row| row.claim == *own);
-        // The leader decides which of two machines has a name.
+        // Never overwrite the row of another machine with the same name: the leader decides which
+        // machine gets the name.
         let is_of_other = row.is_some_and(|row| row.id.is_some() && row.id != own.id);
         let needs_write = liveness.is_some() && !is_complete && !is_of_other;
 
@@ -81,9 +84,11 @@ pub(crate) async fn follow(
     }
 }
 
-/// On a server, for ever: publishes when the leader has given the node of this name to this machine.
+/// On a server, publishes the index at which this node's row was created, while that row has this
+/// machine's ID. Never returns.
 ///
-/// The leader removes the instances of a predecessor first, so the agent must then compare its own again.
+/// The leader first removes the instances of a former machine with this name, so the local agent
+/// must then compare its own instances with the catalog again.
 pub(crate) async fn follow_registration(
     reader: Arc<dyn CatalogReader>,
     own: Node,

@@ -4,6 +4,9 @@
 //! renewals in memory only, as it does for sessions. The holder stops [`VALIDITY`] after it *sent* its last confirmed
 //! renewal, and the leader lets others start [`EXPIRY`] after it *received* that renewal. So the two never overlap.
 //!
+//! A lease's *term* is a log index that changes with its holder. Its *tenure* is the stored state that renewals need;
+//! leases in an older format have no tenure. The *job* is the work that the lease guards.
+//!
 //! | to find | look in |
 //! |---|---|
 //! | what a node does until it has the lease | `candidate` |
@@ -33,7 +36,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-/// The time between two renewals, and between two looks of a node on standby.
+/// How often the holder renews its lease, and how often a node on standby checks the lease.
 pub(crate) const PERIOD: Duration = Duration::from_secs(1);
 
 /// How long a holder may work after it has sent a renewal that was confirmed. It outlasts an ordinary election.
@@ -53,7 +56,7 @@ const REPORTS_LIMIT: Duration = Duration::from_secs(1);
 /// must be longer than the time between reloading the configurations of two nodes.
 const OFFERED: Duration = Duration::from_secs(15);
 
-/// The way from this node to the leader's [`board::Board`].
+/// Sends requests from this node to the leader's [`board::Board`].
 pub(crate) trait BoardAccess: Send + Sync {
     /// Makes one attempt to have the leader execute a request.
     fn call(
@@ -85,7 +88,8 @@ impl Leases {
         Leases { reader, writer, board, credential: Credential::OWN, node }
     }
 
-    /// Whether the cluster has no other server. One that only learns the log yet does not lead.
+    /// Whether this node is the leader and the only voter. Counting peers is not enough, because a learner that joins a
+    /// single server also counts none.
     fn is_alone(&self) -> bool {
         self.reader.leadership().is_leader && self.reader.log_position().peers == 0
     }
@@ -96,7 +100,7 @@ impl Leases {
         timeout(CALL_LIMIT, call).await.unwrap_or(Err(WriteError::NoLeader))
     }
 
-    /// Changes a lease; returns whether it had the expected term.
+    /// Changes a lease with a compare-and-set on its term. Returns whether the change was made.
     async fn write(&self, owner: &Owner, take: TakeLease) -> Result<bool, WriteError> {
         let committed = self.writer.propose(proposal(owner, take)).await?;
 
@@ -115,7 +119,8 @@ impl Leases {
             drop(view);
             match &lease {
                 None if self.is_alone() => return false,
-                // No other server could withdraw the instances.
+                // The lease is freed even if it names another node, because there is no other server that could
+                // withdraw the source's instances.
                 Some(lease) if lease.is_vacant() && self.is_alone() => {}
                 Some(lease) if !lease.names(&self.node) => return true,
                 _ => {}
@@ -132,6 +137,7 @@ impl Leases {
         }
     }
 
+    /// Waits up to `OFFERED` for another node to take the freed lease, and returns whether a node took it.
     async fn wait_for_other(&self, owner: &Owner) -> bool {
         let deadline = Instant::now() + OFFERED;
 

@@ -12,9 +12,9 @@
 //! | what a server does with the members: as the leader, and otherwise | `leader/servers`, `leader/member_sync`; `following` |
 //! | the configuration of autopilot, and the health of servers | `autopilot`, `health` |
 //! | two servers with one identity; faults between nodes, for operators | `clones`; `conditions` |
-//! | agents that no server hears from; tokens that end | `leader/silence`; `tokens_in_use` |
+//! | agents that no server hears from; tokens that expire | `leader/silence`; `tokens_in_use` |
 //! | why the leader hands over when its disk is full | `leader/room` |
-//! | the time of day and that of the log | `clock` |
+//! | the time of day and the log's time | `clock` |
 //! | events, keys, and when a node writes its coordinate | `pool`, `coordinates` |
 //! | a client agent, and what a server does for it | `client/`; `agents/` |
 //! | backups; recovery from a lost majority | `backups/`; `peers_file` |

@@ -8,8 +8,8 @@
 //! | `members` | the addresses for gossip of the last known members, a line each |
 //! | `wan-members` | the same for the servers of other datacenters, each with a second line that describes it in JSON |
 //! | `cluster` | the ID of a client agent's cluster |
-//! | `node-secret` | with which a client agent gets the next certificate for its name after the last one has ended |
-//! | `clone` | this server has yielded to the named one, which has the same identity, and does not start |
+//! | `node-secret` | the secret with which a client agent gets a new certificate after its last certificate has expired |
+//! | `clone` | this server is a copy of the server that the file names, and refuses to start |
 //! | `left` | a client agent has left these members, and joins them again only with `-rejoin` |
 
 use gossip::{Member, Status};
@@ -27,7 +27,7 @@ pub(crate) const MEMBERS_MAX: usize = 64;
 /// The most servers of other datacenters that are remembered.
 const MAX_WAN_MEMBERS: usize = 2048;
 
-/// The files; without a data directory, in memory as far as the process needs them.
+/// Access to these files. Without a data directory, nothing is written, and only the fields below are remembered.
 #[derive(Debug)]
 pub(crate) struct LocalState {
     data: Option<PathBuf>,
@@ -40,6 +40,7 @@ impl LocalState {
     /// Must be called before the log creates its files: a new directory is joinable from the beginning.
     pub fn open(data: Option<PathBuf>) -> io::Result<LocalState> {
         let exists = |name: &str| data.as_ref().is_some_and(|data| data.join(name).exists());
+        // The log creates the file `identity` at its first start.
         let is_new = !exists("identity");
         let is_joinable = exists("joinable") || is_new;
         let is_removed = exists("removed");
@@ -86,8 +87,9 @@ impl LocalState {
         Ok(())
     }
 
-    /// Whether the server lacks a part of the catalog. That begins with a new directory of a server that `waits`
-    /// for a cluster, so this must be called before the log creates its files.
+    /// Returns whether the server lacks a part of the catalog. A new directory is first marked as incomplete if the
+    /// server `waits` to be added to a cluster. Call this before the log creates its files, after which the directory
+    /// no longer looks new.
     pub fn begin_incomplete(&self, waits: bool) -> io::Result<bool> {
         let Some(data) = &self.data else { return Ok(waits) };
         if waits && !data.join("identity").exists() {
@@ -97,7 +99,8 @@ impl LocalState {
         Ok(data.join("incomplete").exists())
     }
 
-    /// Remembers that the server has the whole catalog. After a failure, its next start needs a leader.
+    /// Remembers that the server has the whole catalog. If this cannot be stored, the server must catch up with a
+    /// leader again after its next start.
     pub fn end_incomplete(&self) {
         let Some(data) = &self.data else { return };
         let removed = fs::remove_file(data.join("incomplete"));
@@ -150,7 +153,7 @@ impl LocalState {
         }
     }
 
-    /// The server to which this one has yielded as a clone.
+    /// If this server was found to be a clone (its data directory is a copy), the server that keeps running instead.
     pub fn original(&self) -> Option<String> {
         self.read("clone").map(|text| text.trim().to_owned())
     }

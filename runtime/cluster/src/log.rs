@@ -15,8 +15,8 @@ pub(crate) trait Log: Send + Sync {
         command: Bytes,
     ) -> BoxFuture<'_, Result<Applied, ProposeError>>;
 
-    /// Waits until every write that was acknowledged before the call is applied here. Only the leader can
-    /// confirm that.
+    /// Waits until every write that was acknowledged before the call is applied here, and returns the read index. Only
+    /// the leader can confirm that.
     fn consistent(&self) -> BoxFuture<'_, Result<u64, ReadError>>;
 
     /// Whether reads are consistent without a round trip, see [`Consensus::has_lease`].

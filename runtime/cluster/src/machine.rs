@@ -29,9 +29,11 @@ pub(crate) struct Published {
     pub clock: Arc<Clock>,
     pub projections: Vec<Arc<dyn Projection>>,
     pub waiters: Waiters,
+    /// The versions of the catalog's keys, which change when a batch touches them.
     pub marks: KeyVersions,
+    /// How far each consumer of the catalog, such as a sink, has applied it.
     pub consumers: Consumers,
-    /// On a server: the tokens that its own parts depend on.
+    /// On a server, the ACL tokens that its own components use.
     pub tokens_in_use: Mutex<TokensInUse>,
     /// Whether this server has never had the whole catalog.
     pub is_incomplete: AtomicBool,
@@ -81,6 +83,7 @@ impl Published {
         let view = Arc::new(view);
         let old = self.view.load().index();
         let new = view.index();
+        // The view is stored inside both calls, so that no reader sees it before its changes have been recorded.
         self.consumers.publish(touched, old, new, || {
             self.marks.publish(touched, || self.view.store(Arc::clone(&view)));
         });
@@ -92,7 +95,8 @@ impl Published {
         for projection in &self.projections {
             projection.publish(&view, touched);
         }
-        self.consumers.projections().applied(new, began, true);
+        let is_complete = true;
+        self.consumers.projections().applied(new, began, is_complete);
     }
 }
 
@@ -108,6 +112,7 @@ impl Machine {
     /// The entry in a committed command, which is decoded only if it is not in flight here.
     fn entry(&self, command: &Command) -> Result<Entry, FsmError> {
         if let Some(mut entry) = self.in_flight.take(&command.bytes) {
+            // A planted bug is a deliberate fault that exists only in the simulation.
             if planted::is(Bug::UnequalObject) {
                 entry.time.0 += 1;
             }
@@ -179,7 +184,8 @@ impl Fsm for Machine {
     }
 }
 
-/// Runs work that may take seconds, while other threads run the tasks of this one: heartbeats among them.
+/// Runs work that may take seconds. This thread's other tasks, such as Raft heartbeats, move to other threads
+/// meanwhile.
 fn without_runtime<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),

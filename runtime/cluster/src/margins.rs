@@ -19,7 +19,8 @@ pub(crate) fn encode(
     let progress = members.consensus.progress();
     let (autopilot, _) = members.autopilot.now();
     let progress_of = |id| progress.iter().find(|server| server.id == id);
-    // Only the leader knows of a failure before gossip does.
+    // The leader notices a failure before gossip does. Other servers know no replication progress, and rely on gossip
+    // alone. The lag is passed as 0, because only the last contact matters here.
     let responds =
         |id| progress_of(id).is_none_or(|server| autopilot.keeps_up(server.last_contact, 0));
     let alive = members.alive();
@@ -64,7 +65,7 @@ pub(crate) struct Overdue {
 }
 
 impl Overdue {
-    /// For the followers of this server.
+    /// Creates the histogram, with buckets from 1 ms to about 33 s.
     pub fn new(consensus: consensus::Consensus) -> Overdue {
         Overdue { consensus, seconds: Histogram::new(exponential_buckets(0.001, 2.0, 16)) }
     }
@@ -93,7 +94,7 @@ impl prometheus_client::collector::Collector for Overdue {
     }
 }
 
-/// A name as the value of a label, which the encoder does not escape.
+/// Escapes a name for use as the value of a label, because the encoder does not.
 fn label(name: &str) -> String {
     name.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }

@@ -99,8 +99,8 @@ fn gauges(
     values: &[(&str, u64)],
 ) -> Result<(), fmt::Error> {
     let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-    for (of, value) in values {
-        ConstGauge::new(*value).encode(family.encode_family(&[(label, *of)])?)?;
+    for (label_value, value) in values {
+        ConstGauge::new(*value).encode(family.encode_family(&[(label, *label_value)])?)?;
     }
     Ok(())
 }
@@ -114,8 +114,8 @@ fn counters(
     values: &[(&str, u64)],
 ) -> Result<(), fmt::Error> {
     let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-    for (of, value) in values {
-        ConstCounter::new(*value).encode(family.encode_family(&[(label, *of)])?)?;
+    for (label_value, value) in values {
+        ConstCounter::new(*value).encode(family.encode_family(&[(label, *label_value)])?)?;
     }
     Ok(())
 }

@@ -8,7 +8,7 @@
 //! | `leave ID` | removes the server, which sends this itself |
 //! | `transfer [ID]` | makes another server the leader |
 //!
-//! Each begins with the cluster's ID. The response is `ok` or an error (`encode`).
+//! Each request begins with the cluster's ID. The response is `ok` or an error. `protocol/operator` encodes both.
 
 use crate::autopilot::Settings;
 use crate::autopilot::has_majority_without;
@@ -64,13 +64,14 @@ pub(crate) struct Members {
     pub messenger: Option<Arc<dyn Messenger>>,
     /// This node.
     pub own: gossip::Member,
-    /// What this node published last.
+    /// The gossip tags that this node published last.
     pub published: Mutex<ServerTags>,
     pub identity: OwnIdentity,
     pub clock: Arc<Clock>,
-    /// `None` if this server is always alone.
+    /// Detects copies of this server; `None` if this server is always alone.
     pub clones: Option<Arc<Clones>>,
     pub search: SearchState,
+    /// What this server remembers about its cluster across restarts.
     pub kept: LocalState,
     pub port: Port,
     /// What this server has found about its agents.
@@ -133,7 +134,7 @@ impl Members {
         }
     }
 
-    /// The members now, with this one.
+    /// The current members, including this node.
     pub fn now(&self) -> Arc<Vec<gossip::Member>> {
         match &self.gossip {
             Some(gossip) => Arc::clone(&gossip.members().borrow()),
@@ -141,7 +142,7 @@ impl Members {
         }
     }
 
-    /// Executes a change at the leader, and repeats it while there is none.
+    /// Executes a change at the leader. While there is no leader, retries for up to `CHANGE_LIMIT`.
     pub async fn at_leader(&self, request: &Request) -> Result<(), MembershipError> {
         let attempts = async {
             loop {
@@ -238,7 +239,8 @@ impl Members {
         self.consensus.remove_server(id).await.map_err(change_error)
     }
 
-    /// Makes sure that a removed server that is alive is not added again at once.
+    /// Tells a living server that it is being removed, and waits until its gossip tags say so. Otherwise the leader
+    /// would add it again at once.
     async fn notify_removed(&self, server: Server) {
         let (Some(gossip), Some(messenger)) = (&self.gossip, &self.messenger) else { return };
         let id = server.id;
@@ -259,6 +261,7 @@ impl Members {
         }
     }
 
+    /// Transfers leadership to the server `to`, or lets the log choose a successor.
     async fn transfer(&self, to: Option<u64>) -> Result<(), MembershipError> {
         let changed = match to {
             Some(id) if id == self.consensus.status().node_id => return Ok(()),

@@ -156,6 +156,7 @@ impl Handler for Operator {
             if kind == Kind::Followers {
                 return crate::protocol::conditions::encode_followers(members.agents.followers());
             }
+            // What remains is `Kind::Operate`: either a query for this server's state, or a change of the servers.
             if let Some(state) = health::answer(&members, &request) {
                 return state;
             }

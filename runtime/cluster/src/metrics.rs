@@ -140,7 +140,7 @@ impl Metrics {
     }
 }
 
-/// Encodes gauges without a unit, each with its name and help.
+/// Encodes gauges without a unit, each given as `(name, help, value)`.
 pub(crate) fn encode_gauges(
     encoder: &mut DescriptorEncoder<'_>,
     gauges: &[(&str, &str, u64)],

@@ -77,7 +77,7 @@ pub(crate) fn secrets(keys: &gossip::Keys, tls: &net::tls::Tls, identity: &OwnId
     let keys = keys.clone();
     let identity = Arc::clone(identity);
 
-    let now = move || {
+    let current_keys = move || {
         let mut all = crate::pool::bytes(keys.keyring());
         // An empty key stands for no encryption, and the first key is the primary one.
         match keys.plain() {
@@ -88,7 +88,7 @@ pub(crate) fn secrets(keys: &gossip::Keys, tls: &net::tls::Tls, identity: &OwnId
         all
     };
 
-    Secrets::changing(now)
+    Secrets::changing(current_keys)
         .with_tls(tls.clone())
         .with_identity(move || Identity::clone(&identity.load()))
 }

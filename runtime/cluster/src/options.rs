@@ -22,9 +22,9 @@ pub struct Options {
     pub acl: Acl,
     /// What this server needs to set up access control as the leader.
     pub acl_setup: crate::AclSetup,
-    /// Which flapping instances it withholds as the leader.
+    /// The settings of flap damping, by which the leader withholds instances whose health keeps changing.
     pub damping: catalog::damping::Settings,
-    /// The newest format that this server reads and allows its cluster to write; at most that of the program.
+    /// The newest data format that this server reads and allows its cluster to write. The program must support it.
     pub format: u32,
     /// The certificate authority.
     pub authority: crate::AuthoritySetup,
@@ -48,7 +48,7 @@ pub struct ClientOptions {
     pub projections: Vec<Arc<dyn Projection>>,
     /// Its own tokens.
     pub tokens: rutter_core::AgentTokens,
-    /// Its part in gossip. The keys are also those of the servers' port.
+    /// Its gossip settings. The gossip keys also secure its connections to the servers.
     pub gossip: gossip::Options,
     /// The port for gossip.
     pub sockets: gossip::Sockets,
@@ -60,13 +60,13 @@ pub struct ClientOptions {
     pub pinned: Interests,
     /// Other rows are released when nobody has requested them for this time, or for up to twice as long.
     pub idle_time: Duration,
-    /// The most bytes of these rows.
+    /// The most bytes of catalog rows that it caches, not counting the pinned rows.
     pub max_bytes: u64,
     /// How it follows other datacenters.
     pub remotes: DatacenterOptions,
 }
 
-/// How a server finds those of other datacenters.
+/// How a server finds the servers of other datacenters.
 pub struct WanOptions {
     /// The port for their gossip.
     pub sockets: gossip::Sockets,
@@ -98,7 +98,7 @@ pub struct Network {
     pub tls: net::tls::Tls,
     /// What this node publishes about itself, with the names and values of Consul.
     pub tags: gossip::Tags,
-    /// Its part in the pool of the servers of all datacenters; `None` without a port for that.
+    /// Its settings for gossip with the servers of all datacenters; `None` without a port for that.
     pub wan: Option<WanOptions>,
     /// Periods and time limits of gossip.
     pub timing: gossip::Timing,

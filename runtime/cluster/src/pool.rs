@@ -10,7 +10,7 @@ use rutter_core::{
 };
 use std::sync::Arc;
 
-/// The pool of which this node is a member.
+/// Wraps this node's gossip in the interface that the HTTP API uses. A pool is a set of nodes that gossip together.
 pub fn pool(gossip: Gossip) -> Arc<dyn GossipPool> {
     Arc::new(Pool(gossip))
 }
@@ -80,7 +80,7 @@ pub(crate) fn bytes(keyring: Keyring) -> Vec<Vec<u8>> {
     keyring.keys.iter().map(|key| key.bytes().to_vec()).collect()
 }
 
-/// A background task that gives gossip the names of the nodes that are shut out.
+/// A background task that tells gossip which nodes the catalog lists as excluded from the cluster.
 pub(crate) async fn follow_exclusions(reader: Arc<dyn CatalogReader>, gossip: Gossip) {
     let changes = reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
     loop {

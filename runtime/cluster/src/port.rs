@@ -119,7 +119,7 @@ pub(crate) struct Answers {
     pub clock: Arc<dyn Handler>,
     /// For [`Kind::Claim`].
     pub clones: Arc<dyn Handler>,
-    /// Where the servers live.
+    /// The addresses at which gossip currently sees the servers.
     pub addresses: Arc<Addresses>,
 }
 
@@ -156,11 +156,12 @@ impl Answer for Answers {
         Box::pin(async move { Some(response.await) })
     }
 
-    /// Of two servers with one ID, only the member is accepted, also if they do not reach each other. A clone of this
-    /// server itself must get through with its claim.
+    /// Rejects a server if gossip knows a living server with the same log ID at another address. This keeps a clone out
+    /// even if it cannot reach its original. A clone of this server itself is admitted, because the two must talk to
+    /// decide which of them stops.
     fn admit(&self, client: &Identity) -> Result<(), NotAdmitted> {
-        let member = client.log.and_then(|id| self.addresses.living(id));
-        match member.filter(|address| *address != client.address) {
+        let known_address = client.log.and_then(|id| self.addresses.living(id));
+        match known_address.filter(|address| *address != client.address) {
             Some(address) if client.log != Some(self.consensus.status().node_id) => {
                 Err(NotAdmitted(format!(
                     "the server at {} has the identity of the one at {address}, which has not failed yet",
@@ -171,6 +172,7 @@ impl Answer for Answers {
         }
     }
 
+    /// Whether the client is a server of the log, and connects from the IP address that gossip or the log lists for it.
     fn is_server_of_log(&self, client: &Identity, from: IpAddr) -> bool {
         let status = self.consensus.status();
         let Some(server) = crate::log::all(&status).find(|it| Some(it.id) == client.log) else {

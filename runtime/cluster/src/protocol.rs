@@ -33,7 +33,7 @@ pub(crate) enum Kind {
     RootKey = 12,
     /// A request for the time.
     Clock = 13,
-    /// The claim of a server that has the receiver's identity.
+    /// A message from a copy of the receiver, to decide which of the two keeps running.
     Claim = 14,
     /// A request for the faults that the receiver sees.
     Conditions = 15,

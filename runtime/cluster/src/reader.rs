@@ -23,9 +23,9 @@ use std::time::Duration;
 pub(crate) struct ServerReader {
     published: Arc<Published>,
     route: Arc<Route>,
-    /// Confirmations while this server leads.
+    /// Confirms the read index with a majority while this server leads.
     here: Rounds,
-    /// Confirmations while another one leads.
+    /// Asks the leader for the read index while another server leads.
     there: Rounds,
 }
 
@@ -58,6 +58,7 @@ impl ServerReader {
     /// One attempt to read everything that was acknowledged before it.
     async fn confirmed(&self) -> Result<Arc<View>, ReadError> {
         match self.route.leader() {
+            // A planted bug is a deliberate fault that exists only in the simulation.
             Leader::Here if planted::is(Bug::UnconfirmedRead) => {}
             Leader::Here => self.here.wait().await.map(|_| ())?,
             Leader::There(_) => {
@@ -124,7 +125,8 @@ impl rutter_core::CatalogReader for ServerReader {
                 return;
             }
 
-            // A restore changes the position that the index stands for.
+            // Restoring a backup changes which log position a catalog index stands for, so the position is then
+            // computed again.
             let replaced = self.subscribe(&[Watch::Everything]);
             loop {
                 let position = self.view().position_of(index);

@@ -1,7 +1,7 @@
 //! Starts and stops a server of the catalog.
 //!
-//! The simulation runs `Core`, too. The rest has sockets and tokio's timers: gossip, the port for other servers
-//! (`transport`), and the duties.
+//! `Core` is the part that also runs in the simulation tests. The rest needs real sockets and tokio's timers: gossip,
+//! the port for other servers (`transport`), and the duties, which are the leader's background tasks.
 
 use crate::addresses::{Addresses, Located};
 use crate::agents::{Feeds, Findings};
@@ -60,7 +60,7 @@ pub struct Cluster {
     wan: Arc<crate::federation::pool::ServerWan>,
     signer: Arc<Signer>,
     backups: Arc<ServerBackups>,
-    /// Why the configured nodes were not joined, or that this server is a clone.
+    /// Receives the reason if this server must stop: it could not join the configured nodes, or it is a clone.
     failure: watch::Receiver<Option<String>>,
     tasks: Arc<Vec<JoinHandle<()>>>,
 }
@@ -147,6 +147,8 @@ async fn open_log(options: &mut Options) -> Result<Opened, StartError> {
 
 impl Opened {
     /// Fails if this server is a copy of another server that still runs. Must be called before any client is served.
+    ///
+    /// Returns the detector that keeps watching for copies, or `None` for a server without a network.
     async fn look_for_original(
         &self,
         options: &Options,
@@ -169,13 +171,15 @@ impl Opened {
     }
 }
 
+/// Opens the log, builds all parts of a server on it, and starts their background tasks.
 async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let opened = open_log(&mut options).await?;
     let clones = opened.look_for_original(&options).await?;
     let Opened { consensus, core, kept, addresses, messenger, identity } = opened;
     let Options { authority, data, server, acl_setup, format, limits, network, .. } = options;
 
-    // The comparison must exist before anything can append an entry.
+    // The comparison of this server's clock with the other servers' clocks must exist before anything can append an
+    // entry.
     let comparison =
         messenger.clone().map(|it| Comparison::new(core.clock(), consensus.clone(), it));
     let node = server.node.name.clone();
@@ -261,7 +265,8 @@ fn start_duties(
     )
 }
 
-/// Starts the tasks that serve client agents, keep the authority, end a recovery and count leaders.
+/// Starts the tasks that serve client agents, maintain the certificate authority, record when this server has caught
+/// up, and count elections.
 fn start_upkeep(core: &Core, members: &Arc<Members>, feeds: &Arc<Feeds>) -> [JoinHandle<()>; 5] {
     [
         tokio::spawn(Arc::clone(feeds).forget_idle()),
@@ -308,14 +313,14 @@ async fn end_recovery(members: Arc<Members>, published: Arc<Published>) {
 
 /// Limits the proposals in flight to fewer than the outcomes that are remembered (invariant 6).
 ///
-/// So the limit on their number removes no outcome while its entry, or one with an earlier timestamp,
-/// is in flight.
+/// The catalog detects a repeated write by remembering a limited number of outcomes. With this cap, that limit evicts
+/// no outcome while its entry, or an entry with an earlier timestamp, is in flight.
 fn below_dedup(limits: Limits) -> Limits {
     let max_in_flight = catalog::REQUESTS_KEPT / 2;
     Limits { queue_entries: limits.queue_entries.min(max_in_flight), ..limits }
 }
 
-/// The state machine, and those whom it notifies. The simulation runs the same.
+/// The state machine and everything that it notifies. The simulation tests run this part unchanged.
 #[derive(Clone)]
 pub(crate) struct Core {
     pub published: Arc<Published>,
@@ -374,7 +379,8 @@ impl Cluster {
         &self.access
     }
 
-    /// What anti-entropy depends on, and its changes.
+    /// The facts about this node that its agent needs to keep its registrations in sync with the catalog
+    /// (anti-entropy).
     pub fn surroundings(&self) -> watch::Receiver<Surroundings> {
         self.surroundings.clone()
     }
@@ -404,7 +410,7 @@ impl Cluster {
         Arc::clone(&self.backups) as Arc<dyn Backups>
     }
 
-    /// Has this API execute the requests that agents pass on.
+    /// Sets the API that executes the HTTP requests that client agents forward. Only the first call has an effect.
     pub fn serve_api(&self, api: Arc<dyn rutter_core::ServerApi>) {
         self.members.api.get_or_init(|| api);
     }

@@ -82,7 +82,7 @@ impl ServerTags {
         })
     }
 
-    /// Replaces our own tags among those of a node.
+    /// Replaces the `rutter_` tags in `tags` with these values, and leaves Consul's tags as they are.
     pub fn add_to(&self, tags: &mut Tags) {
         tags.retain(|name, _| !name.starts_with(PRIVATE));
 
@@ -105,7 +105,7 @@ impl ServerTags {
 /// The most characters of the tag `rutter_disk`. All tags of a member must fit into one datagram.
 const MAX_DISK_FAULT: usize = 60;
 
-/// The tags of a client agent with its standing.
+/// The configured tags of a client agent, plus `rutter_vouched` and, after a disk fault, `rutter_disk`.
 pub(crate) fn with_standing(configured: &Tags, standing: &Standing) -> Tags {
     let mut tags = configured.clone();
     tags.insert("rutter_vouched".to_owned(), standing.vouched.unwrap_or_default().to_string());
@@ -127,7 +127,8 @@ pub(crate) fn has_wrong_clock(member: &Member) -> bool {
     member.tags.contains_key("rutter_clock")
 }
 
-/// The recorded failure after which a client agent has corrected its rows; `None` if its version does not say.
+/// The index at which the leader recorded a failure of this client agent, once the agent has corrected its rows after
+/// that failure. Only then are its instances served again. `None` if the agent's version lacks the tag.
 pub(crate) fn vouched(member: &Member) -> Option<Index> {
     number(&member.tags, "rutter_vouched").map(Index)
 }

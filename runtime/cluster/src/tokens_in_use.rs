@@ -1,4 +1,5 @@
-//! The tokens that the parts of a node depend on, and the findings about their end.
+//! The ACL tokens that the components of a node use, and the findings that warn operators of expiring or missing
+//! tokens.
 //!
 //! A server judges its own tokens and those of its agents, always against its present catalog. So a finding ends as
 //! soon as the token is replaced or restored.
@@ -9,7 +10,7 @@ use rutter_core::{Condition, ConditionKind, TokenInUse};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A token is reported in the last quarter of its lifetime, but at least and at most this long before its end.
+/// A token is reported in the last quarter of its lifetime. These two constants bound the length of that period.
 const SHORTEST_NOTICE: Duration = Duration::from_secs(3600);
 const LONGEST_NOTICE: Duration = Duration::from_secs(7 * 24 * 3600);
 
@@ -37,7 +38,7 @@ impl TokensInUse {
     }
 }
 
-/// The finding about a token that a node uses, if it has ended or ends soon.
+/// The finding about a token that a node uses, if it is missing, has expired or expires soon.
 pub(crate) fn condition(
     view: &View,
     node: &str,

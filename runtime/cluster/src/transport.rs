@@ -33,7 +33,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tracing::{error, info, warn};
 
-/// The parts of a server that others reach or that reach others.
+/// Everything that is needed to start a server's communication with other nodes.
 pub(crate) struct Transport<'s> {
     pub consensus: &'s Consensus,
     pub server: &'s ServerRow,
@@ -53,7 +53,7 @@ pub(crate) struct Transport<'s> {
 
 /// The running connections of a server.
 pub(crate) struct Started {
-    /// The other datacenters, and through it the members of this one.
+    /// The connection to other datacenters. Its field `members` holds the members of this datacenter.
     pub wan: Arc<ServerWan>,
     /// The tasks to abort at shutdown.
     pub tasks: Vec<JoinHandle<()>>,
@@ -70,8 +70,8 @@ struct Pools {
 
 const CLOSED: &str = "no node is joined before `rutter operator allow-join`, because the data is from an older version";
 
-/// Starts gossip in the datacenter and between datacenters, as far as there are ports for them. Both are closed, because
-/// other servers connect as soon as they know this one.
+/// Starts gossip in the datacenter and between datacenters, as far as there are ports for them. Both pools start closed
+/// to other nodes: servers connect as soon as they learn of this server, so the server port must be opened first.
 fn start_gossip(own: &Member, network: &mut Network) -> Result<Pools, StartError> {
     let Some(sockets) = network.gossip.take() else { return Ok(Pools::default()) };
 
@@ -265,7 +265,8 @@ impl Transport<'_> {
     }
 }
 
-/// Joins the configured nodes, and searches the others whenever they are lost.
+/// Starts two tasks: to join the configured nodes, and to search for the other members whenever contact with them is
+/// lost.
 fn start_joining(
     members: &Arc<Members>,
     gossip: Gossip,
@@ -286,7 +287,8 @@ fn start_joining(
     [tokio::spawn(searching), tokio::spawn(joining)]
 }
 
-/// Ends this server's part in the log as soon as it has yielded to one with the same identity, and then the process.
+/// Waits until this server loses to another server with the same identity (see `clones`). Then stops the log at once,
+/// and reports the failure that ends the process.
 async fn stop_as_clone(
     members: Arc<Members>,
     clones: Arc<Clones>,

@@ -146,8 +146,9 @@ impl Writer {
 
         loop {
             match self.attempt(&entry, &mut attempts).await {
-                // The catalog has dropped outcomes that are newer than this server's view or clock. No earlier
-                // attempt can be among them, because there was none.
+                // The catalog refused the entry because `first_tried` is older than the outcomes that it remembers:
+                // this server's view or clock is behind. No earlier attempt can have succeeded, so it is safe to try
+                // once more with a newer time.
                 Ok(Err(WriteError::Unknown(_))) if may_restamp && !entry.is_uncertain => {
                     may_restamp = false;
                     entry.bytes = tried_since(&entry.bytes, self.newest_time());
@@ -155,7 +156,8 @@ impl Writer {
                 Ok(committed) => return committed,
                 Err(Failure::Log(ProposeError::Unknown)) => entry.is_uncertain = true,
                 Err(Failure::Log(ProposeError::NoLeader)) if entry.may_forward => {}
-                // Only a server that executes or repeats the entry can report what became of it.
+                // This error says nothing about the earlier attempt that may have succeeded, so keep trying until a
+                // leader reports the outcome.
                 Err(_) if entry.is_uncertain && entry.may_forward => {}
                 Err(_) if entry.is_uncertain => break,
                 Err(Failure::Log(error)) => return Err(write_error(error)),
@@ -167,6 +169,7 @@ impl Writer {
             }
         }
 
+        // A planted bug is a deliberate fault that exists only in the simulation.
         if entry.is_uncertain && !planted::is(Bug::RefusedAlthoughUnknown) {
             Err(WriteError::Unknown("no leader confirmed it in time".to_owned()))
         } else {
@@ -263,7 +266,7 @@ pub(crate) fn entry_of(
     }
 }
 
-/// The same entry, of which no attempt was applied before this time.
+/// Encodes the entry again with `first_tried` set to `time`, which promises that no attempt was applied before then.
 fn tried_since(entry: &[u8], time: Timestamp) -> Bytes {
     let entry = format::decode_entry(entry).expect("it was encoded here");
     format::encode_entry(&Entry { first_tried: Some(time), ..entry })

@@ -1,6 +1,6 @@
-//! Writes the rows of the members: `member_sync` says what is expected, this file makes it so.
+//! Writes the catalog rows of the gossip members. `member_sync` computes which rows should exist.
 //!
-//! The leader writes the rows of all members. The others publish only a part of their node's row by gossip, and
+//! The leader writes the rows of all members. Other members publish only a part of their node's row by gossip, and
 //! correct the rest themselves.
 
 use super::member_sync::{Agent, SyncState, fail};
@@ -17,11 +17,12 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-/// How many client agents are registered at a time, so that their entries share a sync.
+/// How many client agents are registered concurrently, so that their log entries share one sync to disk.
 const AGENTS_AT_ONCE: usize = 64;
 
 impl Runner {
-    /// Makes the catalog match the members. First what is urgent: services on failed nodes become critical.
+    /// Makes the catalog match the members. Failed nodes come first, because it is urgent that their services become
+    /// critical. An error means that a write has failed.
     pub(super) async fn follow_members(&self, state: &mut SyncState) -> Result<(), ()> {
         let view = self.access.reader.view();
         // The view of a server is complete, so these lookups cannot fail.
@@ -52,7 +53,7 @@ impl Runner {
         done
     }
 
-    /// Registers a client agent under its present name, and removes its former one.
+    /// Registers a client agent under its present name, and removes the rows under its former name.
     async fn register_agent(&self, Agent { node, former, liveness }: &Agent) -> Result<(), ()> {
         if let Some(former) = former {
             self.remove(former.clone()).await?;
@@ -83,7 +84,7 @@ impl Runner {
     /// Lets the next machine with a name get a certificate for it, unless the cluster has ACLs.
     ///
     /// Without ACLs, whoever can gossip can also run `force-leave`, so waiting for an operator protects nothing. With
-    /// them, the new machine proves its right by a token for the node.
+    /// ACLs, the new machine proves its right to the name with a token for the node.
     async fn free_name(&self, node: &NodeName) -> Result<(), ()> {
         let view = self.access.reader.view();
         let is_enrolled = view.acl(Tenant::DEFAULT).enrolment(node.as_str()).is_some();
@@ -99,7 +100,8 @@ impl Runner {
     async fn register(&self, server: &ServerRow) -> Result<(), ()> {
         let view = self.access.reader.view();
         if has_predecessor(&server.node, &view) == Ok(true) {
-            // Sessions stay, because a restore onto new servers promises them to their holders.
+            // Another machine had this name. Its instances are removed, but its sessions must survive, as when a backup
+            // is restored onto new servers.
             self.remove_instances(&FormerName(server.node.name.clone()), &view).await?;
         }
 
@@ -154,7 +156,8 @@ impl Runner {
         self.remove_instances(name, view).await
     }
 
-    /// Removes the rows of a name's agent and of its own sources, each as the owner of the rows.
+    /// Removes the rows that the agent and the node-local sources registered under this name. Each removal is written
+    /// as the owner of the rows.
     async fn remove_instances(&self, name: &FormerName, view: &View) -> Result<(), ()> {
         for (owner, commands) in name.registrations(view).unwrap_or_default() {
             for commands in commands.chunks(RENAMED_AT_ONCE) {
@@ -164,7 +167,8 @@ impl Runner {
         Ok(())
     }
 
-    /// While another server leads: completes this server's node, which the leader has registered. Never returns.
+    /// Runs while another server leads, and never returns. The leader registers this node with what gossip carries, and
+    /// this function adds the rest of the row. The server reports itself as ready once it is registered.
     pub(super) async fn follow(&self) {
         if let Some(log) = &self.member_sync.log {
             log.caught_up().await;
@@ -183,7 +187,7 @@ impl Runner {
         );
     }
 
-    /// On the leader, for ever: writes its own row when a reload changes it.
+    /// Runs on the leader, and rewrites its node row whenever a reload of the configuration changes the row.
     pub(super) async fn follow_reloads(&self) {
         let mut own = self.member_sync.own_node.subscribe();
         while own.changed().await.is_ok() {

@@ -48,12 +48,14 @@ impl FormerName {
         Owner::agent(&self.0.fold())
     }
 
-    /// The commands that remove the rows of this name's reconcilers, by the owner that must write them.
+    /// The commands that remove what was registered under this name, grouped by the owner that must write them.
     ///
-    /// These are the agent, and the sources that the server read on its own under this name.
+    /// The owners are the agent, and the sources that the server read on its own under this name.
     pub fn registrations(&self, view: &View) -> Held<Vec<(Owner, Vec<Command>)>> {
-        let sources = view.sources(Tenant::DEFAULT).filter(|owner| self.is_reader(owner)).cloned();
+        let sources =
+            view.sources(Tenant::DEFAULT).filter(|owner| self.is_local_source(owner)).cloned();
         let removed = |owner: Owner| {
+            // Reconciling against an empty desired state yields a removal for each row of the owner.
             let found = reconcile(view, Tenant::DEFAULT, &owner, &Desired::default())?;
             Ok((owner, found.removals))
         };
@@ -62,7 +64,7 @@ impl FormerName {
     }
 
     /// Whether an owner is a source that the server read on its own under this name.
-    fn is_reader(&self, owner: &Owner) -> bool {
+    fn is_local_source(&self, owner: &Owner) -> bool {
         owner.as_source().is_some_and(|source| source.node == Some(self.0.fold()))
     }
 
@@ -91,7 +93,7 @@ impl FormerName {
         let Some(row) = view.node(&key)?.value else { return Ok(Vec::new()) };
 
         let is_removed = |owner: &Owner| {
-            [Owner::leader(), self.agent()].contains(owner) || self.is_reader(owner)
+            [Owner::leader(), self.agent()].contains(owner) || self.is_local_source(owner)
         };
         let is_empty = view.instances_on(&key)?.iter().all(|row| is_removed(&row.owner))
             && view.checks_on(&key)?.value.iter().all(|row| is_removed(&row.owner));

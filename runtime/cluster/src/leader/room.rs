@@ -1,7 +1,8 @@
 //! Hands leadership over when the leader's disk is nearly full and another server has room.
 //!
-//! Only the leader's disk decides whether writes are accepted. The former leader goes on as a follower within its
-//! reserve, and the finding `disk-full` stays until an operator frees space.
+//! Only the leader's disk decides whether writes are accepted: the leader rejects them when its free space falls below
+//! a reserve. The former leader continues as a follower by using up its reserve, and `disk-full` is reported until an
+//! operator frees space.
 
 use crate::health;
 use crate::members::Members;
@@ -14,8 +15,8 @@ use tracing::warn;
 /// How often the leader measures its disk.
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// A successor needs its reserve plus the reserve divided by this, so that two nearly full servers do not pass
-/// leadership back and forth.
+/// A successor's free space must exceed its reserve by `reserve / MARGIN_SHARE`, so that two nearly full servers do not
+/// pass leadership back and forth.
 const MARGIN_SHARE: u64 = 4;
 
 /// A background task. While this server leads and has other voters, watches its disk.
@@ -34,6 +35,7 @@ pub(crate) async fn follow(members: Arc<Members>) {
     }
 }
 
+/// Makes one attempt to transfer leadership. Does nothing if no other voter has enough room.
 async fn hand_over(members: &Members) {
     let Ok(servers) = health::examine(members).await else { return };
     let Some(successor) = successor(&servers) else { return };

@@ -1,4 +1,4 @@
-//! Which servers the log should have, compared with the members of the datacenter.
+//! Adds servers to the Raft configuration ("the log") and removes them, so that it follows the gossip members.
 //!
 //! | a server | what the leader does |
 //! |---|---|
@@ -36,7 +36,8 @@ pub(crate) const FAILED_FOR: Duration = Duration::from_secs(10);
 /// How long to wait after a change that failed, and after one that changed nothing.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// No failed voter is removed if fewer would remain: two tolerate no more than three of which one has failed.
+/// A failed voter is removed only if at least this many voters remain. Shrinking from three voters to two would gain
+/// nothing: either way, one more failure stops the cluster.
 const FEWEST_VOTERS: u64 = 3;
 
 /// How often a leader that is alone compares the servers, if no member changes.
@@ -48,10 +49,11 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// How often the servers are compared while one waits for its vote.
 const WAITING_PERIOD: Duration = Duration::from_millis(250);
 
-/// The duty, which runs as long as this server leads.
+/// The task that adds and removes servers. It runs as long as this server leads.
 pub(crate) struct LogServers {
     log: Consensus,
     members: watch::Receiver<Arc<Vec<Member>>>,
+    /// Held during a change, so that it does not overlap with a removal that an operator has requested.
     changing: Arc<Mutex<()>>,
     /// The name under which each server of the log was last seen.
     names: BTreeMap<u64, String>,
@@ -61,7 +63,7 @@ pub(crate) struct LogServers {
     refused: BTreeSet<Rejection>,
     autopilot: Arc<Settings>,
     /// The last index of the log at the last comparison.
-    compared: u64,
+    previous_last_index: u64,
 }
 
 /// The servers of the log and the members, as the leader knows them.
@@ -98,12 +100,12 @@ pub(crate) enum Change {
     Remove { name: String, id: u64, reason: &'static str },
 }
 
-/// Why a member does not become a server of the log. Its name is the first part of the message.
+/// Why a member does not become a server of the log. The first field of each variant is the member's name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rejection {
     /// It has the log of another cluster.
     OtherCluster(String),
-    /// It cannot read the entries that the log has.
+    /// It cannot read the log's entries. The number is the newest format that it reads.
     OtherFormat(String, u32),
     /// An operator removed it.
     Removed(String),
@@ -133,7 +135,7 @@ impl fmt::Display for Rejection {
 }
 
 impl LogServers {
-    /// A leader without memory of the members; `None` if this server is always alone.
+    /// Creates the task for a new term, without earlier observations. Returns `None` if this server is always alone.
     pub fn new(member_sync: &MemberSync) -> Option<LogServers> {
         let log = member_sync.log.clone()?;
         let autopilot = member_sync.autopilot.clone()?;
@@ -149,7 +151,7 @@ impl LogServers {
             failed: BTreeMap::new(),
             refused: BTreeSet::new(),
             autopilot,
-            compared: 0,
+            previous_last_index: 0,
         })
     }
 
@@ -225,15 +227,17 @@ impl LogServers {
         })
     }
 
-    /// Records which servers are healthy, and returns those that have been for the stable time.
+    /// Records which servers are healthy, and returns the servers that have stayed healthy for autopilot's
+    /// `server_stabilization_time`.
     fn stable(
         &mut self,
         members: &[Member],
         status: &consensus::Status,
         autopilot: &Autopilot,
     ) -> BTreeSet<u64> {
-        // Under load, a server always lacks the entries that were written a moment ago.
-        let due = std::mem::replace(&mut self.compared, status.last_log_index);
+        // Under load, a server always lacks the entries that were written a moment ago. So its lag is measured against
+        // the end of the log at the previous comparison.
+        let due = std::mem::replace(&mut self.previous_last_index, status.last_log_index);
         let others = self.log.progress().into_iter().filter(|server| {
             autopilot.keeps_up(server.last_contact, due.saturating_sub(server.matched))
                 && may_catch_up(members, server.id, status.cluster_id)
@@ -316,7 +320,7 @@ fn may_catch_up(members: &[Member], id: u64, cluster: Option<u128>) -> bool {
 }
 
 /// A member that is a server.
-struct Seen<'m> {
+struct ServerMember<'m> {
     member: &'m Member,
     tags: ServerTags,
 }
@@ -324,9 +328,9 @@ struct Seen<'m> {
 impl Situation {
     /// The next change, and the members that are refused. After a change, the function is called again.
     pub fn compare(&self, members: &[Member]) -> (Option<Change>, BTreeSet<Rejection>) {
-        let servers: Vec<Seen<'_>> = members
+        let servers: Vec<ServerMember<'_>> = members
             .iter()
-            .filter_map(|member| Some(Seen { member, tags: ServerTags::of(member)? }))
+            .filter_map(|member| Some(ServerMember { member, tags: ServerTags::of(member)? }))
             .collect();
 
         let mut refusals = BTreeSet::new();
@@ -355,7 +359,8 @@ impl Situation {
         }
     }
 
-    fn refusal(&self, server: &Seen<'_>) -> Option<Rejection> {
+    /// Why this member must not be a server of the log; `None` if it may be.
+    fn refusal(&self, server: &ServerMember<'_>) -> Option<Rejection> {
         let name = server.member.name.clone();
         let tags = &server.tags;
 
@@ -382,7 +387,11 @@ impl Situation {
     /// The first server that is to be removed and that the majority can do without.
     ///
     /// `servers` are all members that are servers, and `joining` are the living ones that are not rejected.
-    fn removal(&self, servers: &[Seen<'_>], joining: &[&Seen<'_>]) -> Option<Change> {
+    fn removal(
+        &self,
+        servers: &[ServerMember<'_>],
+        joining: &[&ServerMember<'_>],
+    ) -> Option<Change> {
         let alive: BTreeSet<u64> =
             joining.iter().map(|server| server.tags.log).chain([self.own]).collect();
         let gone = self.all().filter(|server| !alive.contains(&server.id));
@@ -401,8 +410,8 @@ impl Situation {
     fn why_removed(
         &self,
         server: &Server,
-        servers: &[Seen<'_>],
-        joining: &[&Seen<'_>],
+        servers: &[ServerMember<'_>],
+        joining: &[&ServerMember<'_>],
     ) -> Option<(String, &'static str)> {
         let id = server.id;
         let seen = servers.iter().find(|seen| seen.tags.log == id);
@@ -413,13 +422,15 @@ impl Situation {
             return Some((shown(), "it has left"));
         }
 
+        // Gossip listed the server earlier, since its name is known, but no longer does.
         let is_forgotten = seen.is_none() && name.is_some();
         if is_forgotten && !servers.iter().any(|new| self.replaces(new, server)) {
             return Some((shown(), "it is no member any more"));
         }
 
-        let other = |seen: &Seen<'_>| seen.tags.cluster.is_some_and(|id| id != self.cluster);
-        if seen.is_some_and(other) {
+        let is_in_other_cluster =
+            |seen: &ServerMember<'_>| seen.tags.cluster.is_some_and(|id| id != self.cluster);
+        if seen.is_some_and(is_in_other_cluster) {
             return Some((shown(), "it has joined another cluster"));
         }
 
@@ -434,22 +445,24 @@ impl Situation {
     }
 
     /// Whether a member has the name or address of another server of the log.
-    fn replaces(&self, new: &Seen<'_>, old: &Server) -> bool {
+    fn replaces(&self, new: &ServerMember<'_>, old: &Server) -> bool {
         let has_name = self.names.get(&old.id) == Some(&new.member.name);
         let has_address = server_address(new.member, &new.tags) == old.address;
         new.tags.log != old.id && (has_name || has_address)
     }
 
     /// The first change that adds a living server, gives it its vote or corrects its address.
-    fn addition(&self, joining: &[&Seen<'_>]) -> Option<Change> {
+    fn addition(&self, joining: &[&ServerMember<'_>]) -> Option<Change> {
         let is_alive = |server: &Server| joining.iter().any(|seen| seen.tags.log == server.id);
         let expected = joining.iter().filter_map(|seen| seen.tags.expect).max().unwrap_or(0);
         let is_founding = self.voters.len() < expected as usize;
-        let waits = !is_founding && self.autopilot.server_stabilization_time.positive().is_some();
+        let needs_stable_time =
+            !is_founding && self.autopilot.server_stabilization_time.positive().is_some();
 
         joining.iter().find_map(|new| {
             let address = server_address(new.member, &new.tags);
             let server = Server { id: new.tags.log, address };
+            // If two living members claim one ID, it is unclear which address is right.
             let is_cloned = joining.iter().filter(|seen| seen.tags.log == server.id).count() > 1;
             if is_cloned || self.voters.contains(&server) {
                 return None;
@@ -459,7 +472,11 @@ impl Situation {
             let name = new.member.name.clone();
             let replaced = former.map(|old| old.id);
             let has_vote = self.voters.iter().any(|voter| voter.id == server.id);
-            if !waits || has_vote || replaced.is_some() || self.stable.contains(&server.id) {
+            if !needs_stable_time
+                || has_vote
+                || replaced.is_some()
+                || self.stable.contains(&server.id)
+            {
                 return Some(Change::Add { name, server, replaced });
             }
 

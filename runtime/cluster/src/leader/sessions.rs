@@ -21,7 +21,7 @@ const GRACE: u32 = 2;
 /// The maximum extension of a session's deadline.
 const MAX_EXTENSION: Duration = Duration::from_secs(60);
 
-/// The pause between two updates for each thousand timers.
+/// The pause between two updates grows by this much for each thousand timers.
 const PAUSE_PER_THOUSAND: Duration = Duration::from_millis(20);
 
 /// The timers of all sessions that have a TTL. They start when this server becomes leader.
@@ -49,8 +49,8 @@ impl SessionTimers {
         timers.next()
     }
 
-    /// Waits until further changes are worth an [`update`](Self::update), which reads all sessions. A timer may
-    /// start late, because a TTL is a lower bound.
+    /// Pauses so that changes accumulate before the next [`update`](Self::update), which is expensive because it reads
+    /// all sessions. A timer may start late, because a TTL is a lower bound.
     pub async fn collect_changes(&self) {
         let thousands = u32::try_from(self.lock().deadlines.len() / 1000).unwrap_or(u32::MAX);
         if thousands > 0 {

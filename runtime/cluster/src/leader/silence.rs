@@ -1,7 +1,8 @@
 //! Finds the client agents that gossip, but that no server hears from.
 //!
 //! Such an agent cannot report its checks, so the catalog keeps old results. Each server knows only its own followers,
-//! so the leader collects their lists. `member_sync` writes the result into the nodes' liveness checks.
+//! which here means the client agents that fetch changes from it. So the leader collects the lists of all servers in
+//! periodic rounds. `member_sync` writes the result into the nodes' liveness checks.
 
 use crate::log::all;
 use crate::members::Members;
@@ -23,17 +24,18 @@ use tokio::time::{sleep, timeout};
 /// The time between two rounds.
 const PERIOD: Duration = Duration::from_secs(4);
 
-/// The time until the first round of a leader, and until a round is repeated that lacked the list of a server. The loss of a
-/// server causes both, and must not delay a finding by whole periods.
+/// The delay before a new leader's first round, and before repeating a round in which a server did not respond. Both
+/// happen when a server is lost, which must not delay the detection by whole periods.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// The timeout of a request for another server's followers.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// After this many rounds without it, an agent is silent. One that only moves to another server is back sooner.
+/// An agent counts as silent when it stays missing for this many further rounds. An agent that only moves to another
+/// server is back sooner.
 const ROUNDS: usize = 3;
 
-/// A further round is granted for each of this many members, because a large fleet moves one agent after the other.
+/// Agents get one extra round per this many members, because a large fleet takes longer to move to other servers.
 const MEMBERS_PER_ROUND: usize = 1000;
 
 /// The silent agents by name, each with the time at which a server last heard from it.
@@ -66,7 +68,7 @@ impl Missing {
                 (Some(known), _) => {
                     Absence { rounds_left: known.rounds_left.saturating_sub(1), ..*known }
                 }
-                // An earlier leader has found it, and knew better since when.
+                // An earlier leader has already recorded the agent as silent, so the recorded time is kept.
                 (None, Some(since)) => Absence { since, rounds_left: 0 },
                 (None, None) => Absence { since: now, rounds_left: rounds },
             };
@@ -86,7 +88,7 @@ fn is_missing(member: &Member, followers: &HashSet<u64>) -> bool {
         && !followers.contains(&follower_key(&member.address.ip().to_string()))
 }
 
-/// Since when the catalog has a member as silent.
+/// Since when a member has been silent, according to its liveness check in the catalog.
 fn recorded(view: &View, member: &Member) -> Option<Timestamp> {
     let node = NodeKey::new(Tenant::DEFAULT, &member.name.as_str().into());
     let liveness = view.check(&node.check(&CheckId::from(LIVENESS))).ok()??;
@@ -107,6 +109,7 @@ pub(crate) async fn follow(members: Arc<Members>, reader: Arc<dyn CatalogReader>
     }
 }
 
+/// Runs one round per period and publishes its result, until the future is dropped.
 async fn lead(members: &Members, reader: &dyn CatalogReader) {
     let mut missing = Missing::default();
 
@@ -117,8 +120,9 @@ async fn lead(members: &Members, reader: &dyn CatalogReader) {
         let now = members.clock.time_of_day();
         let silent = Some(missing.count_round(&members.now(), &followers, &reader.view(), now));
 
-        // Only the rows of agents depend on this. A needless comparison would rewrite the servers' own nodes, and so
-        // undo a client's registration in the catalog that Consul keeps until its next periodic sync.
+        // `member_sync` is woken only if there are client agents, because only their rows depend on the result. Waking
+        // it also rewrites the servers' node rows. That would undo a change that a user made to such a row through the
+        // catalog API, which Consul keeps until its next periodic sync.
         let has_agents = members.now().iter().any(is_client);
 
         members.silent.send_if_modified(|old| {
@@ -131,7 +135,8 @@ async fn lead(members: &Members, reader: &dyn CatalogReader) {
     }
 }
 
-/// The followers of all living servers; `None` if one does not list them, because any agent may follow that one.
+/// The followers of all living servers. Returns `None` if a server does not respond, because any missing agent might
+/// follow that server.
 async fn followers_of_all(members: &Members) -> Option<HashSet<u64>> {
     let mut followers = HashSet::from_iter(members.agents.followers());
     if !members.now().iter().any(is_client) {

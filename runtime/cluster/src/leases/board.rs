@@ -2,6 +2,10 @@
 //!
 //! Nothing here is in the log. A new leader begins with an empty board and gives every holder its full time again, so
 //! leases survive a change of the leader, and no lease expires while there is none.
+//!
+//! While the holder's job fails, the leader lets a node on standby try the job out. A successful *trial* becomes an
+//! *offer*, and the holder is then told to hand the lease over to that node. The parent module explains *term* and
+//! *tenure*.
 
 use super::{EXPIRY, reports};
 use crate::protocol::leases::{Operation, Renewal, Reply, Standby};
@@ -27,9 +31,9 @@ const TRIAL_SPACING: Duration = Duration::from_secs(2);
 /// The time on both clocks of the leader.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Moment {
-    /// Decides about all durations.
+    /// The monotonic clock, with which all durations are measured.
     pub instant: Instant,
-    /// Is used only for the time of the last success, which is stored and shown.
+    /// The wall clock, which is used only for the stored and displayed time of the last success.
     pub time_of_day: Timestamp,
 }
 
@@ -49,6 +53,7 @@ pub(super) struct Entry {
     confirmed: Instant,
     /// When a node last said that it is on standby.
     standby_seen: Option<Instant>,
+    /// The earliest time at which another trial may begin.
     next_trial: Instant,
 }
 
@@ -76,7 +81,7 @@ struct Offer {
 #[derive(Debug)]
 pub(crate) struct Expired {
     pub owner: Owner,
-    /// Makes it vacant.
+    /// The write that marks the lease as vacant.
     pub vacancy: TakeLease,
 }
 
@@ -162,7 +167,7 @@ impl Board {
         lock(&self.0).clear();
     }
 
-    /// The entries, with one for each term that the catalog has.
+    /// Locks the entries, and first brings them up to date with the leases in `view`.
     fn entries(&self, view: &View, now: Instant) -> MutexGuard<'_, BTreeMap<Owner, Entry>> {
         let mut entries = lock(&self.0);
 
@@ -185,7 +190,7 @@ impl Board {
     }
 }
 
-/// The sources about whose age the leader has decided.
+/// Whether the rows of each source are fresh or stale. A source is missing while the leader cannot tell yet.
 pub(crate) type Ages = BTreeMap<Owner, Age>;
 
 impl Term {
@@ -213,6 +218,7 @@ impl Entry {
         }
     }
 
+    /// Records a renewal and the job's status. If the sender no longer holds the lease, the default reply tells it so.
     fn renew(&mut self, lease: &Lease, renewal: Renewal, now: Moment) -> Reply {
         let term = &mut self.term;
         let is_holder =
@@ -254,6 +260,7 @@ impl Entry {
         }
     }
 
+    /// Records that a node is on standby and whether its trial has succeeded, and decides whether it may start a trial.
     fn note_standby(&mut self, standby: Standby, now: Instant) -> Reply {
         self.standby_seen = Some(now);
 

@@ -1,4 +1,6 @@
 //! A node that has a lease: it runs the job, renews the lease, and stops the job in time.
+//!
+//! The parent module explains *job*, *term* and *tenure*.
 
 use super::candidate::tenure;
 use super::{Leases, PERIOD, VALIDITY};
@@ -18,7 +20,7 @@ use tracing::debug;
 /// The pause after a renewal that has failed.
 const RETRY: Duration = Duration::from_millis(250);
 
-/// How often the holder of a lease without a tenure looks whether all servers have been upgraded.
+/// How often the holder of a lease without a tenure checks whether all servers have been upgraded.
 const UPGRADE_PERIOD: Duration = Duration::from_secs(30);
 
 /// A lease that this node has taken.
@@ -39,11 +41,11 @@ pub(super) enum End {
     Lapsed,
     /// The lease has another term now.
     Lost,
-    /// The job keeps failing here, and this node is ready for it.
+    /// The job keeps failing here, and the named node is ready to take it over.
     Relieved(NodeName),
     /// The lease can have a tenure now. The job starts again, because it may then write more kinds of rows.
     CanBeRenewed,
-    /// The job reaches a system that the lease does not name.
+    /// The job now reaches a different external system than the lease records: see the module `system`.
     SystemChanged,
 }
 
@@ -65,7 +67,8 @@ impl Holder {
     pub fn start(grant: Grant, job: &Arc<dyn Job>) -> Holder {
         let (deadline, until) = watch::channel(grant.sent + VALIDITY);
 
-        // A process that was suspended wakes all its tasks at once. The job must not get a turn before it is stopped.
+        // The deadline is checked before each poll of the job. When a suspended process resumes, all its tasks wake at
+        // once, and the job could otherwise run on an expired lease before it is stopped.
         let mut unguarded = Arc::clone(job).work();
         let mut work = JoinSet::new();
         work.spawn(poll_fn(move |context| {
@@ -120,7 +123,8 @@ impl Holder {
         }
     }
 
-    /// Moves the deadline. Returns false if it has passed, because the job may then have missed a turn for good.
+    /// Moves the deadline. Returns false if it has already passed: a wake-up of the job may then have been ignored, so
+    /// the job cannot simply continue.
     fn extend_to(&self, next: Instant) -> bool {
         // The clock is read under the lock, so that the job cannot see the old deadline pass in between.
         self.deadline.send_if_modified(|deadline| {
@@ -164,7 +168,9 @@ impl Holder {
         }
     }
 
-    /// Confirms a lease that the leader does not time. Others take it when gossip says that this node has failed.
+    /// Confirms a lease without a tenure by reading it from the catalog, and periodically tries to add a tenure.
+    /// Returns whether the lease was confirmed. Such a lease does not expire; other nodes take it when gossip says that
+    /// this node has failed.
     async fn confirm_by_reading(
         &mut self,
         leases: &Leases,
@@ -184,6 +190,8 @@ impl Holder {
             return Err(End::CanBeRenewed);
         }
 
+        // Writing a tenure raises the format of the data, which rules out a downgrade. A single server postpones that
+        // until the job has succeeded once.
         let keeps_format = leases.is_alone() && application.job.status().since_success.is_none();
         if !keeps_format && Instant::now() >= self.next_upgrade {
             self.next_upgrade = Instant::now() + UPGRADE_PERIOD;

@@ -22,6 +22,7 @@ pub(super) fn all(view: &View, entries: &BTreeMap<Owner, Entry>, now: Moment) ->
     of_leases.chain(of_nodes).collect()
 }
 
+/// The report for one lease; `None` if the lease is vacant and has left nothing behind.
 fn of_lease(
     view: &View,
     owner: &Owner,

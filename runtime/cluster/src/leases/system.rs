@@ -1,7 +1,7 @@
-//! Keeps a lease among the nodes that reach the same system (decision 0054).
+//! Lets a lease pass only between nodes that reach the same external system (decision 0054).
 //!
-//! Two Kubernetes clusters may each run an agent with the same block. Without this rule, the second agent would take the
-//! lease while the first restarts, and replace the instances of the first cluster by its own.
+//! Two Kubernetes clusters may each run an agent with the same configuration block. Without this rule, the second agent
+//! would take the lease while the first restarts, and replace the instances of the first cluster by its own.
 
 use catalog::Lease;
 use model::NodeName;
@@ -33,7 +33,7 @@ pub(super) async fn follow(job: &dyn Job, latest: &watch::Sender<Option<SystemId
     }
 }
 
-/// Why a node that reaches this system must leave a lease alone.
+/// Why `node`, whose job reaches the system `reached`, must not take this lease; `None` if nothing prevents it.
 pub(super) fn obstacle(
     lease: &Lease,
     node: &NodeName,

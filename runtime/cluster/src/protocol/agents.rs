@@ -1,4 +1,7 @@
 //! The messages between a client agent and a server, as protobuf: fields that the receiver does not know are skipped.
+//!
+//! An agent caches a part of the catalog. An *interest* names a set of rows, such as the instances of one service. The
+//! agent sends `Follow` requests in a loop, and each response brings the *changes* of the rows of its interests.
 
 use bytes::Bytes;
 use catalog::{Interest, Position, RestoredAuthority, format};
@@ -11,13 +14,15 @@ pub(crate) use super::failure::{Cause, Failure};
 pub(crate) use super::forwarded::{Forwarded, Header};
 pub(crate) use super::values::{Tokens, millis};
 
-/// A sweep happens early when this many interests are shown. So an agent holds at most twice as many.
+/// The number of recently used interests at which an agent sweeps its cache early (see `client/cache`). An unused
+/// interest survives one sweep, so an agent holds at most twice as many.
 pub(crate) const MAX_SHOWN: usize = 16_384;
 
-/// The most tokens of clients. Beyond them, the half that was not used for longest is dropped.
+/// The most tokens of an agent's clients that are remembered. Beyond that, the least recently used half is dropped.
 pub(crate) const MAX_TOKENS: usize = 65_536;
 
-/// After this time without a change, an agent gets the present position. Its connection rests for a little longer.
+/// After this time without a change, the server responds with only its present position. The time must be a little
+/// shorter than `net::peers::REST`, for which a connection may stay idle.
 pub(crate) const HEARTBEAT: Duration = Duration::from_secs(4);
 const _: () = assert!(HEARTBEAT.as_millis() + 250 < net::peers::REST.as_millis());
 
@@ -50,14 +55,14 @@ pub(crate) struct Request {
     pub relayed: Option<Relayed>,
 }
 
-/// What a node states about a request.
+/// Who sends a request, and with which tokens, according to the sender.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Statement {
     #[prost(string, tag = "1")]
     pub node: String,
     #[prost(bool, tag = "2")]
     pub is_server: bool,
-    /// Each command must be allowed to one of them.
+    /// Each command of the request must be allowed by at least one of these tokens.
     #[prost(message, optional, tag = "3")]
     pub tokens: Option<Tokens>,
     /// With the agent's own permissions: `acl.tokens.agent` and `acl.tokens.default`, which may be empty.
@@ -106,7 +111,7 @@ pub(crate) enum Operation {
     ReleaseName(()),
     #[prost(message, tag = "12")]
     Lease(crate::protocol::leases::Request),
-    /// Reads the configuration of autopilot; whether it may be stale.
+    /// Reads the configuration of autopilot. The value says whether a stale result is acceptable.
     #[prost(bool, tag = "20")]
     ReadAutopilot(bool),
     #[prost(message, tag = "40")]
@@ -148,7 +153,7 @@ pub(crate) struct Follow {
     /// Whether `added` has all interests. Otherwise the server must have answered the previous request.
     #[prost(bool, tag = "3")]
     pub is_first: bool,
-    /// The cluster of the position.
+    /// The ID of the cluster that the agent's rows are from. The next three fields are their `Position` in its log.
     #[prost(bytes = "bytes", tag = "4")]
     pub cluster: Bytes,
     #[prost(uint64, tag = "5")]
@@ -160,6 +165,7 @@ pub(crate) struct Follow {
     /// New interests whose rows the agent has.
     #[prost(bytes = "vec", repeated, tag = "8")]
     pub added: Vec<Vec<u8>>,
+    /// Interests that the agent no longer follows.
     #[prost(bytes = "vec", repeated, tag = "9")]
     pub released: Vec<Vec<u8>>,
     /// New interests whose rows it lacks.
@@ -168,7 +174,7 @@ pub(crate) struct Follow {
     /// An index that the changes should reach.
     #[prost(uint64, tag = "11")]
     pub at_least: u64,
-    /// Whether they should have every write that was acknowledged before the request.
+    /// Whether the changes should include every write that was acknowledged before the request.
     #[prost(bool, tag = "12")]
     pub confirms: bool,
     /// Whether a quorum must confirm that, and not only the leader's lease.
@@ -180,7 +186,7 @@ pub(crate) struct Follow {
     /// The fingerprint of what the agent was allowed to receive.
     #[prost(fixed64, tag = "15")]
     pub visibility: u64,
-    /// New tokens of its clients, or with `replaces_tokens` all.
+    /// The new tokens of the agent's clients, or all their tokens if `replaces_tokens` is set.
     #[prost(message, optional, tag = "16")]
     pub tokens: Option<Tokens>,
     #[prost(bool, tag = "17")]
@@ -191,13 +197,13 @@ pub(crate) struct Follow {
     /// For the server that passes this on to another datacenter: the names of all queries among the interests.
     #[prost(string, repeated, tag = "19")]
     pub queries: Vec<String>,
-    /// A wanted interest whose rows have a larger estimated size is not added. Older versions accept any size.
+    /// A requested interest whose rows have a larger estimated size is not added. Older versions accept any size.
     #[prost(uint64, optional, tag = "20")]
     pub max_bytes: Option<u64>,
     /// What each of the `configured` tokens is used for. Older versions do not say.
     #[prost(string, repeated, tag = "21")]
     pub purposes: Vec<String>,
-    /// Whether the server may leave wanted interests for a later request, so that they do not delay changes.
+    /// Whether the server may leave requested interests for a later request, so that they do not delay changes.
     #[prost(bool, tag = "22")]
     pub may_defer: bool,
 }
@@ -266,7 +272,7 @@ impl From<Selected> for Option<ServerRef> {
     }
 }
 
-/// The response to any request.
+/// The response to any request. Fields that are marked "with changes" are set when it carries changes of the catalog.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Response {
     #[prost(message, optional, tag = "1")]
@@ -294,27 +300,30 @@ pub(crate) struct Response {
     /// The servers of the log.
     #[prost(message, repeated, tag = "9")]
     pub servers: Vec<Server>,
-    /// With changes: the version of the pool of datacenters, and the server's time of day and of the log since 1970.
+    /// With changes: the version of the pool of datacenters.
     #[prost(fixed64, tag = "10")]
     pub pool: u64,
+    /// With changes: the server's time of day, in milliseconds since 1970.
     #[prost(uint64, optional, tag = "11")]
     pub clock_ms: Option<u64>,
+    /// With changes: the log's time, in milliseconds since 1970.
     #[prost(uint64, optional, tag = "12")]
     pub log_clock_ms: Option<u64>,
-    /// For a request of the HTTP API.
+    /// The HTTP status, for a forwarded request of the HTTP API.
     #[prost(uint32, tag = "13")]
     pub status: u32,
     #[prost(message, repeated, tag = "14")]
     pub headers: Vec<Header>,
-    /// With changes: the wanted interests that were not added because of their size.
+    /// With changes: the requested interests that were not added because of their size.
     #[prost(bytes = "vec", repeated, tag = "15")]
     pub large: Vec<Vec<u8>>,
-    /// If a backup is admitted: whether the cluster keeps its own roots, and whether it gets those of the backup too.
+    /// If a backup is admitted: whether the cluster keeps its own root certificates.
     #[prost(bool, tag = "16")]
     pub keeps_roots: bool,
+    /// Whether the backup's root certificates are added to the kept roots.
     #[prost(bool, tag = "17")]
     pub adds_roots: bool,
-    /// With changes: the wanted interests that were not added, and that the agent must request again.
+    /// With changes: the requested interests that were not added, and that the agent must request again.
     #[prost(bytes = "vec", repeated, tag = "18")]
     pub deferred: Vec<Vec<u8>>,
 }
@@ -329,7 +338,8 @@ impl Response {
         }
     }
 
-    /// What such a response has decided. An older server keeps no roots.
+    /// Which root certificates apply after the restore of an admitted backup. An older server always takes the
+    /// backup's.
     pub fn restored_authority(&self) -> RestoredAuthority {
         match (self.keeps_roots, self.adds_roots) {
             (false, _) => RestoredAuthority::OfBackup,
@@ -358,7 +368,7 @@ pub(crate) struct Server {
     pub last_term: u64,
     #[prost(uint64, optional, tag = "8")]
     pub last_contact_ms: Option<u64>,
-    /// Since 1970.
+    /// Since when the server has been healthy, in milliseconds since 1970.
     #[prost(uint64, optional, tag = "20")]
     pub stable_since_ms: Option<u64>,
     #[prost(uint64, optional, tag = "21")]

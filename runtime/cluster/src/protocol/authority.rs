@@ -1,4 +1,4 @@
-//! The requests of a node to a server that signs. None of the responses has a private key.
+//! The requests of a node to the certificate authority on a server. No response contains a private key.
 
 use super::failure::{Cause, Failure};
 use catalog::format::{decode_authority_settings, encode_authority_settings};
@@ -41,9 +41,10 @@ pub(crate) struct Signing {
     pub dns_names: Vec<String>,
     #[prost(string, repeated, tag = "5")]
     pub addresses: Vec<String>,
-    /// The digest of the node's secret, and within TLS the secret itself.
+    /// The digest of the secret with which a node proves its right to its name.
     #[prost(bytes = "vec", tag = "6")]
     pub digest: Vec<u8>,
+    /// The secret itself, which is sent only over TLS.
     #[prost(message, optional, tag = "7")]
     pub secret: Option<super::values::Tokens>,
 }
@@ -84,7 +85,7 @@ pub(crate) struct Signed {
     /// The last change of the authority.
     #[prost(uint64, tag = "4")]
     pub index: u64,
-    /// All roots as PEM, with the certificate of a node.
+    /// All root certificates as PEM. Set only if a node's certificate was requested.
     #[prost(string, tag = "5")]
     pub roots: String,
 }

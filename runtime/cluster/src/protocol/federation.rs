@@ -18,7 +18,7 @@ pub(crate) struct Request {
 
 #[derive(Clone, PartialEq, Oneof)]
 pub(crate) enum Operation {
-    /// The members of the pool; the response is a [`Pool`].
+    /// Lists the WAN gossip pool, which consists of the servers of all datacenters. The response is a [`Pool`].
     #[prost(message, tag = "1")]
     Members(()),
     #[prost(message, tag = "2")]
@@ -26,10 +26,11 @@ pub(crate) enum Operation {
     /// Fires an event with this content in the server's datacenter.
     #[prost(bytes, tag = "3")]
     Fire(Vec<u8>),
-    /// The response is a [`Keyrings`].
+    /// Lists or changes the gossip keys. The response is a [`Keyrings`].
     #[prost(message, tag = "4")]
     Keys(KeyChange),
-    /// The response is a [`Replicated`]; whether the request was passed on to the leader already.
+    /// Requests the state of replication, as a [`Replicated`]. The value says whether the request was already passed on
+    /// to the leader.
     #[prost(bool, tag = "5")]
     Replication(bool),
 }

@@ -52,7 +52,7 @@ impl Forwarded {
         self.method == "GET" && indexes.any(|index| index != "0")
     }
 
-    /// The request of the agent at this address.
+    /// Converts the message back into a request. `agent` is the address of the agent that forwarded it.
     pub fn read(self, agent: IpAddr) -> ApiRequest {
         let Forwarded { method, target, headers, body, client, .. } = self;
         let agent = SocketAddr::new(agent, 0);

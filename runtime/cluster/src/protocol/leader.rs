@@ -36,10 +36,10 @@ mod tag {
     pub const UNREADABLE: u8 = 7;
 }
 
-/// What the leader confirmed.
+/// The leader's response to a request that has succeeded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Done {
-    /// The index of the entry or, for a read, that the reader has to wait for.
+    /// For a write, the index of its entry. For a read, the index that the reader must wait for.
     pub index: u64,
     /// The time of the leader's catalog.
     pub time: Timestamp,
@@ -47,7 +47,7 @@ pub(crate) struct Done {
     pub rest: Bytes,
 }
 
-/// Why the leader did not do it.
+/// Why a request to the leader has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Failure {
     /// The log's error; the server that got the request may have lost its role.

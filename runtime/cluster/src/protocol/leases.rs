@@ -64,7 +64,7 @@ pub(crate) struct Reply {
     /// For a renewal: whether any node is on standby.
     #[prost(bool, tag = "3")]
     pub has_standby: bool,
-    /// For a renewal: when any holder succeeded last, since 1970.
+    /// For a renewal: when the job last succeeded on any holder, in milliseconds since 1970.
     #[prost(uint64, optional, tag = "4")]
     pub last_success_ms: Option<u64>,
     /// For a node on standby: whether it is to try the job out now.
@@ -117,7 +117,7 @@ pub(crate) struct Report {
     has_aged: bool,
 }
 
-/// The variants of [`HolderState`]. One that the receiver does not know counts as the first.
+/// The variants of [`HolderState`]. A variant that the receiver does not know counts as `Unreported`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
 pub(crate) enum State {
     Unreported = 0,

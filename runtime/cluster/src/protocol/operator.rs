@@ -14,8 +14,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// A request to another server, mostly the leader. IDs are those in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Request {
+    /// An operator removes this server.
     Remove(u64),
+    /// This server leaves, and asks for its own removal.
     Leave(u64),
+    /// Transfers leadership to this server, or to any other voter.
     Transfer(Option<u64>),
     /// The receiver was removed by an operator.
     Removed,
@@ -77,7 +80,7 @@ pub(crate) fn decode(response: &[u8]) -> Result<(), MembershipError> {
     })
 }
 
-/// What a server reports.
+/// A server's response to the request `state`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct State {
     pub last_index: u64,
@@ -112,10 +115,12 @@ impl State {
         let last_contact = Duration::from_millis(next()?);
 
         let mut state = State { last_index, last_term, last_contact, ..State::default() };
-        for (name, one, other) in words.filter_map(pair) {
-            match name {
-                "disk" => state.disk = Some(DiskSpace { free: one, reserve: other }),
-                "stable" => state.stable.extend(after_epoch(other).map(|since| (one, since))),
+        for word in words.filter_map(pair) {
+            match word {
+                ("disk", free, reserve) => state.disk = Some(DiskSpace { free, reserve }),
+                ("stable", id, since_ms) => {
+                    state.stable.extend(after_epoch(since_ms).map(|since| (id, since)));
+                }
                 _ => {}
             }
         }

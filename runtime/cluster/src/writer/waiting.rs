@@ -1,6 +1,6 @@
 //! Limits the writes that wait for another server: for its response, or for its election.
 //!
-//! The leader limits those that have reached it.
+//! The leader has its own limit for the writes that have reached it.
 
 use consensus::Priority;
 use rutter_core::WriteError;

@@ -71,11 +71,14 @@ pub(crate) fn last_contact<H: Host>(raft: &Node<H>, contact: &Contact<H::Runtime
 
 /// Completes when this server has applied all that was acknowledged before its start: as a follower up
 /// to the commit index of the leader, as the leader up to an entry of its own term.
+///
+/// `recovery` receives the commit index that a follower must reach.
 pub(crate) async fn caught_up<H: Host>(
     raft: Node<H>,
     shared: Arc<EngineState>,
     mut recovery: watch::Receiver<Option<u64>>,
 ) {
+    // A planted bug is a deliberate fault that exists only in the simulation.
     if planted::is(Bug::EarlyReadiness) {
         return;
     }
@@ -176,9 +179,12 @@ impl<H: Host> Observer<H> {
             *own_term = Some(now.term);
             // Winning the election counts as contact with a majority.
             self.contact.record();
+            // The previous leader may have left a change of the membership half done.
             let _ends_by_itself = H::Runtime::spawn(complete_change::<H>(self.raft.clone()));
         }
 
+        // The leader is reported only while the last contact is so recent that no other leader is likely to have been
+        // elected.
         let silence = last_contact::<H>(&self.raft, &self.contact);
         let was_heard = now.is_leader || self.contact.silence().is_some();
         let longest = self.timing.silence();
@@ -194,6 +200,7 @@ impl<H: Host> Observer<H> {
     }
 }
 
+/// Stores the leadership, and wakes the receivers only if it has changed.
 fn publish(sender: &watch::Sender<Leadership>, now: Leadership) {
     sender.send_if_modified(|held| {
         let changed = *held != now;

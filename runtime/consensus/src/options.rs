@@ -31,7 +31,7 @@ pub struct Options {
     pub format_of: fn(&[u8]) -> u32,
     /// The address for other servers and clients as `address:port`. May change with each start.
     pub address: String,
-    /// The ID of the node that runs this server. A data directory belongs to the first one that starts with it.
+    /// The ID of the node that runs this server. A data directory belongs to the first node that starts with it.
     pub owner: Option<u128>,
     /// What a server with an empty data directory does.
     pub origin: Origin,
@@ -94,8 +94,8 @@ impl Timing {
 
     /// The default times multiplied, for slow machines and networks.
     ///
-    /// A heartbeat counts only if it is answered before the next one, so their interval grows slightly faster: the
-    /// factor 10 allows round trips of a second.
+    /// A heartbeat counts only if it is answered before the next heartbeat is sent. So the heartbeat interval grows
+    /// slightly faster than the election times, and the factor 10 allows round trips of a second.
     pub fn multiplied(factor: u32) -> Timing {
         let Timing { heartbeat, shortest_election, longest_election } = Timing::default();
         Timing {

@@ -41,6 +41,9 @@ impl<H: Host> Running<H> {
         (seen.state == ServerState::Leader).then_some(seen.vote.leader_id.term)
     }
 
+    /// Whether reads are consistent without a round trip: this server leads, is the only voter, and has already
+    /// confirmed a read in this term.
+    ///
     /// The engine publishes a change of the membership before it handles the next message. A new
     /// voter needs this server's vote until the joint configuration is committed, which takes
     /// several messages. So if this returns true, no other server can be the leader.
@@ -66,7 +69,8 @@ impl<H: Host> Running<H> {
             return Err(ProposeError::Stopped);
         }
 
-        // Another leader's disk may have space.
+        // Only the leader checks its disk. A follower must not report a full disk, because the leader's disk may have
+        // space.
         if let Some(space) = self.shared.space.as_ref()
             && self.leader_term().is_some()
         {
@@ -169,6 +173,7 @@ impl<H: Host> Running<H> {
             }
 
             let term = self.leader_term();
+            // A planted bug is a deliberate fault that exists only in the simulation.
             let by_lease = planted::is(Bug::LeaseReads);
             let policy = if by_lease { ReadPolicy::LeaseRead } else { ReadPolicy::ReadIndex };
             let error = match self.raft.ensure_linearizable(policy).await {

@@ -123,6 +123,7 @@ impl Decode for Content {
     fn decode<R: Read>(mut input: R) -> io::Result<Self> {
         let kind = u8::decode(&mut input)?;
         let length = u32::decode(&mut input)? as usize;
+        // `MEMBERSHIP` is the highest kind of entry.
         if kind > MEMBERSHIP || length > MAX_ENTRY_BYTES {
             return Err(invalid(format!("an entry of kind {kind} and {length} bytes")));
         }
@@ -168,13 +169,13 @@ pub(crate) struct Chunks {
     log: Option<RaftLog<LogTypes>>,
     /// Records how far the log is synced.
     mark: Arc<Mark>,
-    /// The position after the last record.
+    /// The byte offset after the last record.
     end: u64,
-    /// The position after the last record that the log's thread has received.
+    /// The byte offset after the last record that the log's thread has received.
     sent: u64,
     directory: PathBuf,
     chunk_bytes: u64,
-    /// The position at which raft-log begins its next file.
+    /// The byte offset at which raft-log begins its next file.
     next_chunk: u64,
 }
 
@@ -229,7 +230,8 @@ impl Chunks {
             done(result);
         })));
 
-        self.log_mut()?.flush(true, Some(after))?;
+        let sync = true;
+        self.log_mut()?.flush(sync, Some(after))?;
         self.restrict_new_files()
     }
 }
@@ -328,7 +330,8 @@ impl Wal for Chunks {
         }
 
         self.sent = self.end;
-        self.log_mut()?.flush(false, None)?;
+        let sync = false;
+        self.log_mut()?.flush(sync, None)?;
         self.restrict_new_files()
     }
 

@@ -1,4 +1,5 @@
-//! The hot path's loop: one pinned thread, one socket, two pointer loads per batch.
+//! The loop that answers UDP queries. Each thread is pinned to a CPU and reads one socket. It answers queries in
+//! batches, and needs only two pointer loads per batch to get the current state.
 
 use crate::answer::{Channel, Outcome};
 use crate::metrics::{Count, Tally};

@@ -15,7 +15,7 @@ use rutter_core::Projection;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
-/// The rows of a catalog with more instances than this are freed on a thread of their own, when all are dropped at once.
+/// If a table of the catalog has more rows than this, an abandoned view is freed on a separate thread.
 const MAX_FREED_INLINE: usize = 4096;
 
 /// The encoded rows of one datacenter, as current as the catalog.
@@ -47,7 +47,7 @@ struct Retired {
     is_abandoned: bool,
 }
 
-/// An empty table. Until the first publish, all rows count as not held.
+/// An empty table. Until the first publish, all rows count as not yet fetched, rather than as absent.
 pub fn table(config: &Config) -> Arc<Table> {
     table_of(config, &config.datacenter)
 }
@@ -111,7 +111,8 @@ impl Table {
         // The next publish waits for the lock, so it sees both changes.
         self.encoder.store(Arc::new(encoder));
         publisher.note_missed(&Touched::everything());
-        self.replace(&mut publisher, next, true);
+        let is_abandoned = true;
+        self.replace(&mut publisher, next, is_abandoned);
     }
 
     /// Shows `next` to readers, and frees the earlier views that no reader uses any more.

@@ -2,6 +2,9 @@
 //!
 //! Glue is what the additional section says about the target of an SRV record: its addresses and its node's TXT records.
 //! It is written after all SRV records, so room for it is reserved while they are selected.
+//!
+//! A *small* response is a UDP response of at most 512 bytes. An *extended error* (RFC 8914) tells the client why
+//! records are missing.
 
 mod near;
 
@@ -23,7 +26,7 @@ pub(super) fn key(ip: IpAddr) -> u128 {
     }
 }
 
-/// Distinguishes the hashes of glue from those of records.
+/// Set in the hashes of glue, so that duplicate detection does not confuse them with the hashes of records.
 const GLUE: u128 = 1 << 127;
 
 /// Length of a record's type, class, TTL and data length fields.
@@ -39,8 +42,10 @@ const POINTER: usize = 2;
 const POINTER_REACH: usize = 0x4000;
 
 impl<'a> Answer<'a, '_, '_> {
-    /// Answers a query for the rows under a key of a scheme. Inlined, because moving the answer costs as much as a
-    /// look-up.
+    /// Answers a query for a service. `scheme` is the index of a naming scheme, such as Consul's, and `key` is the
+    /// service's name in that scheme. Returns a `Detour` if the slow path must first add the rows to the table.
+    ///
+    /// Inlined, because moving `self` costs as much as a look-up.
     #[inline(always)]
     pub(super) fn service<'k>(
         mut self,
@@ -161,7 +166,8 @@ impl<'a> Answer<'a, '_, '_> {
         }
     }
 
-    /// Selects rows; the service's fallback rows if it serves none.
+    /// Selects the instances that match the tag and the record type. If the service serves no instance with the tag,
+    /// selects from its fallback rows instead. Returns the rows that were used, and the counts of the selection.
     pub(super) fn select<'s>(
         &mut self,
         service: &'s ServiceRow,
@@ -276,6 +282,7 @@ impl<'a> Answer<'a, '_, '_> {
             }
 
             let (numbers, labels) = chunk.srv_data(row);
+            // A host name is complete. All other targets are relative to the domain.
             let rest = if row.target == Target::Host { &[] } else { self.original_domain() };
             let target_at = self.writer.length() + head + SRV_FIELDS;
             let is_repeated = self.has_glue_of(labels, row);
@@ -328,8 +335,8 @@ impl<'a> Answer<'a, '_, '_> {
         }
     }
 
-    /// Whether an earlier SRV record has the same target and addresses. Only in zones other than Consul's, in
-    /// which instances may share a target. Remembers the glue.
+    /// Whether an earlier SRV record has the same target and addresses, and remembers this record's glue for later
+    /// calls. Only zones other than Consul's are checked, because their instances may share a target.
     fn has_glue_of(&mut self, labels: &[u8], row: &Row) -> bool {
         if row.target != Target::Labels {
             return false;
@@ -413,22 +420,22 @@ impl<'a> Answer<'a, '_, '_> {
         // a pointer to the domain or, without compression, by the domain itself.
         let tail = if self.context.options.compresses { POINTER } else { domain };
         let is_reachable = self.context.options.compresses && target_at < POINTER_REACH;
-        let earlier = |labels: usize| if is_reachable { POINTER } else { labels + tail };
-        let address = |ip: IpAddr| if ip.is_ipv4() { 4 } else { 16 };
+        let repeated_name_size = |labels: usize| if is_reachable { POINTER } else { labels + tail };
+        let address_size = |ip: IpAddr| if ip.is_ipv4() { 4 } else { 16 };
 
         let mut glue = Glue {
-            size: earlier(labels) + RECORD_FIELDS + address(any),
-            plain: labels + domain + RECORD_FIELDS + address(any),
+            size: repeated_name_size(labels) + RECORD_FIELDS + address_size(any),
+            plain: labels + domain + RECORD_FIELDS + address_size(any),
         };
         if let Some(other) = row.other() {
-            glue.size += earlier(labels) + RECORD_FIELDS + address(other);
-            glue.plain += labels + domain + RECORD_FIELDS + address(other);
+            glue.size += repeated_name_size(labels) + RECORD_FIELDS + address_size(other);
+            glue.plain += labels + domain + RECORD_FIELDS + address_size(other);
         }
 
         if self.has_texts(row) {
             let node = row.node.target.len();
             let owner = match row.target {
-                Target::Node => earlier(node),
+                Target::Node => repeated_name_size(node),
                 _ => node + tail,
             };
             for text in row.node.texts() {
@@ -458,6 +465,7 @@ impl<'a> Answer<'a, '_, '_> {
         if let Some(host) = chunk.host_name(row) {
             let was_short = self.is_short();
             self.put_host_glue(host, at, ttl);
+            // Nothing is missing after all, because an earlier record has the same glue.
             if !was_short && self.is_short() && self.repeats_target(service, nth) {
                 self.why = Why::Complete;
             }
@@ -494,8 +502,7 @@ impl<'a> Answer<'a, '_, '_> {
     }
 }
 
-/// Whether served instances have a tag that ends in a dot and this one, as `a.b` makes `b.web` an existing
-/// name.
+/// Whether a served instance has a tag that ends in `.TAG`. For example, the tag `a.b` makes `b.web` an existing name.
 fn has_tag_below(service: &ServiceRow, tag: u64) -> bool {
     service.chunks.iter().any(|chunk| chunk.served_with(Some(above(tag))) != 0)
 }

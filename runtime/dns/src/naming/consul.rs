@@ -45,7 +45,7 @@ pub(crate) fn parse(name: &Name, before: usize, qtype: u16) -> Lookup<'_> {
     match datacenter(name, 0, before) {
         Datacenter::Named(b"ns") if before == 1 => Lookup::NameServer,
         Datacenter::Own => Lookup::EmptyNonTerminal { datacenter: None },
-        // `dc1.dc` is a name below it.
+        // `dc` exists, because names such as `dc1.dc` lie below it.
         Datacenter::Named(b"dc") if before == 1 => Lookup::EmptyNonTerminal { datacenter: None },
         Datacenter::Named(datacenter) => Lookup::Datacenter(datacenter),
         Datacenter::Malformed => Lookup::NoSuchName,

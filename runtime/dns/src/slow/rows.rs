@@ -1,5 +1,8 @@
 //! Obtains the rows that a query lacks: a client agent fetches them, and the table encodes them.
 //!
+//! A *part* is a set of rows that are encoded together, such as the instances of one service. A `Held` result is an
+//! error if a client agent has not fetched the necessary rows yet.
+//!
 //! The slow path runs on the threads that also replicate the log. So work that grows with the catalog runs on another
 //! thread, and needs a permit.
 
@@ -14,7 +17,8 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-/// How many large parts are encoded at once. With two, a whole scheme does not hold up the services.
+/// How many large parts are encoded at once. With two, encoding all names of a naming scheme does not hold up queries
+/// for single services.
 const BUILDS: usize = 2;
 
 /// How many large prepared queries are executed at once, and how many may wait. Further ones get SERVFAIL, so that they
@@ -54,7 +58,7 @@ impl Cost {
     fn of_part(table: &Table, view: &View, part: &Part) -> Cost {
         let encoded = table.load();
 
-        // For DNS, a node that it may not read does not exist, so all nodes are encoded.
+        // A node that the DNS token may not read is treated like a missing node, and that case encodes all nodes.
         let is_hidden =
             matches!(part, Part::Node(node) if !encoded.permissions.node_read(node.as_str()));
         let is_large = is_hidden || part.is_large(view);
@@ -126,7 +130,9 @@ impl Slow {
         reader: &dyn CatalogReader,
         attempt: impl FnMut(Arc<View>) -> F,
     ) -> Option<T> {
-        let evaluation = rutter_core::evaluate_async(reader, reader.view(), self.hold, 0, attempt);
+        let extra_fetches = 0;
+        let evaluation =
+            rutter_core::evaluate_async(reader, reader.view(), self.hold, extra_fetches, attempt);
         timeout(self.hold, evaluation).await.ok()?.ok()?
     }
 
@@ -152,7 +158,8 @@ impl Slow {
         let mut rows = rows.unwrap_or_else(|| EncodedView::clone(&table.load()));
         match (with_part, &part) {
             (Some(with_part), _) => rows.adopt(&part, &with_part),
-            // Most addresses are not ours, and recursors answer for them without a server.
+            // Most reverse lookups are for addresses outside the catalog. The recursors can answer them even while no
+            // server is reachable.
             (None, Part::Address(ip)) if self.settings.load().recurses => rows.ignore_address(*ip),
             (None, _) => return None,
         }

@@ -2,6 +2,8 @@
 //!
 //! A request is routed, admitted by the rate limits, authenticated, handled and encoded, in that order. As many steps as
 //! possible run at once in `Router::call`; only a step that has to wait continues in a future.
+//!
+//! A *dialect* is one of the HTTP APIs that a port can serve, such as Consul's or Cloud Map's.
 
 use crate::access::forward::ForAgents;
 use crate::access::{Caller, audit};
@@ -207,7 +209,7 @@ impl Service for Router {
         let token_check = call.check_token();
         exchange.caller.clone_from(&call.caller);
         match token_check {
-            Some(Ok(())) => exchange.hidden = call.dialect().report_hidden(&call),
+            Some(Ok(())) => exchange.hidden_notice = call.dialect().report_hidden(&call),
             Some(Err(problem)) => return exchange.refuse(route, problem),
             // The token cannot be checked without asking a server.
             None => return Box::pin(confirm_and_handle(exchange, route, handler, call)),
@@ -249,6 +251,7 @@ impl RouteMatch {
     fn of(matched: &Matched) -> RouteMatch {
         let Matched { endpoint, verb, handler, hints, .. } = *matched;
         let class = match handler {
+            // A query keeps the endpoint's class whichever HTTP method it uses.
             Handler::Query(_) => endpoint.class,
             _ => endpoint.class_of(verb),
         };
@@ -270,7 +273,7 @@ struct Exchange {
     gzip: bool,
     caller: Option<Arc<Caller>>,
     /// A header that tells the client why the response may be incomplete.
-    hidden: Option<Box<(HeaderName, HeaderValue)>>,
+    hidden_notice: Option<Box<(HeaderName, HeaderValue)>>,
 }
 
 impl Exchange {
@@ -290,7 +293,7 @@ impl Exchange {
             path: request.head.uri.path().to_owned(),
             id: ids.of(headers),
             gzip: accepts_gzip(headers),
-            hidden: None,
+            hidden_notice: None,
             caller: None,
         }
     }
@@ -344,7 +347,8 @@ impl Exchange {
     fn respond_bare(&self, answer: Answer) -> Response {
         let context = &self.shared.context;
         let status = answer.status.as_u16();
-        context.metrics.count_request("none", "other", status, self.began.elapsed(), false);
+        let could_wait = false;
+        context.metrics.count_request("none", "other", status, self.began.elapsed(), could_wait);
         self.log(&answer);
 
         let encoding = Encoding { pretty: context.identity.dev_mode, gzip: self.gzip };
@@ -394,7 +398,7 @@ impl Exchange {
         self.audit(route, &answer);
 
         let mut answer = self.dialect().add_headers(answer, &self.id);
-        if let Some((name, notice)) = self.hidden.as_deref()
+        if let Some((name, notice)) = self.hidden_notice.as_deref()
             && matches!(answer.status, StatusCode::OK | StatusCode::NOT_FOUND)
         {
             answer = answer.with(name.clone(), notice.clone());
@@ -538,7 +542,7 @@ async fn confirm_and_handle(
         return exchange.finish(route, answer).await;
     }
 
-    exchange.hidden = call.dialect().report_hidden(&call);
+    exchange.hidden_notice = call.dialect().report_hidden(&call);
     if call.is_for_server() {
         return forward(exchange, route, handler, call).await;
     }

@@ -21,8 +21,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// A query returns for a new index alone only once it has waited this long. However often the rows change, its client then
-/// repeats its reads at most once in this time.
+/// If only the index of its result has changed, a query waits at least this long before it returns. However often the
+/// rows change, its client then repeats its reads at most once in this time.
 const SIGNAL_PACE: Duration = Duration::from_secs(1);
 
 /// What a waiting request remembers of its previous result. The result itself may be large and is dropped.
@@ -98,7 +98,8 @@ impl ReadRequest<'_> {
         };
         previous.signals_by_index = self.read.format.signals_by_index(&self.call);
 
-        // The client may have its index from the system that was imported. It would miss all changes while it waits.
+        // If the catalog was imported, the client's index may come from the previous system and be too high. The client
+        // would then miss all changes while it waits, so the wait is shortened.
         if previous.index.0 < self.options.index && Box::pin(is_imported(reader)).await {
             self.options.wait = self.options.wait.min(FOREIGN_WAIT);
         }
@@ -209,7 +210,8 @@ impl ReadRequest<'_> {
 
         metrics.count_wake(Wake::Unchanged);
 
-        // Other reads keep their index: it may be that of a whole table, which unrelated changes increase.
+        // Only these two kinds of read adopt the new index for an unchanged result. The index of any other read may
+        // belong to a whole table, and so increase with unrelated changes.
         if self.read.format.follows_rows() || previous.signals_by_index {
             previous.index = now.index;
         }

@@ -1,4 +1,5 @@
-//! The loop that all sinks use, and the sinks of this process: started, replaced and ended after the configuration.
+//! Starts, replaces and ends the sinks of this process as the configuration changes, and runs the loop of each sink. A
+//! sink keeps an external *target*, such as a file or a load balancer, in step with the catalog.
 //!
 //! A sink is applied to the newest view as soon as one of its keys has changed; changes during this are applied together
 //! afterwards. It runs in a task of its own, so no writer ever waits for it. How far it has applied the catalog is recorded
@@ -75,38 +76,38 @@ pub(crate) struct Progress {
 }
 
 impl Running {
-    /// Nothing runs yet. Each sink waits until the `sources` have been read.
+    /// Creates an empty set of sinks. Each sink that is started later waits until the `sources` have been read once.
     pub fn new(reader: Arc<dyn CatalogReader>, sources: Arc<dyn Sources>, tools: Tools) -> Running {
         Running { reader, sources, tools, followed: Mutex::default() }
     }
 
-    /// Runs these sinks from now on: new ones start, unchanged ones go on, and others end without a change outside.
-    /// Must be called in a runtime.
+    /// Makes the running sinks match `desired`. New sinks start, unchanged sinks continue, and all other sinks end and
+    /// leave their targets as they are. Must be called within a tokio runtime.
     pub fn follow(&self, desired: &[Configured]) {
         let mut followed = lock(&self.followed);
         let (mut kept, mut ended): (Vec<RunningSink>, Vec<RunningSink>) =
             std::mem::take(&mut *followed)
                 .into_iter()
-                .partition(|one| desired.contains(&one.configured));
-        for one in &mut ended {
-            one.task.abort();
-            one.candidacy = None;
+                .partition(|sink| desired.contains(&sink.configured));
+        for sink in &mut ended {
+            sink.task.abort();
+            sink.candidacy = None;
         }
 
         for configured in desired {
-            if !kept.iter().any(|one| one.configured == *configured) {
+            if !kept.iter().any(|sink| sink.configured == *configured) {
                 // A sink whose settings have changed replaces its predecessor, and keeps the metrics with its labels.
-                let has_labels = |one: &mut RunningSink| one.configured.has_labels_of(configured);
+                let has_labels = |sink: &mut RunningSink| sink.configured.has_labels_of(configured);
                 let previous = ended.extract_if(.., has_labels).next();
                 info!(sink = label(configured), "sink started");
-                kept.push(self.start(configured, previous.map(|one| one.task)));
+                kept.push(self.start(configured, previous.map(|sink| sink.task)));
             }
         }
 
-        for one in ended {
-            info!(sink = label(&one.configured), "sink ended, what it updated stays as it is");
-            one.metrics.remove();
-            self.reader.configure_tokens(&label(&one.configured), Vec::new());
+        for sink in ended {
+            info!(sink = label(&sink.configured), "sink ended, what it updated stays as it is");
+            sink.metrics.remove();
+            self.reader.configure_tokens(&label(&sink.configured), Vec::new());
         }
 
         *followed = kept;
@@ -181,14 +182,14 @@ impl Running {
         let followed = std::mem::take(&mut *lock(&self.followed));
         let mut resignations = JoinSet::new();
 
-        for one in followed {
-            if let Some(candidacy) = one.candidacy {
+        for sink in followed {
+            if let Some(candidacy) = sink.candidacy {
                 resignations.spawn(candidacy.resign());
             }
 
-            one.task.abort();
+            sink.task.abort();
             // It was cancelled or has panicked, and neither matters here.
-            drop(one.task.await);
+            drop(sink.task.await);
         }
 
         resignations.join_all().await;
@@ -205,8 +206,8 @@ impl Running {
         // The view must be loaded before the positions are read.
         let newest = self.reader.view().index();
         let followed = lock(&self.followed);
-        let mut states: Vec<SinkState> = followed.iter().map(|one| one.state(newest)).collect();
-        states.sort_by(|one, other| one.label.cmp(&other.label));
+        let mut states: Vec<SinkState> = followed.iter().map(|sink| sink.state(newest)).collect();
+        states.sort_by(|sink, other| sink.label.cmp(&other.label));
         states
     }
 }
@@ -223,14 +224,15 @@ impl Sinks for Running {
 
     fn find(&self, kind: &str, name: &str) -> Option<Arc<dyn SinkAccess>> {
         let followed = lock(&self.followed);
-        let is_named =
-            |one: &&RunningSink| one.configured.factory.kind == kind && one.configured.name == name;
-        followed.iter().find(is_named).map(|one| Arc::clone(&one.access))
+        let is_named = |sink: &&RunningSink| {
+            sink.configured.factory.kind == kind && sink.configured.name == name
+        };
+        followed.iter().find(is_named).map(|sink| Arc::clone(&sink.access))
     }
 
     fn positions(&self) -> Vec<(String, Arc<Position>)> {
         let followed = lock(&self.followed);
-        followed.iter().map(|one| (label(&one.configured), Arc::clone(&one.position))).collect()
+        followed.iter().map(|sink| (label(&sink.configured), Arc::clone(&sink.position))).collect()
     }
 }
 
@@ -347,10 +349,11 @@ impl Runner {
 
         async move {
             if has_one_writer {
-                // It cannot get its lease without a leader, so waiting costs nothing.
+                // This sink writes only while it holds a lease. Getting the lease needs a leader anyway, so waiting
+                // costs nothing.
                 confirmation.await;
             } else if outlives_agent {
-                // After a reboot the target may have nothing, and the saved rows are better than that.
+                // The wait is limited: after a reboot the target may be empty, and outdated rows are better than none.
                 let _ = tokio::time::timeout(CATCH_UP, confirmation).await;
             }
         }
@@ -423,7 +426,7 @@ impl Runner {
         }
 
         let mut view = Arc::clone(view);
-        // A sink that fetches rows hides them itself.
+        // Remove the rows that the token may not read. A sink that fetches its own rows filters them itself.
         if permissions.is_enforced() && !fetches_rows {
             let own = self.permissions.clone();
             let whole = Arc::clone(&view);

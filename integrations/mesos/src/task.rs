@@ -93,7 +93,10 @@ impl ListedTask {
     }
 }
 
-/// The name of the container in the id of a pod's task: `pod.instance-UUID.NAME`, with a number since 1.8.
+/// The name of the container in the id of a pod's task, or `None` for the task of an app.
+///
+/// The id has the form `pod.instance-UUID.NAME`. Since Marathon 1.8 a number follows, and the tasks of apps use the
+/// same form with the name `_app`.
 pub fn container(task: &str) -> Option<&str> {
     let (_, rest) = task.rsplit_once(".instance-")?;
     let name = rest.split('.').nth(1)?;
@@ -109,7 +112,8 @@ fn name_of_service(task: &MesosTask) -> Cow<'_, str> {
     } else if has_port || container(id).is_none() {
         Cow::Borrowed(discovery_name)
     } else {
-        // All containers of a pod have the pod's name for discovery. Clients of that service need a port.
+        // All containers of a pod share the pod's discovery name. Clients of that service need a port, so a container
+        // without a port gets a service of its own.
         Cow::Owned(format!("{name}.{discovery_name}"))
     }
 }
@@ -178,8 +182,8 @@ fn merged(ports: Vec<NamedPort>) -> Vec<NamedPort> {
     merged
 }
 
-/// Gives each port a name that no port before it has: its own, else its number, with the protocol or a count if that
-/// is taken too.
+/// Gives each port a unique name. The first free candidate wins: the port's own name, `NUMBER`, `NUMBER-PROTOCOL`, then
+/// `NUMBER-1`, `NUMBER-2` and so on.
 fn make_names_unique(ports: &mut [NamedPort]) {
     let mut names = BTreeSet::new();
     for port in ports {
@@ -206,7 +210,8 @@ fn address(task: &MesosTask, at: PortPlace, host: &str) -> Text {
     }
 }
 
-/// The results of the health checks, and a check for a phase that they do not explain.
+/// One check for each health result. A further check reports a problem that these results do not show, for example that
+/// the task is being killed.
 fn checks(id: &InstanceId, phase: Phase, place: PortPlace, health: Vec<Health>) -> Vec<Check> {
     let check = |kind: &str, name: Text, status, output| Check {
         id: CheckId::new(format!("{id}:{kind}")),

@@ -1,4 +1,7 @@
 //! The loop of the source: it applies events and reads, and publishes what follows from them.
+//!
+//! A *read* is a request to Marathon's REST API. A *set* is the list of instances that the source publishes to the
+//! catalog.
 
 use super::app::Apps;
 use super::events::{self, Action};
@@ -51,7 +54,7 @@ struct Watcher {
     plan: Plan,
     /// What was not read since the start. Nothing is published until the apps were read and the rest was tried.
     unread: BTreeSet<Scope>,
-    /// Why the pods or the name cannot be read, although the apps were.
+    /// Why the pods or the framework's name cannot be read, although the apps were read.
     failures: BTreeMap<Scope, Diagnostic>,
     /// The time limit for the reads of each lane; see [`Scope::lane`].
     deadlines: [Deadline; LANES],
@@ -216,7 +219,8 @@ impl Watcher {
     /// Publishes what is known. Only a full read confirms that instances are gone.
     fn publish(&mut self) {
         self.is_changed = false;
-        if self.unread.iter().any(|scope| !self.failures.contains_key(scope)) {
+        let awaits_first_read = self.unread.iter().any(|scope| !self.failures.contains_key(scope));
+        if awaits_first_read {
             return;
         }
 
@@ -246,6 +250,7 @@ impl Watcher {
         }
 
         self.is_published = true;
+        // The time counts from `began`, so it includes the publishing itself as well as the pause.
         self.publish_at = began + began.elapsed() * (PAUSE_FACTOR + 1);
     }
 

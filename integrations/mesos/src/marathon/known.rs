@@ -51,7 +51,7 @@ pub struct Known {
     apps: BTreeMap<Text, KnownApp>,
     ended: BTreeMap<Text, Ended>,
     hosts: Hosts,
-    /// What the last read of all apps, and that of all pods, could not read.
+    /// The problems that the last read of all apps and the last read of all pods have found.
     diagnostics: BTreeMap<Scope, Vec<Diagnostic>>,
     changed: Changed,
     /// The tasks that the catalog had when the source started, by app. An entry is removed when its app is read.
@@ -63,8 +63,9 @@ pub struct Known {
     outdated: BTreeSet<Text>,
     /// The conflicts between apps that use the same service port; `None` if they must be computed again.
     shared_ports: Option<Vec<Diagnostic>>,
-    /// The apps and pods that the last list had in a form that cannot be read, by its lane.
+    /// For each lane, the ids of the apps or pods that could not be parsed in its last full list.
     unread: [BTreeSet<Text>; LANES],
+    /// The instances to publish to the catalog.
     set: Set,
 }
 
@@ -84,6 +85,7 @@ impl Changed {
         }
     }
 
+    /// Whether an event changed this app or task during the read whose response is being applied.
     fn contains(&self, id: &Text) -> bool {
         self.applied.contains(id)
     }
@@ -120,7 +122,7 @@ struct Ended {
 }
 
 impl Ended {
-    /// Whether a task that is listed under its id runs: it has come back, or was started again.
+    /// Whether a listed task with the id of this ended task really runs, because it has come back or was started again.
     fn admits(&self, task: &Task, now: Instant) -> bool {
         if !self.is_final {
             return true;
@@ -163,7 +165,7 @@ impl Scope {
         }
     }
 
-    /// Whether it covers only some apps.
+    /// Whether the read covers a single app or a single group.
     pub fn is_single(&self) -> bool {
         matches!(self, Scope::App(_) | Scope::Group(_))
     }
@@ -256,7 +258,7 @@ impl Known {
         now: Instant,
     ) -> usize {
         let is_gone = |id: &Text, app: &mut KnownApp| {
-            // An empty id stands for any app.
+            // An app whose id could not be read is listed with an empty id, and could be any app.
             let is_listed = listed.contains(id) || listed.contains("");
             let is_changed = |id: &Text| self.changed.contains(id);
             let is_new = is_changed(id) || app.tasks.keys().any(is_changed);
@@ -290,17 +292,17 @@ impl Known {
 
     /// Applies one app of a response, and returns how many of its tasks are missing without a reason.
     fn replace_app(&mut self, read: App, is_pod: bool, now: Instant) -> usize {
-        let read_id = read.id;
-        let known = self.apps.entry(read_id.clone()).or_default();
+        let app_id = read.id;
+        let known = self.apps.entry(app_id.clone()).or_default();
         known.is_pod = is_pod;
         known.is_partial = read.is_partial;
-        self.outdated.insert(read_id.clone());
-        let earlier = self.earlier.remove(&read_id).unwrap_or_default();
+        self.outdated.insert(app_id.clone());
+        let earlier = self.earlier.remove(&app_id).unwrap_or_default();
 
-        if !self.changed.contains(&read_id) {
+        if !self.changed.contains(&app_id) {
             known.define(read.definition, read.diagnostics, &mut self.shared_ports);
             known.is_suspended = read.is_suspended;
-            self.absent.remove(&read_id);
+            self.absent.remove(&app_id);
         }
 
         let mut before = std::mem::take(&mut known.tasks);
@@ -380,6 +382,7 @@ impl Known {
         }
     }
 
+    /// Applies the definition of an app from an event. Returns the reads that must follow.
     fn define_app(&mut self, definition: &super::types::App) -> Vec<Scope> {
         let app = one(definition);
         if app.id.is_empty() {
@@ -426,6 +429,7 @@ impl Known {
         if is_pod { Scope::Pods } else { Scope::App(Text::new(app)) }
     }
 
+    /// Applies an event about the state of a task. Returns the reads that must follow.
     fn set_status(&mut self, status: &Status, now: Instant) -> Vec<Scope> {
         let id = Text::new(&status.task_id);
         if id.is_empty() || status.app_id.is_empty() {
@@ -483,6 +487,7 @@ impl Known {
         vec![scope]
     }
 
+    /// Applies an event about the health of an instance. Returns the reads that must follow.
     fn set_health(&mut self, app: &str, id: &str, is_healthy: Option<bool>) -> Vec<Scope> {
         let mut must_read = false;
         self.change(app, id, |known| {
@@ -491,6 +496,7 @@ impl Known {
                 // Marathon has no result any more, which says nothing about the task.
                 (_, None) => {}
                 (0 | 1, Some(is_alive)) => {
+                    // The event gives no cause, so the known cause is kept if the result is unchanged.
                     let before = task.health.first();
                     let before = before.filter(|result| result.is_alive == is_healthy);
                     let cause = before.map(|result| result.cause.clone()).unwrap_or_default();
@@ -545,7 +551,9 @@ impl Known {
 }
 
 impl KnownApp {
-    /// Stores a definition. If it equals the present one, that is kept, so that all tasks go on sharing it.
+    /// Stores a definition. An equal definition is not replaced, so that all tasks go on sharing one `Arc`.
+    ///
+    /// Clears the cached conflicts in `shared_ports` if the new definition may affect them.
     fn define(
         &mut self,
         definition: Arc<Definition>,

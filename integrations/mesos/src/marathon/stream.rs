@@ -10,7 +10,7 @@ use tokio::sync::mpsc::Sender;
 use url::Url;
 
 /// A stream that is silent for so long counts as broken. Marathon sends a heartbeat every 10 seconds.
-const SILENCE: Duration = Duration::from_secs(30);
+const SILENCE_LIMIT: Duration = Duration::from_secs(30);
 
 /// Without `plan-format=light`, Marathon up to 1.6 puts all app definitions twice into each deployment event.
 const PATH: &str = "/v2/events?plan-format=light";
@@ -30,7 +30,7 @@ pub enum StreamUpdate {
 pub async fn follow(upstream: Upstream, updates: Sender<StreamUpdate>) {
     let mut backoff = Backoff::default();
     loop {
-        let limits = Limits { silence: SILENCE, total: None, ..Limits::default() };
+        let limits = Limits { silence: SILENCE_LIMIT, total: None, ..Limits::default() };
         let why = match open(&upstream, PATH, limits).await {
             Ok(response) => receive(response, &updates, &mut backoff).await,
             Err(error) => Diagnostic::from(error).detail,

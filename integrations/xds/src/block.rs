@@ -30,7 +30,8 @@ const CONNECTIONS_PER_CLIENT: Key = Key::whole(
 /// The keys of the block.
 pub const KEYS: &[Key] = &[PORT, LISTENER, TLS, CONNECTIONS_PER_CLIENT];
 
-/// Declares the block `xds`. Agents that serve it hold the config entries, which have the timeouts and retries.
+/// Declares the configuration block `xds`. An agent with this block keeps a copy of the config entries, because they
+/// define the timeouts and retries of services.
 pub const BLOCK: Block = Block {
     name: "xds",
     read,
@@ -48,6 +49,7 @@ struct Config {
     connections_per_client: usize,
 }
 
+/// Parses the block, and stores its `Config` in `blocks`, where `extension` finds it.
 fn read(tree: Tree, blocks: &mut http::Extensions) -> Result<(), Vec<Diagnostic>> {
     let (_, config) =
         block::read(BLOCK.name, block::members(BLOCK.name, tree)?, KEYS, |settings, errors| {
@@ -68,12 +70,13 @@ fn read(tree: Tree, blocks: &mut http::Extensions) -> Result<(), Vec<Diagnostic>
 
 struct Xds {
     config: Config,
+    /// The preference for availability zones at the start. A reload passes later values directly to the hub.
     initial_preference: Option<Preference>,
     /// Set when the ports are served.
     hub: OnceLock<Arc<Hub>>,
 }
 
-/// The extension, if there is a block.
+/// The xDS server, or `None` if the configuration has no block `xds`.
 pub fn extension(setup: &Setup) -> Option<Box<dyn Extension>> {
     Some(Box::new(Xds {
         config: setup.blocks.get::<Config>()?.clone(),

@@ -1,6 +1,7 @@
 //! Reads the catalogs for a client, and says what is lacking if that is not possible yet.
 //!
-//! A token and the rows are always read from one view: a client agent has only the rows that the tokens in that view may read.
+//! A view is an immutable snapshot of a catalog. A token and the rows are always read from the same view, because a
+//! client agent holds only the rows that the tokens in that view may read.
 
 use catalog::{Authorizer, Interest, NotHeld, Token, View};
 use model::Text;
@@ -18,13 +19,13 @@ pub struct Catalogs {
 /// The properties of a client that decide which resources it gets.
 #[derive(Debug)]
 pub struct Caller {
-    /// Without one, it has the agent's default token.
+    /// `None` if the client has sent no token. The agent's default token then applies.
     pub token: Option<Token>,
     /// Its availability zone, or empty if it states none.
     pub zone: Text,
-    /// Decides which private zones it sees.
+    /// The client's address, which decides which private DNS zones it sees.
     pub address: IpAddr,
-    /// Whether it is gRPC for Java.
+    /// Whether the client is gRPC for Java, which needs a special listener while a service has no instances.
     pub is_java: bool,
 }
 
@@ -36,7 +37,8 @@ pub struct CallerView {
     pub permissions: Authorizer,
 }
 
-/// Why there is no resource yet. An empty or older one would replace the good one that the client has.
+/// Why a resource cannot be built yet. Nothing is sent meanwhile, because an empty or outdated resource would replace
+/// the client's working copy.
 pub enum Lack {
     /// This node has not joined the cluster yet.
     Catalog(Arc<dyn CatalogReader>),
@@ -44,7 +46,7 @@ pub enum Lack {
     Rows(Arc<dyn CatalogReader>, Interest),
     /// The token may be newer than the view.
     Token(Arc<dyn CatalogReader>),
-    /// The client has seen a newer state of the catalog of this datacenter, which is `None` for the own one.
+    /// The client has seen a newer state of this datacenter's catalog than this node. `None` is the local datacenter.
     Behind(Arc<dyn CatalogReader>, Option<Text>),
     /// The table of DNS does not have the rows of this name yet.
     Unencoded(dns::ZoneName),
@@ -80,7 +82,7 @@ impl Catalogs {
         &self.datacenters.here().reader
     }
 
-    /// The catalog of the own datacenter, or of the named one.
+    /// The catalog of the named datacenter, or of the local datacenter for `None`.
     pub fn reader(&self, datacenter: Option<&str>) -> Result<Arc<dyn CatalogReader>, Lack> {
         let Some(name) = datacenter else { return Ok(Arc::clone(self.own())) };
 
@@ -90,12 +92,12 @@ impl Catalogs {
         }
     }
 
-    /// The token that a stream has now.
+    /// The caller's token, or the agent's current default token if the caller has sent none.
     pub fn token(&self, caller: &Caller) -> Token {
         caller.token.clone().unwrap_or_else(|| self.access.tokens.get(TokenUse::Default))
     }
 
-    /// Reads the catalog of the own datacenter, or of the named one.
+    /// Reads the catalog of the named datacenter, or of the local datacenter for `None`.
     pub fn view_for(&self, datacenter: Option<&str>, caller: &Caller) -> Result<CallerView, Lack> {
         let reader = self.reader(datacenter)?;
         let is_complete = reader.is_complete();
@@ -124,6 +126,7 @@ impl Catalogs {
         caller: &Caller,
     ) -> Result<Token, Lack> {
         let mut token = self.token(caller);
+        // The token's expiry is checked against this time.
         token.present_at(reader.now());
         reader.present(&token);
 
@@ -135,6 +138,7 @@ impl Catalogs {
             DownPolicy::Deny if is_down() => {
                 return Err(Lack::Other("no leader confirms the token".to_owned()));
             }
+            // A filtered view lacks the rows that the agent's tokens may not read, so it cannot show everything.
             DownPolicy::Allow if is_down() && !view.is_filtered() => token.leave_unchecked(),
             _ => {}
         }

@@ -1,11 +1,12 @@
-//! The endpoints of a name: pure. No registration may make them invalid, because a client then keeps the old ones.
+//! Builds the endpoints of a name, without I/O. The result must be valid whatever was registered, because a client
+//! rejects an invalid resource and keeps its old endpoints.
 //!
 //! | a client would reject or ignore | so |
 //! |---|---|
 //! | a host name, port 0, weight 0 | the instance is left out |
 //! | an address and port twice | the first is sent |
-//! | the weights of endpoints, in gRPC | there is a locality for each zone and weight, with the sum as its own |
-//! | priority 1 without 0 | far instances have 1 only while enough are near |
+//! | the weights of endpoints, in gRPC | there is a locality for each zone and weight, weighted by the sum of its endpoints |
+//! | priority 1 without 0 | other zones get priority 1 only while the preferred zone has enough instances |
 //! | a sum of weights above 32 bits | all are scaled down |
 //! | a response above 4 MiB, in gRPC | the number of endpoints and the length of a zone's name are limited |
 //!
@@ -49,13 +50,15 @@ pub fn refusal(endpoint: &Endpoint) -> Option<&'static str> {
     }
 }
 
-/// The resource with these instances, none of which has a [`refusal`]. `near` is the preferred zone, with how many
-/// instances it needs.
+/// Builds the resource for these instances, none of which may have a [`refusal`].
+///
+/// `near` is the preferred zone, and the number of instances that it must contain in order to be preferred.
 pub fn assignment(
     name: &str,
     all: &[Endpoint],
     near: Option<(&str, u32)>,
 ) -> ClusterLoadAssignment {
+    // Each socket address may appear only once, so `claim_socket` returns `None` if it is taken already.
     let mut claimed = BTreeSet::new();
     let mut claim_socket = |endpoint: &Endpoint, position: usize| {
         let ip = endpoint.addresses.get(position)?.to_canonical();
@@ -99,6 +102,7 @@ fn locality(key: LocalityKey<'_>, mut members: Vec<Sockets>) -> LocalityLbEndpoi
     members.sort();
 
     LocalityLbEndpoints {
+        // Localities must be distinct, so the sub-zone tells apart the weights within one zone.
         locality: Some(Locality { zone: zone.to_owned(), sub_zone: weight.to_string() }),
         load_balancing_weight: Some(UInt32Value { value: weight * members.len() as u32 }),
         lb_endpoints: members.into_iter().map(|sockets| endpoint(sockets, weight)).collect(),

@@ -86,7 +86,7 @@ impl Service for Hub {
     }
 }
 
-/// The secret in the headers, if they have one.
+/// The ACL token in `x-consul-token`, or else the bearer token in `Authorization`.
 fn token(headers: &HeaderMap) -> Option<String> {
     let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).trim().to_owned();
     let bearer = || {
@@ -114,8 +114,8 @@ impl Decoder for RequestDecoder {
     }
 }
 
-/// A response on the wire: what is the stream's own, and then the resources that it shares with others. Protobuf allows
-/// the fields of a message in any order.
+/// A response as a list of buffers: first the fields that are specific to this stream, then the encoded resources that
+/// streams share. This works because Protobuf allows the fields of a message in any order.
 pub struct Message(VecDeque<Bytes>);
 
 impl Message {

@@ -26,8 +26,9 @@ use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
 use tracing::{debug, warn};
 
-/// The most streams, and the most names of all of them.
+/// The most streams that this agent serves.
 const MAX_STREAMS: usize = 100_000;
+/// The most resource names that all streams together may subscribe to.
 const MAX_NAMES: i64 = 2_000_000;
 
 /// How often the node checks whether it still has a leader.
@@ -43,10 +44,11 @@ const DENIED: &str = "its token needs service:read and node:read";
 pub struct Hub {
     pub topics: Topics,
     pub refusals: Refusals,
-    /// Lets one stream at a time have a zone of DNS encoded.
+    /// Ensures that only one stream at a time asks DNS to encode a zone.
     pub encoding: Arc<Semaphore>,
     /// The key is the pointer of the `Arc`, because several streams can share a socket address.
     clients: Mutex<BTreeMap<usize, Arc<Client>>>,
+    /// Decides which clients may connect while this node has no leader.
     gate: Mutex<Gate>,
     dismissals: watch::Sender<()>,
     /// The warnings that were logged in this period.
@@ -58,7 +60,7 @@ pub struct Hub {
     pub rejections: Counter,
 }
 
-/// What others see of a stream.
+/// The part of a stream that the hub reads for its reports to operators.
 pub struct Client {
     pub address: SocketAddr,
     pub began: Instant,
@@ -120,7 +122,8 @@ impl Hub {
         lock(&self.clients).values().for_each(|it| it.wake.notify_one());
     }
 
-    /// For ever: sends the clients elsewhere while this node has no leader, and forgets what nobody needs.
+    /// Periodically frees unused state, and sends the clients to other nodes while this node has no leader. Never
+    /// returns.
     pub async fn maintain(&self) {
         loop {
             sleep(PERIOD).await;
@@ -129,6 +132,7 @@ impl Hub {
             self.topics.forget_unused_clusters();
 
             let reader = self.topics.catalogs.own();
+            // A valid leader's lease proves that the catalog is current.
             let age = if reader.leased().is_some() { Duration::ZERO } else { reader.contact().age };
             let freshness = Freshness::of(age, self.topics.dns.max_stale());
             let addresses = || lock(&self.clients).values().map(|it| it.address.ip()).collect();
@@ -138,6 +142,7 @@ impl Hub {
         }
     }
 
+    /// Closes all connections. `age` is the time since the last contact with a leader.
     fn dismiss_all(&self, age: Duration) {
         let streams = lock(&self.clients).len();
         if streams > 0 {
@@ -217,7 +222,7 @@ impl Hub {
         Ok(())
     }
 
-    /// Notes that a stream ends with an error of ours.
+    /// Counts, remembers and logs a stream that this server ends with an error.
     pub fn on_refusal(&self, client: &Client, status: &Status) {
         let reason = match status.code() {
             Code::Unauthenticated => "unauthenticated",

@@ -1,4 +1,5 @@
-//! xDS: gRPC clients and Envoy get the instances of services pushed to them. The aggregated stream, state of the world.
+//! An xDS server, which pushes the instances of services to gRPC clients and Envoy. It implements the aggregated
+//! discovery service (ADS) in its "state of the world" variant.
 //!
 //! | module | does |
 //! |---|---|
@@ -46,7 +47,7 @@ pub mod judged {
     pub use crate::settings::{Protocol, RouteSettings, Settings};
 }
 
-/// What it adds to the program.
+/// The configuration block, the server and the command that this crate adds to the program.
 pub static INTEGRATION: Integration = Integration {
     block: Some(block::BLOCK),
     extension: block::extension,

@@ -1,4 +1,5 @@
-//! Listeners and clusters: pure. With the default settings, a client behaves as it would with the instances' addresses.
+//! Builds listeners and clusters, without I/O. With the default settings, a client behaves as if it had been given the
+//! addresses of the instances directly.
 //!
 //! Source: gRPC's proposals A27, A31, A32 and A44; Envoy, "xDS REST and gRPC protocol".
 
@@ -15,7 +16,8 @@ use model::{Index, Text};
 use prost::{Message, Name};
 use std::time::Duration;
 
-/// Replaces the limits of 1,024 that clients assume. Older versions of gRPC for Java read the number as signed.
+/// Overrides the circuit breakers' default limits of 1,024. It is not `u32::MAX`, because older versions of gRPC for
+/// Java read the number as signed.
 const UNLIMITED: UInt32Value = UInt32Value { value: i32::MAX.unsigned_abs() };
 
 /// The types of resources, in the order in which they are sent.
@@ -31,11 +33,11 @@ pub enum Kind {
 pub struct Resource {
     /// Encoded as the field `resources` of a response, so that a response is built by concatenation.
     pub bytes: Bytes,
-    /// Of endpoints: their instances in the own datacenter, sorted.
+    /// For endpoints in the local datacenter, the sorted keys of their instances. Empty otherwise.
     pub instances: Box<[InstanceKey]>,
-    /// Of all clusters: their names, sorted.
+    /// For the wildcard, the sorted names of the clusters that it contains. Empty otherwise.
     pub names: Box<[Text]>,
-    /// Of clusters: a hash of their settings.
+    /// For clusters, a hash of their settings. When it changes, Envoy must be sent the endpoints again.
     pub settings: u64,
     pub origin: Origin,
 }
@@ -47,7 +49,7 @@ pub struct Origin {
     pub service: Option<ServiceKey>,
     /// The other datacenter that has the instances, and the index of its catalog.
     pub remote: Option<(Text, Index)>,
-    /// What is touched when the resource may have changed.
+    /// The catalog keys to watch: a change of any of them may change the resource.
     pub sources: Vec<Source>,
     /// Whether it also depends on which datacenters respond, for which there is no event.
     pub fails_over: bool,
@@ -57,7 +59,7 @@ pub struct Origin {
     pub is_denied: bool,
 }
 
-/// A key in the catalog of a datacenter, which is `None` for the own one.
+/// A key in the catalog of a datacenter, which is `None` for the local datacenter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
     pub datacenter: Option<Text>,

@@ -1,8 +1,8 @@
 //! What one stream wants, has been sent, and has acknowledged: pure.
 //!
-//! Of each kind, one response is unanswered at a time. What changes meanwhile goes into the next one, so a slow client has
-//! no queue. A resource is sent if its bytes differ from those sent last, so a rejected one is not repeated. Only the names
-//! that were marked as due are looked up again.
+//! For each kind of resource, at most one response awaits the client's answer. Changes in the meantime go into the next
+//! response, so no queue builds up for a slow client. A resource is sent only if its bytes have changed, so a rejected
+//! resource is not repeated. Only names that are marked as *due*, meaning possibly changed, are looked up again.
 //!
 //! Source: Envoy, "xDS REST and gRPC protocol".
 
@@ -25,7 +25,7 @@ struct Subscribed<T> {
     /// Sorted by name.
     slots: Vec<Slot<T>>,
     has_requested: bool,
-    /// Whether a request has had a name. After that, an empty list is no wildcard.
+    /// Whether any request has listed a name. From then on, an empty list means no resources instead of all.
     has_named: bool,
     /// Whether a slot is due.
     is_due: bool,
@@ -33,7 +33,7 @@ struct Subscribed<T> {
     unanswered: Option<u64>,
 }
 
-/// One name of one kind.
+/// The state of the subscription to one resource.
 pub struct Slot<T> {
     pub name: Text,
     pub topic: T,
@@ -107,7 +107,8 @@ impl<T> Slot<T> {
         self.sent.as_ref().map(|sent| &*sent.resource)
     }
 
-    /// Whether a response that has all resources of its kind may lack this one, because the client has nothing to delete.
+    /// Whether a response may leave out this listener or cluster. A client deletes what such a response omits, so this
+    /// is safe only if the client cannot have the resource yet.
     pub fn may_be_omitted(&self) -> bool {
         self.sent.is_none() && !self.may_be_held && self.name.as_str() != WILDCARD
     }
@@ -156,7 +157,7 @@ impl<T> Session<T> {
         self.kinds[kind as usize].has_requested
     }
 
-    /// Whether the stream must subscribe again.
+    /// Returns whether the stream must renew its watches on the catalogs, and resets that flag.
     pub fn take_new_sources(&mut self) -> bool {
         std::mem::take(&mut self.has_new_sources)
     }
@@ -206,7 +207,8 @@ impl<T> Session<T> {
         let Request { kind, mut names, has_version } = request;
         let subscribed = &mut self.kinds[kind as usize];
 
-        // A later request has the version of this stream's own responses.
+        // Only in the first request does a version come from an earlier stream. Later requests echo this stream's
+        // versions.
         let may_be_held = has_version && !subscribed.has_requested;
         subscribed.has_requested = true;
 
@@ -274,7 +276,9 @@ impl<T> Session<T> {
 }
 
 impl<T> Subscribed<T> {
-    /// The resources of the slots that are due, by position; `None` if a response would make the client delete one.
+    /// Looks up the resources of the due slots, and returns each with the position of its slot.
+    ///
+    /// Returns `None` if the response must wait, because omitting an unknown resource would make the client delete it.
     fn look_up(
         &mut self,
         kind: Kind,

@@ -25,14 +25,14 @@ pub struct Settings {
 /// The version of HTTP that Envoy speaks to the instances.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum Protocol {
-    /// That of Envoy's own client.
+    /// The version that the downstream client uses towards Envoy.
     #[default]
     AsClient,
     Http1,
     Http2,
 }
 
-/// The settings for some calls.
+/// The settings for the calls that match a path.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct RouteSettings {
     /// The path of the calls, or its beginning.
@@ -77,21 +77,23 @@ fn protocol(value: &Value) -> Option<Protocol> {
     }
 }
 
-/// `None` unless it is positive.
+/// Parses a duration in Go's syntax. Returns `None` if it is missing, invalid or not positive.
 fn duration(value: &Value) -> Option<Duration> {
     let nanos = gocompat::duration::parse(value.as_str()?).ok()?;
     u64::try_from(nanos).ok().filter(|nanos| *nanos > 0).map(Duration::from_nanos)
 }
 
-/// `None` for a route that leads elsewhere, or that matches by more than the path. Its settings would otherwise apply to
-/// calls for which they were not meant.
+/// Parses a route of a `service-router` entry.
+///
+/// Returns `None` if the route leads to another service or matches by more than the path. Its settings would otherwise
+/// apply to calls for which they were not meant.
 fn route(route: &Value, service: &str) -> Option<RouteSettings> {
     let matching = &route["Match"]["HTTP"];
     let destination = &route["Destination"];
 
-    let others = ["PathRegex", "CaseInsensitive", "Header", "QueryParam", "Methods"];
+    let unsupported_matchers = ["PathRegex", "CaseInsensitive", "Header", "QueryParam", "Methods"];
     let is_elsewhere = destination["Service"].as_str().is_some_and(|to| !Folded::same(to, service));
-    if is_elsewhere || others.into_iter().any(|field| !matching[field].is_null()) {
+    if is_elsewhere || unsupported_matchers.into_iter().any(|field| !matching[field].is_null()) {
         return None;
     }
 

@@ -27,10 +27,11 @@ use watching::Watching;
 /// The most characters that are kept of a client's id, its zone, and its reason for a rejection.
 const MAX_TEXT: usize = 256;
 
-/// How often a stream looks at what has no event: the end of its token, another default token, a datacenter that has left.
+/// How often a stream checks for changes that raise no event: its token expires, the default token is replaced, or a
+/// datacenter leaves.
 const PERIOD: Duration = Duration::from_secs(20);
 
-/// The same while a prepared query has failed over, which depends on the datacenters that respond.
+/// Replaces `PERIOD` while a prepared query has failed over, because its result depends on which datacenters respond.
 const FAILOVER_PERIOD: Duration = Duration::from_secs(2);
 
 /// The server's side of one client's stream of requests and responses.
@@ -40,12 +41,13 @@ pub struct Stream {
     requests: Streaming<Box<DiscoveryRequest>>,
     /// Whether the first request has arrived.
     has_begun: bool,
-    /// `None` when it must subscribe again.
+    /// The watches on the catalogs. Setting this to `None` renews them, and has all resources looked up again.
     watching: Option<Watching>,
     /// The deadline for the first request, and after that the next periodic look-up.
     timer: Pin<Box<Sleep>>,
     waiting: Option<Box<Waiting>>,
-    /// What the client has from earlier streams. It gets nothing older, unless a leader confirms that.
+    /// The version that the client got from earlier streams. It is sent nothing older, unless a leader confirms that
+    /// this node's catalog is current.
     floor: Version,
     /// The version of the next response.
     version: Version,
@@ -61,7 +63,7 @@ pub struct Outgoing {
 }
 
 impl Stream {
-    /// `token` is the secret in the headers.
+    /// Registers a new stream with the hub. `token` is the ACL token from the request's headers.
     pub fn begin(
         hub: &Arc<Hub>,
         address: SocketAddr,
@@ -83,7 +85,7 @@ impl Stream {
         }))
     }
 
-    /// The next response. The error ends the stream, also if it is no failure.
+    /// Waits for the next response. `Err` carries the status that ends the stream, which may be OK.
     pub async fn next(&mut self) -> Result<Outgoing, Status> {
         loop {
             if self.has_begun
@@ -99,7 +101,8 @@ impl Stream {
                     Ok(Some(request)) => self.handle_request(&request).map_err(|it| self.refused(it))?,
                     // The client has closed its side. A stream can only be ended through its error, even with the status OK.
                     Ok(None) => return Err(Status::ok("")),
-                    // tonic has another code for a request that is too large than gRPC's own libraries.
+                    // tonic reports an oversized request as `OutOfRange`, but gRPC's own libraries use
+                    // `ResourceExhausted`.
                     Err(status) if status.code() == Code::OutOfRange => {
                         return Err(self.refused(Status::resource_exhausted(status.message())));
                     }
@@ -138,6 +141,7 @@ impl Stream {
         status
     }
 
+    /// Applies a request, which can both answer the last response and change the subscribed names.
     fn handle_request(&mut self, request: &DiscoveryRequest) -> Result<(), Status> {
         let state = &mut *lock(&self.client.state);
         if !self.has_begun {
@@ -161,7 +165,7 @@ impl Stream {
             )));
         }
 
-        // Nothing that is sent refers to another type.
+        // Other types can be ignored, because none of our resources refers to them.
         let Some(kind) = Kind::ALL.into_iter().find(|it| it.type_url() == request.type_url) else {
             debug!(
                 client = %self.client.address,
@@ -268,7 +272,8 @@ impl Stream {
             }
         };
 
-        // A stream that has had a response may carry other targets, and its end would not be an error for the client.
+        // After the first response, a missing listener or cluster that may be omitted does not end the stream. The
+        // stream may carry other targets, and the client would not treat its end as an error anyway.
         let has_responded = session.has_responded();
         Kind::ALL.into_iter().find_map(|kind| {
             session.respond(kind, index, |slot| {
@@ -283,7 +288,7 @@ impl Stream {
         })
     }
 
-    /// The index of the own catalog, if the client may be served from it.
+    /// The index of the local catalog, if the client may be served from it.
     fn own_index(&self, caller: &Caller) -> Result<Index, Lack> {
         let seen = self.hub.topics.catalogs.view_for(None, caller)?;
         if seen.view.index() < self.floor.of(None) {

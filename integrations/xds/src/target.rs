@@ -16,7 +16,7 @@ pub const MAX_NAME: usize = 1024;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
     pub selector: Selector,
-    /// `None` for the own one.
+    /// `None` for the local datacenter.
     pub datacenter: Option<Text>,
     /// The `:PORT` at the end of the name. It counts only where DNS has no port.
     pub port: Option<u16>,
@@ -34,12 +34,14 @@ pub enum Selector {
     Query(String),
     Node(NodeKey),
     Address(IpAddr),
-    /// A name with a dot outside Consul's zone: this service while it has instances, and otherwise a name of another zone.
+    /// A name with a dot that is outside Consul's DNS zone. It means the service of that name while the service has
+    /// instances, and is otherwise looked up in the other DNS zones.
     Dotted(ServiceKey),
 }
 
 impl Target {
-    /// A name that DNS does not know is that of a service, which need not exist.
+    /// Parses a resource name. A name that DNS does not recognise is taken as the name of a service, which need not
+    /// exist.
     pub fn of(name: &str, dns: &dns::Live, own_datacenter: &str) -> Target {
         let (host, port) = match name.rsplit_once(':').map(|(host, port)| (host, port.parse())) {
             Some((host, Ok(port))) => (host, Some(port)),
@@ -73,9 +75,12 @@ impl Target {
     }
 }
 
-/// Why a service cannot be among all clusters. Envoy requests the endpoints of each cluster by its name, and one that is
-/// refused or never answered would stop the updates of all others.
+/// Why a service must be left out when Envoy requests all clusters, or `None` if it can be included.
+///
+/// Envoy requests the endpoints of each cluster by name. A single name that is refused or never answered would stop the
+/// updates of all other clusters.
 pub fn unfit_for_cluster(service: &str, dns: &dns::Live) -> Option<&'static str> {
+    // A service called `web:80`, for example, would be parsed as the service `web` with a port.
     let means_itself = || {
         let target = Target::of(service, dns, "");
         target.port.is_none()

@@ -21,13 +21,13 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, Weak};
 
-/// The most encodings that are kept of one name. Clients choose their zones.
+/// The most encodings that are cached for one name. Each zone needs its own, and clients can state any zone.
 const MAX_VARIANTS: usize = 1024;
 
 /// How the agent prefers availability zones.
 #[derive(Debug, Clone)]
 pub struct Preference {
-    /// For clients that state none.
+    /// The zone that is assumed for clients that do not state their own.
     zone: Text,
     /// How many instances a zone needs to be preferred.
     min_instances: u32,
@@ -84,7 +84,7 @@ impl Topics {
         }
     }
 
-    /// Call it after DNS has its new settings.
+    /// Applies a reload, and invalidates the cached encodings. Call it after DNS has applied its new settings.
     pub fn reconfigure(&self, preference: Option<Preference>) {
         *lock(&self.preference) = preference;
         self.generation.fetch_add(1, SeqCst);
@@ -116,8 +116,8 @@ impl Topics {
 
     /// What a stream would get now.
     ///
-    /// A listener and a cluster are lacking as long as the endpoints are. gRPC takes a stream that ends after any response
-    /// for a success, so its calls would wait for ever without an error (gRPC's proposal A57).
+    /// A listener or cluster is withheld until its endpoints are available too. Once gRPC has received any response, it
+    /// does not treat the end of the stream as an error, so its calls would wait for ever (gRPC's proposal A57).
     pub fn resource(
         &self,
         kind: Kind,
@@ -143,7 +143,9 @@ impl Topics {
         let mut origin = origin_of_settings(endpoints);
         let mut message = listener(&topic.name, &settings);
 
-        // Other clients keep their routes, so that a call that waits for readiness goes on waiting.
+        // gRPC for Java ignores an empty list of endpoints, so it gets a listener without routes instead. Its listener
+        // therefore depends on the endpoints. Other clients keep their routes, so that their wait-for-ready calls go on
+        // waiting.
         if caller.is_java {
             origin = Origin {
                 sources: [&origin.sources[..], &endpoints.sources].concat(),

@@ -1,7 +1,7 @@
 //! The version of a response, which a client states again when it connects to another node: pure.
 //!
-//! It is the index of the own catalog, followed by those of other datacenters from which the client has endpoints, as in
-//! `120;dc2=45`.
+//! A version is the index of the local catalog, followed by the index of each other datacenter from which the client
+//! has endpoints, as in `120;dc2=45`.
 
 use model::{Index, Text};
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ pub struct Version {
 }
 
 impl Version {
-    /// The index for a datacenter, which is `None` for the own one.
+    /// The index for a datacenter, which is `None` for the local datacenter.
     pub fn of(&self, datacenter: Option<&Text>) -> Index {
         match datacenter {
             None => self.own,
@@ -33,7 +33,7 @@ impl Version {
         }
     }
 
-    /// Raises the index for a datacenter to this one.
+    /// Sets the index for a datacenter, unless it is higher already.
     pub fn raise(&mut self, datacenter: Option<&Text>, index: Index) {
         self.set(datacenter, index.max(self.of(datacenter)));
     }

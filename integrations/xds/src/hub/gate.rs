@@ -13,7 +13,7 @@ use tokio::time::Instant;
 /// How long a node may be without a leader if `max_stale` is not set. That is several times as long as an election.
 const DEFAULT_MAX_STALE: Duration = Duration::from_secs(10);
 
-/// A shorter `max_stale` counts as this one, so that an election closes no connections.
+/// A shorter `max_stale` is raised to this value, so that an election closes no connections.
 const LEAST_MAX_STALE: Duration = Duration::from_secs(3);
 
 /// How long a client is refused, from its first attempt on.
@@ -26,7 +26,7 @@ const PAUSES: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Freshness {
     Current,
-    /// Another node would be better.
+    /// The catalog may still be served, but clients should try another node first.
     Stale,
     /// The operator does not allow serving it.
     TooStale,
@@ -37,6 +37,7 @@ pub(super) enum Freshness {
 pub(super) enum Gate {
     #[default]
     Open,
+    /// Clients that were sent away are refused briefly, so that they try their next address.
     Redirecting(Redirection),
     Closed,
 }
@@ -44,6 +45,7 @@ pub(super) enum Gate {
 pub(super) struct Redirection {
     /// The clients that were sent away, each with the time of its first attempt since then.
     dismissed: HashMap<IpAddr, Option<Instant>>,
+    /// When the connected clients are sent away again.
     repeat_at: Instant,
     pauses: Backoff,
 }

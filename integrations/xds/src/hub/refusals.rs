@@ -17,8 +17,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a client is remembered after its last attempt. gRPC waits 1.6 times as long after each failure, up to 120 s and a
-/// fifth, so the pause never exceeds the time since the first refusal by much.
+/// The bounds for how long a client is remembered after its last attempt.
+///
+/// gRPC multiplies its pause by 1.6 after each failure, up to 120 s plus 20 % of jitter. So the next pause is never
+/// much longer than the time since the first refusal, and that time is added to the lower bound.
 const LEAST_MEMORY: Duration = Duration::from_secs(10);
 const LONGEST_MEMORY: Duration = Duration::from_secs(150);
 
@@ -66,7 +68,7 @@ pub(super) struct RefusedName {
 pub(super) enum Holding {
     Nothing,
     Known(Versioned),
-    /// It has them from another node, or has not said whether it has received the last ones.
+    /// The client got its endpoints from another node, or has not acknowledged the last response.
     Unknown,
 }
 
@@ -118,6 +120,8 @@ impl Refusals {
         // Endpoints come last, because they say best what the client has.
         for kind in [Kind::Listener, Kind::Endpoints] {
             for slot in state.session.slots(kind).iter().filter(|it| it.name.as_str() != WILDCARD) {
+                // An existing record is replaced only if this stream knows more about what the client holds. A repeated
+                // attempt that was sent nothing must not erase what an earlier stream has recorded.
                 let is_listed = refused.names.contains_key(&slot.name);
                 let was_served = kind == Kind::Endpoints && slot.sent.is_some();
                 let knows_better = was_served || (is_new && slot.may_be_held);

@@ -1,7 +1,7 @@
-//! What `why`, `converge`, `drain` and `doctor` learn about the clients.
+//! Reports on the xDS clients for the commands `rutter why`, `converge`, `drain` and `doctor`.
 //!
-//! A change is not recorded for each stream. Who lags is found when it is requested, by comparing what each has
-//! acknowledged with what it would get now.
+//! Changes are not tracked for each stream. Lagging clients are found on demand, by comparing what each client has
+//! acknowledged with what it would be sent now.
 
 use super::refusals::Holding;
 use super::{ClientState, DENIED, Hub};
@@ -26,7 +26,7 @@ struct Subscription<'s> {
     may_hold_others: bool,
     /// The index up to which it has accepted all changes.
     index: Option<Index>,
-    /// A function, because finding out can mean encoding the resource.
+    /// Whether the client is up to date. This is evaluated lazily, because it can require encoding the resource.
     is_current: &'s dyn Fn() -> bool,
 }
 
@@ -47,6 +47,7 @@ impl Subscription<'_> {
             return true;
         }
 
+        // If the client's endpoints are unknown, assume that it uses every instance that its name could select.
         self.may_hold_others
             && match &self.topic.target.selector {
                 Selector::Service { service: own, .. } => self.is_local() && Some(own) == service,
@@ -71,7 +72,7 @@ impl Hub {
                 found.extend(subscriber(Kind::Endpoints, slot));
             }
             for slot in state.session.slots(Kind::Listener) {
-                if self.is_of_interest(&state, slot) {
+                if self.is_listener_reported(&state, slot) {
                     found.extend(subscriber(Kind::Listener, slot));
                 }
             }
@@ -83,7 +84,7 @@ impl Hub {
 
     /// Whether a listener is reported. Usually the endpoints of the same name say everything, but the client may request
     /// none, or may have to learn from the listener that there are none.
-    fn is_of_interest(&self, state: &ClientState, listener: &Slot<Arc<Topic>>) -> bool {
+    fn is_listener_reported(&self, state: &ClientState, listener: &Slot<Arc<Topic>>) -> bool {
         let endpoints = state.session.slots(Kind::Endpoints);
         let has_endpoints = endpoints.binary_search_by(|it| it.name.cmp(&listener.name)).is_ok();
         let is_behind =
@@ -147,6 +148,7 @@ impl Hub {
         })
     }
 
+    /// The subscriptions of refused clients for which `is_selected` holds.
     fn find_refused(&self, is_selected: impl Fn(&Subscription<'_>) -> bool) -> Vec<Subscriber> {
         let mut found = Vec::new();
 

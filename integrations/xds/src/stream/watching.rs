@@ -16,14 +16,15 @@ const FEW_KEYS: usize = 8;
 pub(super) struct Watching(Vec<Watched>);
 
 struct Watched {
-    /// `None` for the own one.
+    /// `None` for the local datacenter.
     datacenter: Option<Text>,
     subscription: Subscription,
 }
 
 impl Watching {
     pub fn new(catalogs: &Catalogs, state: &ClientState) -> Watching {
-        // The second key is touched when the leader enables or disables ACLs.
+        // Watch the permissions of the client's token. The key of the anonymous token is watched too, because it
+        // changes when the leader enables or disables ACLs.
         let permissions =
             BTreeSet::from([catalogs.token(&state.caller).watch(), Token::default().watch()]);
 
@@ -41,7 +42,7 @@ impl Watching {
 
             if watches.len() > FEW_KEYS {
                 subscription.record();
-                // The stream looks all resources up after subscribing.
+                // Discard the initial `Changed::Unknown`: the stream looks up all resources after subscribing anyway.
                 subscription.take_changed();
             }
             all.push(Watched { datacenter, subscription });

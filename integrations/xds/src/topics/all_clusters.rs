@@ -14,9 +14,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use tracing::warn;
 
-/// Envoy names all its clusters in one request, which must stay within the limits. The rest is for its static clusters.
+/// Envoy names all its clusters in one request, which must stay within the limits on names and on size. Both constants
+/// leave room for its static clusters.
 const MAX_CLUSTERS: usize = MAX_NAMES - 1000;
-const MAX_NAME_BYTES: usize = 3 << 19;
+const MAX_NAME_BYTES: usize = 1536 * 1024;
 
 /// The encodings, by the permissions of the clients.
 #[derive(Default)]
@@ -42,7 +43,7 @@ impl AllClusters {
 
 impl Topics {
     pub(super) fn all_clusters(&self, caller: &Caller) -> Result<Arc<Resource>, Lack> {
-        // Locked first, so that no stream brings an older view than the last one.
+        // Lock before taking the view, so that the cache never goes back to an older view.
         let mut all = lock(&self.all_clusters);
         let generation = self.generation.load(SeqCst);
         let seen = self.catalogs.view_for(None, caller)?;
@@ -65,7 +66,7 @@ impl Topics {
         Ok(resource)
     }
 
-    /// Releases the view that they were made from, once no stream needs them.
+    /// Drops the cached clusters once no stream uses them, so that their view does not keep old rows in memory.
     pub fn forget_unused_clusters(&self) {
         let mut all = lock(&self.all_clusters);
         if all.variants.values().all(|resource| Arc::strong_count(resource) == 1) {
@@ -92,6 +93,7 @@ impl Topics {
 
         let watches = [Watch::Services(Tenant::DEFAULT), Watch::ConfigEntries(Tenant::DEFAULT)];
         Ok(Resource {
+            // Default settings are not hashed, so that a new service does not make streams resend all endpoints.
             settings: hash_of(configured),
             names: names.into(),
             origin: Origin { sources: watches.map(Source::here).into(), ..Origin::default() },

@@ -25,25 +25,28 @@ pub(super) struct Assignments {
     variants: HashMap<Audience, Variant>,
 }
 
-/// The state for which encodings are right.
+/// The state from which the cached encodings were made. They are dropped when it changes.
 #[derive(Default, PartialEq, Eq)]
 struct Stamp {
     /// The last change of the rows, or a later index.
     changed: Index,
+    /// Changes when the catalog is restored from a backup.
     restored: Index,
+    /// The number of configuration reloads.
     generation: u64,
 }
 
 /// The clients that get the same encoding.
 #[derive(PartialEq, Eq, Hash)]
 struct Audience {
-    /// `None` for all permissions that show every instance.
+    /// `None` if the token may read every instance, so that all such tokens share one encoding.
     permissions: Option<Fingerprint>,
     preferred_zone: Text,
     /// What the name means in the client's network.
     zone_key: Option<Folded>,
 }
 
+/// The cached encoding for one audience.
 struct Variant {
     resource: Arc<Resource>,
     /// The other datacenters that were read, with their indexes.
@@ -61,7 +64,7 @@ impl Variant {
 impl Topics {
     /// The endpoints of a name.
     pub(super) fn assignment(&self, topic: &Topic, caller: &Caller) -> Result<Arc<Resource>, Lack> {
-        // Locked first, so that no stream brings an older view than the last one.
+        // Lock before taking the view, so that the cache never goes back to an older view.
         let mut assignments = lock(&topic.assignments);
         let generation = self.generation.load(SeqCst);
         let seen = self.catalogs.view_for(topic.target.datacenter.as_deref(), caller)?;
@@ -131,6 +134,7 @@ fn encode(name: &str, found: Found, near: Option<Preference>) -> Resource {
     origin.has_endpoints = !all.is_empty();
     origin.is_denied &= all.is_empty();
 
+    // No zone of another datacenter is preferred, and `instances` lists only local instances.
     if origin.remote.is_some() {
         return Resource { origin, ..Resource::of([endpoints::assignment(name, &all, None)]) };
     }

@@ -52,6 +52,7 @@ impl Topics {
         seen: &CallerView,
         caller: &Caller,
     ) -> Result<Subject<'t>, Lack> {
+        // A service's mark holds the number of its instances and the index of their last change.
         let mark = |service| seen.view.service_mark(service).map_err(|it| seen.lack(it));
 
         Ok(match &target.selector {
@@ -75,6 +76,7 @@ impl Topics {
         })
     }
 
+    /// Looks a name up in the DNS zones that the caller sees, other than Consul's zone.
     fn zone_name(&self, name: &str, caller: &Caller) -> Result<Option<ZoneName>, Lack> {
         match self.dns.zone_name(name, caller.address) {
             Ok(Some(name)) if !name.is_encoded() => Err(Lack::Unencoded(name)),
@@ -234,6 +236,7 @@ fn watches_of(query: &Resolved<'_>) -> Vec<Watch> {
     watches
 }
 
+/// Whether these permissions hide every instance: reading an instance requires access to both its service and its node.
 fn is_denied(service: &ServiceKey, permissions: &Authorizer) -> bool {
     !permissions.service_read(service.service.as_str())
         || !permissions.allows_any(Resource::Node, Access::Read)

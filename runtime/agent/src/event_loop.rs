@@ -4,6 +4,9 @@
 //! store's file. So no registration is visible that a crash could still remove, and after a restart
 //! the operations are applied in the same order. The caller gets the result then or, if this node
 //! is the leader, once the change is visible in the catalog.
+//!
+//! The *store* is the agent's file of registrations. A *pass* is one run of anti-entropy, which makes the catalog match
+//! these registrations.
 
 mod aliases;
 mod changes;
@@ -99,6 +102,7 @@ enum Event {
     TaskEnded(Result<(Id, Task), JoinError>),
     /// A row in the catalog that an alias check follows has changed.
     TargetsChanged,
+    /// The facts about the cluster on which anti-entropy depends have changed.
     SurroundingsChanged(Surroundings),
     /// The catalog was replaced by a backup.
     Restored,
@@ -164,7 +168,7 @@ pub struct EventLoop {
 pub struct Outputs {
     /// The error message with which the process must exit.
     pub fatal: watch::Sender<Option<String>>,
-    /// What the other members must know.
+    /// What this agent tells the other members of the cluster about its registrations.
     pub standing: watch::Sender<Standing>,
 }
 
@@ -315,6 +319,7 @@ impl EventLoop {
         self.storing.len() < MAX_STORING && self.compaction != Compaction::Needed
     }
 
+    /// When the earliest timer expires.
     fn next_due(&self) -> Moment {
         let timers = [
             self.syncer.next_due(),
@@ -438,6 +443,8 @@ impl EventLoop {
 
                 let has_new_conflicts = self.note_conflicts(report.conflicts, report.everything);
                 self.copy_tags(report.tags);
+                // The leader serves the instances of a failed node again only after the agent has announced that it has
+                // corrected all its rows.
                 if report.vouched.is_some() {
                     self.outputs.standing.send_modify(|standing| standing.vouched = report.vouched);
                 }
@@ -470,17 +477,17 @@ impl EventLoop {
         }
     }
 
-    /// Logs each row that another reconciler owns once. Returns whether there are new ones.
+    /// Records the rows that another reconciler owns, and logs each of them once. Returns whether any conflict is new.
     ///
-    /// A pass over all rows finds all conflicts; one over a change only those of the changed rows.
-    fn note_conflicts(&mut self, found: Vec<Conflict>, everything: bool) -> bool {
+    /// A full pass finds all conflicts, so its result replaces the known conflicts. A partial pass only adds to them.
+    fn note_conflicts(&mut self, found: Vec<Conflict>, is_full_pass: bool) -> bool {
         let found: BTreeSet<Conflict> = found.into_iter().collect();
         let has_new = !found.is_subset(&self.conflicts);
         for Conflict { row, owner } in found.difference(&self.conflicts) {
             warn!(%row, %owner, "row registered here is owned by another reconciler, not changed");
         }
 
-        if everything {
+        if is_full_pass {
             self.conflicts = found;
         } else {
             self.conflicts.extend(found);
@@ -520,7 +527,7 @@ impl EventLoop {
     }
 }
 
-/// The next change of the surroundings; `None` at once if there are none.
+/// Waits for the next change of the surroundings. Returns `None` if there is no channel, or if it is closed.
 async fn next_surroundings(
     surroundings: &mut Option<watch::Receiver<Surroundings>>,
 ) -> Option<Surroundings> {

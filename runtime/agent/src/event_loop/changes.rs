@@ -79,7 +79,7 @@ impl EventLoop {
             after.apply(operation.clone())?;
         }
 
-        // A check is also removed if its service is no longer defined.
+        // Removing a service also removes its checks. Reject the files if they still define such a check.
         if let Some(lost) =
             files.checks.iter().find(|check| after.check(&check.id.fold()).is_none())
         {
@@ -103,8 +103,10 @@ impl EventLoop {
         if size > limit { Err(RegisterError::TooLarge { size, limit }) } else { Ok(()) }
     }
 
-    /// Scripts are rejected here and not when the store is read: a check that was accepted while
-    /// they were enabled is kept, and its output says why it does not run.
+    /// Rejects an operation with a script check unless the configuration allows it.
+    ///
+    /// This is not checked when the store is read: a check that was accepted while scripts were enabled is kept, and
+    /// its output says why it does not run.
     fn check_scripts(&self, operation: &Operation) -> Result<(), RegisterError> {
         let by_files = self.config.scripts != Scripts::Off;
         let by_api = self.config.scripts == Scripts::On;
@@ -233,7 +235,7 @@ impl EventLoop {
         };
 
         let spec = held.spec();
-        let first = match spec.kind {
+        let first_delay = match spec.kind {
             Kind::Alias | Kind::Passive => Default::default(),
             // A random delay keeps checks that are registered together from running together.
             Kind::Probe(interval) => self.jitter.below(interval),
@@ -243,6 +245,6 @@ impl EventLoop {
         };
 
         let status = held.check.status.clone();
-        self.checks.step(Input::Watch { id: id.clone(), spec, status, first }, now);
+        self.checks.step(Input::Watch { id: id.clone(), spec, status, first: first_delay }, now);
     }
 }

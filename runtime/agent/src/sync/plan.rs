@@ -1,4 +1,7 @@
 //! Computes the commands that make the catalog match the registrations on this node. Pure.
+//!
+//! A *pass* is one such comparison. A *reconciler* is an owner of catalog rows that keeps them in a desired state, such
+//! as an agent or a source.
 
 use crate::local::{Local, LocalCheck};
 use catalog::why::{LIVENESS, is_agent_down};
@@ -153,19 +156,22 @@ impl Planner<'_> {
         Ok(desired)
     }
 
-    /// The check as it should be in the catalog, given the existing row.
+    /// The check as it should be in the catalog, given the existing row. `changed` says whether the scope names this
+    /// check.
     fn desired_check(&self, held: &LocalCheck, existing: Option<&Check>, changed: bool) -> Check {
         let mut check = held.check.clone();
 
-        // The leader applies this limit if the agent is gone. The rest of the definition may have secrets.
+        // Only `deregister_critical_service_after` goes into the catalog, because the leader applies it if the agent is
+        // gone. The rest of the definition may contain secrets.
         let limit = held.definition.as_deref().map(|it| it.deregister_critical_service_after);
         check.definition = limit.filter(|limit| limit.positive().is_some()).map(|limit| {
-            let only = CheckDefinition::default();
-            Box::new(CheckDefinition { deregister_critical_service_after: limit, ..only })
+            let empty = CheckDefinition::default();
+            Box::new(CheckDefinition { deregister_critical_service_after: limit, ..empty })
         });
 
         let Some(existing) = existing else { return check };
-        // A restart is usually brief, so the last status still holds. After a failure of the node, it proves nothing.
+        // An unproven check has not run since the agent restarted. A restart is usually brief, so the catalog keeps the
+        // last status, unless the node was recorded as failed.
         if held.unproven && !self.has_failed {
             check.status = existing.status.clone();
             check.output = existing.output.clone();

@@ -1,7 +1,8 @@
 //! The configuration of autopilot that is in effect, and since when each server has been healthy.
 //!
-//! The configuration is the one that an operator has stored, otherwise this server's own. That is never written to the
-//! log, so that it does not raise the format of the data. `leader/servers` acts on both.
+//! A configuration that an operator has stored in the catalog takes precedence over this server's own. The server's own
+//! is never written to the log, because that would raise the version of the data format. The module `leader/servers`
+//! acts on the configuration and on the servers' health.
 
 use algorithms::sync::lock;
 use catalog::AUTOPILOT_CREATED;
@@ -12,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 
-/// What the leader's duty and the requests of operators share.
+/// The state of autopilot, which the leader's background task shares with the handlers of operators' requests.
 pub(crate) struct Settings {
     reader: Arc<dyn CatalogReader>,
     /// From the server's configuration.
@@ -33,7 +34,7 @@ struct HealthySince {
 }
 
 impl Stability {
-    /// Records which servers are healthy now. The time of all others begins again.
+    /// Records which servers are healthy now. Any other server starts from zero when it becomes healthy again.
     pub fn observe(&mut self, healthy: &BTreeSet<u64>, now: Instant) {
         self.0.retain(|id, _| healthy.contains(id));
         for id in healthy {
@@ -65,7 +66,8 @@ impl Settings {
         lock(&self.stability)
     }
 
-    /// The configuration and the index of its last change; unless `is_stale`, with every acknowledged change.
+    /// The configuration and the index of its last change. Unless `is_stale` is set, this first waits until the leader
+    /// confirms that this server has applied every acknowledged change.
     pub async fn read(&self, is_stale: bool) -> Result<(Autopilot, Index), MembershipError> {
         if !is_stale {
             let confirmed = self.reader.current(Consistency::Default).await;

@@ -13,14 +13,14 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tracing::debug;
 
-/// So many agents are woken before other tasks run, among them those of the log.
+/// How many agents are woken before the dispatcher yields, so that other tasks, such as the Raft log's, can run.
 const WOKEN_AT_ONCE: usize = 64;
 
 /// Wakes the feeds of one server when their topics change.
 pub(super) struct Dispatcher {
     reader: Arc<dyn CatalogReader>,
     index: Mutex<Index>,
-    /// Notified when there is a first subscriber, or one to wake.
+    /// Notified when the first subscriber arrives, or when a subscriber must be woken.
     has_work: Notify,
 }
 
@@ -97,7 +97,8 @@ impl Dispatcher {
         Subscription { dispatcher: Arc::clone(self), slot, signal, topics: HashMap::new() }
     }
 
-    /// For ever: reads each new view and wakes the subscribers that it concerns, and all at a change of the leader.
+    /// Reads each new view and wakes the subscribers that it concerns. A change of leader wakes all of them. Never
+    /// returns.
     pub async fn run(&self, mut leadership: watch::Receiver<Leadership>) {
         let mut changes = None;
         loop {
@@ -249,6 +250,8 @@ fn prefix_length(topic: &Topic) -> Option<usize> {
 }
 
 impl Slot {
+    /// Records that a change after the view `before` concerns this subscriber. If `wakes` is set, queues its signal
+    /// once.
     fn mark(&mut self, before: &Arc<View>, wakes: bool, due: &mut VecDeque<Arc<Notify>>) {
         self.behind.get_or_insert_with(|| Arc::clone(before));
         if wakes && !self.is_woken {
@@ -321,7 +324,8 @@ impl Subscription {
         }
     }
 
-    /// Whether it has a topic that does not wake it.
+    /// Whether some changes concern this subscriber without waking it, so that it finds them only at its next
+    /// heartbeat.
     pub fn is_lazy(&self) -> bool {
         self.topics.contains_key(&Topic::AnyEntry)
     }

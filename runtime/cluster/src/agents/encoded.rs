@@ -6,8 +6,9 @@ use catalog::{Changes, format};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// The most bytes of one generation; each list counts for [`ENTRY_BYTES`] more than its length.
+/// The most bytes in one generation of the cache.
 const MAX_BYTES: usize = 8 << 20;
+/// The overhead that is counted for each cached list, in addition to its encoded length.
 const ENTRY_BYTES: usize = 2 << 10;
 
 /// Encoded changes. An agent receives `head` followed by `items`.
@@ -19,7 +20,8 @@ pub(super) struct EncodedChanges {
     pub items: Bytes,
 }
 
-/// The lists that were encoded last, in two generations.
+/// The recently encoded lists of changes. New lists enter the young generation, which replaces the old generation when
+/// it is full or when `age` is called.
 #[derive(Default)]
 pub(super) struct EncodingCache(Mutex<Generations>);
 

@@ -1,10 +1,12 @@
-//! Which agent gets a certificate for which name.
+//! Decides which agent gets a certificate for which node name.
+//!
+//! An *enrolment* binds a name to the digest of an agent's secret, so that no other agent can claim the name.
 //!
 //! | the name | goes to an agent with |
 //! |---|---|
-//! | is that of a server | nothing |
+//! | belongs to a server | (no agent gets it) |
 //! | is enrolled | the enrolled secret, a valid certificate for it, or a token that may write the node |
-//! | is in use without that, as with a certificate in a file | such a certificate or token |
+//! | is in use but not enrolled, as with a certificate in a file | such a certificate or token |
 //! | is new | the gossip key, unless the cluster requires tokens or a node with another ID has the name |
 //!
 //! The first certificate enrols the name. Leaving, `force-leave` and `leader/enrolments` free it.
@@ -42,6 +44,8 @@ pub(super) fn admit(
         return refused("a server has this name");
     }
 
+    // `stated` is the digest that the agent wants to enrol. `proved` is the digest of the secret that it is taken to
+    // know.
     let stated = signing.digest[..].try_into().ok().map(SecretDigest::from_bytes);
     let proved = match signing.secret.as_ref().and_then(|it| it.secrets.first()) {
         Some(secret) => Some(digest(secret)),
@@ -57,7 +61,8 @@ pub(super) fn admit(
 
     if !has_certificate(view, sender, name) && !has_token_for(view, sender, name) {
         let row = view.node_row(&NodeKey::new(Tenant::DEFAULT, &name.into())).ok().flatten();
-        if enrolled.is_some() || row.is_some_and(|row| is_of_another(view, sender, row)) {
+        if enrolled.is_some() || row.is_some_and(|row| belongs_to_another_agent(view, sender, row))
+        {
             return refused(&format!(
                 "another agent has this name. If this one replaces it, stop it and run \
                  `rutter force-leave {name}`, or set acl.tokens.agent to a token that may write \
@@ -99,11 +104,12 @@ fn has_token_for(view: &View, sender: &Sender, name: &str) -> bool {
     })
 }
 
-/// Whether a node that is not enrolled was served, and the sender could not have been that agent.
+/// Whether an agent has already used this node without enrolling it, and the sender cannot be that agent.
 ///
-/// The leader writes the row of every member, also of one that waits for its first certificate. Only an agent that is served
-/// adds its tagged addresses. An agent of an older version is not enrolled, and its certificate may have expired.
-fn is_of_another(view: &View, sender: &Sender, node: &Node) -> bool {
+/// The row alone proves no use: the leader writes a row even for a member that still waits for its first certificate.
+/// Tagged addresses do, because only an agent that the servers have served adds them. A trusted sender at the node's
+/// address passes as that agent, because older versions do not enrol and their certificate may have expired.
+fn belongs_to_another_agent(view: &View, sender: &Sender, node: &Node) -> bool {
     let is_trusted =
         sender.rules(view).are_trusted && node.address.parse() == Ok(sender.peer.address);
     node.tagged_addresses.is_some() && sender.certificate_fault(view).is_some() && !is_trusted

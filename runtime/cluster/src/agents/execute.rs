@@ -25,7 +25,8 @@ use uuid::Uuid;
 const OWN: Credential = Credential::OWN;
 
 impl Agents {
-    /// `failovers` is empty unless a server of another datacenter has passed the request on.
+    /// Executes one operation. `failovers` holds the tokens of the prepared queries that fail over to this datacenter.
+    /// It is empty unless a server of another datacenter has relayed the request.
     pub(super) async fn execute(
         &self,
         sender: &Sender,
@@ -116,6 +117,7 @@ impl Agents {
         Ok(Response { pool: self.wan.version.load(Relaxed), clock_ms, log_clock_ms, ..changes })
     }
 
+    /// Authorizes and commits an agent's write. The response omits the rows that the agent may not read.
     async fn write(&self, sender: &Sender, write: Write) -> Result<Response, Failure> {
         let unreadable = |error| WriteError::Unsupported(format!("write not understood: {error}"));
         let mut entry = format::decode_entry(&write.entry).map_err(unreadable)?;
@@ -125,9 +127,11 @@ impl Agents {
         let mut committed = match authorized {
             Ok(()) => self.relay_write(&view, entry, write.is_repeated).await?,
             Err(failure) => {
-                // The first attempt may have removed the row or the token that allowed it.
+                // This may be the retry of a committed write that has removed the very row or token that allowed it.
+                // The agent then gets the recorded outcome.
                 let Some(outcome) = entry.request.and_then(|key| view.outcome_of(&key)) else {
-                    // The token of a source is neither the agent's own nor that of a client.
+                    // A source writes with a token of its own. `respond` reports only refusals of the agent's token to
+                    // operators, so this refusal is reported here.
                     if failure.denied().is_some() && entry.owner.is_source() {
                         self.members.agents.refused(sender, Activity::Write, &failure.text);
                     }
@@ -152,7 +156,8 @@ impl Agents {
         mut entry: Entry,
         is_repeated: bool,
     ) -> Result<Committed, WriteError> {
-        // A repeated write may have been applied, and the results of checks must arrive.
+        // A retry is exempt, because its first attempt may have been applied. So are writes that do not come from the
+        // HTTP API, because the results of health checks must not be dropped.
         let is_limited = !is_repeated && entry.author.origin == Origin::Http;
         if is_limited && self.members.api.get().is_some_and(|api| !api.admits_write()) {
             return Err(WriteError::Busy);
@@ -250,7 +255,9 @@ impl Agents {
         Ok(Response { bytes: signed.encode_to_vec().into(), ..Response::default() })
     }
 
-    /// Returns the enrolment to write. A certificate is renewed also without a leader, but no name is given away then.
+    /// Checks a request for a node's certificate, and returns the enrolment to write, if any.
+    ///
+    /// Without a leader nothing can be written. A renewal then skips the enrolment, so that it still succeeds.
     async fn admit_signing(
         &self,
         sender: &Sender,
@@ -278,7 +285,7 @@ impl Agents {
         Ok(Response::default())
     }
 
-    /// Returns whether the change's condition held.
+    /// Commits the change of an enrolment. Returns `false` if it was not applied, as when another request was faster.
     async fn write_enrolment(&self, sender: &Sender, change: Change) -> Result<bool, WriteError> {
         let actor = Owner::agent(&Folded::new(&sender.name)).as_str().into();
         let author = Author { actor, origin: Origin::Agent, ..Author::default() };

@@ -1,4 +1,8 @@
-//! What a server remembers of one agent: its interests, its permissions, and how far its rows are.
+//! What a server remembers of one agent: its interests, its permissions, and which state of the catalog it has
+//! received.
+//!
+//! An *interest* is a set of rows that the agent keeps a copy of, such as one service. A *visibility* decides from the
+//! agent's tokens which rows it may receive. A *view* is an immutable snapshot of the catalog.
 //!
 //! All of it only saves work: a server that does not have it says so, and the agent sends it again.
 
@@ -17,7 +21,7 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::Instant;
 use tracing::debug;
 
-/// The most interests of one agent: twice as many as it keeps.
+/// The most interests that are accepted from one agent. An agent limits itself to half of this number.
 const MAX_INTERESTS: usize = 4 * MAX_SHOWN;
 
 /// The most bytes of changes in one response.
@@ -58,12 +62,13 @@ struct Rows {
     /// The agent names this state by its index and the fingerprint of its visibility.
     index: Index,
     fingerprint: u64,
-    /// A view that has the same rows; `None` for the one that the subscription returns next.
+    /// A view that contains the same rows. `None` stands for the start of the subscription's next window, so that an
+    /// idle feed keeps no old view in memory.
     view: Option<Arc<View>>,
     visibility: Arc<Visibility>,
 }
 
-/// The way from an agent's rows to the newest view.
+/// The state that an agent has and the newest state, between which its changes are computed.
 #[derive(Clone)]
 pub(super) struct Step {
     from: Position,
@@ -88,7 +93,7 @@ impl Step {
         )
     }
 
-    /// Whether the agent lacks nothing but the position.
+    /// Whether nothing has changed for the agent, except perhaps the position in the log.
     pub fn is_empty(&self) -> bool {
         let (Some(view), Some(visibility)) = (&self.old_view, &self.old_visibility) else {
             return false;
@@ -101,7 +106,7 @@ impl Step {
         !self.view.continues(self.from) || self.old_visibility.is_none()
     }
 
-    /// Whether the history has all that the agent lacks.
+    /// Whether the catalog's history of changes is enough to update the agent, so that no rows need to be fetched.
     pub fn continues(&self) -> bool {
         self.view.continues(self.from)
             && self.old_visibility.as_ref().is_some_and(|it| self.visibility.shows_as(it))
@@ -136,7 +141,7 @@ impl Feed {
         }
     }
 
-    /// Takes over the changes of the agent's interests, and finds the rows that it has.
+    /// Applies the changes of interests in a request, and determines which state of the rows the agent has.
     pub fn update(
         &mut self,
         request: &Follow,
@@ -227,7 +232,7 @@ impl Feed {
         self.subscription.update(topics, None);
     }
 
-    /// The way to the newest view, for an agent that has stated this position and fingerprint.
+    /// Advances to the newest view, for an agent that has stated this position and this fingerprint of its visibility.
     pub fn step(
         &mut self,
         from: Position,

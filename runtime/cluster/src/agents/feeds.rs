@@ -2,6 +2,9 @@
 //!
 //! An agent has one request at a time, with its position. The server responds when a row of its interests has changed,
 //! or after [`HEARTBEAT`].
+//!
+//! An *interest* is a set of rows that the agent keeps a copy of, and a *feed* is what this server remembers of one
+//! agent.
 
 mod fetch;
 
@@ -30,8 +33,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::debug;
 
-/// How long a request waits for the leader's confirmation or for an index, or three round trips. The agent's other
-/// requests wait meanwhile.
+/// How long a request waits for the leader's confirmation or for an index, unless three Raft heartbeats take longer.
+/// The limit is short, because the agent's other requests wait meanwhile.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(1);
 
 /// The heartbeat of older agents, and of those with rows whose changes do not wake them.
@@ -46,7 +49,8 @@ const IDLE_LIMIT: Duration = Duration::from_secs(10);
 /// Replaces [`IDLE_LIMIT`] while pages are left, because a page may take long to arrive.
 const PAGE_LIMIT: Duration = Duration::from_secs(40);
 
-/// Reading the servers of the log costs as much as a small change, so responses that no client waits for share it.
+/// How long the list of servers is cached. Reading it costs as much as sending a small change, so responses that no
+/// client waits for share one copy.
 const SERVERS_AGE: Duration = Duration::from_millis(100);
 
 /// The most agents of one server, which is the most members of a datacenter.
@@ -70,7 +74,8 @@ pub(crate) struct Feeds {
     started: Instant,
     /// The feeds, by the random number in the agent's requests.
     feeds: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<Feed>>>>,
-    /// A copy of what operators are shown about each feed, which is locked while its request waits.
+    /// What operators are shown about each feed. It is a copy, because the feed itself is locked while its request
+    /// waits.
     subscribers: Mutex<HashMap<u64, Subscriber>>,
     pub(super) fetches: Turns,
     large_fetches: Arc<Semaphore>,
@@ -133,12 +138,12 @@ impl Feeds {
         senders.filter(|sender| !sender.is_relayed && !sender.is_server).map(key).collect()
     }
 
-    /// For ever: wakes the agents that changes concern.
+    /// Wakes the agents whose rows change. Never returns.
     pub async fn dispatch(self: Arc<Self>) {
         self.dispatcher.run(self.log.leadership()).await;
     }
 
-    /// For ever: forgets the feeds of agents that have gone.
+    /// Periodically drops the feeds of agents that have gone. Never returns.
     pub async fn forget_idle(self: Arc<Self>) {
         loop {
             sleep(IDLE_LIMIT).await;
@@ -206,7 +211,7 @@ impl Feeds {
             cluster,
             large: encode_interests(&delivery.too_large),
             deferred: encode_interests(&delivery.deferred),
-            ..self.with_state(feed.page(), request.waits && has_same_leader)
+            ..self.with_servers(feed.page(), request.waits && has_same_leader)
         })
     }
 
@@ -326,7 +331,7 @@ impl Feeds {
             return Ok(Delivery { changes, ..Delivery::default() });
         }
 
-        // Boxed, because each of thousands of waiting requests would otherwise have room for it.
+        // The future is large. Without the box, each of thousands of waiting requests would reserve memory for it.
         Box::pin(self.fetch(serving, requested)).await
     }
 
@@ -398,10 +403,10 @@ impl Feeds {
     }
 
     /// Adds what this server knows of the leader and the other servers.
-    fn with_state(&self, response: Response, may_be_old: bool) -> Response {
+    fn with_servers(&self, response: Response, may_use_cache: bool) -> Response {
         let servers = {
             let mut cached = lock(&self.servers);
-            cached.take_if(|cached| !may_be_old || cached.read_at.elapsed() > SERVERS_AGE);
+            cached.take_if(|cached| !may_use_cache || cached.read_at.elapsed() > SERVERS_AGE);
             let read = || CachedServers { read_at: Instant::now(), servers: self.log.servers() };
             cached.get_or_insert_with(read).servers.clone()
         };

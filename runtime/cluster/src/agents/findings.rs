@@ -1,6 +1,8 @@
-//! What a server reports about its agents: those that it refuses, and those that a stricter rule would affect.
+//! The problems with agents that a server reports to operators, called *findings*: which agents it refuses, and which
+//! agents it would refuse under stricter rules.
 //!
-//! The latter follow from the rows that an agent maintains, so they are also found while it writes nothing.
+//! The second kind is derived from the rows that an agent maintains, so it is found even while the agent writes
+//! nothing.
 
 use super::feeds::{Feeds, Subscriber};
 use super::sender::{Sender, rules};
@@ -150,7 +152,8 @@ impl Findings {
         }
     }
 
-    /// Notes that such a request has succeeded. An agent had no name before its upgrade.
+    /// Withdraws the refusal of an activity that is allowed now. A refusal from before the agent's upgrade is stored
+    /// under the empty name, because older versions state no name.
     pub(super) fn allowed(&self, sender: &Sender, activity: Activity) {
         let mut refusals = self.refusals();
         for name in [sender.name.clone(), String::new()] {
@@ -181,7 +184,7 @@ impl Findings {
 
         let mut subscribers: Vec<_> = self.feeds.subscribers().values().cloned().collect();
         subscribers.sort_by_key(|it| it.noted);
-        // Of an agent that has just restarted, the later process counts.
+        // An agent that has just restarted is listed twice. Its newer entry overwrites the older entry.
         let mut by_name = BTreeMap::new();
         for subscriber in &subscribers {
             let sender = &subscriber.sender;
@@ -197,7 +200,7 @@ impl Findings {
                 conditions.extend(follower.tokens.iter().filter_map(ending));
             }
 
-            for (kind, what) in follower.needs(&view) {
+            for (kind, what) in follower.missing_permissions(&view) {
                 conditions.push(kind.about(&node, format!("{node} {what}")));
             }
         }
@@ -214,7 +217,7 @@ impl Findings {
 
 impl Subscriber {
     /// What the agent does beyond the permissions of its tokens: at most one finding of each kind.
-    fn needs(&self, view: &View) -> Vec<(ConditionKind, String)> {
+    fn missing_permissions(&self, view: &View) -> Vec<(ConditionKind, String)> {
         let sender = &self.sender;
         let rules = self.sender.rules(view);
         if sender.is_older && rules.are_trusted {
@@ -231,8 +234,8 @@ impl Subscriber {
             visibility.add_token(view, &configured.token);
         }
 
-        // The kind of a finding says what `writes` does without the permission: in general, and on
-        // the agent's own node.
+        // The kind of a finding says how the module `writes` treats a write that lacks the permission. The rule for the
+        // agent's own node differs from the general rule.
         let has_token = sender.own.as_ref().is_some_and(|token| !token.is_anonymous());
         let in_general = if rules.are_trusted {
             ConditionKind::AgentTrusted
@@ -266,7 +269,8 @@ impl Subscriber {
                     in_general
                 };
 
-                // An instance that the agent has registered validly stays without a token, and so needs none.
+                // An instance that the agent was once allowed to register stays in the catalog, so a missing token does
+                // no harm.
                 if kind == ConditionKind::AgentRefused && owner.as_agent().is_some() {
                     continue;
                 }

@@ -1,4 +1,6 @@
 //! Authorizes the requests of agents about leases, and passes them to the leader.
+//!
+//! A lease selects the single node that runs a job, such as a source, for which several nodes are configured.
 
 use super::sender::Sender;
 use super::{Agents, writes};
@@ -43,7 +45,8 @@ fn may_compete(view: &View, sender: &Sender, owner: &Owner, node: &str) -> Resul
         )));
     }
 
-    // The entry is only examined, so it needs no key of its own.
+    // Build the write that would take the lease, and apply the rules for writes to it. It is never committed, so a
+    // dummy request key is enough.
     let take = TakeLease { holder: Some(node.into()), expected: None, tenure: None };
     let key = || RequestKey { client: uuid::Uuid::nil(), sequence: 0 };
     let mut entry = entry_of(proposal(owner, take), view.time(), key);

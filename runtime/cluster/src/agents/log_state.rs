@@ -1,4 +1,4 @@
-//! What the feeds need to know of the log, apart from the catalog. The simulation of agents replaces it.
+//! What the feeds need to know about the Raft log. It is a trait so that the simulation of agents can replace it.
 
 use crate::protocol::agents::Server;
 use consensus::{Consensus, Leadership};

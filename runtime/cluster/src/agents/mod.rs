@@ -53,6 +53,7 @@ pub(crate) use sender::rules;
 pub(crate) struct Agents {
     pub access: CatalogAccess,
     pub writer: Arc<Writer>,
+    /// Passes requests about leases to the leader.
     pub board: Arc<dyn crate::leases::BoardAccess>,
     pub members: Arc<Members>,
     pub feeds: Arc<Feeds>,
@@ -120,7 +121,7 @@ impl Agents {
             Err(failure) if failure.denied().is_some() && !is_expected() => {
                 self.members.agents.refused(sender, activity, &failure.text);
             }
-            // One write says nothing about the next.
+            // A successful write withdraws nothing, because the agent's other writes may still be refused.
             Ok(_) if activity != Activity::Write => self.members.agents.allowed(sender, activity),
             _ => {}
         }
@@ -143,6 +144,8 @@ impl Agents {
             return Err(Failure::new(Cause::Unsupported, text));
         }
 
+        // A sender that is shut out may do nothing. A sender whose certificate is missing or unusable may only request
+        // a new certificate.
         sender.admit(&view)?;
         if let Some(fault) = sender.certificate_fault(&view)
             && activity_of(&operation) != Some(Activity::Certificate)
@@ -159,7 +162,8 @@ impl Agents {
         self.execute(sender, operation, request.relayed.unwrap_or_default()).await
     }
 
-    /// Makes a decision. A refusal is repeated on a current view, because this server may lack a new token or row.
+    /// Runs a permission check on this server's view. If the check fails, it runs again on a view that the leader has
+    /// confirmed, because this server may lack a new token or row.
     async fn decide<T>(
         &self,
         mut decision: impl FnMut(&View) -> Result<T, Denied>,
@@ -176,7 +180,8 @@ impl Agents {
 
 /// The activity under which operators are told if this request is refused.
 ///
-/// Except for snapshots, a request that has only a client's tokens is that client's concern.
+/// A request that carries only a client's tokens is not reported, because that client gets the error. Refused snapshots
+/// are always reported.
 fn reported_activity(sender: &Sender, request: &Request) -> Option<Activity> {
     let activity = activity_of(request.operation.as_ref()?)?;
     let is_of_agent = sender.is_older || sender.own.is_some();

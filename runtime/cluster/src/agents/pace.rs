@@ -1,4 +1,4 @@
-//! Lets agents begin to follow a server at a steady rate, so that thousands of them leave time for the log.
+//! Admits new agents at a steady rate, so that thousands of them arriving at once do not starve the Raft log.
 
 use algorithms::sync::lock;
 use std::sync::Mutex;
@@ -12,12 +12,13 @@ const BURST: u32 = 100;
 /// The longest wait, which is shorter than the time limit of the request.
 const MAX_WAIT: Duration = Duration::from_secs(20);
 
-/// The time of the last turn.
+/// A rate limiter. It stores the last time of admission that it has handed out.
 #[derive(Default)]
 pub(super) struct Pace(Mutex<Option<Instant>>);
 
 impl Pace {
-    /// The time of the next turn, which may have passed; `None` if too many wait.
+    /// Reserves the time at which the next agent is admitted, which may be in the past. Returns `None` if the agent
+    /// would wait longer than `MAX_WAIT`.
     pub fn turn(&self, now: Instant) -> Option<Instant> {
         let mut last = lock(&self.0);
 

@@ -1,4 +1,4 @@
-//! What each request of an agent needs: the same as its endpoint of the HTTP API.
+//! The permissions that each request of an agent requires. They match the corresponding endpoint of the HTTP API.
 //!
 //! The `match` has no default, so a new request does not compile without its rule.
 
@@ -23,9 +23,9 @@ pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Resu
         | Operation::Lease(_)
         | Operation::Forward(_)
         | Operation::ReleaseName(()) => Ok(()),
-        // Only who made the first request knows the random number.
+        // These continue an authorized request, whose random ID only its sender knows.
         Operation::NextPage(_) | Operation::NextSaved(_) => Ok(()),
-        // It needs the permission for the sessions of its node, which `execute` looks up.
+        // Renewing requires `session:write` for the session's node. `execute` looks that node up and checks it.
         Operation::Renew(_) => Ok(()),
         Operation::Save(_) if sender.exposure(view) == Exposure::AllButSecrets => {
             Err(Denied::Agent(
@@ -53,7 +53,8 @@ pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Resu
                 Resource::Keyring,
                 if change.action == KeyChange::LIST { Read } else { Write },
             ),
-            // Agents pass the requests of their clients to the HTTP API, which reads the event's name.
+            // The event's name is not checked here, so this requires access to all events. Agents forward the events of
+            // their clients to the HTTP API instead, which checks the name.
             Some(FederationOperation::Fire(_)) if sender.is_checked(view) => {
                 sender.any_token(view, |it| it.require_all(Resource::Event, "", Write))
             }

@@ -1,4 +1,6 @@
 //! The tokens that an agent has presented to this server, and what it may therefore receive.
+//!
+//! The result is a `Visibility`: the filter for the rows that are sent to the agent.
 
 use super::sender::Sender;
 use crate::protocol::agents::{Cause, Failure, Follow, Relayed, Tokens};
@@ -18,13 +20,15 @@ const MAX_PURPOSE: usize = 256;
 /// What a feed knows about the permissions of its agent.
 #[derive(Default)]
 pub(super) struct Presented {
+    /// The tokens that the agent's clients have used.
     of_clients: Vec<Token>,
     /// The length of all secrets in `of_clients`.
     bytes: usize,
     /// The tokens of the agent's configuration and registrations.
     pub configured: Arc<Vec<TokenInUse>>,
+    /// For an agent of another datacenter, the tokens of the prepared queries that fail over to this datacenter.
     failovers: Relayed,
-    /// The last visibility, while tokens and queries were only added since.
+    /// The cached visibility. It can only be extended, so it is dropped when a token or a query may have been removed.
     latest: Option<Latest>,
 }
 
@@ -102,7 +106,8 @@ impl Presented {
         self.latest = None;
     }
 
-    /// What the agent may receive of a view. Nothing that the last result depends on has changed up to `since`.
+    /// Computes which rows of `view` the agent may receive. The caller guarantees that the previous result was still
+    /// valid at the view `since`.
     pub fn visibility(
         &mut self,
         since: &View,

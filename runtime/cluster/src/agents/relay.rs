@@ -7,7 +7,8 @@ use catalog::{View, query};
 use model::Tenant;
 use prost::Message;
 
-/// Adds the mark, with the tokens of the prepared queries that fail over there: the agent does not have their secrets.
+/// Marks the request as relayed. Also adds the tokens of the prepared queries that fail over to the target datacenter,
+/// because the agent does not know their secrets.
 pub(super) fn mark(view: &View, sender: &Sender, relay: &mut Relay) -> Result<(), Failure> {
     let invalid = || Failure::new(Cause::Refused, "the request to pass on is invalid");
     let request = Request::decode(relay.request.clone()).map_err(|_| invalid())?;
@@ -44,7 +45,7 @@ pub(super) fn mark(view: &View, sender: &Sender, relay: &mut Relay) -> Result<()
         _ => {}
     }
 
-    // Appended, so that fields which this version does not know are kept.
+    // Protobuf merges concatenated messages. Appending the mark keeps the fields that this version cannot decode.
     let mark = Request { relayed: Some(relayed), ..Request::default() }.encode_to_vec();
     relay.request = [&relay.request[..], &mark].concat().into();
     Ok(())

@@ -11,8 +11,9 @@ use tokio::sync::oneshot;
 pub(super) struct Turns(Arc<Mutex<Queue>>);
 
 struct Queue {
-    /// The turns that nobody has. While there is one, nobody waits.
+    /// The number of unused turns. Nobody waits while it is above zero.
     free: usize,
+    /// The number of the last ticket.
     issued: u64,
     waiting: BTreeMap<Ticket, oneshot::Sender<Turn>>,
 }
@@ -29,7 +30,7 @@ impl Turns {
         Turns(Arc::new(Mutex::new(Queue { free: at_a_time, issued: 0, waiting: BTreeMap::new() })))
     }
 
-    /// The place behind all others.
+    /// Issues a ticket for the end of the queue.
     pub fn ticket(&self) -> Ticket {
         let mut queue = self.lock();
         queue.issued += 1;
@@ -52,6 +53,7 @@ impl Turns {
         called.await.expect("a ticket is used by one waiter at a time")
     }
 
+    /// Gives a finished turn to the waiter with the oldest ticket, or frees it if nobody waits.
     fn pass_on(&self) {
         loop {
             let mut queue = self.lock();

@@ -1,7 +1,7 @@
-//! How the key of a root reaches the other servers.
+//! How the private key of a root certificate reaches the other servers.
 //!
-//! A key is never the response to a request, because client agents can send requests to the same port. A server that
-//! lacks one names itself, and the holder connects to the address that the log has for that server.
+//! A key is never sent in a response, because client agents can send requests to the same port. Instead, a server that
+//! lacks a key states its ID, and the holder sends the key to the address that the Raft log records for that ID.
 
 use super::keys::Keys;
 use crate::log::all;

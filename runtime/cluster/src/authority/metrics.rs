@@ -41,10 +41,10 @@ impl Collector for Expiries {
 
         let leaves = self.local.leaves();
         let ends = leaves.values().filter_map(|it| it.issued.as_ref()).map(|it| it.not_after);
-        let leaf = ends.filter(|end| *end > now).min().map_or(0, seconds);
+        let first_leaf_expiry = ends.filter(|end| *end > now).min().map_or(0, seconds);
         drop(leaves);
 
-        let is_missing = self.signer.as_ref().is_some_and(|signer| signer.lacks_key());
+        let is_key_missing = self.signer.as_ref().is_some_and(|signer| signer.lacks_key());
 
         let gauges = [
             (
@@ -55,12 +55,12 @@ impl Collector for Expiries {
             (
                 "ca_leaf_expiry_timestamp_seconds",
                 "When the first valid certificate of a service on this node ends; 0 without one",
-                leaf,
+                first_leaf_expiry,
             ),
             (
                 "ca_root_key_missing",
                 "1 while this server lacks the key of the active root",
-                is_missing.into(),
+                is_key_missing.into(),
             ),
         ];
         for (name, help, value) in gauges {

@@ -66,10 +66,11 @@ pub struct AuthoritySetup {
 
 /// A server that signs: this process, or the one that this client agent follows.
 pub(crate) trait Server: Send + Sync {
-    /// The authority as this node has it, after it was created if necessary.
+    /// Returns this node's copy of the authority. Creates the authority if it does not exist yet.
     fn authority(&self) -> BoxFuture<'_, Result<Arc<Row<Authority>>, CertificateError>>;
 
-    /// Executes a request. Afterwards this node has the authority of the response's index.
+    /// Executes a request. When it returns, this node's copy of the authority is at least as new as the response's
+    /// index.
     fn execute(
         &self,
         credential: Credential,
@@ -77,7 +78,7 @@ pub(crate) trait Server: Send + Sync {
     ) -> BoxFuture<'_, Result<Signed, CertificateError>>;
 }
 
-/// The authority on one node.
+/// Requests certificates for this node and its services, and caches the services' certificates (the leaves).
 pub(crate) struct Local {
     reader: Arc<dyn CatalogReader>,
     server: Arc<dyn Server>,
@@ -159,6 +160,8 @@ impl Local {
         credential: Credential,
         signing: Signing,
     ) -> Result<(Issued, String), CertificateError> {
+        // An empty `service` means a node's certificate. For a service, first make sure that this node holds the
+        // authority.
         if !signing.service.is_empty() {
             self.server.authority().await?;
         }
@@ -176,7 +179,7 @@ impl Local {
         // Renew after 60 to 90 % of the lifetime. The serial number is random, so the nodes of a cluster renew at
         // different times.
         let share = 0.6 + 0.3 * f64::from(certificate.serial.last().copied().unwrap_or(0)) / 255.0;
-        let kept = not_after.duration_since(begin).unwrap_or_default().mul_f64(share);
+        let renew_after = not_after.duration_since(begin).unwrap_or_default().mul_f64(share);
 
         let issued = Issued {
             chain,
@@ -185,7 +188,7 @@ impl Local {
             uri,
             not_before: time(certificate.not_before),
             not_after,
-            renew_at: begin + kept.max(Duration::from_secs(1)),
+            renew_at: begin + renew_after.max(Duration::from_secs(1)),
             root,
             authority_index: Index(index),
             index: self.reader.view().index(),
@@ -205,7 +208,8 @@ impl Local {
         self.now() >= issued.renew_at || (is_replaced && is_view_current)
     }
 
-    /// The lock of a service's entry, which is added if necessary.
+    /// Returns the lock for renewing a service's certificate. Adds a cache entry if necessary, which may evict the
+    /// least recently used entry.
     fn entry(&self, service: &str) -> Arc<tokio::sync::Mutex<Option<Instant>>> {
         let mut leaves = self.leaves();
         if leaves.len() >= MAX_LEAVES && !leaves.contains_key(service) {

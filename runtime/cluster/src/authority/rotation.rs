@@ -15,10 +15,13 @@ const MAX_ROOTS: usize = 16;
 /// A certificate is valid this long before it was made, for machines whose clocks are behind.
 pub(crate) const BACKDATED_SECONDS: i64 = 60;
 
-/// The key of the active root: it is here, or the error says why not.
+/// The active root with its private key, or the reason why this server lacks the key.
 pub(super) type Active<'a> = Result<&'a Issuer, CertificateError>;
 
-/// The next authority, and the key of its active root if the servers may not have it yet.
+/// Applies a change of the configuration, and rotates the root if the change requires it. `now` is in seconds since
+/// 1970.
+///
+/// Returns the new authority, and the key of its active root if the servers may not have stored that key yet.
 pub(super) fn next(
     mut authority: Authority,
     change: &AuthorityChange,
@@ -106,7 +109,7 @@ pub(super) fn due_at(root: &Root) -> i64 {
     root.not_after - lead_time
 }
 
-/// The authority without the roots whose time is over; `None` if there are none.
+/// The authority without the former roots whose `listed_until` has passed, or `None` if there is no root to remove.
 pub(super) fn pruned(authority: &Authority, now: i64) -> Option<Authority> {
     let mut next = Authority { roots: Vec::new(), ..authority.clone() };
     let mut follows_removed = false;
@@ -134,13 +137,14 @@ fn algorithm(kind: KeyKind) -> Algorithm {
     }
 }
 
-/// What a root states, or a link to one.
+/// The fields of a root certificate, or of the cross-signed certificate that links one root to another.
 pub(super) fn terms(
     authority: &Authority,
     now: i64,
     not_after: i64,
 ) -> Result<Terms, CertificateError> {
-    // 53 bits, because clients read `SerialNumber` as a number of JSON.
+    // Keep 53 of the 128 bits, because clients read `SerialNumber` as a JSON number, which is exact only up to that
+    // size.
     let serial = (pki::random_serial().map_err(unavailable)? >> 75).max(1);
 
     Ok(Terms {

@@ -77,7 +77,7 @@ impl Signer {
         self.stored().is_some_and(|row| row.active().is_some_and(lacks))
     }
 
-    /// The finding if this server lacks the key of the active root, and does not get it from the others now.
+    /// The problem to report to operators if this server lacks the key of the active root and cannot fetch it now.
     pub async fn condition(&self) -> Option<Condition> {
         if !self.is_enabled() {
             return None;
@@ -135,12 +135,12 @@ impl Signer {
         requester: Requester,
     ) -> Result<Signed, CertificateError> {
         let authority = match operation {
-            Operation::Create(()) => self.created().await?,
+            Operation::Create(()) => self.get_or_create().await?,
             Operation::Sign(signing) => {
-                return self.sign(&*self.created().await?, &signing, requester).await;
+                return self.sign(&*self.get_or_create().await?, &signing, requester).await;
             }
             Operation::Configure(change) => {
-                self.created().await?;
+                self.get_or_create().await?;
                 let change = change.read().ok_or_else(|| refused("unreadable settings"))?;
                 self.change(Some(change)).await?
             }
@@ -155,7 +155,7 @@ impl Signer {
     }
 
     /// Returns the authority, and creates it at its first use.
-    async fn created(&self) -> Result<Arc<Row<Authority>>, CertificateError> {
+    async fn get_or_create(&self) -> Result<Arc<Row<Authority>>, CertificateError> {
         if !self.is_enabled() {
             return Err(CertificateError::Disabled);
         }
@@ -171,7 +171,8 @@ impl Signer {
         &self,
         change: Option<AuthorityChange>,
     ) -> Result<Arc<Row<Authority>>, CertificateError> {
-        // Outside of the lock, so that requests without a leader fail together.
+        // Catch up with the leader before taking the lock. Without a leader, concurrent requests then time out together
+        // instead of one after another.
         self.access.reader.current(Consistency::Default).await.map_err(unavailable)?;
         let _changing = self.changing.lock().await;
 
@@ -207,7 +208,8 @@ impl Signer {
             // The key is stored first, so that no root is committed without it.
             if let Some(key) = key {
                 if old_root.is_none() {
-                    // Each failed attempt has left a key, and `maintain` waits for the first root.
+                    // Each failed attempt to create the authority has left a key file. They are pruned here, because
+                    // `maintain` does nothing until a root exists.
                     let keys = Arc::clone(&self.exchange.keys);
                     _ = tokio::task::spawn_blocking(move || keys.prune(&[])).await;
                 }
@@ -337,7 +339,8 @@ impl Signer {
             roots.extend(authority.roots.iter().map(|root| root.certificate.as_str()));
         }
 
-        // The receiver renews as soon as another root than this one is active, also if a former root has signed.
+        // The receiver renews its certificate when the active root differs from this ID. So name the active root even
+        // if a former root has signed, or the receiver would renew at once.
         let root = authority.active().map(|root| root.id.to_string()).unwrap_or_default();
 
         Ok(Signed {
@@ -355,7 +358,7 @@ impl Signer {
         let changes = self.access.reader.subscribe(&[Watch::Authority]);
         let mut problems = ProblemLog::default();
 
-        // Until then, the catalog may name a root that was replaced long ago.
+        // Until this server has caught up with the log, its catalog may name a root that was replaced long ago.
         self.exchange.consensus.caught_up().await;
 
         loop {
@@ -376,7 +379,7 @@ impl Signer {
         }
     }
 
-    /// Replaces a root that ends soon. Returns the time until that is to be tried.
+    /// On the leader, replaces the active root if it expires soon. Returns how long to wait before checking again.
     async fn rotate_if_due(&self, authority: &Row<Authority>, now: i64) -> Duration {
         let Some(root) = authority.active() else { return Duration::MAX };
         let seconds_left = rotation::due_at(root) - now;
@@ -472,7 +475,7 @@ fn issuer_with(root: &Root, key: &str) -> Result<Issuer, pki::Error> {
 
 impl Server for Signer {
     fn authority(&self) -> BoxFuture<'_, Result<Arc<Row<Authority>>, CertificateError>> {
-        Box::pin(self.created())
+        Box::pin(self.get_or_create())
     }
 
     fn execute(

@@ -112,7 +112,7 @@ fn passes_for_server(name: &str, domain: &str) -> bool {
         || inside.is_some_and(|it| it.contains('*') || it.split('.').rev().nth(1) == Some("server"))
 }
 
-/// A name as one segment of a URI's path.
+/// Percent-encodes a name, so that it forms a single segment of a URI's path.
 fn segment(name: &str) -> String {
     let escaped = |byte: u8| {
         let is_unreserved = byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);

@@ -51,8 +51,9 @@ pub struct Archive {
     pub size: u64,
     /// The tables of the state.
     pub contents: Contents,
-    /// The key of the active root, encrypted by the operator's secret. It is empty if the archive was saved with a
-    /// secret and the cluster had no authority, and `None` if the archive is not complete.
+    /// The private key of the certificate authority's active root, encrypted with the operator's secret. It is `None`
+    /// if the archive was saved without the key, and empty if it was saved with a secret but the cluster had no
+    /// authority.
     pub sealed_key: Option<String>,
 }
 
@@ -103,7 +104,8 @@ impl From<io::Error> for ArchiveError {
     }
 }
 
-/// Writes the archive of a view. The state is encoded twice, because its size comes first.
+/// Writes the archive of a view. The state is encoded twice: the first pass only measures its size, which must be
+/// written before the state itself.
 pub(super) fn write(
     view: &View,
     provenance: Provenance,
@@ -187,7 +189,7 @@ pub(super) fn read(source: &mut dyn Read, copy: &mut dyn Write) -> Result<Archiv
         read_small(&mut source, tar::padding(header.size))?;
     }
 
-    // The checksum of gzip is at the very end.
+    // Read on to the end of the stream, because only there does the decoder verify gzip's checksum.
     io::copy(&mut source.take(MAX_SMALL_FILE), &mut io::sink())?;
 
     let missing = |name| ArchiveError::Damaged(format!("it has no file {name}"));
@@ -248,6 +250,7 @@ fn parse_meta(text: &[u8]) -> Result<Meta, ArchiveError> {
     Ok(Meta { provenance: Provenance { cluster, term, time_ms }, id: id.to_owned(), sealed_key })
 }
 
+/// Verifies and hashes the `size` bytes of `state.bin`, and writes them to `copy`.
 fn read_state(
     source: &mut dyn Read,
     size: u64,
@@ -304,7 +307,8 @@ impl Write for Summed<'_> {
     }
 }
 
-/// Reads one file of the archive and copies it. Keeps the error, which the decoder would take for a damaged state.
+/// Reads one file of the archive and copies it. An I/O error is saved in `failure`, because the snapshot's decoder
+/// would report it as a damaged state.
 struct Copying<'c> {
     source: &'c mut dyn Read,
     left: u64,

@@ -1,4 +1,5 @@
-//! Sends an agent all rows of interests, without delaying the changes of the rows that it has.
+//! Sends an agent all rows of the interests (sets of rows) that it requests, without delaying changes to the rows that
+//! it already holds.
 //!
 //! Collecting rows takes time, so only a few agents are served at once. An agent whose rows change while it is in that queue
 //! gets the changes first and keeps its place. One response has at most about [`LARGE_BYTES`] of new rows, and the agent
@@ -69,7 +70,8 @@ impl Serving<'_> {
         self.feed.skip(step, self.from, self.request.visibility);
     }
 
-    /// A first request has no changes to deliver but those that come with its rows.
+    /// Whether requested interests may be left for a later request. That gains nothing for a first request, whose
+    /// changes only come together with its rows.
     fn may_defer(&self) -> bool {
         self.request.may_defer && !self.request.is_first
     }
@@ -166,7 +168,8 @@ impl Feeds {
         Ok(Awaited::Turn(turn.await))
     }
 
-    /// The agent keeps its permit until it has all pages, which bounds the memory of such responses.
+    /// Encodes a large response once a permit is free. The feed keeps the permit until the agent has received all
+    /// pages, which bounds the memory of such responses.
     async fn fetch_large(
         &self,
         mut serving: Serving<'_>,
@@ -185,7 +188,8 @@ impl Feeds {
 }
 
 impl Fetch {
-    /// Decides which of the requested interests are sent now. Returns whether the response has no large one.
+    /// Decides which of the requested interests are sent now. Returns `true` if no interest in the response exceeds
+    /// `LARGE_BYTES`, so that the response needs no permit.
     fn select(&mut self, max_bytes: Option<u64>, may_defer: bool) -> bool {
         let Step { view, visibility, .. } = &self.step;
         let size_of = |interest: &Interest, limit| view.size_of(interest, Some(visibility), limit);

@@ -32,7 +32,7 @@ pub fn apply(view: &View, entries: impl IntoIterator<Item = (Index, Entry)>) -> 
 
 /// Applies entries like [`apply`], but changes the state in place.
 ///
-/// For the log that is replayed at start, before any reader has a view: so nothing needs to be copied.
+/// This is for replaying the log at startup. No reader holds a view yet, so nothing needs to be copied.
 pub fn replay(
     state: &mut State,
     entries: impl IntoIterator<Item = (Index, Entry)>,
@@ -75,6 +75,7 @@ fn apply_one(state: &mut State, position: Index, entry: Entry, touched: &mut Tou
     }
     state.history.trim(time);
 
+    // `SetTime` may move the log's time back. That affects the whole state, so all waiters are woken.
     if let Some(new_time) = new_time
         && matches!(outcome, Outcome::Done(_))
     {
@@ -95,6 +96,7 @@ fn execute(
     entry: Entry,
     touched: &mut Touched,
 ) -> Result<Vec<Reply>, Rejection> {
+    // A source that has lost its lease must not overwrite what its successor writes.
     state.check_fence(&entry)?;
 
     // A restore can replace the whole state, so it is not part of a transaction that records single rows.

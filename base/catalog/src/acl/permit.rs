@@ -74,7 +74,8 @@ impl Authorizer {
         }
     }
 
-    /// Checks the permission to write an instance. Clients find a proxy in place of its service, so it needs both.
+    /// Checks the permission to write an instance. A proxy receives the traffic of its destination, so it also needs
+    /// the permission to write that service.
     pub fn require_for_instance(&self, instance: &Instance) -> Result<(), Lack> {
         let write = |name: &str| self.require(Resource::Service, name, Access::Write);
         write(instance.service.as_str())?;
@@ -84,7 +85,7 @@ impl Authorizer {
         Ok(())
     }
 
-    /// Checks the permission to write a check of a service, or with an empty name one of the node.
+    /// Checks the permission to write a check of `service`. An empty `service` means a check of the node itself.
     pub fn require_for_check(&self, node: &str, service: &str) -> Result<(), Lack> {
         match service {
             "" => self.require(Resource::Node, node, Access::Write),
@@ -189,7 +190,8 @@ impl Decision<'_> {
             | Command::PutAutopilot(..)
             | Command::PutVipRange(..) => self.require_write(Resource::Operator, ""),
             Command::Acl(change) => self.acl(change),
-            // Only servers send the last four. Whoever may restore a backup can cause any state.
+            // A restore can produce any state, including new tokens, so it needs `acl:write`. The other four commands
+            // are sent only by servers, and get the same strict rule.
             Command::Restore(_)
             | Command::ReapTombstones(_)
             | Command::EndHolds(_)
@@ -212,6 +214,7 @@ impl Decision<'_> {
 
     /// A node that stays as it is needs no permission, so that a service can be registered on it.
     fn node(self, node: &Node) -> Permitted {
+        // Without an id the write cannot rename another node, so no row needs to be looked up.
         if node.id.is_none() && self.permissions.node_write(node.name.as_str()) {
             return Ok(());
         }
@@ -284,12 +287,14 @@ impl Decision<'_> {
         }
     }
 
+    /// Ending or replacing a session needs the permission for sessions on its node. An unknown id needs none.
     fn session(self, id: SessionId) -> Permitted {
         let old = self.view.session(self.permissions.tenant(), id)?.value;
         old.map_or(Ok(()), |old| self.require_write(Resource::Session, old.node.as_str()))
     }
 
-    /// A query without a name belongs to all who know its id.
+    /// Changing a prepared query needs the permission for its old and its new name. A query without a name may be
+    /// changed by anybody who knows its id.
     fn query(self, id: QueryId, new: Option<&PreparedQuery>) -> Permitted {
         let tenant = self.permissions.tenant();
         self.view.require(crate::Interest::Queries(tenant))?;

@@ -1,5 +1,7 @@
 //! On a server: collects the rows that an agent lacks.
 //!
+//! An agent replicates only the rows of its *interests*, such as one service or one KV prefix.
+//!
 //! The history says which keys have changed since the agent's position, and the current view supplies their rows. If
 //! the history does not continue from that position, the agent gets all rows of its interests again.
 
@@ -35,14 +37,14 @@ impl View {
         self.collect(from, sent, held, added, true)
     }
 
-    /// Like [`View::changes`]. `has_acl` says whether an agent that starts over gets all objects of access control.
+    /// Like [`View::changes`]. `includes_acl` says whether an agent that starts over gets all ACL objects.
     pub(super) fn collect(
         &self,
         from: Position,
         sent: Option<&View>,
         held: &Interests,
         added: &[Interest],
-        has_acl: bool,
+        includes_acl: bool,
     ) -> Changes {
         let state = self.state();
         let is_whole = !state.continues(from);
@@ -59,7 +61,7 @@ impl View {
         let mut near = Vec::new();
         if is_whole {
             collector.add_table::<leases::Leases>();
-            if has_acl {
+            if includes_acl {
                 collector.add_table::<acl::Objects>();
             }
             held.iter().for_each(|interest| collector.add_interest(interest));
@@ -140,7 +142,7 @@ impl View {
     }
 }
 
-/// The rows of `interests` that belong to `of`.
+/// The rows that belong to the interests in `of`, as far as an agent with `interests` needs them.
 pub(super) fn rows_of<'i>(
     state: &State,
     interests: &Interests,
@@ -172,16 +174,19 @@ impl<'c> Collector<'c> {
         Collector { needs: Needs { interests, state }, rows: BTreeMap::new() }
     }
 
-    /// Adds the rows that changed after an index. Returns the empty prefixes near which a key changed.
+    /// Adds the rows that changed after an index. Returns the agent's prefixes that contain no keys, but whose nearest
+    /// prefix with keys (see `empty_prefixes`) saw a change.
     fn add_changed_since(&mut self, index: Index) -> Vec<KvRowKey> {
         let Needs { state, interests } = self.needs;
+        // For broad interests, such as all nodes, the key of a row does not tell whether it matters. No entry can be
+        // skipped then.
         let reads_all = index < state.index && interests.have_rows_without_key();
-        let mut keys = Vec::new();
+        let mut changed_kv_keys = Vec::new();
         // The agent may have rows on these nodes that no interest needed for a while, and that it needs again now.
         let mut nodes = BTreeSet::new();
 
         for (_, entry) in state.entries_after(index) {
-            keys.extend(entry.rows.iter().filter_map(|row| match row {
+            changed_kv_keys.extend(entry.rows.iter().filter_map(|row| match row {
                 PastRow::Kv(key, _) => Some(key),
                 PastRow::Row(_) => None,
             }));
@@ -198,10 +203,10 @@ impl<'c> Collector<'c> {
             }
         }
 
-        if keys.is_empty() {
+        if changed_kv_keys.is_empty() {
             return Vec::new();
         }
-        let is_near = |near: &KvRowKey| keys.iter().any(|key| key.is_below(near));
+        let is_near = |near: &KvRowKey| changed_kv_keys.iter().any(|key| key.is_below(near));
         let near = empty_prefixes(state, interests).filter(|(_, near)| is_near(near));
         near.map(|(prefix, _)| prefix.clone()).collect()
     }
@@ -233,18 +238,19 @@ impl<'c> Collector<'c> {
         false
     }
 
-    /// Whether a row makes its entry one that may concern the agent, by its key alone: most entries concern few
-    /// agents, and looking rows up would cost each of them.
+    /// Whether the log entry that changed this row may concern the agent. This is judged without looking up other rows:
+    /// most entries concern few agents, but the lookups would be repeated for every agent.
     ///
-    /// An entry that changes what is served for a service also writes the service's indexes. So for the rows that
-    /// are held for a service, only a new owner is missed, which its readers do not see.
+    /// An agent that follows a service notices changes through the service's own row, which is written whenever the
+    /// served data changes. It misses only a change of a row's owner, which its readers cannot see anyway.
     fn may_concern(&self, row: &PastRow) -> bool {
         let needs = self.needs;
         match row {
             PastRow::Kv(key, _) | PastRow::Row(Before::Tombstone(key, _)) => {
                 needs.has(Interest::Key(key.clone()))
             }
-            // It may be held because of the other row of its task, whose service is not written.
+            // A task can have two rows. The agent may hold this row because it follows the service of the other row,
+            // which this entry does not write.
             PastRow::Row(Before::Instance(_, Some(row))) if row.is_task() => true,
             PastRow::Row(Before::Service(key, _)) => {
                 needs.interests.contains(&Interest::Service(key.clone()))
@@ -336,6 +342,7 @@ impl<'c> Collector<'c> {
         let node = NodeKey::new(tenant, &row.node);
         self.add(state.row_now(&Before::Node(node.clone(), None)));
 
+        // A task can be registered twice. Only one of its rows is served, but the checks of both apply.
         let other = state.other_row(tenant, row);
 
         // The empty id selects the checks of the node itself.
@@ -377,7 +384,7 @@ impl<'c> Collector<'c> {
     }
 }
 
-/// The node of a row that is on one.
+/// The node that a row describes or belongs to; `None` for other rows, such as keys.
 pub(super) fn node_of(row: &PastRow) -> Option<NodeKey> {
     match row {
         PastRow::Row(Before::Node(key, _) | Before::NodeMark(key, _)) => Some(key.clone()),

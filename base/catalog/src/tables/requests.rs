@@ -71,8 +71,8 @@ impl Requests {
         self.outcomes.get(request).map(|(_, outcome)| &**outcome)
     }
 
-    /// Whether the outcome of an earlier attempt may have been dropped, if none was applied before
-    /// `first_tried`.
+    /// Whether the outcome of an earlier attempt may have been dropped. `first_tried` is the earliest log time at which
+    /// such an attempt can have been applied.
     pub fn may_have_forgotten(&self, first_tried: Timestamp) -> bool {
         self.forgotten.is_some_and(|forgotten| first_tried <= forgotten)
     }
@@ -88,7 +88,7 @@ impl Requests {
         self.outcomes.insert(request, (time, outcome));
         self.order.insert((time, request), ());
 
-        // Only the outcomes of transactions have a weight.
+        // The weight is the estimated size of a transaction's results, and 0 for all other outcomes.
         if (1..=RESULTS_KEPT).contains(&weight) {
             self.results.insert((time, request), weight);
             self.results_bytes += weight;

@@ -21,6 +21,7 @@ impl Tx<'_> {
         let id = new.id.text().clone();
 
         let draft = self.draft(OperationKind::RegisterInstance, &namespace, &service.id, &id, by);
+        // A repeated request gets the id of its first operation.
         if let Some(earlier) = self.admit(&draft)? {
             return Ok(earlier);
         }
@@ -45,7 +46,7 @@ impl Tx<'_> {
         self.put_instance(new.clone())?;
         self.begin_check(&service, &new, old.is_some())?;
 
-        // A registration counts even if it changes nothing.
+        // A registration raises the service's revision by one, even if it changes nothing.
         let revision =
             Revision { number: before.number + 1, ..self.directory().revision(&service.id) };
         self.mark::<Revisions>(&self.key(&service.id), Some(revision));
@@ -158,7 +159,8 @@ impl Tx<'_> {
         }
     }
 
-    /// Gives a registered instance its first status. A custom status is kept unless the registration has one.
+    /// Gives a registered instance its first status. An instance that registers again keeps its custom status, unless
+    /// the registration states an initial status.
     fn begin_check(
         &mut self,
         service: &Service,

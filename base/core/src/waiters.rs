@@ -55,9 +55,9 @@ struct Signal {
 /// The keys of a subscription that have changed.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Changed {
-    /// Only these.
+    /// Only these keys have changed.
     Keys(BTreeSet<Watch>),
-    /// Any of them may have.
+    /// Any of the keys may have changed.
     Unknown,
 }
 

@@ -145,7 +145,9 @@ pub struct Request {
     body: Option<Source>,
     /// This request's share of [`Limits::bodies`].
     space: BodySpace,
+    /// Tells the connection that this request waits, for example in a blocking query.
     wait_flag: WaitFlag,
+    /// Tells whether the client is still connected.
     presence: Presence,
     received_at: Instant,
 }
@@ -171,7 +173,8 @@ impl Request {
     pub fn waits(&mut self) {
         self.wait_flag.declare();
 
-        // Headers and extensions keep the buffer alive that the head was read into.
+        // Headers, extensions and the URI keep alive the buffer that the head was read into. So the first two are
+        // dropped, and the URI is copied.
         self.head.headers = http::HeaderMap::new();
         self.head.extensions = http::Extensions::new();
         if let Ok(uri) = http::Uri::try_from(self.head.uri.to_string()) {
@@ -264,7 +267,7 @@ impl Server {
         &self.addresses
     }
 
-    /// A client of a service for this process itself.
+    /// A client with which this process calls one of its own services, without a socket.
     pub fn local(&self, service: Arc<dyn Service>) -> Local {
         Local::new(service, Arc::clone(&self.shared))
     }
@@ -477,7 +480,7 @@ impl Shared {
         })
     }
 
-    /// The response to a request that may not wait.
+    /// The response to a request that may not wait, because a limit on waiting connections is reached.
     fn refuse_to_wait(&self, limit: ConnectionLimit) -> Response {
         self.traffic.refuse(limit.into());
         rejection::response(limit)
@@ -490,7 +493,8 @@ impl Shared {
     }
 }
 
-/// The approximate size of a head as sent. The connection's buffer only limits far larger ones.
+/// The approximate size of a request's head as it was sent. It is checked separately, because the limit on the
+/// connection's buffer only stops far larger heads.
 fn head_size(head: &http::request::Parts) -> usize {
     let line = head.method.as_str().len() + head.uri.path().len() + " HTTP/1.1\r\n".len() + 1;
     let query = head.uri.query().map_or(0, |query| query.len() + 1);

@@ -1,4 +1,4 @@
-//! The current request of a connection, kept outside of the HTTP engine.
+//! The current request of a connection, kept outside of the HTTP engine (hyper).
 //!
 //! The engine has two buffers of 8 KiB, which would stay in memory while a blocking query waits. So if a
 //! request waits, or is not answered within a second, it is taken out of its engine, and the engine is dropped.
@@ -27,6 +27,7 @@ pub(super) struct Dispatcher {
     shared: Arc<Shared>,
     service: Arc<dyn Service>,
     peer: SocketAddr,
+    /// Observes the socket, for example to notice that the client has disconnected.
     watch: Watch,
     wait_flag: WaitFlag,
     current: Mutex<Current>,
@@ -206,7 +207,7 @@ impl Dispatcher {
         self.watch.gone().await
     }
 
-    /// A panic in the service ends the connection, so the lock is not used again.
+    /// Locks the current request. Poisoning does not matter, because a panic in the service ends the connection.
     fn lock(&self) -> MutexGuard<'_, Current> {
         lock(&self.current)
     }

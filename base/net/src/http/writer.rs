@@ -56,9 +56,11 @@ impl ResponseFormat {
         let length = body.length();
 
         // HTTP/1.0 clients recognise the end of a body without a length by the end of the connection.
-        let is_bounded = length.is_some() || !self.is_http_10;
-        let stays_open =
-            self.stays_open && !must_close && is_bounded && !connection_has(&head.headers, "close");
+        let is_self_delimiting = length.is_some() || !self.is_http_10;
+        let stays_open = self.stays_open
+            && !must_close
+            && is_self_delimiting
+            && !connection_has(&head.headers, "close");
 
         let body = if self.has_body(head.status) { body } else { Body::whole(Bytes::new()) };
         let head = Bytes::from(self.encode_head(&head, length, stays_open));

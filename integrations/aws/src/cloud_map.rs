@@ -39,7 +39,7 @@ use serve::Freshness;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The API in one protocol.
+/// Cloud Map's API in one of its two wire protocols, JSON or CBOR.
 pub struct CloudMap {
     protocol: Protocol,
     /// `None` if the API is not enabled.
@@ -93,10 +93,11 @@ impl CloudMap {
             Error::new(Code::UnknownOperationException, text)
         })?;
 
-        // The SDKs of AWS do not all decompress what they accept.
+        // Some AWS SDKs announce that they accept compression, but do not decompress the response.
         Ok(Matched { hints: Hints { uncompressed: true, ..Hints::default() }, ..matched })
     }
 
+    /// Encodes an error. A setting selects between the status in the service model and the 400 that AWS really sends.
     fn error(&self, error: &Error) -> Answer {
         let is_modelled =
             self.api.as_ref().is_some_and(|api| api.settings.load().has_modelled_statuses);

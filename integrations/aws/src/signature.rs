@@ -150,7 +150,7 @@ impl<'h> Authorization<'h> {
         })?;
 
         let show = |time: Timestamp| time.strftime(DATE).to_string();
-        let wrong = match now.duration_since(time) {
+        let message = match now.duration_since(time) {
             age if age > SKEW_MAX => format!(
                 "Signature expired: {date} is now earlier than {} ({} - 5 min.)",
                 show(now - SKEW_MAX),
@@ -166,7 +166,7 @@ impl<'h> Authorization<'h> {
             }
             _ => return Ok(time),
         };
-        Err(SignatureError::Invalid(wrong))
+        Err(SignatureError::Invalid(message))
     }
 
     /// The signature that the request should have; `None` if none can be made for it.

@@ -1,4 +1,5 @@
-//! Serves one request: from its body to a view, to the function of its operation, and perhaps to the log.
+//! Serves one request: decodes its body, evaluates its operation on a view of the catalog, and proposes the resulting
+//! change, if any, to the log.
 
 use super::error::{Code, Error};
 use super::input::Input;
@@ -129,6 +130,7 @@ async fn view(
     reader: &dyn CatalogReader,
     freshness: Freshness,
 ) -> Result<(Arc<View>, Option<Duration>), ReadError> {
+    // While the leader's lease is valid, its view is known to be current without asking other servers.
     if let Some(view) = reader.leased() {
         return Ok((view, None));
     }
@@ -180,6 +182,7 @@ async fn propose(
     let mut result = crate::id_of(submit(change, token).await?)?;
     let needs_retry = |own: &Text| match &result {
         Err(CloudMapError::TokenUsedForService(_)) => true,
+        // The client repeats a request that has already succeeded with the service's own token.
         Err(CloudMapError::ServiceExists(_, token)) => token == own,
         _ => false,
     };

@@ -64,6 +64,7 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
 /// `PUT service/deregister/:id`; also removes its sidecar.
 pub async fn deregister(call: Call) -> Result<Answer, Problem> {
     let instance = permissions::instance_to_write(&call, &call.name()).await?;
+    // An instance that a source has discovered is listed on this node, but only that source can remove it.
     if let Some(row) = local_rows::of_source(&call, &instance.id) {
         let id = gocompat::quote(row.id.as_str());
         let owner = &row.owner;
@@ -111,7 +112,8 @@ pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
     Ok(Answer::empty())
 }
 
-/// The instance that a new check names with `ServiceID`: one of this agent's own, or else a guest.
+/// The instance that a new check names with `ServiceID`. It is either registered with this agent, or it is a guest: an
+/// instance without an agent that has registered at another server.
 async fn instance_for_check(call: &Call, id: &str) -> Result<Instance, Problem> {
     let registrar = &call.context.registrar;
     if let Some(own) = registrar.instance(&id.into()) {
@@ -131,7 +133,8 @@ fn allow_check(call: &Call, service: Option<&str>) -> Result<(), Problem> {
 
 /// The id of the check in the path, if it exists and the caller may write it.
 ///
-/// As in Consul, an unknown id is not found whatever the token allows. RabbitMQ registers again only after that response.
+/// As in Consul, an unknown id is reported as not found, whatever the token's permissions are. RabbitMQ relies on that
+/// response to register again.
 async fn known_check(call: &Call) -> Result<CheckId, Problem> {
     let id = CheckId::new(call.name());
     let registrar = &call.context.registrar;
@@ -234,6 +237,7 @@ pub async fn checks(call: Call) -> Result<Answer, Problem> {
         "" => authorizer.node_read(node),
         service => authorizer.service_read(service),
     };
+    // The fields that a filter names are validated only if there is a row to apply it to.
     let search = filter::of_first_row(&call, &filter::CHECK, checks.iter().any(is_readable))?;
     checks.retain(is_readable);
     filter::retain(&mut checks, search.as_ref(), |search, check| search.keeps(&CheckRow(check)))?;

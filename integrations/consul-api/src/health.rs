@@ -1,6 +1,6 @@
 //! `/v1/health/`: instances with their checks, and checks by node, service and state.
 //!
-//! Source: Consul, "Health HTTP API"; stories 24 and 25.
+//! Source: Consul, "Health HTTP API".
 
 use super::catalog::{InstanceFilter, Located, datacenter, empty_list, matching_nodes, may_read};
 use super::filter::{self, CheckRow, ChecksOf, InstanceRow, InstanceWithChecks, Search};
@@ -34,6 +34,7 @@ pub fn service(input: &ReadInput) -> Result<ReadOutput, Stop> {
         return Ok(empty_list(Index(1), Vec::new()));
     }
 
+    // An offer is an instance together with its node.
     let offers = input.view.service(&key)?;
     let index = input.view.service_mark(&key)?.health;
     let found = ServiceInstances { offers, watches: vec![Watch::Service(key)], index };
@@ -153,8 +154,12 @@ pub fn ingress(input: &ReadInput) -> Result<ReadOutput, Stop> {
 
 type Checks<'v> = Vec<&'v Arc<Row<Check>>>;
 
-/// The checks that match `node-meta` and that the caller may read.
-fn answer(input: &ReadInput, checks: Checks, mut watches: Vec<Watch>) -> Result<ReadOutput, Stop> {
+/// Builds the response from the checks that match `?node-meta` and `?filter`, and that the caller may read.
+fn list_checks(
+    input: &ReadInput,
+    checks: Checks,
+    mut watches: Vec<Watch>,
+) -> Result<ReadOutput, Stop> {
     let search = filter::of(input.call, &filter::CHECK)?;
     let nodes = matching_nodes(input, &mut watches)?;
 
@@ -193,7 +198,7 @@ pub fn node(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let name = NodeName::new(input.call.required_name("node name")?);
     let key = NodeKey::new(input.tenant(), &name);
     let checks = input.view.checks_on(&key)?.value;
-    answer(input, checks, vec![Watch::Node(key)])
+    list_checks(input, checks, vec![Watch::Node(key)])
 }
 
 /// `GET checks/:service`: the checks of the service's instances.
@@ -206,7 +211,7 @@ pub fn checks(input: &ReadInput) -> Result<ReadOutput, Stop> {
     }
 
     checks.sort_by_cached_key(|row| (row.node.fold(), row.id.fold()));
-    answer(input, checks, vec![Watch::Service(key)])
+    list_checks(input, checks, vec![Watch::Service(key)])
 }
 
 /// `GET state/:state`: the checks with this status; all checks for `any`.
@@ -216,5 +221,5 @@ pub fn state(input: &ReadInput) -> Result<ReadOutput, Stop> {
         "any" => input.view.checks(input.tenant())?.value,
         status => input.view.checks_in_state(input.tenant(), status)?,
     };
-    answer(input, checks, vec![Watch::Checks(input.tenant())])
+    list_checks(input, checks, vec![Watch::Checks(input.tenant())])
 }

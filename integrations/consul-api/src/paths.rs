@@ -22,12 +22,13 @@ use std::borrow::Cow;
 const POLICY: HeaderName = HeaderName::from_static("x-consul-default-acl-policy");
 const ALLOW_ALL: HeaderValue = HeaderValue::from_static("allow");
 
-/// Adds the default ACL policy, which all endpoints report.
+/// Adds the header with the default ACL policy, which all endpoints report. It says `allow` until `correct_acl_policy`
+/// changes it.
 pub fn with_acl_policy(answer: Answer) -> Answer {
     answer.with(POLICY, ALLOW_ALL)
 }
 
-/// Changes that header to `deny`, if the response has it and the ACLs deny by default.
+/// Changes the header with the default ACL policy to `deny`, if it is present and the ACLs deny by default.
 pub fn correct_acl_policy(answer: &mut Answer, context: &Context) {
     let settings = context.datacenters.here().reader.view().acl_settings();
     if settings.is_some_and(|settings| !settings.default_allows) {
@@ -39,7 +40,7 @@ pub fn correct_acl_policy(answer: &mut Answer, context: &Context) {
     }
 }
 
-/// Finds the endpoint of a request.
+/// Finds the endpoint of a request, or answers the request at once. A `Bare` answer lacks the configured headers.
 pub fn route(consul: &Consul, context: &Context, request: &Request) -> Routing {
     let routes = &consul.routes;
     let settings = &context.settings;
@@ -70,7 +71,8 @@ pub fn route(consul: &Consul, context: &Context, request: &Request) -> Routing {
         PathMatch::MissingSlash => Routing::Bare(redirect(method, &format!("{path}/"), query)),
         PathMatch::None => route_outside_api(consul, settings, request, &decoded),
         PathMatch::Endpoint(endpoint, rest) => {
-            // A forwarded request was already checked against the blocked paths of the agent that received it.
+            // An endpoint is also blocked if it shows the data of a blocked endpoint. A forwarded request was already
+            // checked by the agent that received it.
             let is_blocked = request.forwarded_for.is_none()
                 && (settings.blocks(&decoded) || settings.blocks_any(endpoint.shows));
             let matched = parse_query(query, is_blocked)

@@ -15,10 +15,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// The most plans that are executed one after the other; a replacement needs five.
+/// The most plans that one call of `follow` executes in a row. Replacing a server takes five.
 const MAX_STEPS: usize = 12;
 
-/// How long new servers may take to accept a connection before the rest goes on without them.
+/// How long `follow` waits for new servers to accept a connection before it continues without them.
 const ARRIVAL_LIMIT: Duration = Duration::from_millis(20);
 
 /// How often HAProxy is asked whether it is still the same process.
@@ -33,19 +33,21 @@ const MAX_REPLY_CHARS: usize = 200;
 /// How often HAProxy may reject a command before a reload is the way out.
 const MAX_REJECTIONS: u32 = 2;
 
-/// The running HAProxy, as it was read and changed since.
+/// Our model of the running HAProxy: the state that was last read from it, with our later changes applied.
 pub struct Live {
     socket: Socket,
     runtime: Runtime,
-    /// `None` if it must be read again.
+    /// HAProxy's servers and maps; `None` if they must be read again.
     running: Option<Running>,
     /// What HAProxy has loaded, as far as it is known.
     loaded: Option<Arc<Configuration>>,
     /// The options of the servers that were added since, by backend and name. HAProxy does not report them.
     added: BTreeMap<(String, String), String>,
-    /// What HAProxy matched last, except for servers that arrive or wait for their deletion; `None` if in doubt.
+    /// The configuration that HAProxy last matched, apart from `arrivals` and `removals`; `None` if in doubt.
     matched: Option<Arc<Configuration>>,
+    /// The new servers that get traffic as soon as they accept a connection.
     arrivals: Arrivals,
+    /// The old servers that are deleted as soon as their connections have ended.
     removals: Removals,
     rejected: BTreeMap<Command, Rejections>,
     /// Whether [`Live::follow`] stopped before it ran out of commands, and must be called again at once.
@@ -68,7 +70,7 @@ pub struct Followed {
     pub error: Option<String>,
     /// The hash of what HAProxy has loaded; empty if its file is not ours.
     pub structure: String,
-    /// Why the rest needs a reload.
+    /// Why a reload is needed for the remaining changes, if it is.
     pub reload: Option<String>,
     /// Whether everything that is possible is done.
     pub is_done: bool,
@@ -113,7 +115,7 @@ impl Live {
         self.running = None;
     }
 
-    /// HAProxy has loaded this file.
+    /// Notes that HAProxy has loaded this configuration, which discards all changes made at run time.
     pub fn loaded(&mut self, configuration: Arc<Configuration>) {
         self.loaded = Some(configuration);
         self.running = None;
@@ -127,12 +129,12 @@ impl Live {
     pub async fn follow(&mut self, desired: &Arc<Configuration>) -> Followed {
         let mut followed = Followed::default();
         let before = self.matched.take();
-        let mut only = before.and_then(|before| self.changed_backends(&before, desired));
+        let mut backends = before.and_then(|before| self.changed_backends(&before, desired));
         self.has_more_steps = true;
 
         for _ in 0..MAX_STEPS {
             if self.running.is_none() {
-                only = None;
+                backends = None;
                 if let Err(error) = self.read(desired).await {
                     followed.error = Some(error.to_string());
                     self.has_more_steps = false;
@@ -142,12 +144,12 @@ impl Live {
 
             let Some(running) = &self.running else { break };
             let Plan { commands, arrivals, reload } =
-                plan(running, desired, self.runtime, only.as_ref());
+                plan(running, desired, self.runtime, backends.as_ref());
             followed.reload = followed.reload.or(reload);
-            self.arrivals.expect(arrivals, only.as_ref());
-            self.removals.retain(&commands, only.as_ref());
+            self.arrivals.expect(arrivals, backends.as_ref());
+            self.removals.retain(&commands, backends.as_ref());
 
-            let mut commands = self.possible(commands, &mut followed);
+            let mut commands = self.sendable_commands(commands, &mut followed);
             if commands.is_empty() {
                 let arrived = self.arrivals.accepted(ARRIVAL_LIMIT).await;
                 commands.extend(arrived.into_iter().map(put_into_use));
@@ -160,7 +162,8 @@ impl Live {
             }
 
             // Only the backends that these commands change can have a further step.
-            only = Some(commands.iter().filter_map(Command::backend).map(str::to_owned).collect());
+            backends =
+                Some(commands.iter().filter_map(Command::backend).map(str::to_owned).collect());
             self.execute(commands, &mut followed).await;
         }
 
@@ -168,12 +171,15 @@ impl Live {
             Some(running) => followed.structure = running.identity.structure.clone(),
             None => followed.error = Some("it does not respond to a change".to_owned()),
         }
-        followed.diagnostics =
-            self.arrivals.overdue().map(|(arrival, error)| late(arrival, error)).collect();
+        followed.diagnostics = self
+            .arrivals
+            .overdue()
+            .map(|(arrival, error)| overdue_diagnostic(arrival, error))
+            .collect();
         followed
     }
 
-    /// The backends with something to do; `None` if it may be all.
+    /// The backends that have changed or have servers waiting for a step. `None` means that everything must be planned.
     fn changed_backends(
         &self,
         before: &Configuration,
@@ -199,8 +205,13 @@ impl Live {
         Some(changed)
     }
 
-    /// The commands that are due and that HAProxy does not reject.
-    fn possible(&mut self, commands: Vec<Command>, followed: &mut Followed) -> Vec<Command> {
+    /// Selects the commands to send now. A deletion waits until it is due, and a command that HAProxy keeps rejecting
+    /// is dropped in favour of a reload.
+    fn sendable_commands(
+        &mut self,
+        commands: Vec<Command>,
+        followed: &mut Followed,
+    ) -> Vec<Command> {
         let now = Instant::now();
         let mut possible = Vec::new();
         for command in commands {
@@ -331,6 +342,7 @@ impl Live {
         }
 
         let Ok(mut now) = self.fetch().await else { return false };
+        // HAProxy does not report the options of servers, so they are carried over before the comparison.
         now.take_words(&before);
         let is_same = now == before;
         self.next_read = Instant::now() + FULL_READ_INTERVAL;
@@ -343,7 +355,7 @@ fn put_into_use(Arrival { backend, server, .. }: Arrival) -> Command {
     Command::Set { backend, server, mode: Mode::Ready }
 }
 
-fn late(arrival: &Arrival, error: &str) -> Diagnostic {
+fn overdue_diagnostic(arrival: &Arrival, error: &str) -> Diagnostic {
     let Arrival { backend, server, address } = arrival;
     let detail = format!(
         "backend {backend}: server {server} at {address}: {error}; it gets traffic as soon as it accepts a connection"

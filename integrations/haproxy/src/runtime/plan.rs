@@ -48,7 +48,7 @@ pub struct Arrival {
 
 /// Plans for all backends and maps. Backends that HAProxy does not have need a reload anyway and are left out.
 ///
-/// `only` limits the plan to backends that the previous one has changed.
+/// If `only` is given, the plan covers just these backends, and no maps.
 pub fn plan(
     running: &Running,
     desired: &Configuration,
@@ -85,6 +85,7 @@ impl Pair<'_> {
 
 impl Plan {
     fn sync_backend(&mut self, servers: &Servers, desired: &Backend, runtime: Runtime) {
+        // The servers of a static backend are part of the file's text, so only a reload changes them.
         if desired.is_static {
             return;
         }
@@ -136,8 +137,8 @@ impl Plan {
             let mode = match pair.line.condition {
                 Condition::Ready => Mode::Ready,
                 Condition::Draining => Mode::Draining,
-                // The last server goes on until another can take over: a slow response is better than none. One that was
-                // drained before may have ended already.
+                // A leaving server stays in use until another server can take over: a slow response is better than
+                // none. But a server that is out of use is not brought back, because its process may have ended.
                 Condition::Leaving if has_successor || !pair.is_in_use() => Mode::Draining,
                 Condition::Leaving => Mode::Ready,
             };
@@ -193,7 +194,7 @@ impl Plan {
             (Mode::Maintenance, Mode::Ready) => {
                 self.arrivals.push(Arrival { backend, server, address: line.address });
             }
-            // Its process ends, so nobody must be sent to it again.
+            // The server's process is ending, so it stays in maintenance, where it gets no requests at all.
             (Mode::Maintenance, Mode::Draining) if line.condition == Condition::Leaving => {}
             _ if running.mode != mode => {
                 self.commands.push(Command::Set { backend, server, mode });
@@ -202,6 +203,7 @@ impl Plan {
         }
     }
 
+    /// Plans the command for a new server, or a reload if the runtime API would misread one of its characters.
     fn push_new(&mut self, command: Command, line: &ServerLine) {
         if !command.is_plain() {
             let what = format!("server {} has options that cannot be set at run time", line.name);
@@ -210,6 +212,7 @@ impl Plan {
         self.commands.push(command);
     }
 
+    /// Plans the changes of a map from keys to backends. If a key is listed twice, its first usable entry wins.
     fn sync_map(&mut self, running: &Running, desired: &Map) {
         let has_name = |path: &str| path.rsplit('/').next() == Some(desired.name);
         let Some((path, entries)) = running.maps.iter().find(|(path, _)| has_name(path)) else {
@@ -279,9 +282,9 @@ fn by_address(servers: &Servers) -> BTreeMap<SocketAddr, &String> {
 
 /// Where new servers of a backend come from.
 enum Vacancies<'a> {
-    /// They are added, with a number that no other has.
+    /// New servers are added at run time, each with an id that is not in `used`.
     Added { desired: &'a Backend, used: BTreeSet<u32> },
-    /// They take the place of a spare one.
+    /// New servers take over a slot: a spare server that waits in maintenance.
     Slots { desired: &'a Backend, spare: Vec<(&'a String, &'a Server)> },
 }
 
@@ -323,7 +326,7 @@ impl<'a> Vacancies<'a> {
                 })
             }
             Vacancies::Slots { desired, spare } => {
-                // Only the address of a server can be changed.
+                // A slot's address can be changed, but its options (`words`) cannot, so they must already match.
                 let words = desired.words_of(line);
                 let fits = |slot: &Server| match &slot.words {
                     Some(slot_words) => *slot_words == words,

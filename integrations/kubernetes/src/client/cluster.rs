@@ -22,7 +22,8 @@ use tracing::debug;
 /// How long it may take to open a connection.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
-/// A new handle reuses a client up to this age. The readers of all namespaces fail together, and need only one new client.
+/// A new handle reuses the shared client if that is at most this old. The readers of all namespaces tend to fail and
+/// reconnect together, and one new client is enough for all of them.
 const FRESH: Duration = Duration::from_millis(400);
 
 /// Beyond this number of clusters, those without a handle are forgotten.
@@ -46,7 +47,7 @@ struct State {
 }
 
 impl Cluster {
-    /// The cluster to which a connection leads.
+    /// Returns the shared cluster for these connection settings, and creates it at the first use.
     pub fn behind(connection: &Connection) -> Arc<Cluster> {
         let mut clusters = lock(&CLUSTERS);
         if let Some(known) = clusters.iter().find(|known| known.connection == *connection) {
@@ -68,7 +69,8 @@ impl Cluster {
         cluster
     }
 
-    /// A client that passes its requests to the shared one. So it goes on working when the credentials are replaced.
+    /// Returns a handle: a client that forwards its requests to the shared client. It therefore keeps working when the
+    /// shared client is replaced for new credentials.
     pub async fn handle(self: Arc<Self>) -> Result<Client, ApiError> {
         let shared = self.shared_client(FRESH).await?;
         let service = tower::service_fn(move |request| Arc::clone(&self).send(request));
@@ -180,7 +182,8 @@ fn build(mut config: Config) -> Result<Client, ApiError> {
     config.connect_timeout = Some(CONNECT_LIMIT);
     config.default_retry = false;
 
-    // The library would keep the token of a file for a minute, and panics at a token that is no valid header.
+    // We set the header ourselves. `kube` would cache a token file for a minute, and panics at a token that is not a
+    // valid header value.
     let user = json!(config.auth_info);
     let provider = &user["auth-provider"]["config"];
     let token = user["token"].as_str().or(provider["id-token"].as_str());

@@ -27,7 +27,7 @@ impl ApiError {
         ApiError { text: text.into().chars().take(MAX_SHOWN).collect(), ..ApiError::default() }
     }
 
-    /// A call that has taken longer than this.
+    /// The error for a call that has exceeded its time limit.
     pub fn late(limit: Duration) -> ApiError {
         ApiError::new(format!("no response within {} s", limit.as_secs()))
     }
@@ -37,7 +37,8 @@ impl ApiError {
         self.status == Some(status.as_u16())
     }
 
-    /// The first line of an error and of each of its causes. Further lines may quote a file with secrets.
+    /// Joins the first line of an error and of each of its causes. Further lines are dropped, because they may quote a
+    /// file with secrets.
     pub(super) fn of(error: &(dyn Error + 'static)) -> ApiError {
         let mut text = String::new();
         let mut remedy = None;
@@ -62,7 +63,7 @@ impl ApiError {
     }
 }
 
-/// Like `source`, which however skips the error that an I/O error wraps.
+/// The next cause of an error. `source` alone is not enough, because it skips the error that an I/O error wraps.
 fn cause_of<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e (dyn Error + 'static)> {
     match error.downcast_ref::<std::io::Error>() {
         Some(wrapper) => Some(wrapper.get_ref()?),

@@ -1,7 +1,7 @@
 //! Reads the configuration of a client.
 //!
-//! The library is stricter than kubectl, and panics at some values. So each file is first brought into the form that the
-//! library expects.
+//! The `kube` library is stricter than kubectl, and panics at some values. So each file is first brought into the form
+//! that the library expects.
 
 use super::ApiError;
 use crate::connection::Connection;
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
 impl Connection {
-    /// Reads the files. It runs no plug-in.
+    /// Builds the client's configuration from the connection's files, without running a plug-in for credentials.
     pub fn config(&self) -> Result<Config, ApiError> {
         match self {
             Connection::Pod => Config::incluster().map_err(|error| {
@@ -33,6 +33,7 @@ impl Connection {
                     user["client-key"] = json!(identity.key_file);
                 }
 
+                // The settings become a kubeconfig with a single context, so that they take the same path as a file.
                 let file = json!({
                     "current-context": "it",
                     "clusters": [{ "name": "it", "cluster": { "server": url, "certificate-authority": ca_file } }],
@@ -130,7 +131,8 @@ fn read(path: &Path) -> Result<Kubeconfig, ApiError> {
     }
 }
 
-/// Returns `None` if a value has the wrong type. The error would quote that value, which may be a secret.
+/// Cleans up a parsed kubeconfig and converts it to the library's type. Returns `None` if a value has the wrong type.
+/// The error is dropped, because it would quote that value, which may be a secret.
 fn normalise(mut document: Value, directory: &Path) -> Option<Kubeconfig> {
     normalise_values(&mut document, directory);
 
@@ -151,12 +153,12 @@ fn normalise_values(value: &mut Value, directory: &Path) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(|item| normalise_values(item, directory)),
         Value::Object(fields) => fields.retain(|key, value| {
-            // These are passed to a plug-in as they are. A name may be empty.
+            // Extensions and the values of environment variables go to a plug-in unchanged, and an empty name is valid.
             if matches!(key.as_str(), "extension" | "name" | "value") {
                 return true;
             }
 
-            // In Go, these cannot be told from a field that is absent.
+            // kubectl is written in Go, and so treats null and the empty string as an absent field.
             if value.is_null() || value == "" {
                 return false;
             }

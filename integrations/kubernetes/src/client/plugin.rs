@@ -23,7 +23,7 @@ pub const RUN_LIMIT: Duration = Duration::from_secs(30);
 /// The shortest time between two runs, for a plug-in that fails or returns credentials that do not work.
 const MIN_PAUSE: Duration = Duration::from_secs(5);
 
-/// A credential is replaced so long before its end, so that it does not expire on its way.
+/// A credential is replaced this long before it expires, so that it does not expire while a request is in flight.
 const MARGIN: Duration = Duration::from_secs(2);
 
 /// The most bytes that are read of each output.
@@ -35,7 +35,7 @@ pub struct PluginRun {
     invocation: Value,
     result: Result<Credential, ApiError>,
     ended: Instant,
-    /// `None` if the result counts until the API server refuses it.
+    /// When the result expires; `None` if it is valid until the API server refuses it.
     expires: Option<Instant>,
 }
 
@@ -54,7 +54,7 @@ struct Credential {
 }
 
 impl PluginRun {
-    /// Runs a plug-in, unless the result of its `last` run still counts.
+    /// Runs a plug-in, unless the result of its `last` run is still valid.
     pub async fn renew(last: Option<PluginRun>, plugin: &ExecConfig) -> PluginRun {
         let invocation = json!([plugin, plugin.cluster]);
         if let Some(last) = last.filter(|last| last.invocation == invocation && !last.has_expired())

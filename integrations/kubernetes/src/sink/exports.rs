@@ -1,6 +1,6 @@
-//! Selects the services of a view, and converts their instances to endpoints: pure.
+//! Selects the services of a view, and converts their instances to endpoints. This module does no IO.
 //!
-//! The API server refuses a whole slice for one endpoint that it does not accept, so those are left out here.
+//! The API server refuses a whole `EndpointSlice` if one endpoint is invalid, so invalid endpoints are left out here.
 
 use super::settings::{Config, Type, is_service_name};
 use crate::Readiness;
@@ -30,12 +30,12 @@ pub struct Port {
     pub number: u16,
 }
 
-/// What a Service should be.
+/// The desired content of the Kubernetes Service for one service of the catalog.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Export {
     /// Its name in the catalog.
     pub service: Folded,
-    /// False for a service that is exported only because the block names it.
+    /// False for a service that is exported only because the sink's configuration names it.
     pub has_instances: bool,
     /// The number of its first port, if that is set.
     pub port: Option<u16>,
@@ -68,7 +68,7 @@ pub struct Selection {
 
 /// The last conversion of a service.
 struct Conversion {
-    /// The state of the service at that time.
+    /// The indexes of the service at that time. It is converted again only when they change.
     mark: ServiceMark,
     /// What was left out.
     diagnostic: Option<Diagnostic>,
@@ -83,7 +83,8 @@ pub struct Rules<'r> {
 }
 
 impl Rules<'_> {
-    /// Whether an instance is meant to be exported.
+    /// Whether an instance is exported. It must not come from a skipped source, must not be the withheld duplicate of a
+    /// task that is registered twice, and must match the filter.
     fn selects(&self, view: &View, offer: Offer<'_>) -> bool {
         let filter = self.config.filter.as_ref();
 
@@ -183,7 +184,7 @@ fn export(
         ),
     });
 
-    // A service that the block names keeps its Service, and so its cluster IP, while it has no instances.
+    // A service that the configuration names keeps its Service, and so its cluster IP, while it has no instances.
     let is_needed = export.has_instances || !config.services.is_empty();
     (is_needed.then_some(export), diagnostic)
 }
@@ -259,7 +260,7 @@ fn ports(instance: &model::Instance) -> Vec<Port> {
     all
 }
 
-/// The address of an instance, and that of the other family if it has one.
+/// The IP address of an instance and, if it is dual-stack, also its address in the other IP family.
 fn addresses(Offer { node, instance }: Offer<'_>) -> Result<Vec<IpAddr>, &'static str> {
     let is_own = !instance.address.is_empty();
     let parse = |text: &Text| text.parse::<IpAddr>().ok().map(|it| it.to_canonical());

@@ -15,7 +15,7 @@ use tracing::debug;
 /// How long a write may take, with the webhooks that admit it.
 const WRITE_LIMIT: Duration = Duration::from_secs(15);
 
-/// The objects of one kind.
+/// A local copy of the objects of one kind, through which they are also written.
 pub struct Known<K> {
     api: Api<K>,
     all: BTreeMap<ObjectKey, K>,
@@ -67,7 +67,8 @@ where
         Watched::list(api, labels, |object| self.insert(object)).await
     }
 
-    /// Returns the Services that a change concerns, and none for the event of an own write.
+    /// Applies a watch event, and returns the names of the Services that it concerns. An event that is not newer than
+    /// our copy, such as the echo of our own write, concerns none.
     pub fn on_change(&mut self, change: Change<K>) -> Vec<String> {
         let (Change::Put(object) | Change::Deleted(object)) = &change;
         let key = self.key(object);
@@ -78,7 +79,8 @@ where
             return Vec::new();
         }
 
-        // An edited slice that is unknown under this key has had the label of another Service.
+        // If an edited slice is unknown under this key, its label may have named another Service before. That Service
+        // has then lost the slice, and is concerned too.
         let mut concerned = vec![key.service.clone()];
         if known.is_none() && object.meta().generation > Some(1) {
             let moved = self.all.extract_if(.., |former, _| former.name == key.name);
@@ -92,7 +94,7 @@ where
         concerned
     }
 
-    /// Creates or replaces an object, unless it is as it should be.
+    /// Creates or replaces an object, unless it already has this content.
     pub async fn put(&mut self, object: K) -> Result<K, ApiError> {
         if self.all.get(&self.key(&object)) == Some(&object) {
             return Ok(object);

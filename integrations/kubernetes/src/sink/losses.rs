@@ -1,4 +1,5 @@
-//! Holds the endpoints of many services that vanish from the catalog at once, by the limits that sources have: pure.
+//! Delays ("holds") the removal of endpoints when many of them vanish from the catalog at once. The thresholds are the
+//! same as for sources. This module does no IO.
 //!
 //! Such a loss is more often a mistake than real, for example a policy that hides the services from the sink.
 
@@ -17,8 +18,8 @@ struct Loss {
 }
 
 impl Losses {
-    /// Notes the services that have just vanished, each with the number of its ready endpoints. `ready` counts those of
-    /// the whole namespace, which still has them.
+    /// Notes the services that have just vanished, each with the number of its ready endpoints. `ready` is the number
+    /// of ready endpoints in the whole namespace, still including the vanished services.
     pub fn add(&mut self, vanished: BTreeMap<String, usize>, ready: usize, now: Instant) {
         self.0.retain(|name, loss| now < loss.at + WINDOW && !vanished.contains_key(name));
 

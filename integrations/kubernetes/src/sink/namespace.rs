@@ -1,4 +1,4 @@
-//! Makes the Service and the slices of one service match its export.
+//! Makes the Kubernetes Service and the slices of one service match its export, which is their desired content.
 //!
 //! Pods keep a cluster IP in their environment and in caches, and a Service that is created again gets another one. So a
 //! service that is absent from the catalog loses its endpoints, but keeps its Service for a long time.
@@ -26,7 +26,7 @@ use tracing::debug;
 /// The annotation with the time since which the catalog lacks the service. It outlives a change of the writer.
 const ABSENT_SINCE: &str = "rutter/absent-since";
 
-/// How long another rutter cluster has to refuse a claim.
+/// How long another rutter cluster has to refuse our claim to take over its Service (see `ownership`).
 const CLAIM_WAIT: Duration = Duration::from_secs(5);
 
 /// How long a new cluster leaves alone the Services that its catalog lacks. That is the time to restore a backup.
@@ -187,7 +187,7 @@ impl<'c> Namespace<'c> {
         if let Some(service) = &existing
             && !self.acquire(service, export).await?
         {
-            // The Service of another is an obstacle only if we need its name.
+            // A Service that belongs to somebody else is an obstacle only if we need its name.
             return match export {
                 Some(_) => Err(Obstacle::Taken(self.template.marks.author(service))),
                 None => Ok(()),
@@ -207,7 +207,8 @@ impl<'c> Namespace<'c> {
         Ok(())
     }
 
-    /// Returns whether the sink may write a Service, and takes the next step if that is still being decided.
+    /// Returns whether the sink may write a Service. While a takeover from another rutter cluster is undecided, this
+    /// takes its next step and returns the reason for waiting as an obstacle.
     async fn acquire(
         &mut self,
         service: &Service,
@@ -253,7 +254,7 @@ impl<'c> Namespace<'c> {
         Obstacle::AwaitsAnswerToClaim
     }
 
-    /// Empties the Service of a service that the catalog lacks, and deletes it when its time is over.
+    /// Empties the Service of a service that the catalog lacks, and deletes it once `delete_after` has passed.
     async fn retire(&mut self, name: &str, existing: Service) -> Result<(), ApiError> {
         let now = Timestamp::now();
         let since = existing
@@ -264,7 +265,7 @@ impl<'c> Namespace<'c> {
         let absence = Duration::try_from(now.duration_since(since)).unwrap_or_default();
         let time_left = self.config.delete_after.saturating_sub(absence);
 
-        // A service that was taken out of the block will not come back, so it needs no time.
+        // A service that was removed from the sink's configuration will not come back, so it is deleted at once.
         if let Some(service) = self.config.service_behind(name)
             && !time_left.is_zero()
         {
@@ -300,7 +301,8 @@ impl<'c> Namespace<'c> {
         };
         let service = self.services.put(service).await?;
 
-        // Either kind of label shows that a slice of our Service is ours, so the other kind can be repaired.
+        // A slice is ours if it carries either the sink's labels or our `managed-by` label. So it can be repaired if
+        // somebody has edited one of the two.
         let own = self.slices.of(name).filter(|slice| {
             let manager = slice.labels().get(MANAGER_LABEL);
             self.template.marks.have_names_on(*slice)

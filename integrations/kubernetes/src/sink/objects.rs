@@ -1,4 +1,5 @@
-//! Makes the Service and the slices of an export, from those that exist: pure.
+//! Builds the Kubernetes Service and the slices of an exported service, starting from the existing objects. This module
+//! does no IO.
 
 use super::exports::{Endpoint, Export, Group, Port};
 use super::ownership::Marks;
@@ -31,7 +32,7 @@ pub const MANAGER: &str = "rutter";
 /// The annotation with the ports that the sink has chosen, such as `http:80/TCP`. It lets any writer revert an edit.
 const PORTS: &str = "rutter/ports";
 
-/// What all objects of a sink have.
+/// The settings from which all objects of a sink are built.
 pub struct Template {
     pub marks: Marks,
     pub kind: Type,
@@ -41,7 +42,7 @@ pub struct Template {
 
 /// What must become of the slices of a Service.
 pub struct SlicePlan {
-    /// New ones have no name.
+    /// The slices to create or update. A new slice has no name yet, because the API server generates it.
     pub desired: Vec<EndpointSlice>,
     pub unneeded: Vec<EndpointSlice>,
 }
@@ -61,6 +62,7 @@ impl Template {
         let mut service = existing.unwrap_or_default();
         service.metadata.name = Some(name.to_owned());
         self.marks.put_on(&mut service);
+        // This keeps a sync from Kubernetes from copying the Service back into the catalog.
         service.annotations_mut().insert(format!("{ANNOTATIONS}service-sync"), "false".to_owned());
 
         let ports = ports(export, &written_ports(&service), self.kind);
@@ -86,7 +88,8 @@ impl Template {
         service
     }
 
-    /// The slices of an export, and those of the existing ones that it does not need.
+    /// Distributes the endpoints of an export over slices. Existing slices with the same IP family and ports are
+    /// reused, and slices that are left without endpoints are marked for deletion.
     pub fn slices(
         &self,
         service: &Service,
@@ -180,7 +183,8 @@ fn record_of(ports: &[ServicePort]) -> String {
     Vec::from_iter(entries).join(",")
 }
 
-/// The ports of a Service. Clients know their names and numbers, so those of existing ones stay while instances move.
+/// The ports that a Service should have. Clients rely on their names and numbers, so an existing port keeps both even
+/// if the instances move to other ports.
 fn ports(export: &Export, existing: &[ServicePort], kind: Type) -> Vec<ServicePort> {
     let usual_ports = most_common_ports(export);
     if usual_ports.is_empty() {
@@ -242,7 +246,7 @@ fn port(name: &str, number: i32, protocol: &str, old: Option<&ServicePort>) -> S
         name: Some(name.to_owned()),
         port: number,
         protocol: Some(protocol.to_owned()),
-        // What the API server would set.
+        // The API server would fill in this default. Setting it here lets an unchanged Service compare as equal.
         target_port: Some(IntOrString::Int(number)),
         node_port: None,
         ..old.cloned().unwrap_or_default()

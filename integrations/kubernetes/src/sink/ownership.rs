@@ -1,4 +1,4 @@
-//! Says whose a Service is, from its labels and annotations: pure.
+//! Determines who owns a Service, from its labels and annotations. This module does no IO.
 //!
 //! A Service with this sink's name but the identity of another rutter cluster has two possible origins. That cluster may be
 //! our predecessor, whose servers were rebuilt, or it may still run. So we ask: we write a claim into the Service, and a
@@ -66,7 +66,7 @@ impl Marks {
         ])
     }
 
-    /// Whether an object has the names of this sink and its datacenter, in whichever cluster.
+    /// Whether an object's labels name this sink and its datacenter, regardless of which rutter cluster wrote it.
     pub fn have_names_on(&self, object: &impl ResourceExt) -> bool {
         let labels = object.labels();
 
@@ -122,7 +122,8 @@ fn refused_claims(service: &Service) -> impl Iterator<Item = &str> {
     service.annotations().get(REFUSED_CLAIMS).into_iter().flat_map(|list| list.split(','))
 }
 
-/// A name as the value of a label, which has at most 63 characters and a letter or digit at each end.
+/// Converts a name to the value of a label, which allows at most 63 characters and needs a letter or digit at each end.
+/// A name that does not fit is replaced by its hash.
 fn label_value(name: &str) -> String {
     let is_end = |sign: char| sign.is_ascii_alphanumeric();
 

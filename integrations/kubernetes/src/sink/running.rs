@@ -1,4 +1,5 @@
-//! Passes the exports of each view to the writer, which runs while this node has the lease.
+//! Selects the services to export from each view of the catalog, and passes them to the writer. The writer runs on one
+//! node only: the node that holds the sink's lease.
 
 use super::Neighbours;
 use super::exports::{Exports, Rules, Selection};
@@ -17,7 +18,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tracing::debug;
 
-/// How long a view waits for its writes before the next is taken.
+/// How long `apply` waits for the writer before it returns, so that the next view can be processed.
 const WRITE_WAIT: Duration = Duration::from_millis(500);
 
 /// The most diagnostics that are reported.
@@ -27,6 +28,7 @@ const MAX_DIAGNOSTICS: usize = 100;
 struct Running {
     config: Arc<Config>,
     reader: Option<Arc<dyn CatalogReader>>,
+    /// The Kubernetes sources and the DNS domain in this node's configuration.
     surroundings: watch::Receiver<super::Surroundings>,
     /// The result of [`Running::configured_sources`]; `None` while their files must be read again.
     configured: Option<Vec<Owner>>,
@@ -37,7 +39,7 @@ struct Running {
     selection: Selection,
     desired: watch::Sender<Option<Desired>>,
     progress: watch::Receiver<Progress>,
-    /// The result of the last view, without what the selection adds.
+    /// The result that was reported for the last view, without the diagnostics of the selection.
     reported: Applied,
     runs_on: watch::Receiver<RunsOn>,
     writer: Arc<Writer>,
@@ -79,7 +81,8 @@ pub fn open(name: &str, settings: &Settings, tools: &sinks::Tools) -> Box<dyn Si
 }
 
 impl Running {
-    /// The sources with the sink's URL, and those that its block names. `None` if its own files cannot be read.
+    /// The sources on this node that use the same API server URL as the sink, and the sources in `skip_sources`.
+    /// Returns `None` if the sink's own connection files cannot be read.
     fn configured_sources(&mut self) -> Option<Vec<Owner>> {
         let url = |connection: &Connection| connection.config().ok().map(|it| it.cluster_url);
         let own = url(&self.config.connection)?;
@@ -95,7 +98,8 @@ impl Running {
         Some(names.map(|name| Owner::source(crate::source::FACTORY.kind, name)).collect())
     }
 
-    /// The sources that read the sink's own Kubernetes cluster, on any node. `None` while that is unknown.
+    /// The sources that read the sink's own Kubernetes cluster, on any node. Their instances must not be exported back
+    /// to where they came from. Returns `None` while they are unknown.
     fn own_sources(&mut self) -> Option<Vec<Owner>> {
         let identity = self.system.borrow_and_update().clone()?;
 
@@ -105,7 +109,7 @@ impl Running {
         let mut sources = self.configured.clone()?;
 
         if let SystemIdentity::Known(system) = identity {
-            // The view that a sink is given has no leases if a token limits it.
+            // The full view is read here, because the view passed to `apply` lacks the leases if a token restricts it.
             let view = self.reader.as_ref()?.view();
             let same =
                 view.leases(Tenant::DEFAULT).filter(|(_, lease)| lease.system() == Some(system));
@@ -137,7 +141,8 @@ impl Running {
         Some(Desired { exports: self.selection.exports.clone(), cluster })
     }
 
-    /// A node on standby has nothing to apply. The holder's progress reaches operators through the lease.
+    /// Says whether `desired` is completely written, and what is in the way. A node on standby always counts as
+    /// complete: the node that writes reports its progress through the lease.
     fn outcome(runs_on: &RunsOn, progress: &Progress, desired: &Exports) -> Applied {
         let is_standby = matches!(runs_on, RunsOn::Other(_));
         let is_written =

@@ -7,11 +7,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::debug;
 
-/// How often the objects of one Service are changed back without a pause, in case something else keeps changing them.
+/// How often per `REPAIR_PERIOD` foreign changes to one Service are reverted at once. Further repairs are postponed, so
+/// that the sink does not fight another controller at full speed.
 const MAX_REPAIRS: u32 = 10;
 const REPAIR_PERIOD: Duration = Duration::from_secs(10);
 
-/// The names of the Services that may not match.
+/// The names of the Services that may differ from the catalog, and when each is compared.
 #[derive(Default)]
 pub struct Schedule {
     pub due: BTreeSet<String>,
@@ -21,7 +22,7 @@ pub struct Schedule {
     later: BTreeMap<String, Instant>,
     /// The earliest of those times.
     next_wakeup: Option<Instant>,
-    /// The time that all postponed Services share, and the waits from which it comes.
+    /// When all postponed Services are tried again. `backoff` supplies the wait.
     retry_at: Option<Instant>,
     backoff: Backoff,
     /// How often others have changed each Service in the current period.

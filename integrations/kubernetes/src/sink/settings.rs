@@ -1,4 +1,4 @@
-//! The block of the sink.
+//! The sink's block in the configuration file.
 
 use crate::connection::{self, Connection};
 use consul_api::HealthFilter;

@@ -1,12 +1,13 @@
-//! Distributes endpoints over slices: pure. An endpoint stays in its slice, so that a change writes few of them.
+//! Distributes endpoints over slices, without IO. An endpoint stays in its slice, so that a change rewrites few slices.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-/// The most endpoints of a slice, as in those that Kubernetes writes.
+/// The most endpoints in one slice. Kubernetes uses the same limit for its own slices.
 pub const MAX_ENDPOINTS: usize = 100;
 
-/// The addresses for each of the existing slices, which is deleted if it has none, and then those of new slices.
+/// Returns the addresses of each slice: first the `existing` slices in their order, then any new slices. An empty list
+/// means that the slice should be deleted.
 pub fn distribute<T>(desired: &BTreeMap<IpAddr, T>, existing: &[Vec<IpAddr>]) -> Vec<Vec<IpAddr>> {
     let mut unplaced: BTreeSet<IpAddr> = desired.keys().copied().collect();
     let keep = |old: &Vec<IpAddr>| {

@@ -1,4 +1,5 @@
-//! Makes a namespace match the exports. It follows the objects there too, and so reverts changes by others.
+//! Makes a Kubernetes namespace match the exported services. It also watches the objects there, and reverts changes by
+//! others.
 
 use super::exports::Exports;
 use super::namespace::{Namespace, Obstacle};
@@ -36,11 +37,12 @@ pub struct Desired {
 /// What the writer has achieved.
 #[derive(Clone, Default)]
 pub struct Progress {
-    /// The exports that it has tried last, each at least once.
+    /// The last exports for which every Service was attempted at least once, whether or not it succeeded.
     pub tried: Option<Exports>,
     pub has_failed: bool,
     pub diagnostics: Vec<Diagnostic>,
-    /// Whether the API server cannot be used at all. A Service that it refuses would be refused to any node.
+    /// Whether this node cannot use the API server at all, so that another node should take over. A single refused
+    /// Service does not count, because it would be refused to any node.
     is_cut_off: bool,
     /// Since when the writer waits for the response to a request.
     waits_since: Option<Instant>,
@@ -96,7 +98,7 @@ impl Job for Writer {
         let is_silent = progress.waits_since.is_some_and(|since| since.elapsed() > SILENCE_LIMIT);
         let is_failing = progress.is_cut_off || is_silent;
 
-        // An idle writer follows the objects, so its last success is now.
+        // An idle writer keeps watching the objects and knows that they match, so its last success counts as now.
         let is_idle = !is_failing && progress.waits_since.is_none();
         let age = |at: Instant| if is_idle { Duration::ZERO } else { at.elapsed() };
 
@@ -140,7 +142,7 @@ impl Writer {
         }
     }
 
-    /// Lists one object of each kind that the writer needs.
+    /// Tests whether this node could take over the writing, by listing one object of each kind.
     async fn probe(&self) -> Result<(), ApiError> {
         let client = self.config.connection.client().await?;
         let name = self.config.namespace.as_deref().unwrap_or(client.default_namespace());
@@ -163,7 +165,8 @@ impl Writer {
         });
     }
 
-    /// Lists the objects and keeps them matching. It returns without an error if the catalog is of another cluster now.
+    /// Lists the objects, and then keeps them matching the exports. Returns `Ok` only when this agent has moved to
+    /// another rutter cluster, whose objects need other labels.
     async fn follow(&self, retry: &mut Backoff) -> Result<(), ApiError> {
         let mut updates = self.desired.clone();
         let mut desired = self.first_exports(&mut updates).await?;

@@ -3,7 +3,8 @@
 //! | event | action |
 //! |---|---|
 //! | `status_update_event` | the task's state is set, or the task is removed; then its app is read |
-//! | `instance_changed_event`, `api_post_event` | the app is read |
+//! | `instance_changed_event` | the app is read |
+//! | `api_post_event` | the app is refreshed with its new definition; if the event lacks that, everything is read |
 //! | `instance_health_changed_event`, `health_status_changed_event` | the task's health is set |
 //! | `unhealthy_instance_kill_event` (up to 1.3 `unhealthy_task_kill_event`) | the task is being killed |
 //! | `unknown_instance_terminated_event` | the task is removed |

@@ -21,6 +21,7 @@ mod leases;
 mod overview;
 mod overviews;
 mod ready;
+mod reference;
 mod removal;
 mod reset_time;
 mod response;
@@ -92,6 +93,7 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/import/record", Write, &[(Put, act!(import::write)), (Delete, act!(import::forget))]),
     Route::new("/v1/rutter/instances", Bulk, &[(Get, search(instances::instances))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/labels/", Bulk, &[(Get, search(labels::labels))]).with_dc().showing(&[Services, Nodes]),
+    Route::new("/v1/rutter/openapi.json", Bulk, &[(Get, act!(reference::document))]).open(),
     Route::new("/v1/rutter/overview/", Bulk, &[(Get, wait!(overview::overview))]).with_dc(),
     Route::new("/v1/rutter/ready", Read, &[(Get, act!(ready::api))]),
     Route::new("/v1/rutter/ready/dns", Read, &[(Get, wait!(ready::dns))]),

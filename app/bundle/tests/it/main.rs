@@ -9,6 +9,7 @@ mod hostile;
 mod hosts;
 mod manual;
 mod names;
+mod openapi;
 mod permissions;
 mod requests;
 mod routes;

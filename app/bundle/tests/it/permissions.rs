@@ -57,7 +57,8 @@ fn deny_all() -> TestServer {
 }
 
 /// Endpoints without access control, because they return nothing that needs protection.
-const OPEN: [&str; 13] = [
+const OPEN: [&str; 14] = [
+    "/v1/rutter/openapi.json",
     "/v1/rutter/ready",
     "/v1/rutter/ready/dns",
     "/v1/status/leader",

@@ -1,0 +1,361 @@
+tags:
+  - name: deployments
+    x-displayName: Deployments
+    description: Use these endpoints to move traffic between instances, and to learn when a change has taken effect.
+
+paths:
+  /v1/rutter/drain/{instances}:
+    put:
+      operationId: beginDrain
+      tags: [deployments]
+      summary: Drain instances
+      description: >-
+        Takes the instances out of use. The drain outlives a deregistration, so a restarted instance stays drained.
+      x-permissions: "`service:write` and `node:read`."
+      parameters:
+        - name: instances
+          in: path
+          required: true
+          schema: { type: string }
+          description: "`SERVICE@NODE`, or `ID@NODE` for one instance."
+        - { name: reason, in: query, schema: { type: string }, description: A note for other operators. }
+        - name: stopping
+          in: query
+          schema: { type: boolean, enum: [true] }
+          description: The instances stop for good, so the drain ends with their registration.
+        - name: by-id
+          in: query
+          schema: { type: boolean, enum: [true] }
+          description: Takes the part before `@` for the ID of an instance, even if a service has that name.
+      responses:
+        "200":
+          description: The instances are draining.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } }
+        "404":
+          description: There is no such node or instance.
+          content: { text/plain: {} }
+
+    get:
+      operationId: readDrain
+      tags: [deployments]
+      summary: Find what still uses instances
+      x-permissions: "`service:read` and `node:read`."
+      parameters:
+        - name: instances
+          in: path
+          required: true
+          schema: { type: string }
+          description: "`SERVICE@NODE`, or `ID@NODE` for one instance."
+        - name: wait
+          in: query
+          schema: { $ref: "#/components/schemas/Duration" }
+          description: Waits up to this long until the uses differ from `uses`.
+        - name: uses
+          in: query
+          schema: { type: string }
+          description: The uses of an earlier response, as `BY:STATE` and separated by commas.
+        - name: by-id
+          in: query
+          schema: { type: boolean, enum: [true] }
+          description: Takes the part before `@` for the ID of an instance, even if a service has that name.
+      responses:
+        "200":
+          description: The instances and their uses.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } }
+        "404":
+          description: There is no such node or instance.
+          content: { text/plain: {} }
+
+    delete:
+      operationId: endDrain
+      tags: [deployments]
+      summary: Put drained instances back into use
+      x-permissions: "`service:write` and `node:read`."
+      parameters:
+        - name: instances
+          in: path
+          required: true
+          schema: { type: string }
+          description: "`SERVICE@NODE`, or `ID@NODE` for one instance."
+        - name: passing
+          in: query
+          schema: { type: boolean }
+          description: Keeps the instances drained unless new results of their checks pass.
+        - name: wait
+          in: query
+          schema: { $ref: "#/components/schemas/Duration" }
+          description: The longest time to wait for those results.
+        - name: by-id
+          in: query
+          schema: { type: boolean, enum: [true] }
+          description: Takes the part before `@` for the ID of an instance, even if a service has that name.
+      responses:
+        "200":
+          description: "`IsDraining` tells you whether the drain has ended."
+          content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } }
+        "404":
+          description: There is no such node or instance.
+          content: { text/plain: {} }
+
+  /v1/rutter/flapping/{instances}:
+    delete:
+      operationId: releaseFlapping
+      tags: [deployments]
+      summary: Release instances that are withheld for flapping
+      x-permissions: "`service:write` and `node:read`."
+      parameters:
+        - name: instances
+          in: path
+          required: true
+          schema: { type: string }
+          description: "`SERVICE@NODE`, or `ID@NODE` for one instance."
+        - name: by-id
+          in: query
+          schema: { type: boolean, enum: [true] }
+          description: Takes the part before `@` for the ID of an instance, even if a service has that name.
+      responses:
+        "200":
+          description: The instances are released.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [Instances]
+                properties:
+                  Instances:
+                    type: array
+                    items:
+                      type: object
+                      required: [Node, ID, Service, WasWithheld]
+                      properties:
+                        Node: { type: string }
+                        ID: { type: string }
+                        Service: { type: string }
+                        WasWithheld: { type: boolean }
+        "404":
+          description: There is no such node or instance.
+          content: { text/plain: {} }
+
+  /v1/rutter/converge:
+    get:
+      operationId: converge
+      tags: [deployments]
+      summary: Wait until a change has taken effect
+      description: >-
+        Waits for the agent's DNS, sinks and xDS clients, and for each sink that has one writer in the cluster.
+      x-permissions: "`agent:read`."
+      parameters:
+        - name: index
+          in: query
+          schema: { type: integer, minimum: 0 }
+          description: The index to wait for. The default is the newest index.
+        - name: wait
+          in: query
+          schema: { $ref: "#/components/schemas/Duration" }
+          description: The longest time to wait.
+      responses:
+        "200":
+          description: The wait has ended. It has succeeded if `Missing` is empty.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [Index, Consumers, Missing]
+                properties:
+                  Index: { type: integer, minimum: 0 }
+                  Consumers:
+                    type: array
+                    items: { type: string }
+                    description: "`dns`, sinks as `KIND/NAME`, and protocols such as `xds`."
+                  Missing:
+                    description: The consumers that have not applied the index.
+                    type: array
+                    items:
+                      type: object
+                      required: [Name, Index, BehindSeconds, Complaints]
+                      properties:
+                        Name: { type: string }
+                        Index: { type: [integer, "null"], description: The index that it has applied. }
+                        BehindSeconds: { type: [number, "null"] }
+                        Complaints: { type: array, items: { $ref: "#/components/schemas/Diagnostic" } }
+
+  /v1/rutter/weights/:
+    get:
+      operationId: listWeights
+      tags: [deployments]
+      summary: List all weights
+      x-permissions: Shows only services with `service:read`. A weight for one node also needs `node:read`.
+      responses:
+        "200":
+          description: The weights that operators have set.
+          content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/WeightRule" } } } }
+
+  /v1/rutter/weights/{service}:
+    get:
+      operationId: readWeights
+      tags: [deployments]
+      summary: List the weights of a service
+      x-permissions: Shows only services with `service:read`. A weight for one node also needs `node:read`.
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+      responses:
+        "200":
+          description: The weights that operators have set.
+          content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/WeightRule" } } } }
+
+    put:
+      operationId: setWeight
+      tags: [deployments]
+      summary: Set a weight
+      x-permissions: "`service:write`."
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+        - name: weight
+          in: query
+          required: true
+          schema: { type: integer, minimum: 1, maximum: 256 }
+          description: The weight. To send an instance nothing, drain it.
+        - { name: id, in: query, schema: { type: string }, description: Selects the instances with this ID. }
+        - { name: node, in: query, schema: { type: string }, description: Selects the instances on this node. }
+        - { name: tag, in: query, schema: { type: string }, description: Selects the instances with this tag. }
+      responses:
+        "200":
+          description: The weight is stored.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [Instances]
+                properties:
+                  Instances: { type: integer, description: The number of instances that it applies to now. }
+
+    delete:
+      operationId: removeWeight
+      tags: [deployments]
+      summary: Remove a weight
+      description: Give the same selection with which the weight was set.
+      x-permissions: "`service:write`."
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+        - { name: id, in: query, schema: { type: string }, description: Selects the instances with this ID. }
+        - { name: node, in: query, schema: { type: string }, description: Selects the instances on this node. }
+        - { name: tag, in: query, schema: { type: string }, description: Selects the instances with this tag. }
+      responses:
+        "200":
+          description: Whether there was such a weight.
+          content: { application/json: { schema: { type: boolean } } }
+
+  /v1/rutter/service-ports/:
+    get:
+      operationId: listServicePorts
+      tags: [deployments]
+      summary: List all service ports
+      x-permissions: Shows only services with `service:read`.
+      responses:
+        "200":
+          description: The reserved ports.
+          content:
+            application/json: { schema: { type: array, items: { $ref: "#/components/schemas/ServicePort" } } }
+
+  /v1/rutter/service-ports/{service}:
+    get:
+      operationId: readServicePort
+      tags: [deployments]
+      summary: Read a service port
+      x-permissions: Shows only services with `service:read`.
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+      responses:
+        "200":
+          description: The reserved port, or an empty list.
+          content:
+            application/json: { schema: { type: array, items: { $ref: "#/components/schemas/ServicePort" } } }
+
+    put:
+      operationId: reserveServicePort
+      tags: [deployments]
+      summary: Reserve a service port
+      x-permissions: "`service:write`."
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+        - name: port
+          in: query
+          schema: { type: integer, minimum: 0, maximum: 65535 }
+          description: With the default of 0, the service keeps its port or gets a free one from 22000 to 29999.
+      responses:
+        "200":
+          description: The service has the port.
+          content:
+            application/json:
+              schema:
+                type: object
+                allOf: [{ $ref: "#/components/schemas/ServicePort" }]
+                required: [IsNew]
+                properties:
+                  IsNew: { type: boolean, description: Whether this request has reserved it. }
+        "409":
+          description: The port is taken, the service has another port, or no port is free.
+          content: { text/plain: {} }
+
+    delete:
+      operationId: releaseServicePort
+      tags: [deployments]
+      summary: Release a service port
+      x-permissions: "`service:write`."
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+      responses:
+        "200":
+          description: The service has no reserved port any more.
+          content: { application/json: { schema: { type: boolean } } }
+
+components:
+  schemas:
+    Drain:
+      description: The state of a drain.
+      type: object
+      required: [Instances, Uses, AreLast]
+      properties:
+        Instances:
+          type: array
+          items:
+            type: object
+            required: [Node, ID, Service, IsDraining, Reason]
+            properties:
+              Node: { type: string }
+              ID: { type: string }
+              Service: { type: string }
+              IsDraining: { type: boolean }
+              Reason: { type: string }
+        Uses:
+          description: What still uses the instances. Only `GET` fills it in.
+          type: array
+          items:
+            type: object
+            required: [By, State, Text]
+            properties:
+              By: { type: string, description: "`dns`, a sink as `KIND/NAME`, or a protocol such as `xds`." }
+              State: { type: string, enum: [served, cached, unapplied, connections, unknown] }
+              Connections: { type: integer }
+              Seconds: { type: number, description: How long clients may still use an earlier DNS response. }
+              Text: { type: string, description: A description for people. }
+        AreLast: { type: boolean, description: Whether these are the only instances of their service that are served. }
+
+    WeightRule:
+      description: A weight for the instances that match. An empty `ID`, `Node` or `Tag` matches all instances.
+      type: object
+      required: [Service, ID, Node, Tag, Weight]
+      properties:
+        Service: { type: string }
+        ID: { type: string }
+        Node: { type: string }
+        Tag: { type: string }
+        Weight: { type: integer }
+
+    ServicePort:
+      description: The fixed port at which proxies offer a service.
+      type: object
+      required: [Service, Port]
+      properties:
+        Service: { type: string }
+        Port: { type: integer }

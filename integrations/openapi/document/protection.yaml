@@ -1,0 +1,418 @@
+tags:
+  - name: protection
+    x-displayName: Protecting the cluster
+    description: >-
+      These endpoints manage the gossip keys, the certificate authority, and what servers allow client agents to do.
+
+paths:
+  /v1/rutter/secure:
+    get:
+      operationId: readSecuring
+      tags: [protection]
+      summary: Read how far the cluster is protected
+      x-permissions: "`operator:read`."
+      responses:
+        "200":
+          description: The progress of `rutter operator secure`.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [Next, Members]
+                properties:
+                  Next: { type: [string, "null"], description: The next step; `null` when all steps are done. }
+                  Members:
+                    type: array
+                    items:
+                      type: object
+                      required: [Name, Done]
+                      properties:
+                        Name: { type: string }
+                        Done:
+                          type: array
+                          items: { type: string }
+                          description: The steps that the member has taken.
+
+  /v1/rutter/secure/step/{step}:
+    put:
+      operationId: takeSecuringStep
+      tags: [protection]
+      summary: Take the next step of protection
+      description: This is refused while other datacenters are joined, because it would cut them off.
+      x-permissions: "`acl:write` and `operator:write`."
+      parameters:
+        - name: step
+          in: path
+          required: true
+          schema: { type: string }
+          description: The step that `Next` names. Any other step gives the status 500.
+      responses:
+        "200":
+          description: All members have taken the step.
+
+  /v1/rutter/secure/files/{role}:
+    post:
+      operationId: prepareNode
+      tags: [protection]
+      summary: Get the files for a new node
+      description: The status is 500 until `rutter operator secure` has protected the cluster.
+      x-permissions: "`acl:write` and `operator:write`."
+      parameters:
+        - name: role
+          in: path
+          required: true
+          schema: { type: string, enum: [agent, server] }
+          description: What the new node will be.
+      responses:
+        "200":
+          description: The content of each file by its path. The files contain secrets.
+          content: { application/json: { schema: { type: object, additionalProperties: { type: string } } } }
+
+  /v1/rutter/agents:
+    get:
+      operationId: readAgentRules
+      tags: [protection]
+      summary: Read the rules for client agents
+      x-permissions: "`operator:read`."
+      responses:
+        "200":
+          description: The rules, and the agents that the strictest rules would affect.
+          content: { application/json: { schema: { $ref: "#/components/schemas/AgentRules" } } }
+
+    put:
+      operationId: setAgentRules
+      tags: [protection]
+      summary: Change the rules for client agents
+      x-permissions: "`acl:write`."
+      x-traits: [body]
+      parameters:
+        - name: dry-run
+          in: query
+          schema: { type: boolean }
+          description: Only reports which agents would be affected.
+        - name: force
+          in: query
+          schema: { type: boolean }
+          description: Applies the change even if agents are affected.
+      requestBody:
+        description: A field that you leave out keeps its value. The two cannot both be true.
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Trust: { type: boolean }
+                RequireTokens: { type: boolean }
+      responses:
+        "200":
+          description: The rules that are now in effect.
+          content:
+            application/json:
+              schema:
+                type: object
+                allOf: [{ $ref: "#/components/schemas/AgentRules" }]
+                required: [Applied]
+                properties:
+                  Applied: { type: boolean, description: Whether the change was made. }
+
+  /v1/rutter/shut-out/{node}:
+    put:
+      operationId: shutOut
+      tags: [protection]
+      summary: Shut a client agent out
+      x-permissions: "`acl:write`."
+      parameters:
+        - { name: node, in: path, required: true, schema: { type: string }, description: The name of the node. }
+        - { name: force, in: query, schema: { type: boolean }, description: Also accepts a name that no node has. }
+      responses:
+        "200":
+          description: The servers refuse the node from now on.
+          content: { application/json: { schema: { type: boolean } } }
+        "404":
+          description: No node has this name.
+          content: { text/plain: {} }
+
+    delete:
+      operationId: admit
+      tags: [protection]
+      summary: Admit a node's name again
+      x-permissions: "`acl:write`."
+      parameters:
+        - { name: node, in: path, required: true, schema: { type: string }, description: The name of the node. }
+      responses:
+        "200":
+          description: The name is free. Its former certificates stay invalid.
+          content: { application/json: { schema: { type: boolean } } }
+        "404":
+          description: The node is not shut out.
+          content: { text/plain: {} }
+
+  /v1/operator/keyring:
+    get:
+      operationId: listGossipKeys
+      tags: [protection]
+      summary: List the gossip keys
+      x-permissions: "`keyring:read`."
+      parameters:
+        - name: local-only
+          in: query
+          schema: { type: boolean }
+          description: Asks only the members of this datacenter.
+      responses:
+        "200":
+          description: One entry for the servers of all datacenters, and one for each datacenter.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  required: [WAN, Datacenter, Segment, Keys, PrimaryKeys, NumNodes]
+                  properties:
+                    WAN: { type: boolean }
+                    Datacenter: { type: string }
+                    Segment: { type: string }
+                    Keys:
+                      type: object
+                      additionalProperties: { type: integer }
+                      description: How many members have each key.
+                    PrimaryKeys:
+                      type: object
+                      additionalProperties: { type: integer }
+                      description: How many members encrypt with each key.
+                    NumNodes: { type: integer }
+                    Messages:
+                      type: object
+                      additionalProperties: { type: string }
+                      description: The members whose keys are not known.
+
+    post:
+      operationId: installGossipKey
+      tags: [protection]
+      summary: Install a gossip key
+      x-permissions: "`keyring:write`."
+      x-traits: [body]
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/GossipKey" } } }
+      responses:
+        "200":
+          description: The members accept the key.
+
+    put:
+      operationId: useGossipKey
+      tags: [protection]
+      summary: Encrypt with an installed gossip key
+      x-permissions: "`keyring:write`."
+      x-traits: [body]
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/GossipKey" } } }
+      responses:
+        "200":
+          description: The key is the primary key.
+
+    delete:
+      operationId: removeGossipKey
+      tags: [protection]
+      summary: Remove a gossip key
+      x-permissions: "`keyring:write`."
+      x-traits: [body]
+      requestBody:
+        description: It must not be the primary key.
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/GossipKey" } } }
+      responses:
+        "200":
+          description: The members no longer accept the key.
+
+  /v1/connect/ca/roots:
+    get:
+      operationId: listRoots
+      tags: [protection]
+      summary: List the root certificates
+      description: All endpoints for certificates return 500 while the certificate authority is not enabled.
+      x-permissions: None.
+      x-traits: [dc, consistency, blocking]
+      parameters:
+        - name: pem
+          in: query
+          schema: { type: boolean }
+          description: Returns only the certificates, in PEM. This parameter needs a value.
+      responses:
+        "200":
+          description: The roots.
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Roots" } }
+            application/pem-certificate-chain: {}
+
+  /v1/agent/connect/ca/roots:
+    get:
+      operationId: listLocalRoots
+      tags: [protection]
+      summary: List the root certificates that the agent holds
+      x-permissions: None.
+      x-traits: [blocking]
+      responses:
+        "200":
+          description: The roots, even without a leader.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Roots" } } }
+
+  /v1/agent/connect/ca/leaf/{service}:
+    get:
+      operationId: getCertificate
+      tags: [protection]
+      summary: Get a certificate for a service
+      description: A blocking query returns when the certificate is renewed.
+      x-permissions: "`service:write`."
+      x-traits: [blocking]
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+      responses:
+        "200":
+          description: The certificate with its private key.
+          content:
+            application/json:
+              schema:
+                type: object
+                required:
+                  [SerialNumber, CertPEM, PrivateKeyPEM, Service, ServiceURI, ValidAfter, ValidBefore, CreateIndex,
+                  ModifyIndex]
+                properties:
+                  SerialNumber: { type: string }
+                  CertPEM: { type: string }
+                  PrivateKeyPEM: { type: string }
+                  Service: { type: string }
+                  ServiceURI: { type: string, description: The SPIFFE ID in the certificate. }
+                  ValidAfter: { type: string, format: date-time }
+                  ValidBefore: { type: string, format: date-time }
+                  CreateIndex: { type: integer, minimum: 0, description: The index of its creation. }
+                  ModifyIndex: { type: integer, minimum: 0, description: The index of its last change. }
+
+  /v1/connect/ca/configuration:
+    get:
+      operationId: readAuthority
+      tags: [protection]
+      summary: Read the settings of the certificate authority
+      x-permissions: "`operator:write`."
+      x-traits: [dc]
+      parameters:
+        - name: stale
+          in: query
+          schema: { type: boolean, enum: [true] }
+          description: Responds without asking the leader.
+      responses:
+        "200":
+          description: The settings.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Authority" } } }
+
+    put:
+      operationId: setAuthority
+      tags: [protection]
+      summary: Configure the certificate authority
+      x-permissions: "`operator:write`."
+      x-traits: [dc, body]
+      parameters:
+        - name: cas
+          in: query
+          schema: { type: integer, minimum: 0 }
+          description: Writes only if the stored `ModifyIndex` has this value.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/Authority" } } }
+      responses:
+        "200":
+          description: The settings are stored.
+
+components:
+  schemas:
+    AgentRules:
+      description: What servers allow client agents to do.
+      type: object
+      required: [ACLs, Trust, RequireTokens, ShutOut, Affected]
+      properties:
+        ACLs: { type: boolean, description: Whether ACLs are enabled. }
+        Trust:
+          type: boolean
+          description: >-
+            Whether servers serve agents that send no tokens, and let agents write what their configuration needs.
+        RequireTokens: { type: boolean, description: Whether a client agent needs a token even for its own node. }
+        ShutOut: { type: array, items: { type: string }, description: The nodes that are shut out. }
+        Affected:
+          description: The agents that would lose something, or whose needs are not known.
+          type: array
+          items:
+            type: object
+            required: [Node, Kind, Text]
+            properties:
+              Node: { type: string }
+              Kind: { type: string }
+              Text: { type: string, description: A description for people. }
+
+    GossipKey:
+      description: A key that encrypts gossip.
+      type: object
+      required: [Key]
+      properties:
+        Key: { type: string, contentEncoding: base64, description: "16, 24 or 32 bytes in base64." }
+
+    Roots:
+      description: The certificates that clients should trust.
+      type: object
+      required: [ActiveRootID, TrustDomain, Roots]
+      properties:
+        ActiveRootID: { type: string }
+        TrustDomain: { type: string }
+        Roots:
+          type: array
+          items:
+            type: object
+            required:
+              [ID, Name, SerialNumber, SigningKeyID, ExternalTrustDomain, NotBefore, NotAfter, RootCert,
+              IntermediateCerts, Active, PrivateKeyType, PrivateKeyBits, CreateIndex, ModifyIndex]
+            properties:
+              ID: { type: string }
+              Name: { type: string }
+              SerialNumber: { type: integer, minimum: 0 }
+              SigningKeyID: { type: string }
+              ExternalTrustDomain: { type: string }
+              NotBefore: { type: string, format: date-time }
+              NotAfter: { type: string, format: date-time }
+              RootCert: { type: string, description: In PEM. }
+              IntermediateCerts:
+                type: [array, "null"]
+                items: { type: string }
+                description: The root as its predecessor has signed it.
+              Active: { type: boolean, description: Whether it signs new certificates. }
+              PrivateKeyType: { type: string, enum: [ec, rsa] }
+              PrivateKeyBits: { type: integer }
+              CreateIndex: { type: integer, minimum: 0, description: The index of its creation. }
+              ModifyIndex: { type: integer, minimum: 0, description: The index of its last change. }
+
+    Authority:
+      description: The settings of the certificate authority.
+      type: object
+      properties:
+        Provider: { type: string, enum: [consul] }
+        Config:
+          type: [object, "null"]
+          additionalProperties: true
+          properties:
+            LeafCertTTL:
+              anyOf: [{ $ref: "#/components/schemas/Duration" }, { type: number }]
+              description: How long the certificate of a service is valid.
+            RootCertTTL:
+              anyOf: [{ $ref: "#/components/schemas/Duration" }, { type: number }]
+              description: How long a new root is valid.
+            PrivateKeyType: { type: string, description: "`ec` or `rsa`." }
+            PrivateKeyBits: { anyOf: [{ type: integer }, { type: string }] }
+            PrivateKey: { type: string, description: "Your own, in PEM. It is never returned here." }
+            RootCert: { type: string, description: "Your own, in PEM. It is never returned here." }
+            Rotate: { type: boolean, description: Replaces the root with a new one. }
+        ForceWithoutCrossSigning:
+          type: boolean
+          description: Changes the root even if the old root cannot sign the new one.
+        State: { type: "null" }
+        CreateIndex: { type: integer, minimum: 0, description: The index of its creation. }
+        ModifyIndex: { type: integer, minimum: 0, description: The index of its last change. }

@@ -1,6 +1,6 @@
 //! Manages tokens, policies, roles and logins: by HTTP, by commands, and with the client libraries of other projects.
 
-mod clients;
+pub(crate) mod clients;
 mod commands;
 mod endpoints;
 mod initial_tokens;

@@ -94,6 +94,7 @@ mod mesos_example;
 mod metrics;
 mod monitor;
 mod older_data;
+mod openapi;
 mod patroni;
 mod power_failures;
 mod production_guide;

@@ -36,7 +36,7 @@ fn consuls_go_client_manages_acls_and_logs_in() -> Result<()> {
 }
 
 /// Prints a JWT, and in the following lines the public key that signed it.
-const ISSUE: &str = r#"set -e
+pub(crate) const ISSUE: &str = r#"set -e
 encode() { base64 -w0 | tr '+/' '-_' | tr -d =; }
 openssl genpkey -algorithm ed25519 -out key
 printf %s "$(printf '{"alg":"EdDSA"}' | encode)." > signed

@@ -1,12 +1,15 @@
 //! Builds the manual as a book with mdBook, and checks its links and their anchors with lychee.
 //!
 //! Pages link to the README, to examples and to measurements, and mdBook needs all of them below one directory. So the
-//! book is built from a copy of these files, with the paths that they have in the checkout.
+//! book is built from a copy of these files, with the paths that they have in the checkout. The reference of
+//! the HTTP API is generated into that copy.
+
+mod reference;
 
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use crate::shell::{self, run};
 use crate::tidy::normal;
@@ -21,6 +24,12 @@ const MANUAL: &str = "docs/manual";
 /// The directory whose index lists the subchapters of that index.
 const DECISIONS: &str = "docs/decisions";
 
+/// The page of the manual that gets the reference of the HTTP API as its subchapters.
+const HTTP_GUIDE: &str = "http-api.md";
+
+/// The line of that page that is replaced with links to them.
+const REFERENCE_MARKER: &str = "<!-- chapters of the reference -->";
+
 /// Writes the book to `target/docs/book`. Fails at a broken link; links to other sites are not followed.
 pub fn build() -> Result<()> {
     let mdbook = MDBOOK.install()?.context("mdBook is not installed")?;
@@ -28,6 +37,7 @@ pub fn build() -> Result<()> {
     let root = shell::target_directory()?.join("docs");
     shell::empty_directory(&root)?;
     copy_the_sources(&root)?;
+    add_http_reference(&root.join("src"))?;
     run(Command::new(mdbook).arg("build").arg(&root))?;
 
     let book = root.join("book");
@@ -57,6 +67,34 @@ fn copy_the_sources(root: &Path) -> Result<()> {
     let chapters = read(format!("{MANUAL}/SUMMARY.md"))?;
     let summary = summary(&chapters, &read(format!("{DECISIONS}/README.md"))?);
     std::fs::write(root.join("src/SUMMARY.md"), summary).context("write the summary")
+}
+
+/// Writes the OpenAPI document and its chapters among the copied sources, and lists them in the guide and the summary.
+fn add_http_reference(sources: &Path) -> Result<()> {
+    let manual = sources.join(MANUAL);
+    let json = shell::output(&mut shell::cargo(&["run", "--quiet", "--package=rutter-openapi"]))?;
+    let document = serde_json::from_str(&json).context("parse the OpenAPI document")?;
+    std::fs::write(manual.join("openapi.json"), json).context("write openapi.json")?;
+
+    let guide_entry = format!("]({MANUAL}/{HTTP_GUIDE})\n");
+    let mut entries = guide_entry.clone();
+    let mut links = String::new();
+    for reference::Chapter { title, file, text } in reference::chapters(&document) {
+        std::fs::write(manual.join(&file), text).with_context(|| format!("write {file}"))?;
+        entries += &format!("  - [{title}]({MANUAL}/{file})\n");
+        links += &format!("- [{title}]({file})\n");
+    }
+    links += "- [The OpenAPI document](openapi.json)";
+
+    replace_in_file(&sources.join("SUMMARY.md"), &guide_entry, &entries)?;
+    replace_in_file(&manual.join(HTTP_GUIDE), REFERENCE_MARKER, &links)
+}
+
+fn replace_in_file(path: &Path, old: &str, new: &str) -> Result<()> {
+    let name = path.display();
+    let text = std::fs::read_to_string(path).with_context(|| format!("read {name}"))?;
+    ensure!(text.contains(old), "{name} lacks {old:?}, so the HTTP reference has no place in it");
+    std::fs::write(path, text.replacen(old, new, 1)).with_context(|| format!("write {name}"))
 }
 
 /// The chapters with paths from the root, and each decision below the index of decisions.

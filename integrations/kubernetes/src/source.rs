@@ -4,13 +4,14 @@
 //! |---|---|
 //! | `settings` | reads the block |
 //! | `follow` | lists and watches each namespace, and the Nodes |
-//! | `convert`, `objects` | keep only what is needed of an object |
+//! | `convert`, `objects`, `endpoints` | keep only what is needed of an object |
 //! | `annotations`, `instances` | convert a Service with its slices |
 //! | `known` | keeps the objects, and makes the set of all instances |
 
 mod annotations;
 #[cfg(feature = "kubernetes")]
 mod convert;
+mod endpoints;
 #[cfg(feature = "kubernetes")]
 mod follow;
 mod instances;

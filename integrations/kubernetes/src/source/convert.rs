@@ -2,6 +2,7 @@
 //!
 //! Source: Kubernetes, "EndpointSlices".
 
+use super::endpoints::Endpoints;
 use super::objects::{Endpoint, Key, Kind, Node, Port, Service, Slice, Target};
 use crate::{ANNOTATIONS, Readiness, SINK_LABEL};
 use algorithms::hash::fnv1;
@@ -26,6 +27,13 @@ fn port(name: &Option<String>, number: i32, protocol: &Option<String>) -> Option
         node_port: 0,
         protocol,
     })
+}
+
+/// Most objects have one port, for which `collect` alone would keep room for four.
+fn port_list(ports: impl Iterator<Item = Port>) -> Vec<Port> {
+    let mut list = Vec::from_iter(ports);
+    list.shrink_to_fit();
+    list
 }
 
 pub fn service(given: core::Service) -> Service {
@@ -56,7 +64,7 @@ pub fn service(given: core::Service) -> Service {
 
     Service {
         kind,
-        ports: ports.collect(),
+        ports: port_list(ports),
         external_ips: spec.external_ips.into_iter().flatten().map(Text::from).collect(),
         prefers_v6: spec.ip_families.iter().flatten().next().is_some_and(|it| it == "IPv6"),
         annotations,
@@ -66,16 +74,16 @@ pub fn service(given: core::Service) -> Service {
 
 /// `None` if it belongs to no Service.
 pub fn slice(given: &discovery::EndpointSlice) -> Option<Slice> {
-    let endpoints: Box<[_]> = given.endpoints.iter().filter_map(endpoint).collect();
+    let endpoints: Endpoints = given.endpoints.iter().filter_map(endpoint).collect();
     let ports =
         given.ports.iter().flatten().filter_map(|it| port(&it.name, it.port?, &it.protocol));
 
     Some(Slice {
         service: Text::new(given.labels().get("kubernetes.io/service-name")?),
         version: crate::watched::version(given.metadata.resource_version.as_ref()),
-        ports: ports.collect(),
+        ports: port_list(ports),
         // `endpoint` has dropped the endpoints that have a host name instead of an IP address.
-        has_names: endpoints.len() < given.endpoints.len(),
+        has_names: endpoints.count() < given.endpoints.len(),
         endpoints,
     })
 }
@@ -101,7 +109,7 @@ fn endpoint(given: &discovery::Endpoint) -> Option<Endpoint> {
             .unwrap_or_default(),
         // A short hash is enough, because it only tells a Pod from its replacement with the same name.
         uid: target.and_then(|it| it.uid.as_ref()).map_or(0, |uid| fnv1(uid.as_bytes()) as u32),
-        node: Text::pooled(given.node_name.as_deref().unwrap_or_default()),
+        node: text(&given.node_name),
         zone: text(&given.zone),
         hostname: given.hostname.as_ref().map(|name| Box::new(Text::new(name))),
     })

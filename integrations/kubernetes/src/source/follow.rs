@@ -11,6 +11,7 @@ use crate::watched::{Change, LIST_PERIOD, RETRY, Watched, version};
 use http::StatusCode;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{Node, Service};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Client;
 use kube::api::{Api, ListParams, Resource};
 use rutter_core::{BoxFuture, Diagnostic, Publisher, Source, SystemIdentity};
@@ -165,10 +166,17 @@ impl PartReader {
         };
         let mut services = Watched::list(self.api(&client), None, add).await?;
 
-        let mut node_names = HashSet::new();
-        let add = |object| {
-            if let Some(slice) = convert::slice(&object) {
-                all.slices.insert(key(&object), slice.sharing(&mut node_names));
+        // The locations of deleted Nodes stay in this set until the next list, so at most for `LIST_PERIOD`.
+        let mut locations = HashSet::new();
+        let mut convert_slice = |object: &EndpointSlice| {
+            let mut slice = convert::slice(object)?;
+            slice.endpoints.share_locations(&mut locations);
+            Some(slice)
+        };
+
+        let add = |object: EndpointSlice| {
+            if let Some(slice) = convert_slice(&object) {
+                all.slices.insert(key(&object), slice);
             }
         };
         let mut slices = Watched::list(self.api(&client), None, add).await?;
@@ -190,7 +198,7 @@ impl PartReader {
                     Change::Deleted(it) => Update::Service(key(&it), None),
                 },
                 change = slices.next() => match change? {
-                    Change::Put(it) => Update::Slice(key(&it), convert::slice(&it)),
+                    Change::Put(it) => Update::Slice(key(&it), convert_slice(&it)),
                     Change::Deleted(it) => Update::Slice(key(&it), None),
                 },
                 failure = &mut confirming => return Err(failure),

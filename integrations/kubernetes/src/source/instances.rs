@@ -9,7 +9,8 @@
 //! | ClusterIP, also headless | endpoint | the slice's |
 
 use super::annotations::{self, Annotated, Annotations, DefaultPort};
-use super::objects::{Endpoint, Key, Kind, Node, Port, Service, Slice, Target};
+use super::endpoints::EndpointRef;
+use super::objects::{Key, Kind, Node, Port, Service, Slice};
 use super::settings::{Config, NodeAddress};
 use crate::{ANNOTATIONS, Readiness};
 use model::{
@@ -33,9 +34,6 @@ static META_KEYS: LazyLock<MetaKeys> = LazyLock::new(|| MetaKeys {
     node: "external-k8s-node-name".into(),
     zone: "external-k8s-topology-zone".into(),
 });
-
-/// With how many of a Service's first instances a new one tries to share its details.
-const SHARING_CANDIDATES: usize = 8;
 
 /// The keys of the metadata that consul-k8s gives an instance.
 struct MetaKeys {
@@ -92,8 +90,10 @@ struct Copies<'i> {
 /// An endpoint with its slice, which has the ports.
 #[derive(Clone, Copy)]
 struct InSlice<'i> {
-    endpoint: &'i Endpoint,
+    endpoint: EndpointRef<'i>,
     slice: &'i Slice,
+    /// Tells that slice from the other slices of the Service.
+    slice_index: usize,
 }
 
 /// Makes the instances of one Service.
@@ -228,7 +228,7 @@ impl<'i> Builder<'i> {
         let health = self.health_behind_hosts();
 
         for host in hosts.iter().filter(|it| !it.is_empty()).collect::<BTreeSet<_>>() {
-            let mut instance = self.instance(host, host.clone());
+            let mut instance = self.instance(&self.template, host, host.clone());
             self.set_ports(&mut instance, &self.input.service.ports);
             self.instances.push(listed(instance, health.clone()));
         }
@@ -246,7 +246,7 @@ impl<'i> Builder<'i> {
             return None;
         }
 
-        let mut endpoints = self.input.slices.iter().flat_map(|slice| &slice.endpoints);
+        let mut endpoints = self.input.slices.iter().flat_map(|slice| slice.endpoints.iter());
         if endpoints.any(|endpoint| endpoint.readiness == Readiness::Ready) {
             Some(CheckResult::READY)
         } else {
@@ -260,16 +260,23 @@ impl<'i> Builder<'i> {
         let node_ports = service.ports.iter().map(|it| Port { number: it.node_port, ..it.clone() });
         let node_ports: Vec<_> = node_ports.filter(|it| it.number > 0).collect();
 
-        for (name, Copies { v4, v6 }) in self.endpoints() {
+        let endpoints = self.endpoints();
+        self.instances.reserve_exact(endpoints.len());
+
+        // The endpoints of one slice and zone have the same ports and locality, which are built once and shared.
+        let mut templates = BTreeMap::new();
+
+        for (name, Copies { v4, v6 }) in endpoints {
             let copies = if service.prefers_v6 { [v6, v4] } else { [v4, v6] };
-            let Some(&InSlice { endpoint, slice }) = copies.iter().flatten().next() else {
+            let Some(&InSlice { endpoint, slice, slice_index }) = copies.iter().flatten().next()
+            else {
                 continue;
             };
 
             // The slice of the other family may list a different Pod with the same name, while that Pod is replaced.
             let of_same_pod = copies.iter().flatten().filter(|it| it.endpoint.uid == endpoint.uid);
             let addresses = match nodes {
-                Some(nodes) => self.addresses_of(nodes.get(&endpoint.node)),
+                Some(nodes) => self.addresses_of(nodes.get(&endpoint.location.node)),
                 None => of_same_pod.map(|it| it.endpoint.address).collect(),
             };
             let Some(address) = addresses.first() else {
@@ -278,19 +285,20 @@ impl<'i> Builder<'i> {
                 continue;
             };
 
-            let mut instance = self.instance(&name, address.to_string().into());
+            let zone = &endpoint.location.zone;
             let ports = if nodes.is_some() { &node_ports } else { &slice.ports };
-            if !self.set_ports(&mut instance, ports) {
+            let template = templates
+                .entry((slice_index, zone))
+                .or_insert_with(|| self.endpoint_template(ports, zone));
+            let Some(template) = template else {
                 self.skipped
                     .insert("their Pods lack the default port; see the Service's targetPort");
                 continue;
-            }
-            describe(&mut instance, endpoint, &addresses);
+            };
 
-            // Endpoints of one zone mostly have the same details.
-            for other in self.instances.iter().take(SHARING_CANDIDATES) {
-                instance.details.share(&other.registration.instance.details);
-            }
+            let mut instance = self.instance(template, &name, address.to_string().into());
+            let target_name = if endpoint.is_pod() { name } else { endpoint.target_name() };
+            describe(&mut instance, &endpoint, &target_name, &addresses);
 
             let check = match endpoint.readiness {
                 Readiness::Ready => CheckResult::READY,
@@ -301,19 +309,33 @@ impl<'i> Builder<'i> {
         }
     }
 
+    /// The Service's template with these ports and this zone. `None` if the default port is missing.
+    fn endpoint_template(&self, ports: &[Port], zone: &Text) -> Option<Instance> {
+        let mut template = self.template.clone();
+        if !self.set_ports(&mut template, ports) {
+            return None;
+        }
+
+        if !zone.is_empty() {
+            let locality = Locality { availability_zone: zone.clone(), ..Locality::default() };
+            template.locality = Some(Box::new(locality));
+        }
+        Some(template)
+    }
+
     /// The endpoints of all slices, by [`endpoint_name`]. If several slices of one family list an endpoint, the newest wins.
     fn endpoints(&mut self) -> BTreeMap<Text, Copies<'i>> {
         let mut slices = self.input.slices.clone();
         slices.sort_by_key(|it| it.version);
 
         let mut all = BTreeMap::<_, Copies<'_>>::new();
-        for slice in slices {
+        for (slice_index, slice) in slices.into_iter().enumerate() {
             if slice.has_names {
                 self.skipped.insert("a slice has host names, which Kubernetes gives no meaning");
             }
-            for endpoint in &slice.endpoints {
-                let copies = all.entry(endpoint_name(endpoint, slice)).or_default();
-                let copy = Some(InSlice { endpoint, slice });
+            for endpoint in slice.endpoints.iter() {
+                let copies = all.entry(endpoint_name(&endpoint, slice)).or_default();
+                let copy = Some(InSlice { endpoint, slice, slice_index });
                 match endpoint.address {
                     IpAddr::V4(_) => copies.v4 = copy,
                     IpAddr::V6(_) => copies.v6 = copy,
@@ -335,19 +357,18 @@ impl<'i> Builder<'i> {
 
         let prefers_v6 = self.input.service.prefers_v6;
         let is_served = |is_v6: &bool| {
-            self.input
-                .slices
-                .iter()
-                .any(|it| it.endpoints.first().is_some_and(|it| it.address.is_ipv6() == *is_v6))
+            self.input.slices.iter().any(|it| {
+                it.endpoints.iter().next().is_some_and(|it| it.address.is_ipv6() == *is_v6)
+            })
         };
         let families = [prefers_v6, !prefers_v6].into_iter().filter(is_served);
         families.filter_map(|is_v6| all.iter().find(|it| it.is_ipv6() == is_v6).copied()).collect()
     }
 
-    fn instance(&self, name: &str, address: Text) -> Instance {
+    fn instance(&self, template: &Instance, name: &str, address: Text) -> Instance {
         let Key { namespace, name: service } = self.input.key;
-        let id = format!("{}:{namespace}:{service}:{name}", self.config.name);
-        Instance { id: id.as_str().into(), address, ..self.template.clone() }
+        let id = [self.config.name.as_str(), namespace.as_str(), service.as_str(), name].join(":");
+        Instance { id: id.as_str().into(), address, ..template.clone() }
     }
 
     /// Gives an instance these ports, in the Service's order. Returns `false` if the default port is missing, because its
@@ -400,10 +421,9 @@ impl<'i> Builder<'i> {
 }
 
 /// The end of an instance's id: the name of its Pod, or else its address and lowest port.
-fn endpoint_name(endpoint: &Endpoint, slice: &Slice) -> Text {
-    let Target { kind, name } = &endpoint.target;
-    if kind.as_str() == "Pod" && !name.is_empty() {
-        return name.clone();
+fn endpoint_name(endpoint: &EndpointRef<'_>, slice: &Slice) -> Text {
+    if endpoint.is_pod() {
+        return endpoint.target_name();
     }
 
     let port = slice.ports.iter().map(|it| it.number).min().unwrap_or(0);
@@ -411,28 +431,33 @@ fn endpoint_name(endpoint: &Endpoint, slice: &Slice) -> Text {
 }
 
 /// Adds what an endpoint says about its Pod.
-fn describe(instance: &mut Instance, endpoint: &Endpoint, addresses: &[IpAddr]) {
+fn describe(
+    instance: &mut Instance,
+    endpoint: &EndpointRef<'_>,
+    target_name: &Text,
+    addresses: &[IpAddr],
+) {
     let keys = &*META_KEYS;
     let facts = [
-        (&keys.target_kind, &endpoint.target.kind),
-        (&keys.target_name, &endpoint.target.name),
-        (&keys.node, &endpoint.node),
-        (&keys.zone, &endpoint.zone),
+        (&keys.target_kind, endpoint.target_kind()),
+        (&keys.target_name, target_name),
+        (&keys.node, &endpoint.location.node),
+        (&keys.zone, &endpoint.location.zone),
     ];
-    let facts = facts.into_iter().filter(|(_, value)| !value.is_empty());
-    let meta = instance.meta.iter().flatten().chain(facts);
-    instance.meta = Some(meta.map(|(key, value)| (key.clone(), value.clone())).collect());
+
+    let common = instance.meta.take().unwrap_or_default();
+    let mut meta = Vec::with_capacity(common.len() + facts.len());
+    meta.extend_from_slice(common.pairs());
+    for (key, value) in facts {
+        if !value.is_empty() {
+            meta.push((key.clone(), value.clone()));
+        }
+    }
+    instance.meta = Some(meta.into_iter().collect());
 
     // As a tag, the host name gives the Pod a name in DNS, such as `db-0.db-shop.service.consul`.
-    if let Some(hostname) = endpoint.hostname.as_deref() {
+    if let Some(hostname) = endpoint.hostname() {
         instance.tags = instance.tags.iter().chain([hostname]).cloned().collect();
-    }
-
-    if !endpoint.zone.is_empty() {
-        instance.locality = Some(Box::new(Locality {
-            availability_zone: endpoint.zone.clone(),
-            ..Locality::default()
-        }));
     }
 
     if addresses.len() > 1 {
@@ -453,7 +478,7 @@ fn describe(instance: &mut Instance, endpoint: &Endpoint, addresses: &[IpAddr]) 
 pub fn listed(instance: Instance, result: Option<CheckResult>) -> Listed {
     let check = |CheckResult { status, output }| {
         let namespace = Key::in_id(instance.id.as_str()).unwrap_or_default().namespace;
-        let id = format!("{namespace}/{}", instance.id);
+        let id = [namespace.as_str(), instance.id.as_str()].join("/");
         vec![Check {
             id: id.as_str().into(),
             name: CHECK_NAME.clone(),

@@ -1,8 +1,9 @@
 //! What the source keeps of Services, EndpointSlices and Nodes.
 
+use super::endpoints::Endpoints;
 use crate::Readiness;
 use model::Text;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -58,12 +59,12 @@ pub struct Slice {
     /// Higher for a slice that was written later.
     pub version: u64,
     pub ports: Vec<Port>,
-    pub endpoints: Box<[Endpoint]>,
+    pub endpoints: Endpoints,
     /// Whether it has endpoints without an IP address, which are left out.
     pub has_names: bool,
 }
 
-/// An endpoint in a slice.
+/// An endpoint of a slice, before it is stored in [`Endpoints`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Endpoint {
     pub address: IpAddr,
@@ -114,19 +115,6 @@ impl Key {
 impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.namespace, self.name)
-    }
-}
-
-impl Slice {
-    /// Lets its endpoints share the names of their Nodes with those of other slices.
-    pub fn sharing(mut self, nodes: &mut HashSet<Text>) -> Slice {
-        for Endpoint { node, .. } in &mut self.endpoints {
-            match nodes.get(node) {
-                Some(known) => node.share(known),
-                None => _ = nodes.insert(node.clone()),
-            }
-        }
-        self
     }
 }
 

@@ -8,7 +8,9 @@ use std::hash::{BuildHasher, RandomState};
 #[derive(Default)]
 pub struct Counts {
     hasher: RandomState,
-    counts: HashMap<u64, u32>,
+    hashes: HashSet<u64>,
+    /// How many further instances have an id. Few ids repeat, and a count beside each hash would double the memory.
+    repeats: HashMap<u64, u32>,
 }
 
 /// Instances by their folded node and id.
@@ -21,21 +23,26 @@ pub struct Keys {
 impl Counts {
     /// The number of different ids.
     pub fn len(&self) -> usize {
-        self.counts.len()
+        self.hashes.len()
     }
 
     pub fn contains(&self, id: &InstanceId) -> bool {
-        self.counts.contains_key(&self.hasher.hash_one(id.fold()))
+        self.hashes.contains(&self.hasher.hash_one(id.fold()))
     }
 
     pub fn add(&mut self, id: &InstanceId) {
-        *self.counts.entry(self.hasher.hash_one(id.fold())).or_default() += 1;
+        let hash = self.hasher.hash_one(id.fold());
+        if !self.hashes.insert(hash) {
+            *self.repeats.entry(hash).or_default() += 1;
+        }
     }
 
     pub fn subtract(&mut self, id: &InstanceId) {
         let hash = self.hasher.hash_one(id.fold());
-        if let Some(count @ 2..) = self.counts.remove(&hash) {
-            self.counts.insert(hash, count - 1);
+        match self.repeats.remove(&hash) {
+            None => _ = self.hashes.remove(&hash),
+            Some(1) => {}
+            Some(repeats) => _ = self.repeats.insert(hash, repeats - 1),
         }
     }
 }

@@ -38,8 +38,16 @@ impl SetWriter {
         let mut old = Vec::new();
         let mut new = Vec::new();
         for (_, before, after) in set.changes(earlier) {
-            old.extend(before.map(Item::whole));
-            new.extend(after.map(Item::whole));
+            let mut before = before.map(Item::whole);
+            let mut after = after.map(Item::whole);
+
+            // Instances that recipes have just made can be trimmed without a copy.
+            if let (Some(Cow::Owned(before)), Some(Cow::Owned(after))) = (&mut before, &mut after) {
+                trim_unchanged(&mut before.instances, &mut after.instances);
+            }
+
+            old.extend(before);
+            new.extend(after);
         }
 
         let frees_kept = !self.kept.is_empty()
@@ -109,7 +117,7 @@ impl SetWriter {
     fn count_ids(&mut self, old: Items<'_>, new: Items<'_>) -> bool {
         old.iter().flat_map(|item| item.ids()).for_each(|id| self.ids.subtract(&id));
 
-        // At this point, only the ids of unchanged items are counted.
+        // At this point, only the ids of unchanged instances are counted.
         let mut all = old.iter().chain(new).flat_map(|item| item.ids());
         let is_alone = all.all(|id| !self.ids.contains(&id) && !self.kept.contains(&id));
 
@@ -197,4 +205,18 @@ impl SetWriter {
         }
         Ok(removals)
     }
+}
+
+/// Drops the instances with which both lists begin and end, so that they are treated like unchanged items.
+///
+/// Usually one of a service's many instances has changed, and finding the others in the catalog is most of a pass.
+fn trim_unchanged(old: &mut Vec<Listed>, new: &mut Vec<Listed>) {
+    while !old.is_empty() && old.last() == new.last() {
+        old.pop();
+        new.pop();
+    }
+
+    let common = old.iter().zip(new.iter()).take_while(|(old, new)| old == new).count();
+    old.drain(..common);
+    new.drain(..common);
 }

@@ -45,7 +45,8 @@ impl Handover {
     /// The published set without the changes that are delayed.
     pub fn filter(&mut self, set: &Arc<Set>, reads: u64, now: Instant) -> Arc<Set> {
         let (last, last_reads) = std::mem::replace(&mut self.last, (Arc::clone(set), reads));
-        let olds = set.changes(&last).filter_map(|(key, old, _)| Some((key, old?, old?.whole())));
+        let changes = Vec::from_iter(set.changes(&last));
+        let olds = changes.iter().filter_map(|&(key, old, _)| Some((key, old?, old?.whole())));
         let olds = Vec::from_iter(
             olds.map(|(key, old, whole)| (key, old, Vec::from_iter(counts(&whole)))),
         );
@@ -59,7 +60,7 @@ impl Handover {
             );
         }
         self.add(olds.into_iter().flat_map(|(.., counts)| counts), -1);
-        for new in set.changes(&last).filter_map(|(.., new)| new) {
+        for new in changes.iter().filter_map(|&(.., new)| new) {
             self.add(counts(&new.whole()), 1);
         }
         let is_empty =
@@ -108,7 +109,7 @@ fn counts(item: &Item) -> impl Iterator<Item = (Service, Count)> {
             .checks
             .iter()
             .any(|check| check.definition.is_none() && check.status == Status::Critical);
-        ((Text::EMPTY, it.instance.service.as_str().into()), count(it.instance.phase, fails))
+        ((Text::EMPTY, it.instance.service.text().clone()), count(it.instance.phase, fails))
     });
     plain.chain(item.services.iter().flat_map(move |of| {
         of.instances.iter().map(move |it| (of.service.key(), count(it.phase, false)))

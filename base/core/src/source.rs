@@ -17,7 +17,7 @@ pub use cloud_map::{
     CloudMapInstance, CloudMapSet, ConsulName, NamedService, ServiceInstances, ServiceRef,
 };
 pub use publisher::{Earlier, Published, Publisher, publishing};
-pub use recipe::Recipe;
+pub use recipe::{CachedInstances, Recipe};
 pub use set::{Ends, Item, Part, Set, Unread};
 
 /// Something outside of the catalog that lists instances, such as a directory of files or an

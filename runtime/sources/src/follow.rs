@@ -91,6 +91,8 @@ pub struct SetWriter {
     /// Whether the last full pass needed nothing that a pass of changes lacks, and left nothing undone; true before the first.
     is_simple: bool,
     review: Option<review::Review>,
+    /// `None` if a review must compare all items.
+    baseline: Option<review::Baseline>,
     /// When the next full pass is due in any case, and the wait after one that fails.
     due: Instant,
     retry: Backoff,
@@ -161,6 +163,7 @@ impl SetWriter {
             compared: (0, Instant::now()),
             is_simple: true,
             review: None,
+            baseline: None,
             due: Instant::now(),
             retry: Backoff::new(FIRST_RETRY, FULL_PASS),
             probed: None,
@@ -277,6 +280,7 @@ impl SetWriter {
     async fn full_pass(&mut self, set: Arc<Set>, reads: u64) -> ControlFlow<()> {
         let began = Instant::now();
         self.review = None;
+        self.baseline = None;
 
         let passed = async {
             let mut progress = self.pass(&set, reads).await?;

@@ -13,7 +13,6 @@ use rutter_core::{
     Application, BoxFuture, Candidacy, CatalogAccess, Credential, EventError, Inbox, Leases,
     NoLeases, Prober, Published, RunsOn, Set, SourceReport, Sources, sink_of,
 };
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -239,8 +238,6 @@ impl Followed {
         let wrong = set.map(Set::diagnostics).unwrap_or_default();
         let obstacle = self.runs_on.borrow().obstacle().cloned();
         let failure = published.failure_or_delay();
-        let faults: BTreeSet<_> =
-            set.into_iter().flat_map(Set::items).flat_map(|item| &item.faults).collect();
         let diagnostics =
             obstacle.iter().chain(&failure).chain(&wrong).chain(&progress.diagnostics);
         let owned = view.owned(Tenant::DEFAULT, &self.owner);
@@ -256,7 +253,7 @@ impl Followed {
             is_failing: published.failure.is_some() || obstacle.is_some(),
             is_stale: published.is_overdue(published.read_at),
             parts: published.parts(),
-            faults: faults.into_iter().cloned().collect(),
+            faults: set.map(Set::faults).unwrap_or_default(),
             listed: set.map_or(0, |set| set.listed()),
             in_catalog: owned.map_or(0, |owned| owned.instances),
             held: progress.held,

@@ -50,6 +50,16 @@ impl TokenLimit {
         }
     }
 
+    /// Whether the limit allows the instances of a service, as long as they are not proxies.
+    pub(crate) fn permits(&self, view: &View, service: &ServiceName) -> bool {
+        if self.token.is_anonymous() {
+            return true;
+        }
+
+        let instance = Instance { service: service.clone(), ..Instance::default() };
+        Denied::unless(view, &self.token, |token| token.require_for_instance(&instance)).is_ok()
+    }
+
     pub(crate) fn gate<'v>(&'v self, view: &'v View, owner: &'v Owner) -> Gate<'v> {
         Gate { limit: self, view, owner, verdicts: BTreeMap::new(), diagnostics: Vec::new() }
     }

@@ -21,6 +21,7 @@ const MAX_ENDS: usize = 1_000_000;
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Set {
     items: OrdMap<Text, Shared>,
+    totals: Totals,
     /// The parts that are read separately, and those that cannot be read, by what they are, such as `cluster prod`.
     pub parts: BTreeMap<Text, Part>,
     /// The errors that belong to no item.
@@ -81,6 +82,30 @@ pub struct Ends {
 #[derive(Debug, Clone)]
 struct Shared(Arc<Item>);
 
+/// Sums over all items. The state of a source is reported every second, which should not need a visit to each item.
+#[derive(Debug, Clone, PartialEq, Default)]
+struct Totals {
+    /// The instances outside of Cloud Map.
+    instances: usize,
+    cloud_map_services: usize,
+    /// The diagnostics, including the faults.
+    diagnostics: usize,
+}
+
+impl Totals {
+    fn add(&mut self, item: &Item) {
+        self.instances += item.count();
+        self.cloud_map_services += item.services.len();
+        self.diagnostics += item.all_diagnostics().count();
+    }
+
+    fn subtract(&mut self, item: &Item) {
+        self.instances -= item.count();
+        self.cloud_map_services -= item.services.len();
+        self.diagnostics -= item.all_diagnostics().count();
+    }
+}
+
 impl Set {
     /// Replaces the item with this key; an empty one is removed. Its instances no longer count as ended.
     pub fn put(&mut self, key: &Text, item: Item) {
@@ -90,11 +115,21 @@ impl Set {
                 self.given_up.remove(&id);
             }
         }
-        match self.item(key) {
-            Some(known) if *known == item => {}
-            None if item == Item::default() => {}
-            Some(_) if item == Item::default() => drop(self.items.remove(key)),
-            _ => drop(self.items.insert(key.clone(), Shared(Arc::new(item)))),
+        if self.item(key) == Some(&item) {
+            return;
+        }
+
+        self.totals.add(&item);
+        let old = if item != Item::default() {
+            self.items.insert(key.clone(), Shared(Arc::new(item)))
+        } else if self.items.contains_key(key) {
+            self.items.remove(key)
+        } else {
+            // Even the removal of an absent key may copy nodes that the map shares with its clones.
+            None
+        };
+        if let Some(Shared(old)) = old {
+            self.totals.subtract(&old);
         }
     }
 
@@ -138,11 +173,15 @@ impl Set {
 
     /// The number of all instances.
     pub fn listed(&self) -> usize {
+        if self.totals.cloud_map_services == 0 {
+            return self.totals.instances;
+        }
+
         // Several items may have the same one, as the tasks behind a load balancer do.
         let services = self.items().flat_map(|item| &item.services);
         let members =
             services.flat_map(|of| of.instances.iter().map(|it| (&it.id, of.service.key())));
-        self.items().map(Item::count).sum::<usize>() + members.collect::<BTreeSet<_>>().len()
+        self.totals.instances + members.collect::<BTreeSet<_>>().len()
     }
 
     /// All errors, each once.
@@ -150,10 +189,20 @@ impl Set {
         let mut seen = BTreeSet::new();
         self.notes
             .iter()
-            .chain(self.items().flat_map(Item::all_diagnostics))
+            .chain(self.items().flat_map(Item::all_diagnostics).take(self.totals.diagnostics))
             .filter(|it| seen.insert(*it))
             .cloned()
             .collect()
+    }
+
+    /// The faults of all items, each once and in sorted order.
+    pub fn faults(&self) -> Vec<(Text, Diagnostic)> {
+        if self.totals.diagnostics == 0 {
+            return Vec::new();
+        }
+
+        let faults: BTreeSet<_> = self.items().flat_map(|item| &item.faults).collect();
+        faults.into_iter().cloned().collect()
     }
 
     /// Whether the instances of any part are not all known.
@@ -204,7 +253,7 @@ impl Item {
 
     /// The number of its instances outside of Cloud Map.
     pub fn count(&self) -> usize {
-        self.recipe.as_ref().map_or(self.instances.len(), |it| it.count)
+        self.recipe.as_ref().map_or(self.instances.len(), Recipe::count)
     }
 
     /// The ids of all its instances.

@@ -7,7 +7,7 @@ use super::instances::{self, CheckResult, Converted, Input, listed};
 use super::objects::{Key, Node, Objects, Service, Slice};
 use super::settings::{Config, Part};
 use model::{Folded, Instance, Row, ServiceName, Text};
-use rutter_core::{Diagnostic, Item, Listed, Recipe, Set, Unread};
+use rutter_core::{CachedInstances, Diagnostic, Item, Listed, Recipe, Set, Unread};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +18,9 @@ const STALE: &str = "the API server cannot be read; see `rutter sources`";
 
 /// The most Services that the report of a shared name lists.
 const MAX_REPORTED: usize = 10;
+
+/// The most instances in [`Recent`]. The recipes of further Services run each time.
+const MAX_RECENT: usize = 1000;
 
 /// What a reader of a part reports. An object is `None` if it was deleted.
 #[derive(Debug)]
@@ -52,6 +55,23 @@ enum Cause {
     Changed,
 }
 
+/// The old and new instances of the Services that the last set has changed. The loop that writes the catalog reads them
+/// several times, and would otherwise convert their Service each time.
+#[derive(Default)]
+struct Recent {
+    cached: Vec<Arc<CachedInstances>>,
+    instances: usize,
+}
+
+impl Recent {
+    fn keep(&mut self, recipe: &Recipe, instances: Vec<Listed>) {
+        if self.instances + instances.len() <= MAX_RECENT {
+            self.instances += instances.len();
+            self.cached.push(recipe.cache(instances));
+        }
+    }
+}
+
 /// What is known of a cluster.
 pub struct Known {
     config: Arc<Config>,
@@ -70,6 +90,7 @@ pub struct Known {
     derived: BTreeSet<(Folded, Key)>,
     /// The Services to convert again.
     changed: BTreeMap<Key, Cause>,
+    recent: Recent,
     set: Set,
 }
 
@@ -95,6 +116,7 @@ impl Known {
             earlier: by_service,
             derived: BTreeSet::new(),
             changed: BTreeMap::new(),
+            recent: Recent::default(),
             set: Set::default(),
         }
     }
@@ -206,6 +228,7 @@ impl Known {
     pub fn set(&mut self, now: Duration) -> Option<Set> {
         self.update_staleness(now);
 
+        self.recent = Recent::default();
         self.set.ended.expire(now);
         for (key, cause) in std::mem::take(&mut self.changed) {
             self.convert(&key, cause);
@@ -312,10 +335,8 @@ impl Known {
         }
 
         let old_name = last_name.map(|name| name.fold());
-        let new_name = match item.instances.first() {
-            Some(first) if is_derived => Some(first.registration.instance.service.fold()),
-            _ => None,
-        };
+        let name = item.instances.first().map(|it| it.registration.instance.service.clone());
+        let new_name = if is_derived { name.as_ref().map(ServiceName::fold) } else { None };
         let count = item.instances.len();
         debug!(
             source = self.config.name,
@@ -326,14 +347,18 @@ impl Known {
             "Kubernetes Service is converted"
         );
 
+        if let Some(recipe) = self.set.item(&item_key).and_then(|it| it.recipe.as_ref())
+            && let Some(before) = before
+        {
+            self.recent.keep(recipe, before.into_owned().instances);
+        }
+
         // To save memory, the set has only a recipe for instances that follow from the Service and its slices alone.
         let is_reproducible = is_known && !is_stale && !uses_nodes;
-        if let Some(convert) = converter
-            && is_reproducible
-            && count > 0
-        {
-            item.instances = Vec::new();
-            item.recipe = Some(Recipe::new(count, move || convert(None).item.instances));
+        if is_reproducible && let Some((convert, name)) = converter.zip(name) {
+            let recipe = Recipe::new(name, count, move || convert(None).item.instances);
+            self.recent.keep(&recipe, std::mem::take(&mut item.instances));
+            item.recipe = Some(recipe);
         }
 
         self.set.ended.extend(ended);
@@ -376,6 +401,11 @@ impl Known {
 
     /// Records the derived name of a Service, and checks both its old and its new name for collisions.
     fn rename(&mut self, key: &Key, old: Option<Folded>, new: Option<Folded>) {
+        let is_recorded = |name: &Folded| self.derived.contains(&(name.clone(), key.clone()));
+        if old == new && new.as_ref().is_some_and(is_recorded) {
+            return;
+        }
+
         if let Some(old) = &old {
             self.derived.remove(&(old.clone(), key.clone()));
         }

@@ -2,11 +2,14 @@
 //! and need memory for a second copy of the set.
 //!
 //! A review writes nothing. At the first difference it ends, and a full pass follows.
+//!
+//! Running every recipe would cost more than all changes between two reviews. So a review skips the recipes whose
+//! service has not changed in the catalog since the [`Baseline`].
 
 use super::{FULL_PASS, Matched, SetWriter, diagnostics};
 use crate::place::Places;
-use catalog::View;
-use model::Text;
+use catalog::{Holdings, ServiceKey, View};
+use model::{Index, Tenant, Text};
 use reconcile::{Desired, doctor};
 use rutter_core::{Item, Set};
 use std::borrow::Cow;
@@ -21,10 +24,33 @@ pub(super) const LARGE: usize = 2000;
 const STEP: usize = 200;
 const PAUSE: Duration = Duration::from_millis(20);
 
+/// The most items of a step, including those that it skips.
+const STEP_ITEMS: usize = 2000;
+
+/// How long reviews may skip items. After that, one compares all of them, because a service's index does not show every
+/// difference: for example, a new owner of its node leaves it as it is.
+const SKIP_PERIOD: Duration = Duration::from_secs(600);
+
+/// The source's rows are known to be right in every service that has not changed after this index.
+#[derive(Clone, Copy)]
+pub(super) struct Baseline {
+    index: Index,
+    expires: Instant,
+}
+
+impl Baseline {
+    /// The baseline that a comparison of all items gives.
+    pub(super) fn new(view: &View) -> Baseline {
+        Baseline { index: view.index(), expires: Instant::now() + SKIP_PERIOD }
+    }
+}
+
 /// A review in progress.
 pub(super) struct Review {
     /// The set and the catalog at its start.
     began: Matched,
+    /// The next baseline, if it finds no difference.
+    baseline: Baseline,
     /// The key of the next item.
     next: Text,
     /// When the next step is due.
@@ -44,10 +70,18 @@ impl SetWriter {
         let now = Instant::now();
         self.compared = (reads, now + FULL_PASS);
         self.due = now + FULL_PASS;
-        if !self.is_matched(view, set) {
-            let began = Matched { set: Arc::clone(set), tables: view.tables() };
-            self.review.get_or_insert(Review { began, next: Text::EMPTY, due: now });
+        if self.review.is_some() || self.is_matched(view, set) {
+            return;
         }
+
+        self.baseline = self.baseline.filter(|it| now < it.expires);
+        let baseline = match self.baseline {
+            Some(last) => Baseline { index: view.index(), ..last },
+            None => Baseline::new(view),
+        };
+
+        let began = Matched { set: Arc::clone(set), tables: view.tables() };
+        self.review = Some(Review { began, baseline, next: Text::EMPTY, due: now });
     }
 
     /// Takes the next step, if one is due. Returns false if a full pass must follow.
@@ -56,8 +90,11 @@ impl SetWriter {
             return true;
         };
         let mut rest = set.items_from(review.next.clone());
-        let items = next_items(&mut rest.by_ref().map(|(_, item)| item), STEP);
-        let compared = self.compare_items(&self.access.reader.view(), set, &[], &items, &[]);
+        let view = self.access.reader.view();
+        let candidates = rest.by_ref().take(STEP_ITEMS).map(|(_, item)| item);
+        let items = next_items(&mut candidates.filter(|item| !self.can_skip(&view, item)), STEP);
+
+        let compared = self.compare_items(&view, set, &[], &items, &[]);
         let Ok(Some((desired, commands))) = compared else { return false };
         if !commands.is_empty() || !is_unremarkable(&desired) {
             return false;
@@ -67,9 +104,28 @@ impl SetWriter {
                 self.review =
                     Some(Review { next: next.clone(), due: Instant::now() + PAUSE, ..review });
             }
-            None => self.matched = Some(review.began),
+            None => {
+                self.matched = Some(review.began);
+                self.baseline = Some(review.baseline);
+            }
         }
         true
+    }
+
+    /// Whether an item has a recipe whose service is unchanged since the baseline, and is still permitted.
+    fn can_skip(&self, view: &View, item: &Item) -> bool {
+        let (Some(baseline), Some(recipe)) = (self.baseline, &item.recipe) else { return false };
+
+        // Only a server is sure to have the index of every service.
+        if !matches!(view.holdings(), Holdings::Everything) {
+            return false;
+        }
+
+        let service = ServiceKey::new(Tenant::DEFAULT, recipe.service());
+        let Ok(mark) = view.service_mark(&service) else { return false };
+        mark.count > 0
+            && mark.health <= baseline.index
+            && self.limit.permits(view, recipe.service())
     }
 }
 

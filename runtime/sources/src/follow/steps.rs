@@ -45,8 +45,14 @@ impl SetWriter {
         let view = self.access.reader.current(Consistency::Default).await?;
         nodes.retain(|key| matches!(view.node_row(key), Ok(Some(row)) if row.owner == self.owner));
         let owned = view.owned(Tenant::DEFAULT, &self.owner);
-        Ok(owned.is_ok_and(|it| {
+        let is_matched = owned.is_ok_and(|it| {
             (it.nodes, it.instances, it.checks) == (nodes.len(), instances, checks)
-        }))
+        });
+
+        // If a client had replaced or removed a row during the steps, the source would own fewer rows.
+        if is_matched {
+            self.baseline = Some(review::Baseline::new(&view));
+        }
+        Ok(is_matched)
     }
 }

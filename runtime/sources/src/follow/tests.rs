@@ -424,7 +424,7 @@ fn with_recipes(items: std::ops::Range<usize>, made: &Arc<AtomicUsize>) -> Arc<S
             Listed { host: format!("10.0.{}.1", item / 100).into(), registration }
         };
         let made = Arc::clone(made);
-        let recipe = Some(Recipe::new(10, move || {
+        let recipe = Some(Recipe::new("db".into(), 10, move || {
             made.fetch_add(10, Ordering::Relaxed);
             (0..10).map(listed).collect()
         }));
@@ -466,4 +466,52 @@ async fn a_large_set_with_recipes_is_made_whole_only_if_rows_must_be_removed() {
             (times * items * 10, writes)
         );
     }
+}
+
+/// An item whose recipe makes an instance `web-PORT` for each of these ports.
+fn web_recipe(ports: &'static [i64]) -> Item {
+    let listed = |&port: &i64| {
+        let id = InstanceId::new(format!("web-{port}"));
+        let instance = Instance { id, service: "web".into(), port, ..Instance::default() };
+        let registration = Registration { instance, checks: Vec::new(), token: None };
+        Listed { host: "10.0.9.1".into(), registration }
+    };
+
+    let make = move || ports.iter().map(listed).collect();
+    Item { recipe: Some(Recipe::new("web".into(), ports.len(), make)), ..Item::default() }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_recipes_of_changed_services_run_again() {
+    let mut source = followed();
+    let made = Arc::default();
+    let mut set = Set::clone(&with_recipes(0..200, &made));
+    source.publisher.publish(set.clone());
+    source.progress.changed().await.expect("the loop runs");
+    made.store(0, Ordering::Relaxed);
+
+    let reader = source.catalog.access().reader;
+    let ports_of = |service: &str| {
+        let view = reader.view();
+        let key = catalog::ServiceKey::new(Tenant::DEFAULT, &service.into());
+        let offers = view.service(&key).expect("all is held");
+        Vec::from_iter(offers.iter().map(|offer| offer.instance.port))
+    };
+
+    let versions: [&[i64]; 5] = [&[1, 2, 4], &[1, 3, 4], &[1, 3], &[3], &[2, 3, 4]];
+    for ports in versions {
+        set.ended.extend((1..=4).map(|port| InstanceId::new(format!("web-{port}"))));
+        set.put(&"web".into(), web_recipe(ports));
+        source.publisher.change(set.clone());
+
+        tokio::time::sleep(FULL_PASS + Duration::from_secs(1)).await;
+        assert_eq!(ports_of("web"), ports);
+        assert_eq!(set.listed(), 2000 + ports.len());
+    }
+    assert_eq!(made.load(Ordering::Relaxed), 0);
+
+    source.catalog.write(vec![Command::RemoveInstance("ip-10-0-0-1".into(), "db-7-7".into())]);
+    assert_eq!(ports_of("db").len(), 1999);
+    tokio::time::sleep(FULL_PASS + Duration::from_secs(1)).await;
+    assert_eq!(ports_of("db").len(), 2000);
 }

@@ -263,6 +263,23 @@ fn the_newest_registration_of_a_service_defines_its_labels() {
     assert_eq!(label(vec![port("a", "1"), port("b", "2"), port("a", "3")]), "3");
 }
 
+/// An HTTP check in the definition would switch the service's port from mode `tcp` to `http`.
+#[test]
+fn the_http_check_of_a_service_is_not_part_of_its_definition() {
+    let details = model::CheckDetails { kind: "http".into(), ..Default::default() };
+    let http_check = Command::PutCheck(Box::new(model::Check {
+        node: "n1".into(),
+        id: model::CheckId::new("service:web-1"),
+        instance: "web-1".into(),
+        status: Status::Passing,
+        details: details.into(),
+        ..Default::default()
+    }));
+
+    let found = found(vec![instance("web-1", |_| {}), http_check], &options());
+    assert!(found.apps[0].definition.checks.is_empty());
+}
+
 #[test]
 fn health_decides_about_services_as_in_dns() {
     #[track_caller]

@@ -92,7 +92,8 @@ pub const LABELS: &[Label] = &[
             // Labels are read in the order of their names.
             let others = port.route.bind_options.take().unwrap_or_default();
             port.route.bind_options = text(format!("{options} {others}").trim()); Ok(()) }),
-    of_port("HAPROXY_{n}_MODE", "`http` or `tcp`", "`http` with an HTTP health check or a host, else `tcp`",
+    of_port("HAPROXY_{n}_MODE", "`http` or `tcp`",
+        "`http` with a host, without a service port, or with an `HTTP` health check in Marathon; else `tcp`",
         "whether requests or connections are distributed",
         |port, value| { port.is_http = Some(mode(value)?); Ok(()) }),
     of_port("HAPROXY_{n}_BALANCE", "text", "`roundrobin`",

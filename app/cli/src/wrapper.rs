@@ -78,7 +78,7 @@ impl Run {
         let client = self.client.client()?.without_notice();
         let host = match &self.address {
             Some(address) => address.clone(),
-            None => node_address(&client).await?,
+            None => node_address(&client, &self.name).await?,
         };
 
         if let Some(port) = self.port {

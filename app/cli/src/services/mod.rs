@@ -10,7 +10,7 @@ pub mod register;
 
 use super::failure::Outcome;
 use clap::{Args, Subcommand};
-use client::{Client, Query, status};
+use client::{Client, ClientError, Query, status};
 
 /// Lists services, or registers or deregisters them with the local agent.
 #[derive(Args)]
@@ -52,11 +52,20 @@ pub fn host_and_port(host: &str, port: impl std::fmt::Display) -> String {
 }
 
 /// The address at which clients find the agent's instances that have none of their own.
-pub async fn node_address(client: &Client) -> Result<String, String> {
+///
+/// `service` is the service that the caller is about to register.
+pub async fn node_address(client: &Client, service: &str) -> Result<String, String> {
     // Unlike `/v1/agent/self`, this needs only the permission for some service.
     let response = client.get("/v1/rutter/rows", &Query::new().with_flag("identity", true)).await;
-    let response =
-        response.map_err(|error| format!("Error querying the agent: {}", status::reason(error)))?;
+    let response = response.map_err(|error| match error {
+        // The permission that the agent names would not be enough to register. Only the body tells this refusal from
+        // others, such as for an unknown token.
+        ClientError::ErrorStatus { code: 403, body } if body.contains("'service:read'") => format!(
+            "Error registering {service}: Permission denied: you need a token with 'service:write' on {service:?}; \
+             pass it with -token or CONSUL_HTTP_TOKEN"
+        ),
+        error => format!("Error querying the agent: {}", status::reason(error)),
+    })?;
 
     match response.header("x-rutter-address") {
         Some(address) => Ok(address.to_owned()),

@@ -112,8 +112,9 @@ impl Register {
         client: &Client,
         service: Map<String, Value>,
     ) -> Result<Map<String, Value>, String> {
+        let name = service.get("name").and_then(Value::as_str).unwrap_or_default();
         let host = match service.get("address").and_then(Value::as_str) {
-            None | Some("") => node_address(client).await?,
+            None | Some("") => node_address(client, name).await?,
             Some(address) => address.to_owned(),
         };
         let port = service.get("port").and_then(|port| port.as_u64()?.try_into().ok());

@@ -6,7 +6,7 @@ use nix::sys::signal::Signal::{
 };
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -28,6 +28,8 @@ pub struct Signals(BTreeMap<Signal, unix::Signal>);
 pub struct Program {
     pid: Pid,
     signals: Signals,
+    /// The signals that the program got from us. It is no surprise if one of them ends it.
+    passed_on: BTreeSet<Signal>,
 }
 
 #[derive(Clone, Copy)]
@@ -76,7 +78,8 @@ impl Program {
             code: if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE },
         })?;
 
-        Ok(Program { pid: Pid::from_raw(child.id().cast_signed()), signals })
+        let pid = Pid::from_raw(child.id().cast_signed());
+        Ok(Program { pid, signals, passed_on: BTreeSet::new() })
     }
 
     /// Passes on the signals that do not ask for a stop, until something else happens. Nothing is lost if it is dropped.
@@ -94,7 +97,9 @@ impl Program {
         }
     }
 
-    pub fn send(&self, signal: Signal) {
+    pub fn send(&mut self, signal: Signal) {
+        self.passed_on.insert(signal);
+
         if let Err(error) = nix::sys::signal::kill(self.pid, signal) {
             super::warn(&format!("{signal} cannot be passed to the program: {error}"));
         }
@@ -106,11 +111,17 @@ impl Program {
             match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
                 Ok(WaitStatus::Exited(pid, code)) if pid == self.pid => return Some(code as u8),
                 Ok(WaitStatus::Signaled(pid, signal, _)) if pid == self.pid => {
+                    if !self.passed_on.contains(&signal) {
+                        super::warn(&format!("the program was killed by {signal}"));
+                    }
                     return Some(KILLED_BY_SIGNAL + signal as u8);
                 }
                 Ok(WaitStatus::StillAlive) => return None,
                 // The library collects a child that a real-time signal has ended, but cannot report it.
-                Err(nix::Error::ECHILD) => return Some(KILLED_BY_SIGNAL),
+                Err(nix::Error::ECHILD) => {
+                    super::warn("the program was killed by a real-time signal");
+                    return Some(KILLED_BY_SIGNAL);
+                }
                 _ => {}
             }
         }

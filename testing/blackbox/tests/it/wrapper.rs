@@ -63,6 +63,10 @@ fn a_program_is_served_from_its_first_check_and_drained_before_its_signal() -> R
         "{refused:?}"
     );
 
+    let anonymous = Cli::of(server.http).run(&["run", "-name=web", "--", "echo", "ran"])?;
+    ensure!(anonymous.code == 1 && anonymous.out.is_empty(), "{anonymous:?}");
+    contains(&anonymous.err, &[r#"'service:write' on "web""#])?;
+
     // No other test uses this address, so the port stays free until this test listens in place of the program.
     let script = format!(
         "trap '/proc/$PPID/exe why web; exit 7' TERM; trap 'echo reloaded' HUP; echo at $HOST:$PORT; {IDLE}"
@@ -95,7 +99,7 @@ fn streams_and_statuses_pass_through_and_no_failure_leaves_an_instance() -> Resu
     let used = format!("-port={}", server.http.port());
     let cases: [(&[&str], i32, &str); 7] = [
         (&["sh", "-c", "exit 3"], 3, ""),
-        (&["sh", "-c", "kill -KILL $$"], 137, ""),
+        (&["sh", "-c", "kill -KILL $$"], 137, "rutter run: the program was killed by SIGKILL"),
         (&["/no/such/program"], 127, "No such file"),
         (&["/dev/null"], 126, "Permission denied"),
         (&[&used, "true"], 1, "is in use"),
@@ -107,6 +111,15 @@ fn streams_and_statuses_pass_through_and_no_failure_leaves_an_instance() -> Resu
         ensure!(ran.code == code && ran.err.contains(error), "{words:?}: {ran:?}");
         has_no_instance(&server)?;
     }
+    Ok(())
+}
+
+#[test]
+fn a_signal_that_was_passed_on_is_not_reported() -> Result<()> {
+    let (_server, cli) = dev_agent()?;
+
+    let ran = cli.run(&["run", "-name=web", "--", "sh", "-c", "kill $PPID; exec sleep 60"])?;
+    ensure!(ran.code == 143 && !ran.err.contains("killed by"), "{ran:?}");
     Ok(())
 }
 

@@ -169,7 +169,7 @@ kinds! {
 
     /// Servers refuse what an agent needs for its configuration.
     AgentRefused = "agent-refused", Problem,
-        "upgrade the agent, or give it a token with that permission";
+        "give the agent a valid token with the permissions that it needs, unless the cause names another step";
 
     /// An agent does more than its tokens allow, because agents are trusted.
     AgentTrusted = "agent-trusted", Problem,

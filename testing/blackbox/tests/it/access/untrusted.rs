@@ -151,9 +151,18 @@ fn tokens_are_required_after_a_dry_run_that_lists_who_has_none() -> Result<()> {
     let finding = Finding::wait_for(&root.cli(), "agent-refused", &["late cannot write"])?;
     root.finds_on("late", &[])?;
 
-    finding
-        .ends_by("give it a token with that permission", || root.at(&late).assign("agent", &own))?;
+    finding.ends_by("give the agent a valid token", || root.at(&late).assign("agent", &own))?;
     root.finds_on("late", &["web"])
+}
+
+#[test]
+fn an_agent_with_an_unknown_token_needs_a_valid_token_and_no_upgrade() -> Result<()> {
+    let (server, root) = server()?;
+    let _agent = agent_of(&server, "c1", r#"acl { tokens { agent = "unknown" } }"#).listen()?;
+
+    let text = Finding::wait_for(&root.cli(), "agent-refused", &["c1 cannot write"])?.text;
+    ensure!(text.contains("a valid token") && !text.contains("upgrade"), "{text}");
+    Ok(())
 }
 
 #[test]

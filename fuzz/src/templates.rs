@@ -1,6 +1,6 @@
 //! Go's templates, which are parsed and executed.
 
-use gocompat::template::{Arguments, Dialect, Host, Limits, Options, Template, Value};
+use gocompat::template::{Arguments, CallError, Dialect, Host, Limits, Options, Template, Value};
 
 const LIMITS: Limits = Limits { steps: 20_000, text_bytes: 16 << 10, made_bytes: 1 << 20 };
 
@@ -8,7 +8,7 @@ const LIMITS: Limits = Limits { steps: 20_000, text_bytes: 16 << 10, made_bytes:
 struct Echo;
 
 impl Host for Echo {
-    fn call(&mut self, _: &'static str, arguments: Arguments<'_>) -> Result<Value, String> {
+    fn call(&mut self, _: &'static str, arguments: Arguments<'_>) -> Result<Value, CallError> {
         Ok(Value::list(arguments.0.iter().cloned()))
     }
 

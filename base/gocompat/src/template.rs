@@ -60,3 +60,38 @@ pub struct TemplateError {
     /// The problem, and its solution if one is known.
     pub what: String,
 }
+
+/// Why the call of a function fails.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CallError {
+    /// The function does not accept this many arguments.
+    #[error("wrong number of arguments for {function}: want {expected}, got {given}")]
+    Count {
+        /// The name of the function.
+        function: &'static str,
+        /// How many it accepts, such as `1 to 3`.
+        expected: String,
+        /// How many it has got.
+        given: usize,
+    },
+    /// An argument has the wrong type.
+    #[error("argument {position} must be {expected}, but {found}")]
+    Argument {
+        /// Which argument, counted from 1.
+        position: usize,
+        /// The required type, such as `a string`.
+        expected: &'static str,
+        /// What it is instead, such as `it has no value`.
+        found: String,
+    },
+    /// The function has run and failed, for this reason.
+    #[error("{0}")]
+    Failed(String),
+}
+
+// An execution treats all errors alike: they become the text of a `TemplateError`.
+impl From<CallError> for String {
+    fn from(error: CallError) -> String {
+        error.to_string()
+    }
+}

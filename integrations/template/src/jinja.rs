@@ -112,8 +112,8 @@ pub fn render(
     done.map(|()| out.0).map_err(|error| described(&error, name))
 }
 
-fn invalid(what: String) -> Error {
-    Error::new(ErrorKind::InvalidOperation, what)
+fn invalid(what: impl Into<String>) -> Error {
+    Error::new(ErrorKind::InvalidOperation, what.into())
 }
 
 /// The line, the problem, and its causes.

@@ -191,9 +191,10 @@ impl Pages {
                     &value(reading),
                     JsonStyle { is_pretty: false, escapes_html: true },
                 );
-                let text = text
-                    .map(String::into_bytes)
-                    .map_err(|detail| Diagnostic { cause: "data is too large", detail });
+                let text = text.map(String::into_bytes).map_err(|error| Diagnostic {
+                    cause: "data is too large",
+                    detail: error.to_string(),
+                });
                 Rendered { text, reads: reading.finish() }
             });
         Ok(String::from_utf8_lossy(&rendered.await.text?).into_owned())

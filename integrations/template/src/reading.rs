@@ -7,7 +7,7 @@ use super::settings::Options;
 use super::{Identity, consul};
 use algorithms::sync::lock;
 use catalog::{Holdings, Interest, Interests, KvRowKey, View};
-use gocompat::template::{Arguments, Host, Value};
+use gocompat::template::{Arguments, CallError, Host, Value};
 use model::Tenant;
 use rutter_core::Diagnostic;
 use sha2::Digest;
@@ -200,7 +200,7 @@ impl Reading {
 }
 
 impl Host for Reading {
-    fn call(&mut self, name: &'static str, given: Arguments<'_>) -> Result<Value, String> {
+    fn call(&mut self, name: &'static str, given: Arguments<'_>) -> Result<Value, CallError> {
         Ok(match name {
             "env" | "getenv" => self.variable(given.text(0)?).unwrap_or_default().into(),
             "envOrDefault" => {
@@ -208,12 +208,17 @@ impl Host for Reading {
             }
             "mustEnv" => match (given.text(0)?, self.variable(given.text(0)?)) {
                 (_, Some(value)) if !value.is_empty() => value.into(),
-                (name, _) => return Err(format!("required environment variable {name} is empty")),
+                (name, _) => {
+                    let why = format!("required environment variable {name} is empty");
+                    return Err(CallError::Failed(why));
+                }
             },
             "file" => match given.text(0)? {
                 "" => "".into(),
                 path => Value::bytes(
-                    &self.file(path.as_ref()).map_err(|error| format!("{path}: {error}"))?,
+                    &self
+                        .file(path.as_ref())
+                        .map_err(|error| CallError::Failed(format!("{path}: {error}")))?,
                 ),
             },
             "sha1sum" => hex::encode(sha1::Sha1::digest(given.bytes(0)?)).into(),
@@ -233,7 +238,7 @@ impl Host for Reading {
             "caRoots" => super::certificates::roots(self),
             "caLeaf" => super::certificates::leaf(self, &given.joined("")?),
             "MergeAppsByLabel" => super::marathon::nixy::apps(self, Some(given.text(1)?)),
-            _ => return consul::call(self, name, given),
+            _ => return consul::call(self, name, given).map_err(CallError::Failed),
         })
     }
 

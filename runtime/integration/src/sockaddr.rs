@@ -7,7 +7,9 @@
 
 use anyhow::{Context, anyhow, bail, ensure};
 use gocompat::filter::{Pattern, States, Unsupervised, Work};
-use gocompat::template::{Arguments, Dialect, Host, Limits, Options, Shape, Template, Value};
+use gocompat::template::{
+    Arguments, CallError, Dialect, Host, Limits, Options, Shape, Template, Value,
+};
 use std::cmp::Ordering;
 use std::net::IpAddr;
 
@@ -88,7 +90,7 @@ impl Functions<'_> {
 }
 
 impl Host for Functions<'_> {
-    fn call(&mut self, name: &'static str, arguments: Arguments<'_>) -> Result<Value, String> {
+    fn call(&mut self, name: &'static str, arguments: Arguments<'_>) -> Result<Value, CallError> {
         let mut words = vec![name.to_owned()];
         let mut addresses = None;
         for argument in arguments.0 {
@@ -100,7 +102,9 @@ impl Host for Functions<'_> {
             }
         }
         let words = Vec::from_iter(words.iter().map(String::as_str));
-        Ok(match step(&words, addresses, self.host).map_err(|error| format!("{error:#}"))? {
+        let flow = step(&words, addresses, self.host)
+            .map_err(|error| CallError::Failed(format!("{error:#}")))?;
+        Ok(match flow {
             Flow::Text(text) => text.as_str().into(),
             Flow::Addresses(all) => self.list(all),
         })

@@ -2,7 +2,7 @@
 
 use super::print::{self, Buffer, too_deep};
 use super::value::MAX_DEPTH;
-use super::{Limits, Value};
+use super::{CallError, Limits, Value};
 use crate::json::Json;
 
 type Done = Result<(), String>;
@@ -17,14 +17,14 @@ pub struct JsonStyle {
 }
 
 /// A value as JSON, within the default limit for a text.
-pub fn json(value: &Value, style: JsonStyle) -> Result<String, String> {
+pub fn json(value: &Value, style: JsonStyle) -> Result<String, CallError> {
     let mut out = Buffer::new(Limits::default().text_bytes);
-    write_json(&mut out, value, style, 0)?;
+    write_json(&mut out, value, style, 0).map_err(CallError::Failed)?;
     Ok(String::from_utf8_lossy(&out.bytes).into_owned())
 }
 
 /// The value of a JSON text. As in Go, all numbers are floats.
-pub fn parse_json(text: &str) -> Result<Value, String> {
+pub fn parse_json(text: &str) -> Result<Value, CallError> {
     fn convert(json: Json, depth: usize) -> Result<Value, String> {
         Ok(match json {
             _ if depth > MAX_DEPTH => return Err(too_deep()),
@@ -43,7 +43,10 @@ pub fn parse_json(text: &str) -> Result<Value, String> {
             }
         })
     }
-    convert(crate::json::parse(text.as_bytes()).map_err(|error| error.to_string())?, 0)
+
+    let json = crate::json::parse(text.as_bytes())
+        .map_err(|error| CallError::Failed(error.to_string()))?;
+    convert(json, 0).map_err(CallError::Failed)
 }
 
 /// The keys and values of a map or a struct.

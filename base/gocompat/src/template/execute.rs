@@ -4,7 +4,7 @@ use super::functions::{Arguments, Body};
 use super::parse::{Arm, Node, Operand, Pipeline, Term};
 use super::print::{self, Buffer};
 use super::value::{ELEMENT_BYTES, MAX_DEPTH, Map};
-use super::{Dialect, Function, Key, Template, TemplateError, Value};
+use super::{CallError, Dialect, Function, Key, Template, TemplateError, Value};
 use crate::filter::Groups;
 use algorithms::spelling;
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ const BYTES_OF_A_STEP: usize = 256;
 /// What a template reads from outside.
 pub trait Host {
     /// Executes a function or method that was defined by [`Function::of_host`].
-    fn call(&mut self, name: &'static str, arguments: Arguments<'_>) -> Result<Value, String>;
+    fn call(&mut self, name: &'static str, arguments: Arguments<'_>) -> Result<Value, CallError>;
 
     /// The time, in nanoseconds since 1970.
     fn now(&mut self) -> i64;
@@ -382,7 +382,7 @@ impl Execution<'_> {
         let result = match function.body {
             Body::Until(_) => return Ok(values.pop().unwrap_or_default()),
             Body::Lookup(run) => run(self, arguments),
-            Body::Host => self.host.call(name, arguments),
+            Body::Host => self.host.call(name, arguments).map_err(String::from),
             Body::Compute(run) => self.compute(run, arguments),
         };
         match result {

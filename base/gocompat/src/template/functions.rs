@@ -8,7 +8,7 @@ mod sprig_text;
 mod text;
 
 use super::value::Map;
-use super::{Execution, Key, Value};
+use super::{CallError, Execution, Key, Value};
 use algorithms::spelling;
 use std::rc::Rc;
 
@@ -191,39 +191,39 @@ impl Function {
     }
 
     /// An error unless it accepts this many arguments.
-    pub fn check_count(&self, count: usize) -> Result<(), String> {
+    pub fn check_count(&self, count: usize) -> Result<(), CallError> {
         let expected = match self.counts {
             (least, most) if (least..=most).contains(&count) => return Ok(()),
             (least, ANY) => format!("at least {least}"),
             (least, most) if least == most => least.to_string(),
             (least, most) => format!("{least} to {most}"),
         };
-        Err(format!("wrong number of arguments for {}: want {expected}, got {count}", self.name))
+        Err(CallError::Count { function: self.name, expected, given: count })
     }
 }
 
 impl<'a> Arguments<'a> {
-    fn wrong<T>(self, at: usize, expected: &str) -> Result<T, String> {
+    fn wrong<T, E: From<CallError>>(self, at: usize, expected: &'static str) -> Result<T, E> {
         let found = match &self.0[at] {
             Value::Nil => "it has no value".to_owned(),
             Value::Bytes(_) => "it is not UTF-8".to_owned(),
             other => format!("it is of type {}", other.kind()),
         };
-        Err(format!("argument {} must be {expected}, but {found}", at + 1))
+        Err(CallError::Argument { position: at + 1, expected, found }.into())
     }
 
     /// The string at this position.
-    pub fn text(self, at: usize) -> Result<&'a str, String> {
+    pub fn text(self, at: usize) -> Result<&'a str, CallError> {
         if let Value::Text(text) = &self.0[at] { Ok(text) } else { self.wrong(at, "a string") }
     }
 
     /// The bytes of the string at this position.
-    pub fn bytes(self, at: usize) -> Result<&'a [u8], String> {
+    pub fn bytes(self, at: usize) -> Result<&'a [u8], CallError> {
         self.0[at].as_bytes().map_or_else(|| self.wrong(at, "a string"), Ok)
     }
 
     /// All arguments, which must be strings, with this text between them.
-    pub fn joined(self, separator: &str) -> Result<String, String> {
+    pub fn joined(self, separator: &str) -> Result<String, CallError> {
         let texts: Result<Vec<&str>, _> = (0..self.0.len()).map(|at| self.text(at)).collect();
         Ok(texts?.join(separator))
     }

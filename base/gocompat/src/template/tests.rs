@@ -5,8 +5,8 @@ use super::*;
 struct Nothing;
 
 impl Host for Nothing {
-    fn call(&mut self, _: &'static str, _: Arguments<'_>) -> Result<Value, String> {
-        Err("absent".to_owned())
+    fn call(&mut self, _: &'static str, _: Arguments<'_>) -> Result<Value, CallError> {
+        Err(CallError::Failed("absent".to_owned()))
     }
 
     fn now(&mut self) -> i64 {

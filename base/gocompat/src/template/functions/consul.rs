@@ -150,7 +150,7 @@ fn calculate(
     let number = |at: usize| match given.0[at] {
         Value::Int(number) => Ok(number as f64),
         Value::Float(number) => Ok(number),
-        _ => given.wrong(at, "a number (see `parseInt`)"),
+        _ => given.wrong::<f64, String>(at, "a number (see `parseInt`)"),
     };
     match given.0 {
         [Value::Int(second), Value::Int(first)] => {

@@ -106,7 +106,7 @@ fn document(
 }
 
 pub fn from_json(run: &mut Execution<'_>, given: Arguments<'_>) -> Made {
-    document(run, given, |_, text| encode::parse_json(text))
+    document(run, given, |_, text| Ok(encode::parse_json(text)?))
 }
 
 pub fn empty_map() -> Value {

@@ -26,7 +26,7 @@ pub async fn open(transport: &Transport, tls: Option<&tls::Config>) -> Result<St
         return Ok(Box::new(stream));
     }
     let (host, port) = transport.host_and_port();
-    let stream = connection::open_tcp(host, port, None).await?;
+    let stream = connection::open_tcp(host, port, None).await.map_err(|error| error.to_string())?;
     keep_alive(&stream);
     Ok(match tls {
         Some(tls) => Box::new(tls.open(stream, host).await?),

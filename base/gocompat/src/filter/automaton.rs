@@ -7,6 +7,7 @@
 //!
 //! Source: regex-automata, `hybrid::dfa`.
 
+use super::RegexpError;
 use super::pattern::{MAX_NESTING, diagnostic, translate};
 use super::work::{Halt, Work};
 use regex_automata::Input;
@@ -50,16 +51,14 @@ pub struct States(RefCell<Option<Cache>>);
 
 impl Pattern {
     /// Compiles a regular expression. The error text is Go's.
-    pub fn compile(pattern: &str) -> Result<Pattern, String> {
+    pub fn compile(pattern: &str) -> Result<Pattern, RegexpError> {
         Pattern::compile_one_of(1, pattern)
     }
 
     /// Compiles one of `count` regular expressions. The error text is Go's.
-    pub(super) fn compile_one_of(count: usize, pattern: &str) -> Result<Pattern, String> {
+    pub(super) fn compile_one_of(count: usize, pattern: &str) -> Result<Pattern, RegexpError> {
         let built = translate(pattern).and_then(|written| build(&written, count, pattern));
-        built
-            .map(|automaton| Pattern(Arc::new(automaton)))
-            .map_err(|what| format!("error parsing regexp: {what}"))
+        built.map(|automaton| Pattern(Arc::new(automaton))).map_err(RegexpError)
     }
 
     /// Whether the text contains a match.

@@ -22,7 +22,7 @@ pub struct Groups(PikeVM);
 /// Why a regular expression cannot be compiled, in Go's words.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("error parsing regexp: {0}")]
-pub struct RegexpError(String);
+pub struct RegexpError(pub(super) String);
 
 impl Groups {
     /// Compiles a regular expression. The error text is Go's.

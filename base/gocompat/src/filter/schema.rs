@@ -115,8 +115,8 @@ impl Fitting {
             (_, None) => Operand::None,
             (Operator::Matches | Operator::NotMatches, Some(pattern)) => {
                 let compiled = Pattern::compile_one_of(self.count, &pattern);
-                let compiled =
-                    compiled.map_err(|reason| FilterError::Pattern { pattern, reason })?;
+                let compiled = compiled
+                    .map_err(|error| FilterError::Pattern { pattern, reason: error.to_string() })?;
                 self.patterns.push(compiled);
                 Operand::Pattern(self.patterns.len() - 1)
             }

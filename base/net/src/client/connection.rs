@@ -76,7 +76,7 @@ async fn connect(
         Some(host) => host.to_string(),
         None => return Err("the URL has no host".to_owned()),
     };
-    let stream = open_tcp(&host, port, Some(deadline)).await?;
+    let stream = open_tcp(&host, port, Some(deadline)).await.map_err(|error| error.to_string())?;
     match url.scheme() {
         "http" => Ok(Box::new(stream)),
         "https" => {
@@ -113,9 +113,9 @@ pub async fn open_tcp(
     host: &str,
     port: u16,
     deadline: Option<Instant>,
-) -> Result<tokio::net::TcpStream, String> {
-    let addresses = dial::lookup("tcp", host, port).await.map_err(|error| error.to_string())?;
-    let stream = dial::first_of(&addresses, deadline).await.map_err(|error| error.to_string())?;
+) -> Result<tokio::net::TcpStream, dial::DialError> {
+    let addresses = dial::lookup("tcp", host, port).await?;
+    let stream = dial::first_of(&addresses, deadline).await?;
     // A request is a single write, so Nagle's algorithm would only delay it.
     let _ = stream.set_nodelay(true);
     Ok(stream)

@@ -18,7 +18,7 @@
 mod adapter;
 mod kind;
 
-pub use adapter::{Adapter, Configured};
+pub use adapter::{Adapter, ConfigError, Configured};
 pub use kind::{InvalidValue, Kind};
 
 use crate::hcl::quote;

@@ -23,7 +23,7 @@ mod known;
 
 use follow::Containers;
 use gocompat::settings::{Key, Settings};
-use integration::Integration;
+use integration::{ConfigError, Integration};
 use model::NodeName;
 use net::docker::Daemon;
 use rutter_core::Source;
@@ -87,7 +87,7 @@ const FACTORY: SourceFactory = SourceFactory {
         TOKEN,
         ENFORCE_PERMISSIONS,
     ],
-    check: |settings| daemon(settings).err().into_iter().collect(),
+    check: |settings| ConfigError::each(daemon(settings).err()),
     open,
 };
 

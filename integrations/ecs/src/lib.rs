@@ -42,7 +42,7 @@ mod schedule;
 mod settings;
 mod task;
 
-use gocompat::settings::Settings;
+use gocompat::settings::{ConfigError, Settings};
 use integration::{Command, Integration};
 #[cfg(feature = "ecs")]
 use join::PROVIDER;
@@ -89,16 +89,16 @@ const NOT_BUILT: &str = "this program was built without the client of ECS; \
 #[cfg(not(feature = "ecs"))]
 const PROVIDER: integration::join::Provider = integration::join::Provider {
     name: "aws",
-    check: |_| Err(integration::ConfigError(NOT_BUILT.to_owned())),
+    check: |_| Err(ConfigError(NOT_BUILT.to_owned())),
     find: |_| unreachable!("`check` refuses each entry"),
 };
 
-fn check(settings: &Settings) -> Vec<String> {
+fn check(settings: &Settings) -> Vec<ConfigError> {
     let (_, mut wrong) = Config::read(settings);
     if cfg!(not(feature = "ecs")) {
         wrong.push(NOT_BUILT.to_owned());
     }
-    wrong
+    ConfigError::each(wrong)
 }
 
 #[cfg(feature = "ecs")]
@@ -123,7 +123,7 @@ mod tests {
     fn a_block_is_refused_unless_the_client_is_built() {
         let wrong = check(&Settings::defaults(settings::KEYS));
         assert_eq!(wrong.is_empty(), cfg!(feature = "ecs"));
-        assert!(wrong.iter().all(|why| why.contains("--features ecs")), "{wrong:?}");
+        assert!(wrong.iter().all(|why| why.0.contains("--features ecs")), "{wrong:?}");
     }
 
     #[test]

@@ -34,7 +34,7 @@ mod sink;
 mod standalone;
 mod templates;
 
-use integration::{Command, Integration};
+use integration::{Command, ConfigError, Integration};
 use sinks::SinkFactory;
 
 /// What it adds to the program.
@@ -54,6 +54,6 @@ const FACTORY: SinkFactory = SinkFactory {
     exclusive: settings::exclusive,
     compares_paths: false,
     only_one: None,
-    check: settings::check,
+    check: |settings| ConfigError::each(settings::check(settings)),
     open: sink::open,
 };

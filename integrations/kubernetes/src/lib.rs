@@ -49,11 +49,11 @@ const PROVIDER: integration::join::Provider = integration::join::Provider {
 };
 
 /// The errors of a block, with one more if this program cannot run it.
-fn refusals(mut errors: Vec<String>) -> Vec<String> {
+fn refusals(mut errors: Vec<String>) -> Vec<integration::ConfigError> {
     if cfg!(not(feature = "kubernetes")) {
         errors.push(NOT_BUILT.to_owned());
     }
-    errors
+    integration::ConfigError::each(errors)
 }
 
 /// The start of the annotations that consul-k8s reads.

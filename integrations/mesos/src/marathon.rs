@@ -27,7 +27,7 @@ mod versions;
 pub use balanced::Configured as AppsConfigured;
 pub use client::{MarathonClient, MarathonError, MarathonEvents};
 
-use gocompat::settings::{Key, Settings};
+use gocompat::settings::{ConfigError, Key, Settings};
 use rutter_core::{BoxFuture, Publisher, Source};
 use sources::tokens::{ENFORCE_PERMISSIONS, TOKEN};
 use sources::upstream::{self, KEYS, RESYNC, Upstream};
@@ -60,11 +60,11 @@ pub const FACTORY: SourceFactory = SourceFactory {
     open,
 };
 
-fn check(settings: &Settings) -> Vec<String> {
+fn check(settings: &Settings) -> Vec<ConfigError> {
     let urls = settings.texts(&URLS).iter();
-    let mut wrong: Vec<String> = urls
+    let mut wrong: Vec<ConfigError> = urls
         .filter_map(|url| upstream::server(url).err())
-        .map(|why| format!("urls: {why}"))
+        .map(|why| ConfigError(format!("urls: {why}")))
         .collect();
     wrong.extend(upstream::check(settings));
     wrong

@@ -28,7 +28,7 @@ mod tasks;
 mod tracker;
 pub mod zookeeper;
 
-use gocompat::settings::{Key, Settings};
+use gocompat::settings::{ConfigError, Key, Settings};
 use leader::Leaders;
 use masters::Masters;
 use rutter_core::{BoxFuture, Publisher, Source};
@@ -66,7 +66,7 @@ pub const FACTORY: SourceFactory = SourceFactory {
 };
 
 /// What is wrong with the values of a block.
-fn check(settings: &Settings) -> Vec<String> {
+fn check(settings: &Settings) -> Vec<ConfigError> {
     let mut wrong = upstream::check(settings);
     let masters = settings.texts(&MASTERS).iter().filter_map(|url| match upstream::server(url) {
         Err(_) if url.starts_with("zk://") => {
@@ -74,14 +74,16 @@ fn check(settings: &Settings) -> Vec<String> {
         }
         result => result.err().map(|error| error.to_string()),
     });
-    wrong.extend(masters.map(|why| format!("masters: {why}")));
+    wrong.extend(masters.map(|why| ConfigError(format!("masters: {why}"))));
     let zk = settings.text(&ZK);
     match zk.is_empty() {
         true if settings.texts(&MASTERS).is_empty() => {
-            wrong.push("masters or zk must be given".to_owned());
+            wrong.push(ConfigError("masters or zk must be given".to_owned()));
         }
         true => {}
-        false => wrong.extend(Directory::parse(zk).err().map(|why| format!("zk: {why}"))),
+        false => {
+            wrong.extend(Directory::parse(zk).err().map(|why| ConfigError(format!("zk: {why}"))))
+        }
     }
     wrong
 }
@@ -137,7 +139,8 @@ mod tests {
         ] {
             let tree = gocompat::hcl::parse(lines).expect(lines);
             let settings = Settings::read("b", tree, FACTORY.keys).expect(lines);
-            assert_eq!(check(&settings).join(", "), expected, "{lines}");
+            let errors: Vec<_> = check(&settings).iter().map(ToString::to_string).collect();
+            assert_eq!(errors.join(", "), expected, "{lines}");
         }
     }
 }

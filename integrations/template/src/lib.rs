@@ -29,7 +29,7 @@ mod sink;
 mod source;
 
 use api::ForTemplate;
-use integration::{Extension, Parts, Port, Setup};
+use integration::{ConfigError, Extension, Parts, Port, Setup};
 use once::Once;
 use settings::Api;
 use shared::{Agent, Identity, SinkContext};
@@ -59,7 +59,7 @@ pub const FACTORY: SinkFactory = SinkFactory {
     exclusive: |_| vec![settings::DESTINATION],
     compares_paths: true,
     only_one: None,
-    check: |settings| settings::Options::read(settings).err().into_iter().collect(),
+    check: |settings| ConfigError::each(settings::Options::read(settings).err()),
     open: sink::open,
 };
 

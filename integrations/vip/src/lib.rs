@@ -30,7 +30,7 @@ mod sink;
 mod table;
 mod user;
 
-use integration::{Command, Integration};
+use integration::{Command, ConfigError, Integration};
 use integration::{Extension, Setup};
 use sinks::SinkFactory;
 
@@ -52,7 +52,7 @@ const FACTORY: SinkFactory = SinkFactory {
     exclusive: |_| Vec::new(),
     compares_paths: false,
     only_one: Some("serves all virtual IPs"),
-    check: settings::check,
+    check: |settings| ConfigError::each(settings::check(settings)),
     open: sink::open,
 };
 

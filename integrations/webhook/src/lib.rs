@@ -15,7 +15,7 @@ mod settings;
 mod tracker;
 
 use catalog::{InstanceKey, View, Watch};
-use integration::Integration;
+use integration::{ConfigError, Integration};
 use rutter_core::{Applied, BoxFuture, Diagnostic, Job, Page, Sink, SinkAccess};
 use sender::Sender;
 use sinks::SinkFactory;
@@ -34,7 +34,7 @@ const FACTORY: SinkFactory = SinkFactory {
     exclusive: |_| Vec::new(),
     compares_paths: false,
     only_one: None,
-    check: |settings| Vec::from_iter(settings::Config::read(settings).err()),
+    check: |settings| ConfigError::each(settings::Config::read(settings).err()),
     open: |name, settings, tools| Box::new(Webhook(Arc::new(Sender::new(name, settings, tools)))),
 };
 

@@ -4,6 +4,7 @@ use super::addresses::ip_list;
 use gocompat::settings::{Diagnostic, Key, Settings};
 use gocompat::tree::{Member, Place, Tree, Value};
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::net::IpAddr;
 
 /// The wrong values of a block so far, each with its key.
@@ -12,9 +13,9 @@ pub struct Errors(Vec<(Key, String)>);
 
 impl Errors {
     /// The value, or its default after an error.
-    pub fn take<T: Default>(&mut self, key: Key, read: Result<T, String>) -> T {
+    pub fn take<T: Default>(&mut self, key: Key, read: Result<T, impl Display>) -> T {
         read.unwrap_or_else(|why| {
-            self.0.push((key, why));
+            self.0.push((key, why.to_string()));
             T::default()
         })
     }

@@ -2,9 +2,9 @@
 
 pub mod addresses;
 pub mod block;
-mod error;
 mod extension;
 pub mod join;
+mod key_error;
 pub mod sockaddr;
 
 use client::failure::Outcome;
@@ -14,8 +14,9 @@ use rutter_http::dialect::{Route, WebPage};
 use std::ffi::OsString;
 use std::sync::{Arc, OnceLock};
 
-pub use error::ConfigError;
 pub use extension::{Extension, OwnPorts, Parts, Port, Served, Setup};
+pub use gocompat::settings::ConfigError;
+pub use key_error::KeyError;
 
 static INSTALLED: OnceLock<&[&Integration]> = OnceLock::new();
 

@@ -1,7 +1,7 @@
 //! The description of a kind of sink, and a configured sink.
 
 use crate::Metrics;
-use gocompat::settings::{Adapter, Key, Settings};
+use gocompat::settings::{Adapter, ConfigError, Key, Settings};
 use rutter_core::Sink;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,7 +25,7 @@ pub struct SinkFactory {
     /// Why there can be only one sink of this kind, if that is so.
     pub only_one: Option<&'static str>,
     /// Validates the values beyond the limits of the keys. Returns the errors.
-    pub check: fn(&Settings) -> Vec<String>,
+    pub check: fn(&Settings) -> Vec<ConfigError>,
     /// Makes the sink; it does nothing until it is applied.
     pub open: fn(&str, &Settings, &Tools) -> Box<dyn Sink>,
 }
@@ -121,7 +121,7 @@ impl Adapter for SinkFactory {
         self.keys
     }
 
-    fn check(&self, settings: &Settings) -> Vec<String> {
+    fn check(&self, settings: &Settings) -> Vec<ConfigError> {
         (self.check)(settings)
     }
 }

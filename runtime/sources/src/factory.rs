@@ -1,6 +1,6 @@
 //! The description of a kind of source, and a configured source.
 
-use gocompat::settings::{Adapter, Key, Settings};
+use gocompat::settings::{Adapter, ConfigError, Key, Settings};
 use model::{NodeName, Registration};
 use rutter_core::{CatalogReader, Source};
 use std::net::IpAddr;
@@ -23,7 +23,7 @@ pub struct SourceFactory {
     /// The key that says how long its instances stay healthy while no node reads it.
     pub stale_after: Option<Key>,
     /// Validates the values beyond the limits of the keys. Returns the errors.
-    pub check: fn(&Settings) -> Vec<String>,
+    pub check: fn(&Settings) -> Vec<ConfigError>,
     /// Makes the source; it does nothing until it runs.
     pub open: fn(&Settings, Tools) -> Box<dyn Source>,
 }
@@ -80,7 +80,7 @@ impl Adapter for SourceFactory {
         self.keys
     }
 
-    fn check(&self, settings: &Settings) -> Vec<String> {
+    fn check(&self, settings: &Settings) -> Vec<ConfigError> {
         (self.check)(settings)
     }
 }

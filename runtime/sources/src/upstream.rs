@@ -10,7 +10,7 @@ pub use algorithms::Backoff;
 pub use login::Account;
 
 use crate::deadline::Deadline;
-use gocompat::settings::{Key, Settings};
+use gocompat::settings::{ConfigError, Key, Settings};
 use http::StatusCode;
 use http::header::AUTHORIZATION;
 use login::Login;
@@ -379,7 +379,7 @@ pub fn uses_tls(settings: &Settings) -> bool {
 }
 
 /// What is wrong with the keys of a block that depend on each other.
-pub fn check(settings: &Settings) -> Vec<String> {
+pub fn check(settings: &Settings) -> Vec<ConfigError> {
     let is_set = |key| !settings.text(key).is_empty();
     let mut wrong = Vec::new();
     if is_set(&USER) != is_set(&PASSWORD_FILE) {
@@ -391,7 +391,7 @@ pub fn check(settings: &Settings) -> Vec<String> {
     if is_set(&CA_FILE) && settings.truth(&INSECURE) {
         wrong.push("ca_file has no effect if insecure is true".to_owned());
     }
-    wrong
+    ConfigError::each(wrong)
 }
 
 #[cfg(test)]

@@ -4,6 +4,18 @@ use super::{Diagnostic, Key, Settings};
 use crate::tree::{Place, Tree};
 use algorithms::spelling;
 
+/// Why a block or an entry of `retry_join` cannot be used. The caller adds where it is configured.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct ConfigError(pub String);
+
+impl ConfigError {
+    /// One error for each of these reasons.
+    pub fn each(reasons: impl IntoIterator<Item = String>) -> Vec<ConfigError> {
+        reasons.into_iter().map(ConfigError).collect()
+    }
+}
+
 /// A kind of adapter, such as a kind of source.
 pub trait Adapter: 'static {
     /// The word before the labels, such as `source`.
@@ -16,7 +28,7 @@ pub trait Adapter: 'static {
     fn keys(&self) -> &'static [Key];
 
     /// Validates the values beyond the limits of the keys. Returns the errors.
-    fn check(&self, settings: &Settings) -> Vec<String>;
+    fn check(&self, settings: &Settings) -> Vec<ConfigError>;
 }
 
 /// An adapter as configured by its block.

@@ -99,11 +99,12 @@ impl MarathonClient {
     }
 
     /// Reads the text form of `/v2/tasks` from the first server whose response can be parsed.
-    pub async fn tasks<T>(
+    pub async fn tasks<T, E: std::fmt::Display>(
         &mut self,
-        parse: impl Fn(&str) -> Result<T, String>,
+        parse: impl Fn(&str) -> Result<T, E>,
     ) -> Result<T, MarathonError> {
-        let parse = |body: &[u8]| parse(&String::from_utf8_lossy(body));
+        let parse =
+            |body: &[u8]| parse(&String::from_utf8_lossy(body)).map_err(|error| error.to_string());
         self.first(Method::GET, "/v2/tasks", "text/plain", TASKS, parse).await
     }
 

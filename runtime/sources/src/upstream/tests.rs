@@ -61,7 +61,8 @@ fn keys_that_contradict_each_other_are_reported() {
         ),
         ("ca_file = \"f\" insecure = true", "ca_file has no effect if insecure is true"),
     ] {
-        assert_eq!(check(&settings(lines)).join(", "), expected, "{lines}");
+        let errors: Vec<_> = check(&settings(lines)).iter().map(ToString::to_string).collect();
+        assert_eq!(errors.join(", "), expected, "{lines}");
     }
 }
 

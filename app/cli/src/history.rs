@@ -12,7 +12,7 @@ use clap::Args;
 use client::{Query, path};
 use jiff::Zoned;
 use jiff::tz::TimeZone;
-use rutter_http::At;
+use rutter_http::{At, InvalidAt};
 use serde_json::Value;
 
 /// The exit code of `diff -exit-code` if something differs.
@@ -102,7 +102,7 @@ pub struct Blame {
 }
 
 /// A duration stays relative to the clock of this machine, which is the one that the user looks at.
-pub fn when(text: &str) -> Result<At, String> {
+pub fn when(text: &str) -> Result<At, InvalidAt> {
     At::parse(text, &Zoned::now())
 }
 

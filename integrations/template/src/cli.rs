@@ -6,7 +6,7 @@ use catalog::{Acl, Interest, Replica, View};
 use clap::Args;
 use client::failure::{CommandFailure, Outcome};
 use client::flags::ClientFlags;
-use client::{Client, Query};
+use client::{Client, KnownCause, Query};
 use client::{output, status};
 use sinks::{Known, Need};
 use std::io::{ErrorKind, Write};
@@ -136,12 +136,13 @@ async fn view(client: &Client, datacenter: &str, interests: &[Interest]) -> Resu
             encode_interest(interest).iter().map(|byte| format!("{byte:02x}")).collect();
         query.with("interest", digits)
     });
-    let response = client.get("/v1/rutter/rows", &query).await.map_err(|error| {
-        match error.to_string().contains("No path to datacenter") {
-            true => format!("there is no path to the datacenter {datacenter:?}"),
-            false => status::reason(error),
-        }
-    })?;
+    let response =
+        client.get("/v1/rutter/rows", &query).await.map_err(|error| match error.known_cause() {
+            Some(KnownCause::NoPathToDatacenter) => {
+                format!("there is no path to the datacenter {datacenter:?}")
+            }
+            _ => status::reason(error),
+        })?;
     let changes = decode_changes(&response.body).map_err(|error| {
         format!("The agent's rows cannot be read: {error}; use its version of rutter")
     })?;

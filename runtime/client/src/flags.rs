@@ -5,6 +5,7 @@
 use super::SetupError;
 use super::failure::CommandFailure;
 use super::output;
+use gocompat::number::NumberError;
 
 use crate::{Client, Query, Settings, Tls, Transport};
 use clap::Args;
@@ -216,8 +217,8 @@ fn parse_env_bool(name: &str, text: &str) -> Option<bool> {
 }
 
 /// Parses a boolean as Go does (`1`, `t`, `TRUE` …).
-pub fn go_bool(text: &str) -> Result<bool, String> {
-    gocompat::number::parse_bool(text).map_err(|error| error.to_string())
+pub fn go_bool(text: &str) -> Result<bool, NumberError> {
+    gocompat::number::parse_bool(text)
 }
 
 #[cfg(test)]

@@ -412,9 +412,34 @@ fn go_name(method: &Method) -> String {
     format!("{}{rest}", first.to_ascii_uppercase())
 }
 
+/// A cause of an error status to which a command reacts in its own way.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KnownCause {
+    /// The token lacks the permission `agent:read`.
+    LacksAgentRead,
+    /// ACLs are enabled, but have not been bootstrapped.
+    NotBootstrapped,
+    /// The agent cannot reach the requested datacenter.
+    NoPathToDatacenter,
+}
+
 impl ClientError {
+    /// The cause of an error status, if it is a known one.
+    ///
+    /// Consul's API has no error codes, so only the body tells the causes of one status apart.
+    pub fn known_cause(&self) -> Option<KnownCause> {
+        let ClientError::ErrorStatus { code, body } = self else { return None };
+
+        match code {
+            403 if body.contains("'agent:read'") => Some(KnownCause::LacksAgentRead),
+            403 if body.contains("must be bootstrapped") => Some(KnownCause::NotBootstrapped),
+            _ if body.contains("No path to datacenter") => Some(KnownCause::NoPathToDatacenter),
+            _ => None,
+        }
+    }
+
     fn lacks_agent_read(&self) -> bool {
-        matches!(self, ClientError::ErrorStatus { code: 403, body } if body.contains("'agent:read'"))
+        self.known_cause() == Some(KnownCause::LacksAgentRead)
     }
 
     /// Whether a retry may succeed: the agent did not respond, or with a server error.

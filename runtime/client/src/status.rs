@@ -50,9 +50,20 @@ pub fn reason(error: ClientError) -> String {
     }
 }
 
+/// Why the value of a flag cannot be used as a duration.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidDuration {
+    /// Go would not parse it either.
+    #[error(transparent)]
+    Syntax(#[from] gocompat::duration::DurationError),
+    /// It is less than zero.
+    #[error("it must not be negative")]
+    Negative,
+}
+
 /// Parses the value of a flag such as `-timeout=30s`.
-pub fn duration(text: &str) -> Result<Duration, String> {
-    let nanos = gocompat::duration::parse(text).map_err(|error| error.to_string())?;
-    let nanos = u64::try_from(nanos).map_err(|_| "it must not be negative".to_owned())?;
+pub fn duration(text: &str) -> Result<Duration, InvalidDuration> {
+    let nanos = gocompat::duration::parse(text)?;
+    let nanos = u64::try_from(nanos).map_err(|_| InvalidDuration::Negative)?;
     Ok(Duration::from_nanos(nanos))
 }

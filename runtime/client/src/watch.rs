@@ -5,6 +5,7 @@
 use crate::flags::go_bool;
 use crate::{ClientError, Query, Response, path};
 use clap::Args;
+use gocompat::number::NumberError;
 use http::StatusCode;
 use serde_json::Value;
 use std::fmt;
@@ -145,7 +146,7 @@ pub enum PlanError {
     Missing(&'static str),
     /// `passingonly` is not a boolean.
     #[error("Failed to parse passingonly flag: {0}")]
-    PassingOnly(String),
+    PassingOnly(NumberError),
     /// It selects checks in two ways.
     #[error("Cannot specify service and state")]
     ServiceAndState,

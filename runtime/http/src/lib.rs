@@ -40,5 +40,5 @@ pub use access::{AccessSettings, DownPolicy};
 pub use context::{Context, Identity, MeshGuards, Settings};
 pub use exposition::Exposition;
 pub use metrics::Metrics;
-pub use read::At;
+pub use read::{At, InvalidAt};
 pub use router::{Listener, Server, serve};

@@ -13,7 +13,7 @@ mod remote;
 pub use blocking::jitter;
 pub use follow::Watcher;
 pub use options::ReadOptions;
-pub use past::{At, time_text};
+pub use past::{At, InvalidAt, time_text};
 
 use crate::answer::{Answer, Content};
 use crate::cache::{Audience, CachedRead, ReadInfo, ReadKey, ResponseCache};

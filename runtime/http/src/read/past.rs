@@ -27,21 +27,32 @@ pub enum At {
     Time(Timestamp),
 }
 
+/// A text that has none of the forms that [`At::parse`] reads.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InvalidAt(String);
+
+impl fmt::Display for InvalidAt {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            out,
+            "{} is neither an index such as 1234, a duration such as 10m or 1d, nor a time such as 14:05 or \
+             2026-01-31T14:05:00+01:00",
+            gocompat::quote(&self.0)
+        )
+    }
+}
+
+impl std::error::Error for InvalidAt {}
+
 impl At {
     /// Parses an index, a duration before `now`, a time, or `@` with seconds since 1970. A time without an offset is in
     /// the zone of `now`, and one without a date is the last such time. The error lists the forms.
-    pub fn parse(text: &str, now: &Zoned) -> Result<At, String> {
+    pub fn parse(text: &str, now: &Zoned) -> Result<At, InvalidAt> {
         let text = text.trim();
         if let Ok(index) = text.parse() {
             return Ok(At::Index(Index(index)));
         }
-        let time = time_of(text, now).ok_or_else(|| {
-            format!(
-                "{} is neither an index such as 1234, a duration such as 10m or 1d, nor a time such as 14:05 or \
-                 2026-01-31T14:05:00+01:00",
-                gocompat::quote(text)
-            )
-        })?;
+        let time = time_of(text, now).ok_or_else(|| InvalidAt(text.to_owned()))?;
         Ok(At::Time(Timestamp(u64::try_from(time.as_millisecond()).unwrap_or(0))))
     }
 

@@ -4,7 +4,7 @@ use super::{cause, has_status, repeat};
 use crate::failure::CommandFailure;
 use crate::flags::ClientFlags;
 use crate::output;
-use client::{Client, Query};
+use client::{Client, KnownCause, Query};
 use serde_json::json;
 use std::io;
 use std::path::Path;
@@ -53,9 +53,8 @@ impl<'s> Session<'s> {
         let unknown = self.flags.client_with_token(&uuid::Uuid::new_v4().to_string());
         let Ok(unknown) = unknown else { return false };
         let refusal = unknown.get(OWN_TOKEN, &Query::new()).await;
-        // As in Consul, only the body tells the two causes of a 403 apart.
         refusal.is_err_and(|it| {
-            has_status(&it, 403) && !it.to_string().contains("must be bootstrapped")
+            has_status(&it, 403) && it.known_cause() != Some(KnownCause::NotBootstrapped)
         })
     }
 

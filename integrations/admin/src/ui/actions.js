@@ -83,10 +83,8 @@ function written({ method, target, json, bytes }) {
 }
 
 /** @type {(failure: Failure) => HTMLElement} */
-function refusal({ status, message }) {
-  // After these, the write may have been applied.
-  const isUnknown = status === 0 || status === 502 || status === 504 || /unknown/i.test(message);
-  const outcome = isUnknown
+function refusal({ status, message, isOutcomeUnknown }) {
+  const outcome = isOutcomeUnknown
     ? "It is not known whether the change was made; check before you repeat it."
     : "Nothing was changed.";
   return notice("critical", `${short(message)}. ${outcome} `, status === 403 && button("Enter a token", enterToken));

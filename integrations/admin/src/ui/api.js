@@ -21,6 +21,8 @@ export class Failure extends Error {
   constructor(/** @type {number} */ status, /** @type {string} */ text) {
     super(text);
     this.status = status;
+    // Whether a write may have been applied. Consul's API has no status for that, so the agent says it in the text.
+    this.isOutcomeUnknown = status === 0 || status === 502 || status === 504 || /unknown/i.test(text);
   }
 }
 

@@ -45,7 +45,10 @@ impl Coordinator {
                     .map_err(|_| "it does not know this step; upgrade it")?;
                 Ok(serde_json::json!(member.answer(request).await?).to_string().into_bytes())
             });
-            Box::pin(async move { answering.await.unwrap_or_else(|_| Err("it stops".to_owned())) })
+            Box::pin(async move {
+                let answered = answering.await.unwrap_or_else(|_| Err("it stops".to_owned()));
+                answered.map_err(gossip::RequestError)
+            })
         }));
         Arc::new(Coordinator { own, gossip })
     }

@@ -60,6 +60,17 @@ pub struct KeyReport {
     pub is_sent: bool,
 }
 
+/// Why the keys of this node were not changed.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyringError {
+    /// The change is not allowed with the present keys, for this reason.
+    #[error("{0}")]
+    Refused(String),
+    /// The [`KeyStore`] has failed.
+    #[error("The keyring cannot be stored: {0}")]
+    NotStored(io::Error),
+}
+
 /// Stores a keyring durably, before it is used. It may block.
 pub type KeyStore = Box<dyn Fn(&Keyring) -> io::Result<()> + Send + Sync>;
 
@@ -129,7 +140,7 @@ impl Keys {
     }
 
     /// Stores the first key, in place of one that is not in use yet. Blocks.
-    pub fn begin_with(&self, key: Key) -> Result<(), String> {
+    pub fn begin_with(&self, key: Key) -> Result<(), KeyringError> {
         let first = |_: &Keyring| match self.plain() {
             Plain::Sent => Ok(Keyring { keys: vec![key], version: 0 }),
             _ => Err("it already uses a key".to_owned()),
@@ -145,15 +156,15 @@ impl Keys {
     pub(crate) fn update(
         &self,
         next: impl FnOnce(&Keyring) -> Result<Keyring, String>,
-    ) -> Result<Keyring, String> {
+    ) -> Result<Keyring, KeyringError> {
         let store = lock(&self.0.store);
         let old = self.keyring();
-        let new = next(&old)?;
+        let new = next(&old).map_err(KeyringError::Refused)?;
         if new == old {
             return Ok(new);
         }
         if let Some(store) = store.as_ref() {
-            store(&new).map_err(|error| format!("The keyring cannot be stored: {error}"))?;
+            store(&new).map_err(KeyringError::NotStored)?;
         }
         let mut current = ignore_poison(self.0.current.write());
         *current = (new.clone(), Arc::new(Ring::with(&new.keys, current.1.plain)));
@@ -224,7 +235,7 @@ mod tests {
         let old = Keyring { keys: vec![key(1)], version: 0 };
         let keys = Keys::new(old.clone(), Some(Box::new(|_| Err(io::Error::other("full")))));
         let changed = keys.update(|_| Ok(Keyring { keys: vec![key(2)], version: 1 }));
-        assert_eq!(changed, Err("The keyring cannot be stored: full".to_owned()));
+        assert_eq!(changed.unwrap_err().to_string(), "The keyring cannot be stored: full");
         assert_eq!(keys.keyring(), old);
     }
 }

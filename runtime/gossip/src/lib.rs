@@ -33,7 +33,9 @@ mod wire;
 pub use counts::Counts;
 pub use event::{EVENT_MAX, Event, EventTooLong};
 pub use introduction::{Affiliation, Expected};
-pub use keyring::{KEYS_MAX, KeyChange, KeyReport, KeyStore, Keyring, Keys, Plain, RequestError};
+pub use keyring::{
+    KEYS_MAX, KeyChange, KeyReport, KeyStore, Keyring, KeyringError, Keys, Plain, RequestError,
+};
 pub use member::{
     MEMBERS_MAX, Member, NAME_MAX, ProfileError, Status, TAG_COUNT_MAX, TAGS_MAX, Tags,
 };

@@ -94,7 +94,9 @@ impl Member {
                 new.store(&data).map_err(|error| error.to_string())?;
             }
             keys.set_plain(new.plain());
-            key.map_or(Ok(()), |key| keys.begin_with(key))?;
+            if let Some(key) = key {
+                keys.begin_with(key).map_err(|error| error.to_string())?;
+            }
             protection.follow_steps(new)
         })
         .await?;

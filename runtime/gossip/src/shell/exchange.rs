@@ -44,8 +44,29 @@ pub(super) enum Extent {
     Short,
 }
 
-/// The beginning of the error if one node cannot read the other.
-const KEYS_DIFFER: &str = "the gossip keys (-encrypt) of both nodes differ";
+/// Why one attempt at an exchange has failed.
+enum AttemptError {
+    /// One node cannot read the other, for this reason.
+    KeysDiffer(String),
+    Other(JoinError),
+}
+
+impl From<JoinError> for AttemptError {
+    fn from(error: JoinError) -> AttemptError {
+        AttemptError::Other(error)
+    }
+}
+
+impl From<AttemptError> for JoinError {
+    fn from(error: AttemptError) -> JoinError {
+        match error {
+            AttemptError::KeysDiffer(reason) => JoinError::Refused(format!(
+                "the gossip keys (-encrypt) of both nodes differ: {reason}"
+            )),
+            AttemptError::Other(error) => error,
+        }
+    }
+}
 
 impl Shell {
     /// Exchanges the state in the background.
@@ -78,16 +99,14 @@ impl Shell {
     ) -> Result<(), JoinError> {
         let allowance = Allowance::new(&self.large_initiated);
         let attempts = async {
-            match self.initiate(with, expected, extent, &allowance).await {
-                // One of both may have missed a change of the keys.
-                Err(JoinError::Refused(why)) if why.starts_with(KEYS_DIFFER) => {
-                    match self.compare_keys(with, expected).await {
-                        true => self.initiate(with, expected, extent, &allowance).await,
-                        false => Err(JoinError::Refused(why)),
-                    }
-                }
-                result => result,
+            let mut result = self.initiate(with, expected, extent, &allowance).await;
+
+            // One of both may have missed a change of the keys.
+            let keys_differ = matches!(result, Err(AttemptError::KeysDiffer(_)));
+            if keys_differ && self.compare_keys(with, expected).await {
+                result = self.initiate(with, expected, extent, &allowance).await;
             }
+            result.map_err(JoinError::from)
         };
         let result = allowance.limit(attempts).await;
         let result = result.unwrap_or_else(|| Err(io::Error::from(io::ErrorKind::TimedOut).into()));
@@ -104,7 +123,7 @@ impl Shell {
         expected: &Expected,
         extent: Extent,
         allowance: &Allowance<'_>,
-    ) -> Result<(), JoinError> {
+    ) -> Result<(), AttemptError> {
         let ring = self.keys.ring();
         let state = async {
             if extent == Extent::Full && self.lock().is_large() {
@@ -118,30 +137,32 @@ impl Shell {
         };
         let response = self.call_within(allowance, with, expected, &ring, state).await;
         let (head, response) = response.map_err(|error| match error {
-            CallError::Read(ReadError::Io(error)) => self.of_connection(with, error),
+            CallError::Read(ReadError::Io(error)) => self.of_connection(with, error).into(),
             CallError::Read(ReadError::Unreadable(reason)) => {
-                JoinError::Refused(format!("{KEYS_DIFFER}: {reason}"))
+                AttemptError::KeysDiffer(reason.to_string())
             }
-            CallError::Read(error) => JoinError::Refused(format!("invalid response: {error}")),
+            CallError::Read(error) => {
+                JoinError::Refused(format!("invalid response: {error}")).into()
+            }
             CallError::Mismatch(Mismatch::Cluster(id), reason) => {
-                JoinError::OtherCluster(id, reason)
+                JoinError::OtherCluster(id, reason).into()
             }
             CallError::Mismatch(Mismatch::Datacenter, reason) if expected.is_given() => {
-                JoinError::Refused(reason)
+                JoinError::Refused(reason).into()
             }
-            CallError::Mismatch(_, reason) => JoinError::OtherNode(reason),
+            CallError::Mismatch(_, reason) => JoinError::OtherNode(reason).into(),
         })?;
         if let Some(address) = head.and_then(|head| head.holder) {
             // If a node with this ID lives there, both learn of each other from the introductions.
             self.begin_probe(Identity { id: self.options.id, generation: 0, address }, Vec::new());
         }
         self.learn_response(&response).await.map_err(|rejection| match rejection {
-            Rejection::Malformed => JoinError::Refused("invalid response".to_owned()),
-            Rejection::Refused(reason) if reason.is_empty() => JoinError::Refused(format!(
-                "{KEYS_DIFFER}: the other lacks this node's primary key"
-            )),
-            Rejection::Refused(reason) => JoinError::Refused(reason),
-            Rejection::Itself => JoinError::Itself,
+            Rejection::Malformed => JoinError::Refused("invalid response".to_owned()).into(),
+            Rejection::Refused(reason) if reason.is_empty() => {
+                AttemptError::KeysDiffer("the other lacks this node's primary key".to_owned())
+            }
+            Rejection::Refused(reason) => JoinError::Refused(reason).into(),
+            Rejection::Itself => JoinError::Itself.into(),
         })
     }
 

@@ -197,7 +197,8 @@ impl Shell {
             KeyOperation::List | KeyOperation::Compare(_) => Ok(old.clone()),
         };
         let keys = self.keys.clone();
-        let done = spawn_blocking(move || keys.update(next)).await;
+        let done =
+            spawn_blocking(move || keys.update(next).map_err(|error| error.to_string())).await;
         done.unwrap_or_else(|_| Err("The node stops".to_owned()))
     }
 

@@ -19,8 +19,11 @@ const MEMBER_TIME: Duration = Duration::from_secs(10);
 /// The request for the time of a member, which this crate answers itself.
 const CLOCK: &[u8] = b"clock";
 
-/// A member's response, or why there is none.
-pub type Answered = Result<Vec<u8>, String>;
+/// A member's response, or why there is none. On the wire, the reason is only a text.
+type Reply = Result<Vec<u8>, String>;
+
+/// This node's response to a request, or its refusal.
+pub type Answered = Result<Vec<u8>, RequestError>;
 
 /// Answers the requests of other nodes. It runs on the thread of gossip, so it must not block.
 pub type Answerer =
@@ -47,7 +50,7 @@ impl Shell {
         self.for_each(self.alive(), read).await
     }
 
-    async fn send_to(self: Arc<Self>, member: Member, body: Vec<u8>) -> Answered {
+    async fn send_to(self: Arc<Self>, member: Member, body: Vec<u8>) -> Reply {
         if member.id == self.options.id {
             return self.execute_for_user(body).await;
         }
@@ -67,7 +70,7 @@ impl Shell {
         self: &Arc<Self>,
         to: &Member,
         body: Vec<u8>,
-    ) -> Result<Answered, CallError> {
+    ) -> Result<Reply, CallError> {
         let mut nonce = Nonce::default();
         getrandom::fill(&mut nonce).map_err(io::Error::other)?;
         let request = UserRequest { nonce, datacenter: self.options.datacenter.clone(), body };
@@ -88,11 +91,13 @@ impl Shell {
         Ok(encode_answer(&request.nonce, &answered))
     }
 
-    async fn execute_for_user(&self, body: Vec<u8>) -> Answered {
+    async fn execute_for_user(&self, body: Vec<u8>) -> Reply {
         if body == CLOCK {
             return Ok(wall_clock_ms().to_be_bytes().to_vec());
         }
-        self.answerer.get().ok_or("it is still starting")?(body).await
+
+        let answerer = self.answerer.get().ok_or("it is still starting")?;
+        answerer(body).await.map_err(|RequestError(reason)| reason)
     }
 }
 

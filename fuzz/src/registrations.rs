@@ -28,8 +28,8 @@ pub fn registration(bytes: &[u8]) {
 }
 
 /// The accepted value; a rejection must have a message.
-fn accepted<T>(read: Result<T, String>) -> Option<T> {
-    read.map_err(|why| assert!(!why.is_empty(), "a rejection without a message")).ok()
+fn accepted<T>(read: Result<T, consul_api::InputError>) -> Option<T> {
+    read.map_err(|why| assert!(!why.to_string().is_empty(), "a rejection without a message")).ok()
 }
 
 fn service(json: &json::Json) -> Option<Vec<Command>> {

@@ -80,7 +80,7 @@ pub fn diagnostics_about(file: Tree) -> Vec<String> {
     for definitions::Definition { defined, .. } in definitions {
         match defined {
             definitions::Defined::Service(service) => {
-                diagnostics.extend(service.sidecar(&[]).err())
+                diagnostics.extend(service.sidecar(&[]).err().map(|error| error.to_string()))
             }
             definitions::Defined::Check(check) => assert!(!check.name.is_empty()),
         }

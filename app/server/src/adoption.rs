@@ -3,6 +3,7 @@
 //! Those clients do not register again, because Consul keeps their registrations across a restart. Consul's files are only
 //! read, so that its agent can return to them. They are adopted once, before the first client is served.
 
+use consul_api::InputError;
 use consul_api::agent_files::{self, Parsed, Report, StoredCheck};
 use futures_util::future::join_all;
 use model::{Author, Folded, Origin, Registration, Status};
@@ -136,7 +137,7 @@ fn author() -> Author {
 }
 
 /// The contents of the files in a directory. Each that cannot be used is logged.
-fn read_all<T>(directory: &Path, parse: fn(&[u8]) -> Result<Parsed<T>, String>) -> Vec<T> {
+fn read_all<T>(directory: &Path, parse: fn(&[u8]) -> Result<Parsed<T>, InputError>) -> Vec<T> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
         Err(error) if error.kind() == ErrorKind::NotFound => return Vec::new(),
@@ -154,7 +155,8 @@ fn read_all<T>(directory: &Path, parse: fn(&[u8]) -> Result<Parsed<T>, String>) 
         }
 
         let file = path.display();
-        match read(&path).map_err(|error| error.to_string()).and_then(|bytes| parse(&bytes)) {
+        let bytes = read(&path).map_err(|error| error.to_string());
+        match bytes.and_then(|bytes| parse(&bytes).map_err(|error| error.to_string())) {
             Ok(Parsed { value, unknown_fields }) => {
                 if !unknown_fields.is_empty() {
                     warn!(%file, ?unknown_fields, "fields of Consul's file have no effect");

@@ -8,6 +8,7 @@ use super::checks::{DefinedIn, Definition};
 use super::json::{FieldPath, parse};
 use super::names::{check_check, check_registration};
 use super::services::node_service;
+use crate::InputError;
 use gocompat::json::Json;
 use model::acl::Secret;
 use model::{Check, CheckId, InstanceId, Registration, Status, Text};
@@ -49,18 +50,19 @@ pub struct Report {
 }
 
 /// Parses a file of `services`. The registration has no checks, because those have files of their own.
-pub fn service(bytes: &[u8]) -> Result<Parsed<Registration>, String> {
-    read_service(bytes).map_err(describe)
+pub fn service(bytes: &[u8]) -> Result<Parsed<Registration>, InputError> {
+    read_service(bytes).map_err(InputError::from)
 }
 
 /// Parses a file of `checks`.
-pub fn check(bytes: &[u8]) -> Result<Parsed<StoredCheck>, String> {
-    read_check(bytes).map_err(describe)
+pub fn check(bytes: &[u8]) -> Result<Parsed<StoredCheck>, InputError> {
+    read_check(bytes).map_err(InputError::from)
 }
 
 /// Parses a file of `checks/state`.
-pub fn report(bytes: &[u8]) -> Result<Parsed<Report>, String> {
-    let value = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+pub fn report(bytes: &[u8]) -> Result<Parsed<Report>, InputError> {
+    let value =
+        serde_json::from_slice(bytes).map_err(|error| InputError::new(error.to_string()))?;
     Ok(Parsed { value, unknown_fields: Vec::new() })
 }
 
@@ -174,13 +176,6 @@ fn token(file: &Json) -> Option<Secret> {
     (!secret.is_empty()).then_some(Secret(secret))
 }
 
-fn describe(problem: Problem) -> String {
-    match problem {
-        Problem::Decode(text) | Problem::Bad(text) | Problem::Invalid(text) => text,
-        other => format!("{other:?}"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -213,7 +208,7 @@ mod tests {
                 "cannot unmarshal string",
             ),
         ] {
-            let error = service(file.as_bytes()).unwrap_err();
+            let error = service(file.as_bytes()).unwrap_err().to_string();
             assert!(error.contains(cause), "{file}: {error}");
         }
 
@@ -222,7 +217,7 @@ mod tests {
             (r#"{"Check": {"CheckID": "c"}, "ChkType": 1}"#, "ChkType is no object"),
             (r#"{"Check": {"CheckID": "c"}, "ChkType": {"TCP": "a:1"}}"#, "Interval must be"),
         ] {
-            let error = check(file.as_bytes()).unwrap_err();
+            let error = check(file.as_bytes()).unwrap_err().to_string();
             assert!(error.contains(cause), "{file}: {error}");
         }
     }

@@ -6,9 +6,9 @@ use super::json::FieldPath;
 use super::names::{check_check, check_registration};
 use super::services::{ServiceDefinition, agent_service};
 use super::sidecar;
+use crate::InputError;
 use gocompat::json::Json;
 use model::{Check, Instance, Registration};
-use rutter_http::problem::Problem;
 
 /// A parsed service definition.
 #[derive(Debug)]
@@ -19,24 +19,24 @@ pub struct Service {
 }
 
 /// Parses a service like the body of `agent/service/register`. The error is Consul's text.
-pub fn service(json: &Json) -> Result<Service, String> {
-    let (registration, sidecar) = agent_service(json).map_err(text)?;
-    check_registration(&registration).map_err(text)?;
+pub fn service(json: &Json) -> Result<Service, InputError> {
+    let (registration, sidecar) = agent_service(json).map_err(trimmed)?;
+    check_registration(&registration).map_err(trimmed)?;
     let service = Service { registration, sidecar };
     // The sidecar's port is only known when it is registered. Everything else is validated here.
     if let Some(sidecar) = service.sidecar(&[])? {
-        check_registration(&sidecar).map_err(text)?;
+        check_registration(&sidecar).map_err(trimmed)?;
     }
     Ok(service)
 }
 
 impl Service {
     /// The sidecar of the service, on a port that none of these instances uses.
-    pub fn sidecar(&self, registered: &[Instance]) -> Result<Option<Registration>, String> {
+    pub fn sidecar(&self, registered: &[Instance]) -> Result<Option<Registration>, InputError> {
         let Some(given) = &self.sidecar else { return Ok(None) };
         let given = ServiceDefinition::clone(given);
         let mut sidecar =
-            sidecar::complete(given, &self.registration.instance, registered).map_err(text)?;
+            sidecar::complete(given, &self.registration.instance, registered).map_err(trimmed)?;
         sidecar.token = sidecar.token.or_else(|| self.registration.token.clone());
         Ok(Some(sidecar))
     }
@@ -44,36 +44,31 @@ impl Service {
 
 /// Parses a check like the body of `agent/check/register`, but the name defaults to the id. The error is
 /// Consul's text.
-pub fn check(json: &Json) -> Result<Check, String> {
+pub fn check(json: &Json) -> Result<Check, InputError> {
     let path = FieldPath::alias();
-    let mut definition = Definition::read(json, DefinedIn::CheckRequest, &path).map_err(text)?;
+    let mut definition = Definition::read(json, DefinedIn::CheckRequest, &path).map_err(trimmed)?;
     if definition.name.is_empty() {
         definition.name = definition.id.clone();
     }
-    definition.validate_request().map_err(text)?;
+    definition.validate_request().map_err(trimmed)?;
     let check = definition.into_check_of_request();
-    check_check(&check).map_err(text)?;
+    check_check(&check).map_err(trimmed)?;
     Ok(check)
 }
 
 /// Validates a check in a service definition. The error is the same as for the service's registration.
-pub fn embedded_check(json: &Json) -> Result<(), String> {
+pub fn embedded_check(json: &Json) -> Result<(), InputError> {
     let path = FieldPath::alias();
-    let definition = Definition::read(json, DefinedIn::Service, &path).map_err(text)?;
+    let definition = Definition::read(json, DefinedIn::Service, &path).map_err(trimmed)?;
     match definition.is_empty() {
         true => Ok(()),
-        false => definition.validate().and_then(|()| definition.validate_status()).map_err(text),
+        false => definition.validate().and_then(|()| definition.validate_status()).map_err(trimmed),
     }
 }
 
-/// The text of an error.
-pub(super) fn text(problem: Problem) -> String {
-    match problem {
-        Problem::Bad(text) | Problem::Decode(text) | Problem::Invalid(text) => {
-            text.trim_end().to_owned()
-        }
-        other => format!("{other:?}"),
-    }
+/// The error as it is shown in a diagnostic, without line breaks at its end.
+pub(super) fn trimmed(error: impl Into<InputError>) -> InputError {
+    error.into().trimmed()
 }
 
 #[cfg(test)]
@@ -110,13 +105,13 @@ mod tests {
             (r#"{"Name":5}"#, "json: cannot unmarshal number"),
             (r#"{"Name":"a","Nope":1}"#, "json: unknown field \"Nope\""),
         ] {
-            assert!(check(&json(text)).is_err_and(|said| said.contains(why)), "{text}");
+            assert!(check(&json(text)).is_err_and(|said| said.to_string().contains(why)), "{text}");
         }
-        assert_eq!(service(&json("{}")).err().as_deref(), Some("Missing service name"));
+        assert_eq!(service(&json("{}")).unwrap_err().to_string(), "Missing service name");
         let long = format!(r#"{{"Name":"a","ID":"{}","TTL":"1s"}}"#, "a".repeat(64_001));
         let why = "takes 64001 bytes in a URL, percent-encoded; the limit is 64000 bytes";
-        assert_eq!(check(&json(&long)).err(), Some(format!("check ID {why}")));
+        assert_eq!(check(&json(&long)).unwrap_err().to_string(), format!("check ID {why}"));
         let long = long.replace(r#","TTL":"1s""#, "");
-        assert_eq!(service(&json(&long)).err(), Some(format!("service ID {why}")));
+        assert_eq!(service(&json(&long)).unwrap_err().to_string(), format!("service ID {why}"));
     }
 }

@@ -23,6 +23,7 @@ mod filter;
 mod hashed;
 mod health;
 mod host;
+mod input_error;
 mod intentions;
 mod json;
 mod jwt;
@@ -74,7 +75,8 @@ use rutter_http::problem::Problem;
 use rutter_http::routes::Routes;
 use std::sync::Arc;
 
-pub use ca::settings::of_config as authority_settings;
+pub use ca::settings::of_file as authority_settings;
+pub use input_error::InputError;
 pub use jwt::parse_all as parse_jwt;
 pub use mesh_guards::{config_entry, tags as mesh_tags};
 

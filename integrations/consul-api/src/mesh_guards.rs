@@ -5,6 +5,7 @@
 
 use super::config::entry::Entry;
 use super::members::is_server;
+use crate::InputError;
 use gocompat::json::Json;
 use model::ConfigEntry;
 use rutter_core::MemberStatus;
@@ -54,9 +55,9 @@ pub(super) fn must_have_authority(guards: MeshGuards) -> Result<(), Problem> {
 }
 
 /// Validates a config entry of the configuration as `PUT /v1/config` does.
-pub fn config_entry(given: &Json) -> Result<ConfigEntry, String> {
+pub fn config_entry(given: &Json) -> Result<ConfigEntry, InputError> {
     Entry::read(given).and_then(|entry| entry.finish(false)).map_err(|problem| match problem {
-        Problem::Bad(text) | Problem::Invalid(text) => text,
-        _ => "it is no config entry".to_owned(),
+        Problem::Bad(_) | Problem::Invalid(_) => problem.into(),
+        _ => InputError::new("it is no config entry"),
     })
 }

@@ -6,6 +6,7 @@ pub mod validation;
 use super::checks::{DefinedIn, Definition};
 use super::json::{FieldPath, each_member, members};
 use super::proxy;
+use crate::InputError;
 use gocompat::json::Json;
 use model::acl::Secret;
 use model::{
@@ -198,7 +199,7 @@ impl ServiceDefinition {
 /// sidecar is returned separately, because it is completed from its service later.
 pub fn agent_service(
     json: &Json,
-) -> Result<(Registration, Option<Box<ServiceDefinition>>), Problem> {
+) -> Result<(Registration, Option<Box<ServiceDefinition>>), InputError> {
     let mut given = ServiceDefinition::read(json)?;
     validate(&given)?;
     if given.instance.id.is_empty() {
@@ -345,7 +346,8 @@ mod tests {
     use super::*;
 
     fn read(body: &str) -> Result<Registration, Problem> {
-        let read = agent_service(&gocompat::json::parse(body.as_bytes()).unwrap());
+        let read =
+            agent_service(&gocompat::json::parse(body.as_bytes()).unwrap()).map_err(Problem::from);
         read.map(|(registration, _)| registration)
     }
 

@@ -8,6 +8,7 @@ use super::mesh::CONNECT_PROXY;
 use super::proxy::Block;
 use super::services::ServiceDefinition;
 use super::services::validation::{validate_basics, validation_error};
+use crate::InputError;
 use gocompat::json::Json;
 use model::{CheckDefinition, Instance, InstanceId, Nanos, Registration, ServiceName, Text};
 use rutter_core::Registrar;
@@ -36,13 +37,15 @@ pub fn complete(
     mut given: ServiceDefinition,
     parent: &Instance,
     registered: &[Instance],
-) -> Result<Registration, Problem> {
+) -> Result<Registration, InputError> {
+    let invalid = |text| InputError::about("connect", Problem::Bad(text));
+
     inherit(&mut given.instance, parent);
     validate_basics(&given)?;
     let sidecar = &mut given.instance;
     if sidecar.port < 1 {
         sidecar.port = free_port(&sidecar.id, registered).ok_or_else(|| {
-            Problem::Bad(format!(
+            invalid(format!(
                 "Invalid SidecarService: no port provided for sidecar_service and none left in the \
                  configured range [{}, {}]",
                 PORTS.start(),
@@ -60,12 +63,12 @@ pub fn complete(
     }
     sidecar.proxy = Some(proxy.into_opaque());
     if let Some(validation_error) = validation_error(sidecar, None) {
-        return Err(Problem::Bad(format!("Failed Validation: {validation_error}")));
+        return Err(invalid(format!("Failed Validation: {validation_error}")));
     }
     if let Some(why) = given.checks.iter().find_map(Definition::validation_error) {
-        return Err(Problem::Bad(format!("Invalid check in sidecar_service: {why}")));
+        return Err(invalid(format!("Invalid check in sidecar_service: {why}")));
     }
-    given.registration()
+    Ok(given.registration()?)
 }
 
 /// Copies what the sidecar's definition does not set from its service.
@@ -142,6 +145,7 @@ mod tests {
         let (parent, given) =
             agent_service(&gocompat::json::parse(body.as_bytes()).unwrap()).unwrap();
         complete(*given.expect("there is a sidecar"), &parent.instance, registered)
+            .map_err(Problem::from)
     }
 
     fn on_port(port: i64) -> Instance {

@@ -12,6 +12,7 @@ mod plan;
 use super::catalog::datacenter_name;
 use super::params::read_options;
 use super::types::{BareCheck, BareService, KvPair, NodeShape};
+use crate::InputError;
 use bytes::Bytes;
 use catalog::acl::{Access, Resource};
 use catalog::{
@@ -136,10 +137,16 @@ fn operations(ops: &[Op], auth: &Authorizer) -> Vec<Operation> {
 }
 
 /// The command that a body results in for a view. The error has all texts.
-pub(super) fn command_of(body: &[u8], view: &View, auth: &Authorizer) -> Result<Command, String> {
-    let (mut ops, _) = ops::read(body).map_err(super::definitions::text)?;
-    prepare(&mut ops, view, auth)
-        .map_err(|errors| errors.into_iter().map(|is| is.what).collect::<Vec<_>>().join("; "))?;
+pub(super) fn command_of(
+    body: &[u8],
+    view: &View,
+    auth: &Authorizer,
+) -> Result<Command, InputError> {
+    let (mut ops, _) = ops::read(body).map_err(super::definitions::trimmed)?;
+    prepare(&mut ops, view, auth).map_err(|errors| {
+        let texts: Vec<_> = errors.into_iter().map(|error| error.what).collect();
+        InputError::new(texts.join("; "))
+    })?;
     Ok(Command::Transact(operations(&ops, auth)))
 }
 

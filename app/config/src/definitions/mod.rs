@@ -78,9 +78,7 @@ pub fn read(key: &str, tree: Tree, diagnostics: &mut Vec<Diagnostic>) -> Vec<Def
         match defined {
             Ok(defined) => read.push(Definition { place, defined, checks, request }),
             Err(why) => {
-                let about = ABOUT.iter().find(|(begin, _)| why.starts_with(begin));
-                let about =
-                    about.and_then(|(_, key)| keys.iter().find(|(name, _)| same(key, name)));
+                let about = why.key().and_then(|key| keys.iter().find(|(name, _)| same(key, name)));
                 let place = about.map_or(place, |(_, place)| *place);
                 diagnostics.push(Diagnostic { place, what: format!("{}{why}", scope.owners) });
             }
@@ -88,16 +86,6 @@ pub fn read(key: &str, tree: Tree, diagnostics: &mut Vec<Diagnostic>) -> Vec<Def
     }
     read
 }
-
-/// The beginnings of error messages about a whole service, with the key that each of them concerns.
-const ABOUT: [(&str, &str); 6] = [
-    ("Invalid Weights", "weights"),
-    ("Invalid Service Meta", "meta"),
-    ("Invalid service address", "address"),
-    ("Invalid SidecarService", "connect"),
-    ("Invalid check in sidecar_service", "connect"),
-    ("Failed Validation", "connect"),
-];
 
 /// The keys of an object with their positions.
 fn places(block: &Tree) -> Vec<(String, Place)> {

@@ -4,6 +4,7 @@
 //!
 //! Source: Consul, "Built-in certificate authority", whose limits these are.
 
+use crate::InputError;
 use gocompat::duration;
 use model::acl::Secret;
 use model::authority::{KeyKind, Settings};
@@ -106,8 +107,13 @@ pub fn of_request(body: &Value) -> Result<AuthorityChange, String> {
     Ok(change)
 }
 
+/// Reads `connect.ca_config`, which has the keys of a request's `Config`.
+pub fn of_file(config: &Map<String, Value>) -> Result<AuthorityChange, InputError> {
+    of_config(config).map_err(InputError::new)
+}
+
 /// Reads `Config`. Unknown keys are stored and have no effect.
-pub fn of_config(config: &Map<String, Value>) -> Result<AuthorityChange, String> {
+fn of_config(config: &Map<String, Value>) -> Result<AuthorityChange, String> {
     let defaults = Settings::default();
     let leaf_lifetime = seconds(config, "LeafCertTTL")?.unwrap_or(defaults.leaf_lifetime);
     let root_lifetime = seconds(config, "RootCertTTL")?.unwrap_or(defaults.root_lifetime);

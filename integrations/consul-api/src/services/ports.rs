@@ -70,7 +70,8 @@ mod tests {
     #[track_caller]
     fn check(members: &str, expected: Result<i64, &str>) {
         let body = format!(r#"{{"Name":"w",{members}}}"#);
-        let read = agent_service(&gocompat::json::parse(body.as_bytes()).unwrap());
+        let read =
+            agent_service(&gocompat::json::parse(body.as_bytes()).unwrap()).map_err(Problem::from);
         let expected = expected.map_err(|said| {
             Problem::Bad(format!("Validation failed: {}", format_errors(&[said.to_owned()])))
         });

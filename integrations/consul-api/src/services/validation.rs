@@ -5,6 +5,7 @@
 //! and `Expose` is not validated.
 
 use super::{ServiceDefinition, ports};
+use crate::InputError;
 use crate::error::format_errors;
 use crate::mesh::{CONNECT_PROXY, GATEWAYS, is_native};
 use crate::proxy::Block;
@@ -14,37 +15,39 @@ use rutter_http::problem::Problem;
 use std::net::IpAddr;
 
 /// Validates a definition for the agent, in Consul's order.
-pub fn validate(given: &ServiceDefinition) -> Result<(), Problem> {
+pub fn validate(given: &ServiceDefinition) -> Result<(), InputError> {
     validate_basics(given)?;
     match validation_error(&given.instance, given.sidecar.as_deref()) {
         None => Ok(()),
-        Some(error) => Err(Problem::Bad(format!("Validation failed: {error}"))),
+        Some(error) => Err(InputError::new(format!("Validation failed: {error}"))),
     }
 }
 
 /// The same without contradictory settings, which are checked in a sidecar only after it is completed.
-pub fn validate_basics(given: &ServiceDefinition) -> Result<(), Problem> {
+pub fn validate_basics(given: &ServiceDefinition) -> Result<(), InputError> {
     let instance = &given.instance;
     if instance.service.is_empty() {
-        return Err(Problem::bad("Missing service name"));
+        return Err(InputError::new("Missing service name"));
     }
     if is_unspecified(&instance.address) {
-        return Err(Problem::bad("Invalid service address"));
+        return Err(InputError::about("address", Problem::bad("Invalid service address")));
     }
     if given.has_weights {
-        validate_weights(instance.weights)?;
+        validate_weights(instance.weights)
+            .map_err(|problem| InputError::about("weights", problem))?;
     }
     for (key, value) in instance.meta.iter().flatten() {
         if let Some(why) = meta_error(key, value, false) {
-            return Err(Problem::Bad(format!(
+            let text = format!(
                 "Invalid Service Meta: Couldn't load metadata pair ('{key}', '{value}'): {why}"
-            )));
+            );
+            return Err(InputError::about("meta", Problem::Bad(text)));
         }
     }
     if instance.meta.as_ref().is_some_and(|meta| meta.len() > 64) {
-        return Err(Problem::bad(
-            "Invalid Service Meta: Node metadata cannot contain more than 64 key/value pairs",
-        ));
+        let text =
+            "Invalid Service Meta: Node metadata cannot contain more than 64 key/value pairs";
+        return Err(InputError::about("meta", Problem::bad(text)));
     }
     Ok(())
 }
@@ -188,7 +191,8 @@ mod tests {
 
     #[track_caller]
     fn refused(body: &str, text: &str) {
-        match agent_service(&gocompat::json::parse(body.as_bytes()).unwrap()) {
+        match agent_service(&gocompat::json::parse(body.as_bytes()).unwrap()).map_err(Problem::from)
+        {
             Err(Problem::Bad(said) | Problem::Decode(said)) => assert_eq!(said, text, "{body}"),
             other => panic!("{body}: {other:?}"),
         }

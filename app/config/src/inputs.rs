@@ -120,6 +120,7 @@ impl Inputs {
         let fixed = self.protect(&mut config, &mut all.warnings)?;
         own.check_tls(&config, &all.own)?;
         config.connect.read(&all.settings, &mut all.warnings);
+        let fixed_of_mesh = config.connect.fixed();
 
         let domains = own.setup(&config).domains;
         let domains: Vec<&str> = domains.iter().map(String::as_str).collect();
@@ -133,7 +134,7 @@ impl Inputs {
         let mut typed = serde_json::to_value(&all.raw)?;
         if let Some(typed) = typed.as_object_mut() {
             typed.extend(blocks::json(&all.own));
-            typed.extend(fixed.into_iter().chain(lenient));
+            typed.extend(fixed.into_iter().chain(fixed_of_mesh).chain(lenient));
         }
 
         let definitions = all.definitions;
@@ -201,13 +202,11 @@ impl Inputs {
         &self,
         config: &mut Config,
         warnings: &mut Vec<String>,
-    ) -> anyhow::Result<[(String, serde_json::Value); 5]> {
+    ) -> anyhow::Result<[(String, serde_json::Value); 3]> {
         let tls = &config.tls;
         let fixed = [
             ("acl", config.access.fixed()),
             ("auto_encrypt", format!("{:?}", tls.auto)),
-            ("config_entries", format!("{:?}", config.connect.entries)),
-            ("default_intention_policy", format!("{:?}", config.connect.guards.default_allows)),
             ("tls.dialects", format!("{:?}", tls.dialects)),
         ];
 
@@ -368,6 +367,25 @@ mod tests {
         assert_eq!(inputs.load().unwrap().config.node.name, "fragment".into());
         std::fs::write(&file, "{").unwrap();
         assert!(inputs.load().is_err());
+    }
+
+    #[test]
+    fn a_change_of_the_mesh_keys_needs_a_restart() {
+        let typed = |text: &str| {
+            Inputs { fragments: vec![text.to_owned()], ..inputs(&[]) }.load().unwrap().typed
+        };
+        let entries =
+            r#"config_entries { bootstrap = [{ kind = "service-defaults", name = "web" }] }"#;
+        let policy = r#"default_intention_policy = "allow""#;
+
+        for (key, before, after) in [
+            ("config_entries", entries, entries.replace("web", "db")),
+            ("default_intention_policy", policy, policy.replace("allow", "deny")),
+        ] {
+            assert!(changed(&typed(before), &typed(before)).is_empty(), "{key}");
+            assert_eq!(changed(&typed(before), &typed(&after)), [key]);
+            assert!(!crate::is_reloadable(key), "{key}");
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use crate::raw::Raw;
 use anyhow::{Context, ensure};
+use integration::KeyError;
 use integration::addresses::{expand, ip_list};
 use model::{Text, TextMap};
 use std::net::IpAddr;
@@ -20,7 +21,7 @@ pub(super) struct Addresses {
 pub(super) fn ip(key: &str, text: &str) -> anyhow::Result<IpAddr> {
     let text = expand(key, text)?;
     let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(&text);
-    bare.parse().with_context(|| format!("{key} {text:?} is not an IP address"))
+    bare.parse().with_context(|| KeyError::that(key, format!("{text:?} is not an IP address")))
 }
 
 /// Source: Consul, "-bind", "-advertise", "-advertise-wan" and the related keys.

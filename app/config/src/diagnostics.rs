@@ -30,12 +30,11 @@ impl Missed {
         self.whole_files |= other.whole_files;
     }
 
-    /// Whether a diagnostic may only be a consequence of a missed key. `placed` is true if the diagnostic is about a key
-    /// that was read.
-    pub fn explains(&self, diagnostic: &str, placed: bool) -> bool {
-        let is_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.');
-        let mut words = diagnostic.split(|c| !is_word(c));
-        (self.whole_files && !placed) || words.any(|word| self.keys.iter().any(|key| key == word))
+    /// Whether a diagnostic about these keys may only be a consequence of a missed key. `placed` is true if the
+    /// diagnostic is about a key that was read.
+    pub fn explains(&self, keys: &[&str], placed: bool) -> bool {
+        let is_any_missed = self.keys.iter().any(|missed| keys.contains(&missed.as_str()));
+        is_any_missed || (self.whole_files && !placed)
     }
 }
 
@@ -106,15 +105,15 @@ mod tests {
     fn diagnostics_caused_by_missed_keys_are_recognised() {
         let keys = vec!["ports.http".to_owned(), "server".to_owned()];
         let missed = Missed { keys, whole_files: false };
-        for (diagnostic, explained) in [
-            ("'bootstrap = true' requires 'server = true'", true),
-            ("ports.dns=1: the address and port are already configured for ports.http", true),
-            ("data_dir cannot be empty", false),
+        for (keys, explained) in [
+            (vec!["bootstrap", "server"], true),
+            (vec!["ports.dns", "ports.http"], true),
+            (vec!["data_dir"], false),
         ] {
-            assert_eq!(missed.explains(diagnostic, false), explained, "{diagnostic}");
+            assert_eq!(missed.explains(&keys, false), explained, "{keys:?}");
         }
         let file = Missed { whole_files: true, ..Missed::default() };
-        assert!(file.explains("data_dir cannot be empty", false));
-        assert!(!file.explains("log_level \"loud\" is none of trace, debug", true));
+        assert!(file.explains(&["data_dir"], false));
+        assert!(!file.explains(&["log_level"], true));
     }
 }

@@ -3,6 +3,7 @@
 use crate::raw::Raw;
 use anyhow::Context;
 use http::header::{HeaderName, HeaderValue};
+use integration::KeyError;
 
 /// The block `http_config`, and other settings for all requests.
 #[derive(Debug, Clone, PartialEq)]
@@ -71,10 +72,11 @@ pub(super) fn http_api(raw: &Raw, dev: bool) -> anyhow::Result<HttpConfig> {
     let allow_write_from: Result<_, _> = networks.map(|text| text.parse()).collect();
     let mut response_headers = Vec::new();
     for (name, value) in typed.response_headers.iter().flatten() {
+        let key = format!("http_config.response_headers.{name}");
         let header = HeaderName::try_from(name.as_str());
-        let header = header.with_context(|| format!("http_config.response_headers.{name}"))?;
+        let header = header.with_context(|| KeyError::at(&key))?;
         let value = HeaderValue::try_from(value.as_str());
-        let value = value.with_context(|| format!("http_config.response_headers.{name}"))?;
+        let value = value.with_context(|| KeyError::at(&key))?;
         response_headers.push((header, value));
     }
     // In Consul, 0 and negative numbers mean the default limit.
@@ -83,7 +85,8 @@ pub(super) fn http_api(raw: &Raw, dev: bool) -> anyhow::Result<HttpConfig> {
         sockets: crate::addresses::http_sockets(raw).map(Into::into).collect(),
         socket_access: SocketAccess::default(),
         rates: Default::default(),
-        allow_write_from: allow_write_from.context("http_config.allow_write_http_from")?,
+        allow_write_from: allow_write_from
+            .context(KeyError::at("http_config.allow_write_http_from"))?,
         block_endpoints: typed.block_endpoints.clone().unwrap_or_default(),
         max_header_bytes: given.filter(|bytes| *bytes > 0),
         response_headers,

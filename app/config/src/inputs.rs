@@ -10,10 +10,11 @@ use crate::protection::refusals;
 use crate::raw::{Merge, Raw};
 use crate::reader::{Contents, parse, read_file, read_tree};
 use crate::recursors;
-use crate::resolve::{NoDataDir, Use, resolve, scripts};
+use crate::resolve::{Use, resolve, scripts};
 use crate::values::{OwnSetting, Setting};
 use anyhow::{Context, bail};
 use gocompat::tree::Tree;
+use integration::KeyError;
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -82,18 +83,30 @@ impl Gathered {
 
     /// A diagnostic about a key, with the place where the key was set last; `None` if it is a consequence of another
     /// one.
-    fn placed(&self, diagnostic: String) -> Option<String> {
-        let about = |key: &str| {
-            let rest = diagnostic.strip_prefix(key);
-            rest.is_some_and(|rest| !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_'))
-        };
-        let found = self.places.iter().filter(|(key, _)| about(key));
-        let key = found.max_by_key(|(key, _)| key.len()).map(|(key, _)| key);
-        let place = self.places.iter().rev().find(|(other, _)| Some(other) == key);
-        if self.missed.explains(&diagnostic, place.is_some()) {
+    fn placed(&self, fault: &anyhow::Error) -> Option<String> {
+        let about = fault.downcast_ref::<KeyError>();
+        let place = about.and_then(KeyError::key).and_then(|key| self.place_of(key));
+
+        let keys = about.map(KeyError::keys).unwrap_or_default();
+        if self.missed.explains(&keys, place.is_some()) {
             return None;
         }
-        Some(place.map_or(diagnostic.clone(), |(_, place)| format!("{place}: {diagnostic}")))
+
+        Some(match place {
+            Some(place) => format!("{place}: {fault:#}"),
+            None => format!("{fault:#}"),
+        })
+    }
+
+    /// Where a key was set last. An entry of a map, such as `dns_config.service_ttl.web`, has the place of the map.
+    fn place_of(&self, key: &str) -> Option<&str> {
+        match self.places.iter().rfind(|(known, _)| known == key) {
+            Some((_, place)) => Some(place),
+            None => {
+                let (parent, _) = key.rsplit_once('.')?;
+                self.place_of(parent)
+            }
+        }
     }
 }
 
@@ -173,10 +186,11 @@ impl Inputs {
             Ok(config) => all.diagnostics.extend(own.conflicts(config, &all.own)),
             Err(faults) => {
                 for fault in &faults.0 {
-                    let Some(diagnostic) = all.placed(format!("{fault:#}")) else { continue };
+                    let Some(diagnostic) = all.placed(fault) else { continue };
                     all.diagnostics.push(diagnostic);
 
-                    if fault.is::<NoDataDir>() {
+                    // The only error about this key is that it is missing.
+                    if fault.downcast_ref().and_then(KeyError::key) == Some("data_dir") {
                         // Repeated errors are shown once, so they do not count towards the limit.
                         all.diagnostics.dedup();
                         lacks_data_dir = all.diagnostics.len() <= MAX_DIAGNOSTICS;

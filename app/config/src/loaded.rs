@@ -10,6 +10,9 @@ use rutter_core::RegisterError;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+/// The keys that allow script checks.
+const SCRIPT_KEYS: [&str; 2] = ["enable_script_checks", "enable_local_script_checks"];
+
 /// Consul's message.
 const SCRIPTS_ARE_OFF: &str = "Scripts are disabled on this agent; to enable, configure \
                                'enable_script_checks' or 'enable_local_script_checks' to true";
@@ -61,7 +64,8 @@ pub(super) fn rejected_checks(
         };
 
         // A file that could not be parsed may allow scripts, but it cannot add a kind of check.
-        if !missed.explains(&why, !needs_scripts) {
+        let may_be_allowed = needs_scripts && missed.explains(&SCRIPT_KEYS, false);
+        if !may_be_allowed {
             let place = definition.checks.get(n).unwrap_or(&definition.place);
             diagnostics.push(format!("{file}:{}: {why}", place.line));
         }
@@ -77,7 +81,7 @@ impl Loaded {
         for (_, definition) in &self.definitions {
             match &definition.defined {
                 Defined::Service(service) => {
-                    let sidecar = service.sidecar(&known).map_err(anyhow::Error::msg)?;
+                    let sidecar = service.sidecar(&known)?;
                     found.services.push(service.registration.clone());
                     known.extend(sidecar.iter().map(|sidecar| sidecar.instance.clone()));
                     found.services.extend(sidecar);

@@ -6,6 +6,7 @@ use crate::values::duration_of;
 use anyhow::{Context, anyhow, ensure};
 use base64::engine::general_purpose::STANDARD;
 use base64::{DecodeError, Engine};
+use integration::KeyError;
 use integration::join::lookup;
 use model::Nanos;
 use rutter_core::{Expect, Join};
@@ -72,7 +73,7 @@ pub(super) fn members(raw: &Raw, bind: IpAddr, gossip_port: u16) -> anyhow::Resu
     let expect = match raw.bootstrap_expect.unwrap_or(0) {
         _ if is_alone => Expect::Alone,
         0 => Expect::Unknown,
-        count => Expect::Servers(u32::try_from(count).context("bootstrap_expect")?),
+        count => Expect::Servers(u32::try_from(count).context(KeyError::at("bootstrap_expect"))?),
     };
     let is_client = raw.server != Some(true);
     let gossip_bind = raw.serf_lan.as_deref().filter(|text| !text.is_empty());
@@ -94,7 +95,7 @@ pub(super) fn members(raw: &Raw, bind: IpAddr, gossip_port: u16) -> anyhow::Resu
             &raw.reconnect_timeout,
             gossip::Timing::default(),
         )?,
-        multiplier: multiplier.context("performance.raft_multiplier")?,
+        multiplier: multiplier.context(KeyError::at("performance.raft_multiplier"))?,
         autopilot: crate::autopilot::resolve(&raw.autopilot).0,
         leave_on_terminate: raw.leave_on_terminate.unwrap_or(is_client),
         leave_on_interrupt: !raw.skip_leave_on_interrupt.unwrap_or(!is_client),
@@ -160,9 +161,13 @@ pub fn key(text: &str) -> anyhow::Result<gossip::Key> {
             }
             _ => text.len() - text.len() % 4,
         };
-        anyhow!("encrypt has invalid key: illegal base64 data at input byte {at}")
+        anyhow!(KeyError::that(
+            "encrypt",
+            format!("has invalid key: illegal base64 data at input byte {at}")
+        ))
     })?;
-    gossip::Key::new(&bytes).context("encrypt has invalid key: key size must be 16, 24 or 32 bytes")
+    gossip::Key::new(&bytes)
+        .context(KeyError::that("encrypt", "has invalid key: key size must be 16, 24 or 32 bytes"))
 }
 
 /// The nodes to join, with the keys for the interval and the most attempts.
@@ -206,11 +211,12 @@ pub(super) fn timing(
             continue;
         }
         let given: Option<Duration> = given.positive();
-        *period = given.with_context(|| format!("{key} must be more than 0"))?;
+        *period = given.with_context(|| KeyError::that(&key, "must be more than 0"))?;
     }
     let count = |key: &str, given: Option<i64>, usual: u32| {
         let given = given.unwrap_or(usual.into());
-        ensure!(given > 0, "{block}.{key}={given} must be more than 0");
+        let key = format!("{block}.{key}");
+        ensure!(given > 0, KeyError::new(&key, format!("{key}={given} must be more than 0")));
         Ok(u32::try_from(given).unwrap_or(u32::MAX))
     };
     let members = u32::try_from(timing.gossip_members).unwrap_or(u32::MAX);

@@ -4,6 +4,7 @@ use crate::addresses::{addresses, client_addresses};
 use crate::members::GOSSIP_PORT;
 use crate::raw::Raw;
 use anyhow::{Context, bail, ensure};
+use integration::KeyError;
 use std::net::{IpAddr, SocketAddr};
 
 /// The ports; `None` disables one, 0 selects any free port.
@@ -29,14 +30,18 @@ pub struct Ports {
 
 pub(super) fn ports(raw: &Raw) -> anyhow::Result<Ports> {
     if let Some(multiplier) = raw.performance.raft_multiplier {
-        ensure!((1..=10).contains(&multiplier), "performance.raft_multiplier must be 1 to 10");
+        ensure!(
+            (1..=10).contains(&multiplier),
+            KeyError::that("performance.raft_multiplier", "must be 1 to 10")
+        );
     }
     let typed = &raw.ports;
     // A server that may use any port for other servers may use any for gossip too. So several on one machine that differ
     // in the other ports do not compete for this one.
     let gossip = if typed.server == Some(0) { 0 } else { GOSSIP_PORT };
     let needed = |name, given, usual| -> anyhow::Result<u16> {
-        port(name, given, usual)?.with_context(|| format!("ports.{name} cannot be off"))
+        port(name, given, usual)?
+            .with_context(|| KeyError::that(&format!("ports.{name}"), "cannot be off"))
     };
     Ok(Ports {
         http: port("http", typed.http, 8500)?,
@@ -65,7 +70,10 @@ fn port(name: &str, given: Option<i64>, usual: u16) -> anyhow::Result<Option<u16
         Some(..0) => Ok(None),
         Some(port) => match u16::try_from(port) {
             Ok(port) => Ok(Some(port)),
-            Err(_) => bail!("ports.{name}={port}: a port is 0 to 65535, or -1 for none"),
+            Err(_) => {
+                let text = format!("ports.{name}={port}: a port is 0 to 65535, or -1 for none");
+                bail!(KeyError::new(format!("ports.{name}"), text))
+            }
         },
     }
 }
@@ -92,7 +100,9 @@ pub(super) fn check_ports(raw: &Raw) -> anyhow::Result<()> {
         };
         let mut later = faces[n + 1..].iter();
         if let Some((other, ..)) = later.find(|(_, is, at)| *is == Some(port) && meets(at)) {
-            bail!("{key}={port}: the address and port are already configured for {other}");
+            let text =
+                format!("{key}={port}: the address and port are already configured for {other}");
+            bail!(KeyError::new(*key, text).related_to(other));
         }
     }
     Ok(())

@@ -2,6 +2,7 @@
 
 use crate::raw::{Raw, RawDns};
 use anyhow::{Context, bail};
+use integration::KeyError;
 use model::{Node, Text};
 use std::num::NonZeroU32;
 
@@ -10,7 +11,10 @@ pub(super) fn kind(typed: &RawDns) -> anyhow::Result<dns::Prefer> {
     match typed.prefer.as_deref().unwrap_or_default() {
         "" | "none" => Ok(dns::Prefer::None),
         "availability_zone" => Ok(dns::Prefer::AvailabilityZone),
-        other => bail!("dns_config.prefer {other:?} is neither \"availability_zone\" nor \"none\""),
+        other => bail!(KeyError::that(
+            "dns_config.prefer",
+            format!("{other:?} is neither \"availability_zone\" nor \"none\"")
+        )),
     }
 }
 
@@ -18,7 +22,10 @@ pub(super) fn kind(typed: &RawDns) -> anyhow::Result<dns::Prefer> {
 pub(super) fn min_instances(typed: &RawDns, usual: NonZeroU32) -> anyhow::Result<NonZeroU32> {
     let Some(given) = typed.prefer_min_instances else { return Ok(usual) };
     u32::try_from(given).ok().and_then(NonZeroU32::new).with_context(|| {
-        format!("dns_config.prefer_min_instances cannot be {given}. Must be from 1 to {}", u32::MAX)
+        KeyError::that(
+            "dns_config.prefer_min_instances",
+            format!("cannot be {given}. Must be from 1 to {}", u32::MAX),
+        )
     })
 }
 

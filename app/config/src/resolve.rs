@@ -11,6 +11,7 @@ use crate::prefer;
 use crate::raw::{Raw, RawDns};
 use crate::values::{duration_of, nanos};
 use anyhow::{Context, bail, ensure};
+use integration::KeyError;
 use model::{Nanos, Node, NodeName, Text, TextMap};
 use rutter_core::Expect;
 use std::time::Duration;
@@ -40,9 +41,9 @@ const CHECK_UPDATE_INTERVAL: Nanos = Nanos::seconds(300);
 pub struct Faults(pub Vec<anyhow::Error>);
 
 /// The agent neither runs in memory nor has a data directory. The message is Consul's.
-#[derive(Debug, thiserror::Error)]
-#[error("data_dir cannot be empty")]
-pub(super) struct NoDataDir;
+fn no_data_dir() -> KeyError {
+    KeyError::that("data_dir", "cannot be empty")
+}
 
 /// The purpose of a configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,13 +149,13 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
 
 fn node_id(raw: &Raw) -> anyhow::Result<Option<Uuid>> {
     let given = raw.node_id.as_deref().filter(|id| !id.is_empty());
-    given.map(Uuid::parse_str).transpose().context("node_id must be a UUID")
+    given.map(Uuid::parse_str).transpose().context(KeyError::that("node_id", "must be a UUID"))
 }
 
 fn node_name(raw: &Raw) -> anyhow::Result<String> {
     let name =
         raw.node_name.clone().filter(|name| !name.is_empty()).map_or_else(net::host::name, Ok)?;
-    ensure!(!name.is_empty(), "node_name cannot be empty");
+    ensure!(!name.is_empty(), KeyError::that("node_name", "cannot be empty"));
     Ok(name)
 }
 
@@ -174,7 +175,10 @@ fn limits(raw: &Raw) -> anyhow::Result<Limits> {
         let bytes = positive(key, given.unwrap_or(usual))?;
         ensure!(
             bytes <= MAX_KV_VALUE,
-            "{key}={bytes} is more than the {MAX_KV_VALUE} bytes that the log takes"
+            KeyError::new(
+                key,
+                format!("{key}={bytes} is more than the {MAX_KV_VALUE} bytes that the log takes")
+            )
         );
         Ok(bytes)
     };
@@ -234,10 +238,10 @@ fn warnings(raw: &Raw, node_name: &str, dev: bool) -> Vec<String> {
 fn checks(raw: &Raw) -> anyhow::Result<Checks> {
     let output = raw.check_output_max_size.unwrap_or(CHECK_OUTPUT_MAX_SIZE);
     let output = usize::try_from(output).ok().filter(|output| *output > 0);
-    let output = output.context(
-        "check_output_max_size must be positive, to discard check output use the \
-         discard_check_output flag",
-    )?;
+    let output = output.with_context(|| {
+        let why = "must be positive, to discard check output use the discard_check_output flag";
+        KeyError::that("check_output_max_size", why).related_to("discard_check_output")
+    })?;
     let interval = duration_of("check_update_interval", &raw.check_update_interval)?
         .unwrap_or(CHECK_UPDATE_INTERVAL);
     Ok(Checks {
@@ -266,18 +270,36 @@ fn check_role(raw: &Raw, purpose: Use) -> anyhow::Result<()> {
     let expected = raw.bootstrap_expect.unwrap_or(0);
     let bootstrap = raw.bootstrap == Some(true);
     let data = raw.data_dir.as_ref().filter(|dir| !dir.as_os_str().is_empty());
-    ensure!(server || !bootstrap, "'bootstrap = true' requires 'server = true'");
+    ensure!(
+        server || !bootstrap,
+        KeyError::among(&["bootstrap", "server"], "'bootstrap = true' requires 'server = true'")
+    );
     ensure!(
         expected >= 0,
-        "bootstrap_expect cannot be {expected}. Must be greater than or equal to zero"
+        KeyError::that(
+            "bootstrap_expect",
+            format!("cannot be {expected}. Must be greater than or equal to zero")
+        )
     );
-    ensure!(server || expected == 0, "'bootstrap_expect > 0' requires 'server = true'");
-    ensure!(!dev || expected <= 1, "'bootstrap_expect > 0' not allowed in dev mode");
+    ensure!(
+        server || expected == 0,
+        KeyError::among(
+            &["bootstrap_expect", "server"],
+            "'bootstrap_expect > 0' requires 'server = true'"
+        )
+    );
+    ensure!(
+        !dev || expected <= 1,
+        KeyError::among(&["bootstrap_expect"], "'bootstrap_expect > 0' not allowed in dev mode")
+    );
     ensure!(
         dev || !bootstrap || expected == 0,
-        "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive"
+        KeyError::among(
+            &["bootstrap_expect", "bootstrap"],
+            "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive"
+        )
     );
-    ensure!(dev || data.is_some(), NoDataDir);
+    ensure!(dev || data.is_some(), no_data_dir());
     Ok(())
 }
 
@@ -286,7 +308,7 @@ fn check_datacenter(name: &str) -> anyhow::Result<()> {
     let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     ensure!(
         !name.is_empty() && name.chars().all(fits),
-        "datacenter can only contain lowercase alphanumeric, - or _ characters."
+        KeyError::that("datacenter", "can only contain lowercase alphanumeric, - or _ characters.")
     );
     Ok(())
 }
@@ -298,14 +320,17 @@ fn log_level(text: &str) -> anyhow::Result<tracing::Level> {
         "" | "info" => tracing::Level::INFO,
         "warn" | "warning" => tracing::Level::WARN,
         "err" | "error" => tracing::Level::ERROR,
-        _ => bail!("log_level {text:?} is none of trace, debug, info, warn, err"),
+        _ => bail!(KeyError::that(
+            "log_level",
+            format!("{text:?} is none of trace, debug, info, warn, err")
+        )),
     })
 }
 
 fn positive(name: &str, value: i64) -> anyhow::Result<usize> {
     match usize::try_from(value) {
         Ok(value) if value > 0 => Ok(value),
-        _ => bail!("{name}={value} must be more than 0"),
+        _ => bail!(KeyError::new(name, format!("{name}={value} must be more than 0"))),
     }
 }
 
@@ -327,7 +352,8 @@ fn dns_config(raw: &Raw, datacenter: &str) -> anyhow::Result<dns::Config> {
     let ttl = |given: Nanos| given.positive().unwrap_or_default();
     let mut service_ttl = usual.service_ttl;
     for (service, text) in typed.service_ttl.iter().flatten() {
-        let given = nanos(text).with_context(|| format!("dns_config.service_ttl.{service}"))?;
+        let given = nanos(text)
+            .with_context(|| KeyError::at(&format!("dns_config.service_ttl.{service}")))?;
         service_ttl.insert(service.clone(), ttl(given));
     }
     let soa = typed.soa.as_ref().map_or(usual.soa, |soa| dns::Soa {
@@ -393,9 +419,10 @@ fn dns_recursors(raw: &Raw) -> anyhow::Result<dns::Recursors> {
         strategy: match strategy.to_ascii_lowercase().as_str() {
             "" | "sequential" => dns::Strategy::Sequential,
             "random" => dns::Strategy::Random,
-            _ => bail!(
-                "dns_config.recursor_strategy {strategy:?} is neither \"sequential\" nor \"random\""
-            ),
+            _ => bail!(KeyError::that(
+                "dns_config.recursor_strategy",
+                format!("{strategy:?} is neither \"sequential\" nor \"random\"")
+            )),
         },
         ..usual
     })
@@ -404,7 +431,10 @@ fn dns_recursors(raw: &Raw) -> anyhow::Result<dns::Recursors> {
 fn dns_limit(key: &str, given: Option<i64>, usual: usize) -> anyhow::Result<usize> {
     let Some(given) = given else { return Ok(usual) };
     usize::try_from(given).ok().with_context(|| {
-        format!("dns_config.{key} cannot be {given}. Must be greater than or equal to zero")
+        KeyError::that(
+            &format!("dns_config.{key}"),
+            format!("cannot be {given}. Must be greater than or equal to zero"),
+        )
     })
 }
 
@@ -414,7 +444,10 @@ fn check_alt_domain(domain: &str, datacenter: &str) -> anyhow::Result<()> {
     let reserved = ["service", "connect", "node", "query", "addr", datacenter];
     ensure!(
         !reserved.contains(&&*first),
-        "alt_domain cannot start with {{service,connect,node,query,addr,{datacenter}}}"
+        KeyError::that(
+            "alt_domain",
+            format!("cannot start with {{service,connect,node,query,addr,{datacenter}}}")
+        )
     );
     Ok(())
 }
@@ -424,7 +457,10 @@ fn check_node_meta(raw: &Raw) -> anyhow::Result<()> {
     let meta = raw.node_meta.iter().flatten();
     ensure!(
         meta.clone().count() <= 64,
-        "node_meta: Node metadata cannot contain more than 64 key/value pairs"
+        KeyError::new(
+            "node_meta",
+            "node_meta: Node metadata cannot contain more than 64 key/value pairs"
+        )
     );
     for (key, value) in meta {
         let known = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
@@ -441,7 +477,10 @@ fn check_node_meta(raw: &Raw) -> anyhow::Result<()> {
         } else {
             continue;
         };
-        bail!("node_meta: Couldn't load metadata pair ('{key}', '{value}'): {diagnostic}");
+        bail!(KeyError::new(
+            "node_meta",
+            format!("node_meta: Couldn't load metadata pair ('{key}', '{value}'): {diagnostic}")
+        ));
     }
     Ok(())
 }

@@ -5,6 +5,7 @@
 use crate::keys;
 use anyhow::Context;
 use gocompat::tree::{Member, Tree, Value};
+use integration::KeyError;
 use model::Nanos;
 use std::time::Duration;
 
@@ -132,7 +133,7 @@ pub fn nanos(text: &str) -> anyhow::Result<Nanos> {
 
 /// The duration of a key, if it is set. The error begins with the key.
 pub fn duration_of(key: &str, text: &Option<String>) -> anyhow::Result<Option<Nanos>> {
-    text.as_deref().map(nanos).transpose().with_context(|| key.to_owned())
+    text.as_deref().map(nanos).transpose().with_context(|| KeyError::at(key))
 }
 
 /// Whether a value is empty or disabled, including all nested values.

@@ -1,6 +1,6 @@
 //! Lists of addresses in the configuration, which may be templates.
 
-use crate::sockaddr;
+use crate::{KeyError, sockaddr};
 use anyhow::{Context, bail, ensure};
 use std::net::{IpAddr, SocketAddr};
 
@@ -11,16 +11,16 @@ const MOST: usize = 64;
 
 /// Evaluates the template in the value of a key.
 pub fn expand(key: &str, text: &str) -> anyhow::Result<String> {
-    sockaddr::expand(text).with_context(|| key.to_owned())
+    sockaddr::expand(text).with_context(|| KeyError::at(key))
 }
 
 /// Reads IP addresses that are separated by spaces.
 pub fn ip_list(key: &str, text: &str) -> anyhow::Result<Vec<IpAddr>> {
     let text = &*expand(key, text)?;
     let addresses: Result<Vec<IpAddr>, _> = text.split_whitespace().map(str::parse).collect();
-    let addresses =
-        addresses.with_context(|| format!("{key} {text:?} is not a list of IP addresses"))?;
-    ensure!(!addresses.is_empty(), "{key} must not be empty");
+    let addresses = addresses
+        .with_context(|| KeyError::that(key, format!("{text:?} is not a list of IP addresses")))?;
+    ensure!(!addresses.is_empty(), KeyError::that(key, "must not be empty"));
     Ok(addresses)
 }
 
@@ -28,17 +28,16 @@ pub fn ip_list(key: &str, text: &str) -> anyhow::Result<Vec<IpAddr>> {
 pub fn resolvers(key: &str, texts: &[String]) -> anyhow::Result<Vec<SocketAddr>> {
     let mut found = Vec::new();
     for text in texts {
-        let expanded = sockaddr::expand(text).with_context(|| key.to_owned())?;
-        ensure!(!expanded.trim().is_empty(), "{key} has an empty address");
+        let expanded = sockaddr::expand(text).with_context(|| KeyError::at(key))?;
+        ensure!(!expanded.trim().is_empty(), KeyError::that(key, "has an empty address"));
         for address in expanded.split_whitespace() {
-            found.push(read(address).with_context(|| key.to_owned())?);
+            found.push(read(address).with_context(|| KeyError::at(key))?);
         }
     }
     let found = net::distinct(found);
     ensure!(
         found.len() <= MOST,
-        "{key} has {} addresses; at most {MOST} are possible",
-        found.len()
+        KeyError::that(key, format!("has {} addresses; at most {MOST} are possible", found.len()))
     );
     Ok(found)
 }

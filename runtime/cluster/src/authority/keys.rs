@@ -8,7 +8,7 @@ use pki::Key;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tracing::warn;
@@ -41,21 +41,47 @@ struct StoredKey {
 
 impl Keys {
     /// Reads the keys of a data directory.
+    ///
+    /// What cannot be read is logged and does not stop the server, which has other duties than signing.
     pub fn open(data: Option<PathBuf>) -> Keys {
         let keys = Keys { directory: data.map(|data| data.join("ca")), known: Mutex::default() };
 
-        // A directory that is missing or cannot be listed counts as empty. `add` creates it with the first key.
-        let files = keys.directory.iter().flat_map(fs::read_dir).flatten().flatten();
-        let paths = files.map(|file| file.path());
-        for path in paths.filter(|path| path.extension() == Some("pem".as_ref())) {
-            let text = fs::read(&path).map_err(|error| error.to_string());
-            match text.and_then(|text| Key::from_pem(&text).map_err(|error| error.to_string())) {
-                Ok(key) => keys.remember(name_of(&key), key.pem()),
-                Err(error) => warn!(file = %path.display(), error, "key of a root not read"),
-            }
+        if let Some(directory) = &keys.directory
+            && let Err(error) = keys.read_directory(directory)
+        {
+            warn!(
+                directory = %directory.display(),
+                %error,
+                "directory of the root keys not read, so this server may be unable to sign certificates; \
+                 make it readable for the agent's user and restart"
+            );
         }
 
         keys
+    }
+
+    /// Fails if the directory cannot be listed. A file that cannot be read is logged and skipped.
+    fn read_directory(&self, directory: &Path) -> io::Result<()> {
+        let files = match fs::read_dir(directory) {
+            Ok(files) => files,
+            // `add` creates the directory with the first key.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            Err(error) => return Err(error),
+        };
+
+        for file in files {
+            let path = file?.path();
+            if path.extension() != Some("pem".as_ref()) {
+                continue;
+            }
+
+            let text = fs::read(&path).map_err(|error| error.to_string());
+            match text.and_then(|text| Key::from_pem(&text).map_err(|error| error.to_string())) {
+                Ok(key) => self.remember(name_of(&key), key.pem()),
+                Err(error) => warn!(file = %path.display(), error, "key of a root not read"),
+            }
+        }
+        Ok(())
     }
 
     fn remember(&self, name: String, pem: String) {
@@ -113,5 +139,23 @@ impl Keys {
                 warn!(name, %error, "key of a former root not removed");
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unreadable_directory_is_not_taken_for_an_empty_one() {
+        let data = tempfile::tempdir().unwrap();
+        let directory = data.path().join("ca");
+        let open = || Keys::open(Some(data.path().to_owned()));
+        assert!(open().read_directory(&directory).is_ok(), "a new server has no directory");
+
+        // Unlike a lack of permissions, a file in its place also stops root.
+        fs::write(&directory, "").unwrap();
+        let error = open().read_directory(&directory).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::NotADirectory);
     }
 }

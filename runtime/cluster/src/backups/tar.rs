@@ -1,18 +1,11 @@
-//! The headers of regular files in a tar archive.
+//! Writes and reads the files of a tar archive one at a time. The `tar` crate encodes the headers.
 //!
-//! Source: POSIX, "pax: ustar interchange format".
+//! Its `Builder` needs each file as a reader or an output that can seek, whereas the state writes itself to a stream.
 
 use std::io::{self, Read, Write};
 
 /// Headers have this size, and the content of a file is padded to a multiple of it.
 const BLOCK: usize = 512;
-
-// The positions of the fields in a header.
-const NAME_END: usize = 100;
-const SIZE: std::ops::Range<usize> = 124..136;
-const CHECKSUM: std::ops::Range<usize> = 148..156;
-const KIND: usize = 156;
-const MAGIC: usize = 257;
 
 /// The largest size that a header can have, in its eleven octal digits.
 pub(super) const MAX_FILE_BYTES: u64 = (1 << 33) - 1;
@@ -33,21 +26,20 @@ pub(super) fn write_file<W: Write>(
     modified_seconds: u64,
     content: impl FnOnce(&mut W) -> io::Result<()>,
 ) -> io::Result<()> {
-    let mut header = [0; BLOCK];
-    let mut put =
-        |at: usize, text: &str| header[at..at + text.len()].copy_from_slice(text.as_bytes());
+    let mut header = tar::Header::new_ustar();
+    header.set_path(name)?;
+    header.set_entry_type(tar::EntryType::Regular);
+    header.set_mode(0o600);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_size(size);
+    header.set_mtime(modified_seconds.min(MAX_FILE_BYTES));
 
-    put(0, name);
-    // The mode, the user ID and the group ID.
-    put(NAME_END, concat!("0000600\0", "0000000\0", "0000000\0"));
-    put(SIZE.start, &format!("{size:011o}\0{:011o}\0", modified_seconds.min(MAX_FILE_BYTES)));
-    put(KIND, "0");
-    put(MAGIC, concat!("ustar\0", "00"));
+    // Our archives have the traditional six digits and a space, where the crate would write seven digits.
+    let sum = format!("{:06o}\0 ", checksum(&header)?);
+    header.as_old_mut().cksum.copy_from_slice(sum.as_bytes());
 
-    let sum = format!("{:06o}\0 ", checksum(&header));
-    header[CHECKSUM].copy_from_slice(sum.as_bytes());
-
-    out.write_all(&header)?;
+    out.write_all(header.as_bytes())?;
     content(out)?;
     out.write_all(&[0; BLOCK][..padding(size) as usize])
 }
@@ -59,20 +51,20 @@ pub(super) fn write_end(out: &mut dyn Write) -> io::Result<()> {
 
 /// Reads the next header; `None` at the end of the archive.
 pub(super) fn read_header(source: &mut dyn Read) -> io::Result<Option<Header>> {
-    let mut header = [0; BLOCK];
-    source.read_exact(&mut header)?;
-    if header == [0; BLOCK] {
+    let mut header = tar::Header::new_old();
+    source.read_exact(header.as_mut_bytes())?;
+    if *header.as_bytes() == [0; BLOCK] {
         return Ok(None);
     }
 
-    let number = |field| u64::from_str_radix(text(&header[field]).trim(), 8).ok();
-    let size = match number(SIZE) {
-        Some(size) if number(CHECKSUM) == Some(checksum(&header)) => size,
+    let is_intact = header.cksum().ok() == Some(checksum(&header)?);
+    let size = match header.entry_size() {
+        Ok(size) if is_intact && size <= MAX_FILE_BYTES => size,
         _ => return Err(io::Error::other("it is not a tar archive")),
     };
 
-    let name = text(&header[..NAME_END]).trim_start_matches("./").to_owned();
-    Ok(Some(Header { name, size, is_file: matches!(header[KIND], b'0' | 0) }))
+    let name = String::from_utf8_lossy(&header.path_bytes()).trim_start_matches("./").to_owned();
+    Ok(Some(Header { name, size, is_file: header.entry_type().is_file() }))
 }
 
 /// The number of zeros after a file of this size.
@@ -80,13 +72,35 @@ pub(super) fn padding(size: u64) -> u64 {
     size.next_multiple_of(BLOCK as u64) - size
 }
 
-/// A field up to its first zero byte.
-fn text(field: &[u8]) -> String {
-    String::from_utf8_lossy(field.split(|byte| *byte == 0).next().unwrap_or_default()).into_owned()
+/// The checksum that a header should have.
+fn checksum(header: &tar::Header) -> io::Result<u32> {
+    let mut copy = header.clone();
+    copy.set_cksum();
+    copy.cksum()
 }
 
-/// The sum of all bytes, with spaces in place of the checksum itself.
-fn checksum(header: &[u8; BLOCK]) -> u64 {
-    let byte = |(at, byte): (usize, &u8)| if CHECKSUM.contains(&at) { b' ' } else { *byte };
-    header.iter().enumerate().map(byte).map(u64::from).sum()
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_has_the_bytes_that_earlier_versions_wrote() {
+        let fields =
+            ["0000600", "0000000", "0000000", "00000000002", "00000000010", "006071", " 0"];
+        let magic = ["ustar", "00"];
+        let expected = format!(
+            "{:\0<100}{:\0<157}{:\0<255}{:\0<512}",
+            "a",
+            fields.join("\0"),
+            magic.join("\0"),
+            "hi"
+        );
+
+        let mut written = Vec::new();
+        write_file(&mut written, "a", 2, 8, |out| out.write_all(b"hi")).unwrap();
+        assert_eq!(written, expected.as_bytes());
+
+        let header = read_header(&mut written.as_slice()).unwrap().unwrap();
+        assert_eq!((header.name.as_str(), header.size, header.is_file), ("a", 2, true));
+    }
 }

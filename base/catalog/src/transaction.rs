@@ -19,8 +19,8 @@ use model::{
     SessionId, Tenant,
 };
 use std::sync::Arc;
-use weight::CHUNK_BYTES_V1;
 pub use weight::MAX_SHOWN;
+use weight::OVERHEAD_BYTES_V1;
 
 /// An operation of a transaction. All parts are optional.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -240,7 +240,7 @@ impl State {
         selection: &Selection,
         left: &mut u64,
     ) -> Result<Vec<AnyRow>, Cause> {
-        let mut take = |row: AnyRow| match left.checked_sub(CHUNK_BYTES_V1 + row.weight_v1()) {
+        let mut take = |row: AnyRow| match left.checked_sub(OVERHEAD_BYTES_V1 + row.weight_v1()) {
             Some(rest) => {
                 *left = rest;
                 Ok(row)

@@ -18,7 +18,7 @@ use model::{Check, Instance, Node};
 pub const MAX_SHOWN: u64 = 64 << 20;
 
 /// The size of a row or a failure without its texts.
-pub(super) const CHUNK_BYTES_V1: u64 = 96;
+pub(super) const OVERHEAD_BYTES_V1: u64 = 96;
 
 /// The maximum size of the texts of a refusal.
 const REFUSED_BYTES_V1: u64 = 1_024;
@@ -68,7 +68,7 @@ impl Reply {
     fn weight_v1(&self) -> u64 {
         match self {
             Reply::Shown(shown) => {
-                shown.iter().map(|shown| CHUNK_BYTES_V1 + shown.row.weight_v1()).sum()
+                shown.iter().map(|shown| OVERHEAD_BYTES_V1 + shown.row.weight_v1()).sum()
             }
             Reply::Done | Reply::ConditionFailed | Reply::Id(_) => 0,
         }
@@ -82,7 +82,7 @@ impl Rejection {
             Cause::Refused(refusal) => REFUSED_BYTES_V1 + refusal.weight_v1(),
             _ => 0,
         };
-        failures.iter().map(|failure| CHUNK_BYTES_V1 + weight(failure)).sum()
+        failures.iter().map(|failure| OVERHEAD_BYTES_V1 + weight(failure)).sum()
     }
 }
 

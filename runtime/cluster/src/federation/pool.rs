@@ -283,17 +283,12 @@ impl ServerWan {
 
 /// The change of the keyring that a request asks for; `None` if it only lists the keys.
 fn decode_key_change(request: &KeyChange) -> Result<Option<gossip::KeyChange>, Failure> {
-    const LIST: u32 = 0;
-    const INSTALL: u32 = 1;
-    const USE: u32 = 2;
-    const REMOVE: u32 = 3;
-
     let key = || Key::new(&request.key).ok_or_else(Failure::too_new);
     match request.action {
-        LIST => Ok(None),
-        INSTALL => Ok(Some(gossip::KeyChange::Install(key()?))),
-        USE => Ok(Some(gossip::KeyChange::Use(key()?))),
-        REMOVE => Ok(Some(gossip::KeyChange::Remove(key()?))),
+        KeyChange::LIST => Ok(None),
+        KeyChange::INSTALL => Ok(Some(gossip::KeyChange::Install(key()?))),
+        KeyChange::USE => Ok(Some(gossip::KeyChange::Use(key()?))),
+        KeyChange::REMOVE => Ok(Some(gossip::KeyChange::Remove(key()?))),
         _ => Err(Failure::too_new()),
     }
 }

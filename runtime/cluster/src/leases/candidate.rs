@@ -39,6 +39,10 @@ const RESIGNATION_LIMIT: Duration = Duration::from_secs(1);
 /// How long a node waits at its start to learn which system its job reaches.
 const IDENTIFICATION_WAIT: Duration = Duration::from_secs(2);
 
+/// How long a node that crashed as the holder waits for a successful trial. By then its lease has expired, and the nodes on
+/// standby have had time to take it.
+const QUALIFICATION_LIMIT: Duration = EXPIRY.saturating_add(PERIOD.saturating_mul(2));
+
 /// The longest trial.
 const TRIAL_LIMIT: Duration = Duration::from_secs(90);
 
@@ -114,7 +118,7 @@ impl Candidate {
         let _ = timeout(IDENTIFICATION_WAIT, reached.wait_for(Option::is_some)).await;
 
         self.catch_up().await;
-        let _ = timeout(EXPIRY + 2 * PERIOD, self.qualify_after_crash()).await;
+        let _ = timeout(QUALIFICATION_LIMIT, self.qualify_after_crash()).await;
 
         loop {
             let grant = self.acquire().await;

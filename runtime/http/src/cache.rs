@@ -28,6 +28,7 @@ pub use shared::WaiterGroup;
 use crate::answer::Encoding;
 use crate::read::Body;
 use crate::streaming::Outline;
+use algorithms::sync::lock;
 use bytes::Bytes;
 use catalog::Watch;
 use foldhash::quality::RandomState;
@@ -38,7 +39,7 @@ use rows::RowTexts;
 use rutter_core::KeyVersions;
 use shared::SharedResponses;
 use std::hash::{BuildHasher, Hasher};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use store::Store;
 
@@ -188,7 +189,7 @@ impl ResponseCache {
     /// the cache.
     pub fn single_flight(&self, key: &ReadKey) -> MutexGuard<'_, ()> {
         let hash = usize::try_from(self.hasher.hash_one(key)).unwrap_or_default();
-        self.in_flight[hash % IN_FLIGHT_LOCKS].lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.in_flight[hash % IN_FLIGHT_LOCKS])
     }
 
     /// Caches a response, or shares it if it is too large. Returns the body to send. Responses that watch no

@@ -4,8 +4,9 @@
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex};
 
+use algorithms::sync::lock;
 use anyhow::Result;
 
 /// A relay on a port of its own.
@@ -81,13 +82,13 @@ fn pump(mut from: TcpStream, mut to: TcpStream, state: &State) {
 
 impl State {
     fn set_silent(&self, is_silent: bool) {
-        *self.is_silent.lock().unwrap_or_else(PoisonError::into_inner) = is_silent;
+        *lock(&self.is_silent) = is_silent;
         self.resumed.notify_all();
     }
 
     /// Waits for as long as the relay is silent.
     fn hold(&self) {
-        let is_silent = self.is_silent.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_silent = lock(&self.is_silent);
         drop(self.resumed.wait_while(is_silent, |is_silent| *is_silent));
     }
 }

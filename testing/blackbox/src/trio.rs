@@ -1,8 +1,9 @@
 //! A server with two client agents on 127.0.0.1, .2 and .3, started by flags and joined over HTTP, as the tests of
 //! Consul's client libraries do it.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use algorithms::sync::lock;
 use anyhow::{Result, ensure};
 
 use crate::cluster::eventually;
@@ -35,7 +36,7 @@ impl Launch {
 impl Company {
     /// Starts the others unless they run, joins all three, and waits until the catalog has them.
     pub(crate) fn join(&self, own: &Server) -> Result<()> {
-        let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut others = lock(&self.others);
         if others.is_empty() {
             for place in (0..3).filter(|place| *place != self.place) {
                 others.push(member(place, &format!("other{place}")).listen()?);

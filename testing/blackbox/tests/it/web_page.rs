@@ -2,8 +2,9 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
+use algorithms::sync::lock;
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::rng::Rng;
@@ -20,7 +21,7 @@ static BROWSER: Mutex<()> = Mutex::new(());
 fn browse(chapter: &str, launch: Launch, prepare: impl Fn(&Server) -> Result<()>) -> Result<()> {
     require(&["node", "chromium"]);
     let packages = installed("browser");
-    let _only = BROWSER.lock().unwrap_or_else(PoisonError::into_inner);
+    let _only = lock(&BROWSER);
     let first = ready(&launch)?;
     prepare(&first)?;
     let launch = launch.args(&["-http-port", &first.http.port().to_string()]);

@@ -86,11 +86,7 @@ fn is_on_volume(path: &Path, mounts: &str) -> bool {
 
 /// The name servers of a `resolv.conf` that are not at one of our own addresses.
 fn recursors(resolv_conf: &str, own: &[IpAddr]) -> Vec<String> {
-    let servers = resolv_conf.lines().filter_map(|line| {
-        let mut words = line.split_whitespace();
-        words.next().filter(|key| *key == "nameserver")?;
-        words.next()?.parse::<IpAddr>().ok()
-    });
+    let servers = net::ResolvConf::parse(resolv_conf).servers.into_iter();
     servers.filter(|server| !own.contains(server)).map(|server| server.to_string()).collect()
 }
 

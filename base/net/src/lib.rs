@@ -18,8 +18,10 @@ mod listen;
 mod network;
 pub mod peers;
 pub mod redirect;
+mod resolv_conf;
 pub mod tls;
 pub mod udp;
 
 pub use listen::{client, distinct, listen};
 pub use network::{Network, NotANetwork};
+pub use resolv_conf::ResolvConf;

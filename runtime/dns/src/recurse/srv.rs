@@ -37,21 +37,9 @@ pub struct NoTargets {
 impl SrvResolver {
     /// Reads the text of a `resolv.conf`. Without a name server it uses the local one, as the C library does.
     pub fn new(resolv_conf: &str) -> SrvResolver {
-        let mut servers = Vec::new();
-        let mut search = Vec::new();
+        let net::ResolvConf { servers, search } = net::ResolvConf::parse(resolv_conf);
 
-        for line in resolv_conf.lines() {
-            let mut words = line.split_whitespace();
-            match words.next() {
-                Some("nameserver") => {
-                    let address = words.next().and_then(|word| word.parse().ok());
-                    servers.extend(address.map(|address| SocketAddr::new(address, PORT)));
-                }
-                Some("search" | "domain") => search = words.map(str::to_owned).collect(),
-                _ => {}
-            }
-        }
-
+        let mut servers: Vec<_> = servers.into_iter().map(|ip| SocketAddr::new(ip, PORT)).collect();
         if servers.is_empty() {
             servers.push(SocketAddr::from((Ipv4Addr::LOCALHOST, PORT)));
         }

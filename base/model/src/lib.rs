@@ -20,7 +20,6 @@ pub mod cloud_map;
 mod config_entry;
 mod coordinate;
 pub mod damping;
-mod haproxy;
 mod in_path;
 mod instance;
 mod kv;
@@ -35,6 +34,7 @@ mod registration;
 mod row;
 mod session;
 mod shared_text;
+mod sink_labels;
 mod text;
 mod text_map;
 mod text_pool;
@@ -47,7 +47,6 @@ pub use character::{escaped, escaped_json, escaped_lines, is_printable, is_termi
 pub use check::{Check, CheckDefinition, CheckDetails, Status};
 pub use config_entry::ConfigEntry;
 pub use coordinate::{Coordinate, NodeCoordinate};
-pub use haproxy::{HAPROXY_PREFIX, is_haproxy_label, is_sink_label};
 pub use in_path::{MAX_IN_PATH, PathError, check_in_path};
 pub use instance::{
     Instance, InstanceDetails, Locality, Opaque, Phase, ServiceAddress, Steered, Weights,
@@ -67,6 +66,7 @@ pub use rare::{Fields, Rare};
 pub use registration::Registration;
 pub use row::{Index, Row, Tenant};
 pub use session::{Behavior, ServiceCheck, Session, SessionId};
+pub use sink_labels::{HAPROXY_PREFIX, is_haproxy_label, is_sink_label};
 pub use text::Text;
 pub use text_map::TextMap;
 pub use time::{Nanos, Timestamp};

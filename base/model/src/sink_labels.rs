@@ -1,4 +1,7 @@
 //! The names of labels for HAProxy and the other sinks, which sources keep and the sinks read.
+//!
+//! They are not in the crates of the sinks, because they decide what a source stores in the catalog. That must not depend on
+//! the sinks of the node that happens to run the source.
 
 /// What the name of each label for HAProxy begins with.
 pub const HAPROXY_PREFIX: &str = "HAPROXY_";

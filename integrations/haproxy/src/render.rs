@@ -32,13 +32,30 @@ const CAUSE: &str = "a port of an app is not published";
 /// The most labels without effect that are reported.
 const MAX_UNUSED: usize = 100;
 
+/// An app with a port that cannot be written.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RefusedApp {
+    /// The id of the app.
+    pub app: Text,
+    /// What is wrong with the port. It does not name the app.
+    pub reason: String,
+}
+
+impl RefusedApp {
+    /// The refusal as an operator sees it.
+    pub fn diagnostic(&self) -> Diagnostic {
+        let detail = format!("app {}: {}", self.app.escape_debug(), self.reason);
+        Diagnostic { cause: CAUSE, detail }
+    }
+}
+
 /// A configuration, and what it does not contain.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rendered {
     /// The configuration.
     pub configuration: Configuration,
     /// The apps with a port that is left out, and why.
-    pub refused: Vec<(Text, Diagnostic)>,
+    pub refused: Vec<RefusedApp>,
     /// The labels that have no effect.
     pub unused: Vec<Diagnostic>,
     /// What is wrong with the templates of all apps, or with the limits of this machine.
@@ -63,10 +80,7 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
                 frontends.extend(port.frontend.map(|text| (text, Some(&route.app))));
                 backends.push(port.backend);
             }
-            Err(what) => {
-                let detail = format!("app {}: {what}", route.app.as_str().escape_debug());
-                refused.push((route.app.clone(), Diagnostic { cause: CAUSE, detail }));
-            }
+            Err(reason) => refused.push(RefusedApp { app: route.app.clone(), reason }),
         }
     }
     let mut sections = head::sections(options, &templates);

@@ -5,7 +5,7 @@
 use crate::apps::datacenters::{self, Place};
 use crate::apps::{Apps, namesakes};
 use crate::configuration::Configuration;
-use crate::render::{Rendered, render, update};
+use crate::render::{RefusedApp, Rendered, render, update};
 use crate::routes::{Memory, Routed, routes};
 use crate::settings::Options;
 use catalog::Held;
@@ -101,10 +101,8 @@ impl Inputs {
 
             // In the next round, these apps fall back to their last good definition, if they have one.
             let memory = Arc::make_mut(&mut self.memory);
-            for (app, diagnostic) in &rendered.refused {
-                let app_itself = format!("app {}: ", app.escape_debug());
-                let reason = diagnostic.detail.strip_prefix(&app_itself);
-                memory.refuse(&routed, app, reason.unwrap_or(&diagnostic.detail));
+            for RefusedApp { app, reason } in &rendered.refused {
+                memory.refuse(&routed, app, reason);
             }
             round += 1;
         }
@@ -113,7 +111,8 @@ impl Inputs {
 
 impl Built {
     fn new(inputs: &Inputs, routed: Arc<Routed>, rendered: Rendered, structure: String) -> Built {
-        let (mut left_out, refused): (Vec<_>, Vec<_>) = rendered.refused.into_iter().unzip();
+        let mut left_out: Vec<_> =
+            rendered.refused.iter().map(|refused| refused.app.clone()).collect();
         let has_refused = !left_out.is_empty();
         left_out.extend(routed.left_out.iter().cloned());
 
@@ -121,7 +120,7 @@ impl Built {
         diagnostics.extend_from_slice(&routed.diagnostics);
         diagnostics.extend_from_slice(&rendered.unused);
         diagnostics.extend(rendered.diagnostics);
-        diagnostics.extend(refused);
+        diagnostics.extend(rendered.refused.iter().map(RefusedApp::diagnostic));
 
         Built {
             inputs: inputs.clone(),

@@ -29,8 +29,9 @@ fn a_label_that_cannot_be_used_leaves_out_only_its_port() {
         let other = Route { app: "/other".into(), port: 1, backend: "other_1".into(), ..nginx2() };
         let Rendered { configuration, refused, diagnostics, .. } =
             render(&[with_label(name, text), other.clone()], &options());
-        let [(app, diagnostic)] = &refused[..] else { panic!("{refused:?}") };
-        assert_eq!((app.as_str(), diagnostic.detail.as_str()), ("/nginx2", expected));
+        let [only] = &refused[..] else { panic!("{refused:?}") };
+        let diagnostic = only.diagnostic();
+        assert_eq!((only.app.as_str(), diagnostic.detail.as_str()), ("/nginx2", expected));
         assert_eq!(diagnostics, []);
         assert_eq!(configuration, render(&[other], &options()).configuration);
     };

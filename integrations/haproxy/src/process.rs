@@ -24,7 +24,7 @@ mod listening;
 mod master;
 mod pace;
 mod ports;
-mod program;
+pub(crate) mod program;
 pub mod reload;
 mod renewal;
 pub mod run_directory;
@@ -37,6 +37,7 @@ pub mod user;
 pub mod validate;
 
 use super::configuration::Configuration;
+use crate::settings::Shortage;
 use algorithms::sync::lock;
 use bind_lines::Unusable;
 use certificates::Copies;
@@ -48,6 +49,7 @@ use reload::Launch;
 use renewal::Loaded;
 use rutter_core::Diagnostic;
 use status::LastReload;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -77,6 +79,8 @@ pub struct Deployed {
 
     /// What else is wrong, such as ports that another process uses.
     pub diagnostics: Vec<Diagnostic>,
+    /// The diagnostics that only say that this machine lacks the default certificate.
+    pub shortages: BTreeMap<Diagnostic, Shortage>,
     /// How long it took, without the time until the reload was allowed.
     pub took: Duration,
 }

@@ -5,7 +5,7 @@ pub mod manual;
 mod options;
 
 pub use check::check;
-pub use options::{Dialect, Options, Runtime, Surroundings};
+pub use options::{Dialect, Options, Runtime, Shortage, Surroundings};
 
 use gocompat::settings::{Key, Settings};
 use std::time::Duration;
@@ -133,12 +133,7 @@ pub const RELOAD_INTERVAL: Key = Key::duration(
 /// The default of [`CONFIG`].
 pub const DEFAULT_CONFIG: &str = "/etc/haproxy/haproxy.cfg";
 /// The default of [`SSL_CERTS`].
-const DEFAULT_CERTIFICATE: &str = "/etc/ssl/cert.pem";
-/// The cause of diagnostics about a port that is left out.
-pub const PORT_NOT_OPENED: &str = "port not opened";
-
-/// The cause of diagnostics about a certificate that HAProxy cannot use.
-pub const UNUSABLE_CERTIFICATE: &str = "certificate cannot be used";
+pub const DEFAULT_CERTIFICATE: &str = "/etc/ssl/cert.pem";
 
 /// The cause of the diagnostic that fewer connections than `maxconn` are possible.
 pub const LIMIT_TOO_LOW: &str = "the limit of open files is too low";

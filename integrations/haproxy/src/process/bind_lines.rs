@@ -46,7 +46,18 @@ pub struct Omitted {
     /// Its address as in the configuration, such as `*:80`.
     pub address: String,
     /// Why.
-    pub reason: String,
+    pub reason: Obstacle,
+}
+
+/// Why HAProxy cannot use a `bind` line.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Obstacle {
+    /// Its port cannot be opened, for this reason.
+    #[error("{0}")]
+    Port(String),
+    /// None of its certificates, which have these paths, can be used.
+    #[error("it has no certificate: {} cannot be used", .0.join(", "))]
+    Certificates(Vec<String>),
 }
 
 /// The `bind` lines of a configuration.
@@ -69,7 +80,7 @@ pub fn without(text: &str, binds: Vec<BindLine>, unusable: &Unusable) -> (String
                 lines[bind.line] = format!(
                     "  # {}: not opened, {}",
                     address.escape_debug(),
-                    reason.escape_debug()
+                    reason.to_string().escape_debug()
                 )
                 .into();
                 omitted.push(Omitted { address, reason });
@@ -82,9 +93,9 @@ pub fn without(text: &str, binds: Vec<BindLine>, unusable: &Unusable) -> (String
 }
 
 /// The line's words with copies of certificates if some cannot be used, or why it cannot be used at all.
-fn change(bind: &BindLine, unusable: &Unusable) -> Result<Option<Vec<String>>, String> {
+fn change(bind: &BindLine, unusable: &Unusable) -> Result<Option<Vec<String>>, Obstacle> {
     if let Some(reason) = bind.opens.iter().find_map(|address| unusable.ports.get(address)) {
-        return Err(reason.clone());
+        return Err(Obstacle::Port(reason.clone()));
     }
     if !bind.certificates().any(|path| unusable.certificates.contains_key(path)) {
         return Ok(None);
@@ -104,8 +115,7 @@ fn change(bind: &BindLine, unusable: &Unusable) -> Result<Option<Vec<String>>, S
         }
     }
     if !changed.iter().any(|word| word == "crt") {
-        let paths: Vec<&str> = bind.certificates().collect();
-        return Err(format!("it has no certificate: {} cannot be used", paths.join(", ")));
+        return Err(Obstacle::Certificates(bind.certificates().map(str::to_owned).collect()));
     }
     Ok(Some(changed))
 }

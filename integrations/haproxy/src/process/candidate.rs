@@ -1,11 +1,11 @@
 //! A configuration as it would be written, and the apps that its lines belong to.
 
-use super::bind_lines::{BindLine, Omitted, Unusable, bind_lines, without};
+use super::bind_lines::{BindLine, Obstacle, Omitted, Unusable, bind_lines, without};
 use super::culprits::Fault;
 use super::renewal::Loaded;
 use super::validate::Rejection;
 use crate::configuration::Configuration;
-use crate::settings::{PORT_NOT_OPENED, UNUSABLE_CERTIFICATE};
+use crate::settings::{DEFAULT_CERTIFICATE, Shortage};
 use crate::templates::section;
 use model::Text;
 use rutter_core::Diagnostic;
@@ -75,30 +75,50 @@ impl Candidate {
 
     /// What is missing in the files, and why.
     pub fn diagnostics(&self) -> Vec<Diagnostic> {
+        self.omissions().into_iter().map(|(diagnostic, _)| diagnostic).collect()
+    }
+
+    /// The diagnostics that only say that this machine lacks the default certificate.
+    pub fn shortages(&self) -> BTreeMap<Diagnostic, Shortage> {
+        let omissions = self.omissions().into_iter();
+        omissions.filter_map(|(diagnostic, shortage)| Some((diagnostic, shortage?))).collect()
+    }
+
+    fn omissions(&self) -> Vec<(Diagnostic, Option<Shortage>)> {
         let apps: BTreeMap<&str, &Text> = self
             .configuration
             .binds
             .iter()
             .filter_map(|bind| Some((bind.address.as_str(), bind.app.as_ref()?)))
             .collect();
+
         let omitted = self.omitted.iter().map(|Omitted { address, reason }| {
-            let whose =
-                apps.get(address.as_str()).map_or("shared".to_owned(), |app| format!("app {app}:"));
-            Diagnostic {
-                cause: PORT_NOT_OPENED,
-                detail: format!("{whose} port {address}: {reason}"),
-            }
+            let app = apps.get(address.as_str());
+            let whose = app.map_or("shared".to_owned(), |app| format!("app {app}:"));
+            let detail = format!("{whose} port {address}: {reason}");
+
+            let lacks_default = match reason {
+                Obstacle::Certificates(paths) => {
+                    paths.iter().any(|path| path == DEFAULT_CERTIFICATE)
+                }
+                Obstacle::Port(_) => false,
+            };
+            let shortage = (app.is_none() && lacks_default).then_some(Shortage::HttpsPort);
+            (Diagnostic { cause: "port not opened", detail }, shortage)
         });
+
         let certificates = self.unusable.certificates.iter().map(|(path, bad)| {
             let result = match bad.copy {
                 Some(_) => "a copy of its last good version is in use",
                 None => "it is left out",
             };
-            Diagnostic {
-                cause: UNUSABLE_CERTIFICATE,
-                detail: format!("{path}: {}; {result}", bad.reason),
-            }
+            let detail = format!("{path}: {}; {result}", bad.reason);
+
+            let lacks_default = path == DEFAULT_CERTIFICATE && bad.is_missing();
+            let shortage = lacks_default.then_some(Shortage::Certificate);
+            (Diagnostic { cause: "certificate cannot be used", detail }, shortage)
         });
+
         omitted.chain(certificates).collect()
     }
 
@@ -161,4 +181,43 @@ fn app_of_line<'a>(
 /// The name of the section that begins with the line; empty if it has none.
 fn section_name(line: &str) -> Option<&str> {
     section(line).map(|_| line.split_ascii_whitespace().nth(1).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::process::certificates::BadCertificate;
+
+    #[test]
+    fn a_port_is_a_shortage_only_if_it_lacks_the_default_certificate() {
+        let without = |path: &str| Obstacle::Certificates(vec![path.to_owned()]);
+
+        for (reason, expected) in [
+            (without(DEFAULT_CERTIFICATE), Some(Shortage::HttpsPort)),
+            (without("/a.pem"), None),
+            (Obstacle::Port("it is in use".to_owned()), None),
+        ] {
+            let omitted = vec![Omitted { address: "*:443".to_owned(), reason }];
+            let candidate = Candidate { omitted, ..Candidate::default() };
+            assert_eq!(candidate.shortages().into_values().next(), expected, "{candidate:?}");
+        }
+    }
+
+    #[test]
+    fn a_certificate_is_a_shortage_only_if_it_is_the_default_and_missing() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let existing = file.path().to_str().unwrap();
+        let invalid = BadCertificate::new(existing, "it has no key");
+        let missing = BadCertificate::new(&format!("{existing}.missing"), "");
+
+        for (path, bad, expected) in [
+            (DEFAULT_CERTIFICATE, missing.clone(), Some(Shortage::Certificate)),
+            (DEFAULT_CERTIFICATE, invalid, None),
+            ("/a.pem", missing, None),
+        ] {
+            let mut candidate = Candidate::default();
+            candidate.unusable.certificates.insert(path.to_owned(), bad);
+            assert_eq!(candidate.shortages().into_values().next(), expected, "{candidate:?}");
+        }
+    }
 }

@@ -29,6 +29,11 @@ impl BadCertificate {
         BadCertificate { reason: reason.to_owned(), copy: None, modified }
     }
 
+    /// Whether its file did not exist.
+    pub fn is_missing(&self) -> bool {
+        self.modified.is_none()
+    }
+
     /// Whether it is another one now, which may be good.
     pub fn has_changed(&self, path: &str) -> bool {
         modified(path) != self.modified

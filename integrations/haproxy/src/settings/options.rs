@@ -3,10 +3,20 @@
 use super::*;
 use crate::templates;
 use gocompat::settings::Settings;
-use rutter_core::Diagnostic;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+
+/// Something that the default settings need, and that many machines lack.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shortage {
+    /// The limit of open files is too low for `maxconn`.
+    OpenFiles,
+    /// The default certificate does not exist.
+    Certificate,
+    /// A shared port is not opened, because the default certificate cannot be used.
+    HttpsPort,
+}
 
 /// How the servers of a backend change without a reload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -158,22 +168,12 @@ impl Options {
         lines.any(|line| line.split_whitespace().eq(["mode", "tcp"]))
     }
 
-    /// Whether a diagnostic only says that this machine lacks what a default needs: a certificate, or open files. Then no
-    /// one has to act, unless an app redirects its clients to port 443.
-    pub fn has_expected(&self, diagnostic: &Diagnostic, redirects_to_https: bool) -> bool {
-        let Diagnostic { cause, detail } = diagnostic;
-        match *cause {
-            LIMIT_TOO_LOW => !self.is_maxconn_set,
-            PORT_NOT_OPENED => {
-                let is_shared = detail.starts_with("shared port");
-                let is_needed = self.has_own_certificates || redirects_to_https;
-                !is_needed && is_shared && detail.contains(DEFAULT_CERTIFICATE)
-            }
-            UNUSABLE_CERTIFICATE => {
-                let is_missing = detail.contains("does not exist");
-                !self.has_own_certificates && is_missing && detail.starts_with(DEFAULT_CERTIFICATE)
-            }
-            _ => false,
+    /// Whether only a default causes the shortage. Then no one has to act, unless an app redirects its clients to port 443.
+    pub fn has_expected(&self, shortage: Shortage, redirects_to_https: bool) -> bool {
+        match shortage {
+            Shortage::OpenFiles => !self.is_maxconn_set,
+            Shortage::Certificate => !self.has_own_certificates,
+            Shortage::HttpsPort => !self.has_own_certificates && !redirects_to_https,
         }
     }
 }
@@ -223,30 +223,14 @@ mod tests {
 
     #[test]
     fn what_a_default_lacks_is_no_diagnostic() {
-        let diagnostic = |cause, detail: &str| Diagnostic { cause, detail: detail.to_owned() };
-        let port = "shared port *:443: it has no certificate: /etc/ssl/cert.pem cannot be used";
-        let cases = [
-            (diagnostic(LIMIT_TOO_LOW, "maxconn = 50000 needs …"), true),
-            (diagnostic("port not opened", port), true),
-            (diagnostic("port not opened", "shared port *:80: it is in use"), false),
-            (
-                diagnostic("certificate cannot be used", "/etc/ssl/cert.pem: it does not exist; …"),
-                true,
-            ),
-            (
-                diagnostic("certificate cannot be used", "/etc/ssl/cert.pem: it has no key; …"),
-                false,
-            ),
-            (diagnostic("certificate cannot be used", "/a.pem: it does not exist; …"), false),
-        ];
+        let default = Options::default();
         let own =
             Options { is_maxconn_set: true, has_own_certificates: true, ..Options::default() };
-        for (diagnostic, is_expected) in cases {
-            let default = Options::default();
-            assert_eq!(default.has_expected(&diagnostic, false), is_expected, "{diagnostic:?}");
-            assert!(!own.has_expected(&diagnostic, false), "{diagnostic:?}");
-            let is_port = diagnostic.cause == "port not opened";
-            assert_eq!(default.has_expected(&diagnostic, true), is_expected && !is_port);
+
+        for shortage in [Shortage::OpenFiles, Shortage::Certificate, Shortage::HttpsPort] {
+            assert!(default.has_expected(shortage, false), "{shortage:?}");
+            assert!(!own.has_expected(shortage, false), "{shortage:?}");
+            assert_eq!(default.has_expected(shortage, true), shortage != Shortage::HttpsPort);
         }
     }
 }

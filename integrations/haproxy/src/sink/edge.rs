@@ -16,12 +16,13 @@ use crate::process::{Deployed, Process};
 use crate::refusals::{Loading, Newest, Selection};
 use crate::routes::{Memory, Routed};
 use crate::runtime::{Followed, Live, Mode, Server, Socket};
-use crate::settings::Options;
+use crate::settings::{LIMIT_TOO_LOW, Options, Shortage};
 use algorithms::sync::lock;
 use catalog::View;
 use model::Index;
 use rutter_core::{Applied, Diagnostic};
 use sinks::{Reload, ServerState, Way};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -57,6 +58,8 @@ pub struct Edge {
     deploying: Option<Deploying>,
     /// What the last deploy had to leave out, or why it has failed.
     deploy_diagnostics: Vec<Diagnostic>,
+    /// See [`Deployed::shortages`].
+    shortages: BTreeMap<Diagnostic, Shortage>,
     retry: Retry,
     check: Check,
     /// Why a reload is needed although nothing has changed.
@@ -103,6 +106,7 @@ impl Edge {
             loaded: None,
             deploying: None,
             deploy_diagnostics: Vec::new(),
+            shortages: BTreeMap::new(),
             retry: Retry::new(),
             check: Check::new(),
             forced: None,
@@ -166,8 +170,17 @@ impl Edge {
 
         // The snapshot keeps all diagnostics, but the result has only those on which an operator must act.
         let redirects = built.routed.routes.iter().any(|route| route.redirects_to_https);
-        diagnostics.retain(|diagnostic| !self.options.has_expected(diagnostic, redirects));
+        diagnostics.retain(|diagnostic| !self.is_expected(diagnostic, redirects));
         Applied { is_complete, diagnostics }
+    }
+
+    /// Whether a diagnostic only says that this machine lacks what a default needs.
+    fn is_expected(&self, diagnostic: &Diagnostic, redirects_to_https: bool) -> bool {
+        let shortage = match diagnostic.cause {
+            LIMIT_TOO_LOW => Some(Shortage::OpenFiles),
+            _ => self.shortages.get(diagnostic).copied(),
+        };
+        shortage.is_some_and(|shortage| self.options.has_expected(shortage, redirects_to_https))
     }
 
     /// Everything that is wrong with the apps, the files and HAProxy.
@@ -206,14 +219,6 @@ impl Edge {
             }
             None => self.live.follow(desired).await,
         }
-    }
-
-    fn only_loses_backends(&self, desired: &Configuration) -> bool {
-        let Some(Loaded { configuration: loaded, .. }) = &self.loaded else { return false };
-        let loses_any = loaded.limited_to_backends_of(desired).is_some();
-        let gains_any = desired.limited_to_backends_of(loaded).is_some();
-
-        loses_any && !gains_any
     }
 
     /// Handles the requests of operators to read the templates again or to reload.
@@ -332,10 +337,11 @@ impl Edge {
 
         let process = self.process.clone();
         let why = reason.clone();
-        let is_delayed = self.only_loses_backends(&built.configuration);
+        let loaded = self.loaded.as_ref().map(|loaded| &*loaded.configuration);
+        let delay = deploy_delay(loaded, &built.configuration);
         let task = tokio::spawn(async move {
-            if is_delayed {
-                sleep(REMOVAL_DELAY).await;
+            if let Some(delay) = delay {
+                sleep(delay).await;
             }
             process.deploy(selection, why).await
         });
@@ -376,6 +382,7 @@ impl Edge {
                 }
 
                 self.deploy_diagnostics = deployed.diagnostics;
+                self.shortages = deployed.shortages;
                 self.live.loaded(Arc::clone(&configuration));
                 let structure = configuration.structure();
                 self.loaded = Some(Loaded { configuration, structure });
@@ -443,6 +450,18 @@ impl Edge {
     }
 }
 
+/// How long a deploy waits before it begins; see [`REMOVAL_DELAY`].
+fn deploy_delay(loaded: Option<&Configuration>, desired: &Configuration) -> Option<Duration> {
+    only_loses_backends(loaded?, desired).then_some(REMOVAL_DELAY)
+}
+
+fn only_loses_backends(loaded: &Configuration, desired: &Configuration) -> bool {
+    let loses_any = loaded.limited_to_backends_of(desired).is_some();
+    let gains_any = desired.limited_to_backends_of(loaded).is_some();
+
+    loses_any && !gains_any
+}
+
 /// Resolves when a deploy ends.
 async fn deployed(deploying: &mut Option<Deploying>) {
     let Some(deploying) = deploying else { return std::future::pending().await };
@@ -451,5 +470,34 @@ async fn deployed(deploying: &mut Option<Deploying>) {
         deploying.result = Some(result.unwrap_or_else(|error| {
             Err(Diagnostic { cause: "HAProxy not updated", detail: error.to_string() })
         }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::configuration::{Backend, Section};
+
+    fn with_backends(names: &str) -> Configuration {
+        let sections = names.split_whitespace().map(|name| {
+            let backend = Backend { name: name.to_owned(), ..Backend::default() };
+            Arc::new(Section { backend: Some(backend), ..Section::default() })
+        });
+        Configuration { sections: sections.collect(), ..Configuration::default() }
+    }
+
+    #[test]
+    fn a_reload_waits_only_if_it_removes_backends_and_adds_none() {
+        for (loaded, desired, expected) in [
+            (Some("web db"), "web", Some(REMOVAL_DELAY)),
+            (Some("web"), "", Some(REMOVAL_DELAY)),
+            (Some("web db"), "web cache", None),
+            (Some("web"), "web db", None),
+            (Some("web db"), "db web", None),
+            (None, "", None),
+        ] {
+            let delay = deploy_delay(loaded.map(with_backends).as_ref(), &with_backends(desired));
+            assert_eq!(delay, expected, "from {loaded:?} to {desired:?}");
+        }
     }
 }

@@ -139,13 +139,13 @@ impl Findings {
         let cause: String = cause.chars().take(MAX_TEXT).collect();
         let peer = sender.peer.address;
 
+        let key = RefusalKey { address: peer, activity, node: node.clone() };
         let mut refusals = self.refusals();
-        if refusals.len() >= MAX_REFUSALS {
+        if refusals.len() >= MAX_REFUSALS && !refusals.contains_key(&key) {
             return;
         }
 
         // The agent keeps trying, so only the first refusal is logged.
-        let key = RefusalKey { address: peer, activity, node: node.clone() };
         let earlier = refusals.insert(key, Refusal { cause: cause.clone(), at: Instant::now() });
         if earlier.is_none() {
             warn!(node, %peer, topic = ?activity, error = cause, "request of an agent refused");

@@ -71,7 +71,12 @@ impl Feed {
     ) -> Result<Vec<u8>, Failure> {
         let mut bytes = Vec::from(std::mem::take(&mut response.bytes));
         let mut has_more = response.has_more;
-        while has_more && bytes.len() < MAX_BYTES {
+        while has_more {
+            if bytes.len() >= MAX_BYTES {
+                let text = format!("the changes have more than {MAX_BYTES} bytes");
+                return Err(Failure::new(Cause::Unsupported, text));
+            }
+
             on_page();
             let page =
                 link.send(server, Operation::NextPage(self.agent).own(), FETCH_LIMIT).await?;

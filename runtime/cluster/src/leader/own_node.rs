@@ -66,7 +66,7 @@ pub(crate) async fn follow(
             match write(access, own).await {
                 Ok(is_written) => is_done = is_written,
                 // After a denial, a quick retry is unlikely to help.
-                Err(_) if is_denied => {}
+                Err(WriteError::Denied(_)) if is_denied => {}
                 Err(error @ WriteError::Denied(_)) => {
                     warn!(%error, hint = "set acl.tokens.agent", "this node's row was not written");
                     is_denied = true;

@@ -76,6 +76,7 @@ pub(crate) fn decode(response: &[u8]) -> Result<(), MembershipError> {
         "no-leader" => MembershipError::NoLeader,
         "not-found" => MembershipError::NotFound(detail.to_owned()),
         "refused" => MembershipError::Refused(detail.to_owned()),
+        "unknown" => MembershipError::Unknown(detail.to_owned()),
         _ => MembershipError::Unknown(text.into_owned()),
     })
 }
@@ -172,6 +173,7 @@ mod tests {
             Err(MembershipError::NoLeader),
             Err(MembershipError::NotFound("a server".into())),
             Err(MembershipError::Refused("no majority".into())),
+            Err(MembershipError::Unknown("lost".into())),
         ] {
             assert_eq!(decode(&encode(result.clone())), result);
         }

@@ -8,15 +8,20 @@
 //!
 //! Large interests are fetched only while there is room for them. If rows grow beyond the limit, the largest are released.
 
+use super::journal::Journal;
 use crate::machine::Published;
 use crate::protocol::agents::MAX_SHOWN;
 use bytes::Bytes;
 use catalog::{Acl, Changes, Interest, Interests, Replica, Touched};
+use model::Tenant;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
 /// From this many interests on, all instances of another datacenter are fetched at once, which saves round trips.
 const MANY: usize = 1024;
+
+/// What an agent holds after an operator has listed tokens through it and an older server. It stays off the disk.
+pub(super) const SECRETS: Interest = Interest::Secrets(Tenant::DEFAULT);
 
 /// The rows and the interests of an agent.
 pub(super) struct Cache {
@@ -25,6 +30,8 @@ pub(super) struct Cache {
     pub cluster: Bytes,
     /// Grows with each change of the rows or of the interests that needed them.
     pub version: u64,
+    /// What has changed since the rows were saved.
+    pub journal: Journal,
     /// The interests that were added without a server, which it has yet to learn.
     pub added: Vec<Interest>,
     /// See [`crate::DatacenterOptions::translates`].
@@ -50,6 +57,7 @@ impl Cache {
             replica: Replica::default(),
             cluster: Bytes::new(),
             version: 0,
+            journal: Journal::default(),
             added: Vec::new(),
             translates: false,
             lacks_names: false,
@@ -159,6 +167,14 @@ impl Cache {
             changes.use_wan_addresses();
         }
 
+        // A whole response may come from another cluster or drop rows that are now forbidden, so it replaces the file.
+        let has_secrets = fetched.contains(&SECRETS) || self.replica.interests().contains(&SECRETS);
+        if changes.is_whole() || has_secrets {
+            self.journal.interrupt();
+        } else {
+            self.journal.record(&changes, fetched);
+        }
+
         let touched = self.replica.apply(changes, fetched);
         if !fetched.is_empty() || !touched.is_empty() {
             self.version += 1;
@@ -177,6 +193,7 @@ impl Cache {
         self.shown.insert(fetched);
 
         self.replica = replica;
+        self.journal.interrupt();
         self.version += 1;
         self.publish(&Touched::everything());
     }
@@ -219,6 +236,7 @@ impl Cache {
         }
         self.added.retain(|interest| !released.contains(interest));
         self.replica.release(released);
+        self.journal.interrupt();
 
         self.version += 1;
         self.publish(&Touched::everything());
@@ -237,6 +255,7 @@ impl Cache {
         self.replica.release(&queries);
 
         self.replica.forget_position();
+        self.journal.interrupt();
     }
 
     /// Releases and returns the interests that nobody requested since the last sweep, and hides the others.
@@ -254,6 +273,9 @@ impl Cache {
 
         self.added.retain(|interest| self.shown.contains(interest));
         self.replica.release(&released);
+        if !released.is_empty() {
+            self.journal.interrupt();
+        }
         self.shown = kept;
         self.version += 1;
 
@@ -291,7 +313,6 @@ mod tests {
     use super::*;
     use catalog::{KvRowKey, NodeKey, ServiceKey, View};
     use doubles::FakeCatalog;
-    use model::Tenant;
     use rutter_core::{CatalogReader, Waiters};
 
     const TENANT: Tenant = Tenant::DEFAULT;

@@ -13,7 +13,7 @@
 //! | the same parts for another datacenter | `remote` |
 //! | the same parts without gossip, for benchmarks | `bare` |
 //! | saving and restoring the catalog | `backups` |
-//! | the rows after a restart | `saved` |
+//! | the rows after a restart | `saved`, `journal` |
 //! | the members; how the servers are found again | `members`; `search` |
 //!
 //! Decisions 0022 and 0043.
@@ -25,6 +25,7 @@ mod bare;
 mod cache;
 mod exchange;
 mod follower;
+mod journal;
 mod large;
 mod leaderless;
 mod link;
@@ -106,6 +107,8 @@ struct ClientState {
     cache: tokio::sync::Mutex<Cache>,
     /// Notified when the rows of new interests have arrived.
     fetched: Notify,
+    /// Notified when a response has changed rows.
+    changed: Notify,
     large: large::LargeInterests,
     link: Link,
     /// The cluster of this agent, once it has followed a server; never set for another datacenter.
@@ -386,6 +389,7 @@ impl ClientState {
             published,
             cache: cache.into(),
             fetched: Notify::new(),
+            changed: Notify::new(),
             large: large::LargeInterests::default(),
             link,
             cluster: watch::Sender::default(),

@@ -2,22 +2,24 @@
 //!
 //! The file `held` has a checksum and a protobuf message with the cluster, the interests and the rows. Its time of
 //! modification is when the rows were last known to be current. It is only a copy: one that cannot be read is ignored.
+//! Between two saves, each change is appended to `held-changes`; see `journal`.
 
 use super::ClientState;
-use super::cache::Cache;
+use super::cache::{Cache, SECRETS};
+use super::journal;
 use crate::protocol::agents::{decode_interests, encode_interests};
 use bytes::Bytes;
 use catalog::{Replica, format};
 use os::files::Draft;
 use prost::Message;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep, timeout};
-use tracing::{info, warn};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tracing::{debug, info, warn};
 
 /// How soon new interests are saved, and how soon changed rows.
 const SOON: Duration = Duration::from_secs(1);
@@ -54,6 +56,8 @@ pub(super) struct Saved {
 struct FileState {
     /// The [`Cache::version`] in the file; 0 if it is not known.
     version: u64,
+    /// The checksum of the file, if this process has written it and may append to its journal.
+    checksum: Option<u32>,
     /// Whether the last save has failed, in which case the next failure is not logged.
     has_failed: bool,
 }
@@ -96,24 +100,68 @@ impl Saved {
 
     /// Saves the rows after changes, for ever.
     pub async fn keep(self: Arc<Self>, shared: Arc<ClientState>) {
+        tokio::join!(self.save_regularly(&shared), self.append_each_change(&shared));
+    }
+
+    async fn save_regularly(&self, shared: &ClientState) {
         loop {
             if timeout(PERIOD, shared.fetched.notified()).await.is_ok() {
                 sleep(SOON).await;
             }
 
             let began = Instant::now();
-            self.save(&shared).await;
+            self.save(shared).await;
             sleep(began.elapsed() * REST).await;
         }
+    }
+
+    /// Runs beside the feed and not in it, so that a disk that hangs delays no answer.
+    async fn append_each_change(&self, shared: &ClientState) {
+        let mut rested_at = Instant::now();
+
+        loop {
+            shared.changed.notified().await;
+            if self.try_append(shared).await {
+                continue;
+            }
+
+            sleep_until(rested_at).await;
+            let began = Instant::now();
+            self.save(shared).await;
+            rested_at = Instant::now() + began.elapsed() * REST;
+        }
+    }
+
+    /// Appends the latest changes to the journal. Returns `false` if all rows must be saved instead.
+    async fn try_append(&self, shared: &ClientState) -> bool {
+        let mut state = self.state.lock().await;
+        let Some(checksum) = state.checksum else { return false };
+        let Some(entries) = shared.cache.lock().await.journal.take_unwritten() else {
+            return false;
+        };
+
+        let path = self.path.clone();
+        let appended = tokio::task::spawn_blocking(move || append(&path, checksum, &entries));
+        if let Err(error) = appended.await.unwrap_or_else(|error| Err(error.into())) {
+            debug!(%error, "changes not appended to the saved rows");
+            // Later entries must not follow a gap.
+            state.checksum = None;
+            return false;
+        }
+
+        true
     }
 
     /// Saves the rows if they have changed, and their age in any case.
     pub async fn save(&self, shared: &ClientState) {
         let mut state = self.state.lock().await;
-        let cache = shared.cache.lock().await;
+        let mut cache = shared.cache.lock().await;
         let version = cache.version;
         let cluster = cache.cluster.clone();
         let changed = (version != state.version).then(|| cache.replica.clone());
+        if changed.is_some() {
+            cache.journal.restart();
+        }
         drop(cache);
 
         // No server has responded yet, so there is nothing to save.
@@ -123,18 +171,19 @@ impl Saved {
 
         let current_at = SystemTime::now() - shared.link.contact.borrow().age();
         let path = self.path.clone();
+        let checksum = state.checksum;
         let written = tokio::task::spawn_blocking(move || match changed {
-            Some(replica) => write(&path, &replica, cluster, current_at),
-            None => File::open(&path)?.set_modified(current_at),
+            Some(replica) => write(&path, &replica, cluster, current_at).map(Some),
+            None => File::open(&path)?.set_modified(current_at).map(|()| checksum),
         });
 
         *state = match written.await.unwrap_or_else(|error| Err(error.into())) {
-            Ok(()) => FileState { version, has_failed: false },
+            Ok(checksum) => FileState { version, checksum, has_failed: false },
             Err(error) => {
                 if !state.has_failed {
                     warn!(path = %self.path.display(), %error, "rows not saved; a restart needs a server");
                 }
-                FileState { version: 0, has_failed: true }
+                FileState { version: 0, checksum: None, has_failed: true }
             }
         };
     }
@@ -143,7 +192,8 @@ impl Saved {
 fn read(path: &Path, cache: &mut Cache) -> Result<(), LoadError> {
     let bytes = fs::read(path)?;
     let (checksum, rest) = bytes.split_first_chunk().ok_or(LoadError::Checksum)?;
-    if u32::from_be_bytes(*checksum) != crc32fast::hash(rest) {
+    let checksum = u32::from_be_bytes(*checksum);
+    if checksum != crc32fast::hash(rest) {
         return Err(LoadError::Checksum);
     }
 
@@ -155,6 +205,11 @@ fn read(path: &Path, cache: &mut Cache) -> Result<(), LoadError> {
         if contents.cluster.is_empty() { contents.filtered_by } else { contents.cluster };
     cache.apply(changes, &interests);
 
+    let records = fs::read(journal_path(path)).unwrap_or_default();
+    for response in journal::decode(checksum, &records) {
+        cache.apply(response.changes, &response.fetched);
+    }
+
     // An older version has skipped the tables and fields that it did not know, so a server must send all rows again.
     if contents.format < format::FORMAT {
         cache.replica.forget_position();
@@ -164,12 +219,17 @@ fn read(path: &Path, cache: &mut Cache) -> Result<(), LoadError> {
 }
 
 /// Writes the file completely or not at all. Only its owner may read it, because it has values of keys.
-fn write(path: &Path, replica: &Replica, cluster: Bytes, current_at: SystemTime) -> io::Result<()> {
+///
+/// Returns its checksum.
+fn write(
+    path: &Path,
+    replica: &Replica,
+    cluster: Bytes,
+    current_at: SystemTime,
+) -> io::Result<u32> {
     let mut replica = replica.clone();
-    // An operator has listed tokens through this agent and an older server; their secrets stay off its disk.
-    let secrets = catalog::Interest::Secrets(model::Tenant::DEFAULT);
-    if replica.interests().contains(&secrets) {
-        replica.release(&[secrets]);
+    if replica.interests().contains(&SECRETS) {
+        replica.release(&[SECRETS]);
     }
 
     let mut contents = Contents {
@@ -184,9 +244,29 @@ fn write(path: &Path, replica: &Replica, cluster: Bytes, current_at: SystemTime)
         contents.cluster = cluster;
     }
     let bytes = contents.encode_to_vec();
+    let checksum = crc32fast::hash(&bytes);
 
     let draft = Draft::at(path.with_extension("new"))?;
-    let draft = draft.with(crc32fast::hash(&bytes).to_be_bytes())?.with(&bytes)?;
+    let draft = draft.with(checksum.to_be_bytes())?.with(&bytes)?;
     draft.file().set_modified(current_at)?;
-    draft.commit(path)
+    draft.commit(path)?;
+
+    match fs::remove_file(journal_path(path)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(checksum),
+    }
 }
+
+/// The entries are not synced, which would cost each agent a flush for each change. They survive the end of the
+/// process, but perhaps not a loss of power.
+fn append(path: &Path, checksum: u32, entries: &[journal::Entry]) -> io::Result<()> {
+    let mut file = os::files::private().create(true).append(true).open(journal_path(path))?;
+    file.write_all(&journal::encode(checksum, entries))
+}
+
+fn journal_path(path: &Path) -> PathBuf {
+    path.with_file_name("held-changes")
+}
+
+#[cfg(test)]
+mod tests;

@@ -70,6 +70,7 @@ impl Transfer {
 
         shared.cache.lock().await.replace(self.replica, self.interest);
         shared.fetched.notify_one();
+        shared.changed.notify_one();
         Ok(self.feed)
     }
 

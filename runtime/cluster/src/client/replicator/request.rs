@@ -236,9 +236,13 @@ impl Replicator {
             }
 
             let is_new_history = changes.is_whole();
+            let version_before = cache.version;
             cache.cluster = cluster;
             cache.apply(changes, &requested);
 
+            if cache.version != version_before {
+                shared.changed.notify_one();
+            }
             if is_new_history {
                 debug!(index = cache.replica.position().index.0, "server has sent all rows");
                 shared.histories.send_modify(|count| *count += 1);

@@ -1,6 +1,7 @@
 //! Agents that leave, fail and return, also under another name or on a new machine.
 
 use anyhow::{Result, ensure};
+use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::SOON;
@@ -85,5 +86,35 @@ fn a_new_machine_takes_over_the_name_of_a_dead_one() -> Result<()> {
     has_liveness(&server, "c1", Some("passing"))?;
     let id = new.client().get_json("/v1/agent/self")?["Config"]["NodeID"].take();
     ensure!(server.client().get_json("/v1/catalog/node/c1")?["Node"]["ID"] == id);
+    Ok(())
+}
+
+#[test]
+fn an_agent_that_is_killed_between_two_saves_keeps_the_latest_change() -> Result<()> {
+    let (_, server) = server()?;
+    let launch = client("c1", &server);
+    let agent = started(&launch)?;
+    let path = "/v1/kv/color?raw&stale";
+    let journal = launch.dir().join("data/held-changes");
+
+    // A change may fall into a save of all rows, so the test goes on until one is only in the journal.
+    let mut changes = 0;
+    let mut latest = String::new();
+    eventually("the latest change is in the journal", || {
+        let appended = std::fs::read(&journal).unwrap_or_default();
+        if changes > 0 && String::from_utf8_lossy(&appended).contains(&latest) {
+            return Ok(());
+        }
+
+        changes += 1;
+        latest = format!("<color {changes}>");
+        agent.client().put_ok("/v1/kv/color", &latest)?;
+        agent.client().get(path)?;
+        anyhow::bail!("{changes} changes were made")
+    })?;
+
+    server.kill()?;
+    agent.kill()?;
+    ensure!(launch.listen()?.client().get(path)?.body == latest.as_bytes());
     Ok(())
 }

@@ -98,6 +98,8 @@ pub enum Trouble {
     CutFromServers(Node),
     CutFromOrchestrators(Node),
     DiskFull(Node),
+    /// The node starts with an earlier copy of its data.
+    RolledBack(Node),
     WrongClock(Node),
     Unreachable(Orchestrator),
     /// The names of the orchestrators do not resolve.
@@ -118,6 +120,7 @@ impl Trouble {
             | Trouble::CutFromServers(node)
             | Trouble::CutFromOrchestrators(node)
             | Trouble::DiskFull(node)
+            | Trouble::RolledBack(node)
             | Trouble::WrongClock(node) => Some(node),
             Trouble::Unreachable(_)
             | Trouble::SiteDnsDown

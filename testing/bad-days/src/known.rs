@@ -34,29 +34,17 @@ pub static ALL: &[KnownFailure] = &[
         name: "forgotten-deregistration",
         cause: "an agent whose disk was rolled back registers an instance again that still passes its check",
         explains: |case| {
-            case.breaks(Rule::NothingReturns)
-                && case.is_during("disk-rolled-back")
-                && case.is_registered_at_a_restarted_agent()
+            case.breaks(Rule::NothingReturns) && case.is_registered_at_a_rolled_back_agent()
         },
     },
-    // Nodes that start with older rows. DNS and HTTP clients, unlike those of xDS, state no version.
+    // Until the node reaches another one, nothing tells it so: clients of DNS and HTTP, unlike those of xDS, state no version.
     KnownFailure {
-        name: "older-saved-rows",
-        cause: "a client agent that was killed serves its saved rows, which lack the last seconds, until it has a server",
+        name: "rolled-back-rows",
+        cause: "a node whose disk was rolled back serves its older rows until it has caught up",
         explains: |case| {
             case.breaks(Rule::NothingReturns)
                 && !case.is_seen_by(Way::Xds)
-                && case.is_seen_at_a_restarted_agent()
-        },
-    },
-    KnownFailure {
-        name: "older-server",
-        cause: "a node that starts with older data serves it to clients that have seen newer data",
-        explains: |case| {
-            case.breaks(Rule::NothingReturns)
-                && !case.is_seen_by(Way::Xds)
-                && case.is_during("disk-rolled-back")
-                && case.server_was_separated()
+                && case.is_seen_at_a_rolled_back_node()
         },
     },
 ];

@@ -34,7 +34,7 @@ fn keyword(trouble: Trouble) -> Option<&'static str> {
         Trouble::DnsTokenDeleted | Trouble::ServiceTokenDeleted(_) => Some("token"),
         // Another server can take over, and open connections need no DNS. So these can be harmless.
         Trouble::CutFromOrchestrators(_) | Trouble::SiteDnsDown => None,
-        Trouble::Left(_) | Trouble::Rewind => None,
+        Trouble::Left(_) | Trouble::RolledBack(_) | Trouble::Rewind => None,
     }
 }
 

@@ -1,5 +1,7 @@
 //! A service with a healthy instance that was served is never answered as empty. An error is acceptable.
 
+use std::time::Duration;
+
 use super::{Finding, History, RECOVERY, Rule, TROUBLED_BOUND, TRUTH_DELAY, reach};
 use crate::chronicle::{Instance, Observation, Span, Trouble};
 
@@ -56,14 +58,27 @@ fn may_yield(history: &History<'_>, task: &Instance, empty: &Observation) -> boo
     let mut troubles = history.chronicle.troubles_during(Span::before(empty.span.to, RECOVERY));
     let has_dead_agent = troubles.any(|trouble| trouble == Trouble::Down(host));
 
-    let recently = Span::before(empty.span.to, TROUBLED_BOUND);
     let seems_to_remain = |other: &Instance| {
         let Some(lost) = other.failed.or(other.ended) else { return false };
-        let is_overdue = lost < recently.from
-            && reach::had_a_way(history.chronicle, other, history.observer, recently);
+        let since_loss = Span { from: lost, to: empty.span.to };
 
-        other.host != task.host && lost <= recently.to + TRUTH_DELAY && !is_overdue
+        other.host != task.host
+            && lost <= empty.span.to + TRUTH_DELAY
+            && !must_have_heard(history, other, since_loss)
     };
 
     history.observer.way.is_proxy() && has_dead_agent && history.instances().any(seems_to_remain)
+}
+
+/// Whether news about a task had a way to the client for long enough at some time in this period.
+fn must_have_heard(history: &History<'_>, task: &Instance, period: Span) -> bool {
+    // A way can only open when a trouble ends. The trouble's last moment still belongs to it.
+    let ends =
+        history.chronicle.troubles.iter().map(|entry| entry.span.to + Duration::from_nanos(1));
+    let mut openings = ends.filter(|end| period.contains(*end)).chain([period.from]);
+
+    openings.any(|from| {
+        let window = Span { from, to: from + TROUBLED_BOUND };
+        window.to < period.to && reach::had_a_way(history.chronicle, task, history.observer, window)
+    })
 }

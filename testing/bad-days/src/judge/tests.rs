@@ -141,6 +141,18 @@ fn a_proxy_returns_to_the_task_of_a_dead_agent_once_it_has_heard_that_no_other_i
 }
 
 #[test]
+fn a_proxy_that_is_cut_off_may_prefer_a_lost_task_only_if_it_could_not_hear_of_the_loss() {
+    let cut_during = |seconds| {
+        let mut day = Day::of(Service::Shop).by(Way::HaProxy).with(Trouble::Down(Node::A1), 5..60);
+        day.0.instances[1].host = Some(Node::A2);
+        day.with(Trouble::CutFromServers(Node::Edge), seconds).serving(45..50, &[])
+    };
+
+    cut_during(ENDED..60).breaks(&[]);
+    cut_during(ENDED + 25..60).breaks(&[Rule::NeverEmpty]);
+}
+
+#[test]
 fn an_instance_may_be_withheld_while_nobody_can_vouch_for_it() {
     let empty = |service, trouble| Day::of(service).with(trouble, 15..25).serving(20..30, &[]);
 

@@ -25,5 +25,6 @@ fn befall(scene: &mut Scene) -> Result<()> {
     let_pass(scene.dice.seconds(12..20));
 
     let _trouble = scene.begin(Trouble::Down(node));
+    let _rollback = scene.begin(Trouble::RolledBack(node));
     machine.kill()?.replace_data(&snapshot)
 }

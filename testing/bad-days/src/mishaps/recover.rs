@@ -5,7 +5,7 @@ use anyhow::Result;
 use blackbox::wait::let_pass;
 use nix::sys::signal::Signal;
 
-use super::{Mishap, Scene, disk_rolled_back};
+use super::{Mishap, Scene};
 use crate::cast::Node;
 use crate::chronicle::{Span, Trouble, TroubleSpan};
 use crate::diary::Lasting;
@@ -42,13 +42,12 @@ fn befall(scene: &mut Scene) -> Result<()> {
 /// rollback of one of them to a time before the recovery loses the majority again.
 fn was_spoiled(scene: &Scene, survivor: Node, attempt: Span) -> bool {
     let chronicle = scene.diary.chronicle();
-    let had_wrong_clock =
-        chronicle.troubles_during(attempt).any(|trouble| trouble == Trouble::WrongClock(survivor));
-    let had_rollback = chronicle.mishaps.iter().any(|episode| {
-        episode.mishap == disk_rolled_back::MISHAP.name && episode.span.overlaps(attempt)
-    });
 
-    had_wrong_clock || had_rollback
+    chronicle.troubles_during(attempt).any(|trouble| match trouble {
+        Trouble::WrongClock(node) => node == survivor,
+        Trouble::RolledBack(node) => node.is_server(),
+        _ => false,
+    })
 }
 
 fn recover_from(scene: &mut Scene, survivor: Node) -> Result<()> {

@@ -107,7 +107,7 @@ impl Table {
         };
         let lists = services.iter().filter_map(|name| self.services.get(name)?.vips.get(&key));
         let mut endpoints: Vec<Endpoint> = lists.flatten().cloned().collect();
-        let apps: BTreeSet<&str> = endpoints.iter().map(|one| one.app().as_str()).collect();
+        let apps = apps_among(&endpoints);
         if apps.len() > 1 {
             let apps = Vec::from_iter(apps).join(", ");
             let detail =
@@ -119,6 +119,21 @@ impl Table {
         endpoints.dedup_by_key(|one| one.address);
         self.vips.insert(key, endpoints.into());
     }
+}
+
+/// The different apps and plain services to which these endpoints belong.
+fn apps_among(endpoints: &[Endpoint]) -> BTreeSet<&str> {
+    let instances = endpoints.iter().map(|endpoint| &endpoint.instance);
+    let services_of_apps: BTreeSet<&str> =
+        instances.filter(|it| it.app().is_some()).map(|it| it.service.as_str()).collect();
+
+    // Mesos may report a new task before Marathon does, and does not know the task's app.
+    let awaits_its_app = |endpoint: &Endpoint| {
+        let instance = &endpoint.instance;
+        instance.app().is_none() && services_of_apps.contains(instance.service.as_str())
+    };
+
+    endpoints.iter().filter(|it| !awaits_its_app(it)).map(|it| it.app().as_str()).collect()
 }
 
 #[cfg(test)]
@@ -151,6 +166,34 @@ mod tests {
 
     fn remove(port: i64) -> Command {
         Command::RemoveInstance("n1".into(), port.to_string().as_str().into())
+    }
+
+    #[test]
+    fn a_task_whose_app_is_not_known_yet_does_not_share_the_vip_with_that_app() {
+        let task = |port: u16, app: Option<&str>| {
+            let app = app.map(|id| Arc::new(model::App { id: id.into(), ..Default::default() }));
+            let task = model::MesosTask { app, host_ports: vec![port], ..Default::default() };
+            let mut instance = Instance {
+                node: "n1".into(),
+                id: port.to_string().as_str().into(),
+                service: "redis".into(),
+                meta: Some(
+                    [(Text::new("VIP_PORT0"), Text::new("1.2.3.4:80"))].into_iter().collect(),
+                ),
+                ..Instance::default()
+            };
+            instance.mesos = Some(Arc::new(model::Mesos::Task(Box::new(task))));
+            Command::PutInstance(Box::new(instance))
+        };
+        let mut rig = rig();
+        rig.does(task(1, Some("/redis")));
+        rig.does(task(2, None));
+
+        let mut table = Table::new(false);
+        table.follow(&rig.view, TENANT).expect(HELD);
+
+        assert_eq!(table.vips().values().flat_map(|all| all.iter()).count(), 2);
+        assert_eq!(table.findings().count(), 0);
     }
 
     #[test]

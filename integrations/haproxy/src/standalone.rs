@@ -17,9 +17,10 @@ mod dialects;
 mod reload;
 mod router;
 
+pub use crate::process::program::find_program;
 pub use destination::{Destination, Outcome, Validation, replace_file};
 pub use dialects::{Program, Setup};
-pub use reload::{Reload, Retries, find_program, processes, stop};
+pub use reload::{Reload, Retries, processes, stop};
 pub use router::Router;
 
 use super::settings::manual;

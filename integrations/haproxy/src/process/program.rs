@@ -1,7 +1,8 @@
 //! A run of the HAProxy program that ends soon: to validate a file, or to start a HAProxy in the background.
 
+use nix::unistd::{AccessFlags, access};
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -11,6 +12,9 @@ const MAX_OUTPUT: u64 = 1 << 20;
 /// How often its end is looked for.
 const POLL: Duration = Duration::from_millis(2);
 
+/// Where distributions install HAProxy. The `PATH` of cron and of ordinary users lacks these directories.
+const SYSTEM_PATH: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
+
 /// How such a run ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finished {
@@ -18,6 +22,14 @@ pub struct Finished {
     pub code: Option<i32>,
     /// What it wrote to its standard error.
     pub output: String,
+}
+
+/// The path of a program in `PATH` or in the directories of the system.
+pub fn find_program(name: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let directories = std::env::split_paths(&path).chain(SYSTEM_PATH.map(PathBuf::from));
+    let mut candidates = directories.map(|directory| directory.join(name));
+    candidates.find(|file| file.is_file() && access(file, AccessFlags::X_OK).is_ok())
 }
 
 /// Runs the program until it ends; one that takes longer is killed. Relative paths in the configuration begin at
@@ -40,8 +52,10 @@ pub fn run_until(
     limit: Duration,
     holds: &dyn Fn() -> bool,
 ) -> Result<Option<Finished>, String> {
+    let found = if program.contains('/') { None } else { find_program(program) };
+
     let began = Instant::now();
-    let mut child = Command::new(program)
+    let mut child = Command::new(found.unwrap_or_else(|| program.into()))
         .args(arguments)
         .current_dir(directory)
         // With it, HAProxy would report to the service manager that the agent is ready, or ends.

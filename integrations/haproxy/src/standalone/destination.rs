@@ -1,7 +1,8 @@
 //! The configuration file and its maps: validated, replaced, and restored if HAProxy does not load them.
 
 use super::UpdateError;
-use super::reload::{Reload, find_program, processes};
+use super::find_program;
+use super::reload::{Reload, processes};
 use crate::process::candidate::Files;
 use crate::process::trial::Trials;
 use crate::process::validate::{Rejection, validate};

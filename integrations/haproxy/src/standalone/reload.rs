@@ -1,14 +1,15 @@
 //! The reload of a HAProxy that something else has started: by a command, or by the system's service manager.
 
 use super::Outcome;
+use crate::process::program::find_program;
 use crate::process::reload::{self, Launch, Replaced};
 use crate::process::run_directory;
 use crate::process::running::{self, Running};
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{AccessFlags, Pid, access};
+use nix::unistd::Pid;
 use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
@@ -21,9 +22,6 @@ const POLL_PROCESSES: Duration = Duration::from_millis(100);
 
 /// How long HAProxy may take to end.
 const STOP_LIMIT: Duration = Duration::from_secs(5);
-
-/// Where programs of root are, which the `PATH` of cron lacks.
-const SYSTEM_PATH: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
 /// The files of systemd's service, below the root.
 const UNITS: [&str; 3] = [
@@ -108,14 +106,6 @@ impl Reload {
         }
         Ok(Outcome::Reloaded)
     }
-}
-
-/// The path of a program, which is also searched for where those of root are.
-pub fn find_program(name: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let directories = std::env::split_paths(&path).chain(SYSTEM_PATH.map(PathBuf::from));
-    let mut candidates = directories.map(|directory| directory.join(name));
-    candidates.find(|file| file.is_file() && access(file, AccessFlags::X_OK).is_ok())
 }
 
 /// The ids of all processes of HAProxy that run with this file: masters, workers, and old ones.

@@ -87,6 +87,11 @@ impl ResponseFormat {
     async fn write_chunks(self, stream: &mut Stream, mut chunks: Body) -> Result<()> {
         while let Some(frame) = chunks.frame().await {
             let Ok(chunk) = frame?.into_data() else { continue };
+            // The client would take an empty chunk for the end of the body.
+            if chunk.is_empty() {
+                continue;
+            }
+
             if self.is_http_10 {
                 stream.write_all_buf(&mut chunk.clone()).await?;
             } else {

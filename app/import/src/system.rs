@@ -18,8 +18,13 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_ERROR: usize = 400;
 
 /// Texts of status 500 that are about the system, and not about the request.
-const UNAVAILABLE: [&str; 5] =
-    ["No cluster leader", "leadership lost", "No known Consul servers", "No path to", "disk"];
+const UNAVAILABLE: [&str; 5] = [
+    "No cluster leader",
+    "leadership lost",
+    "No known Consul servers",
+    "No path to",
+    "disk of the data directory",
+];
 
 /// Why a round could not be completed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -104,6 +104,11 @@ fn boolean(arg: Arg) -> Arg {
 /// Help text with long flags written with one dash, as in Consul's.
 pub fn one_dash(help: &str) -> String {
     let line = |line: &str| {
+        if line.starts_with("Usage: ") {
+            // Two dashes alone end the flags, and stay.
+            return line.replace(" --", " -").replace(" - ", " -- ");
+        }
+
         let flag = line.trim_start();
         match flag.starts_with("--") || flag.starts_with("-h, --") {
             true => line.replacen("--", "-", 1),
@@ -155,6 +160,7 @@ mod tests {
         let help = "      --stale  Say --stale\n  -h, --help   Print help\n  $ x --y";
         let expected = "      -stale  Say --stale\n  -h, -help   Print help\n  $ x --y";
         assert_eq!(one_dash(help), expected);
+        assert_eq!(one_dash("Usage: run --name <N> -- <C>"), "Usage: run -name <N> -- <C>");
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub struct ListNodes {
     /// List only nodes that match a filter expression
     #[arg(long, value_name = "EXPRESSION")]
     filter: Option<String>,
-    /// Node to sort by distance from; has no effect yet
+    /// Node to sort by distance from
     #[arg(long, value_name = "NODE")]
     near: Option<String>,
     /// List only nodes with this metadata; may be repeated

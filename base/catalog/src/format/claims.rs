@@ -153,6 +153,11 @@ impl TryFrom<wire::Instance> for Instance {
         let named = names
             .and_then(|names| named_task(names.mesos_task.take(), names.mesos_framework.take()));
         let mesos = instance.mesos.map(Mesos::try_from).transpose()?.or(named);
+
+        // The decoder reserves room for four ports, most instances have one, and `collect` keeps the allocation.
+        let mut ports: Vec<_> = instance.ports.into_iter().map(Into::into).collect();
+        ports.shrink_to_fit();
+
         Ok(Instance {
             node: NodeName::new(instance.node),
             id: InstanceId::new(instance.id),
@@ -178,7 +183,7 @@ impl TryFrom<wire::Instance> for Instance {
                 connect: instance.connect.map(|text| Opaque(text.into())),
                 phase: phase(instance.phase)?,
                 cloud_map: instance.names.map(|names| Box::new(names.into())),
-                ports: instance.ports.into_iter().map(Into::into).collect(),
+                ports,
                 mesos: mesos.map(Arc::new),
                 steered: model::Steered {
                     weight: wire::steering::read_number(instance.operator_weight)?,

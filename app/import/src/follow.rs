@@ -1,4 +1,7 @@
-//! `-follow`: a round whenever a blocking query reports a change of the source.
+//! `-follow`: copies the source again whenever a blocking query reports a change.
+//!
+//! A *part* is one kind of data, such as the catalog or the keys. A *round* reads a part from both systems and writes
+//! the differences to the target. The *phase* of a part is stored in rutter, and says in which direction it is copied.
 //!
 //! Each part has its own loop, so that many keys do not delay a check. The blocking queries only wake the loop: a round
 //! reads everything itself, so a change cannot be missed. A round that fails changes nothing more, and is repeated.
@@ -46,7 +49,7 @@ const FULL_PERIOD: Duration = Duration::from_secs(300);
 /// of its node that it has not registered.
 const CLAIM_TIME: Duration = Duration::from_secs(3);
 
-/// Follows one part.
+/// Keeps one part of the target up to date with the source.
 pub struct Replicator<'f> {
     import: &'f Import,
     part: Part,
@@ -59,7 +62,7 @@ pub struct Replicator<'f> {
 }
 
 impl Replicator<'_> {
-    /// A follower that has made no round.
+    /// Creates a replicator, which does nothing until it is run.
     pub fn new(import: &Import, part: Part, format: Format) -> Replicator<'_> {
         Replicator {
             import,
@@ -170,7 +173,7 @@ impl Replicator<'_> {
         let rutter = &self.import.rutter.system;
         let filter = Query::new().with("filter", format!("CheckID == {LIVENESS}"));
         let mut index = 0;
-        let mut known = None;
+        let mut last_digest = None;
 
         loop {
             let query = filter.clone().blocking("index", index, WAIT);
@@ -182,7 +185,7 @@ impl Replicator<'_> {
             index = response.index();
 
             let digest = Digest::new().bytes(&response.body).finish();
-            if known.replace(digest).is_some_and(|before| before != digest) {
+            if last_digest.replace(digest).is_some_and(|before| before != digest) {
                 self.changed.notify_one();
             }
         }
@@ -193,11 +196,11 @@ impl Replicator<'_> {
         let source = &self.import.source().system;
         let mut index = 0;
         let mut last = None;
-        let mut blocks = true;
+        let mut supports_blocking = true;
 
         loop {
             let began = Instant::now();
-            let is_blocking = index > 0 && blocks;
+            let is_blocking = index > 0 && supports_blocking;
             let query = if is_blocking {
                 Query::new().blocking("index", index, wait)
             } else {
@@ -208,20 +211,21 @@ impl Replicator<'_> {
             // A server that does not know blocking queries is polled, and tried again after a change.
             let is_unknown = |it: &Response| it.status == StatusCode::NOT_FOUND && it.index() == 0;
             if is_blocking && response.as_ref().is_ok_and(is_unknown) {
-                blocks = false;
+                supports_blocking = false;
                 sleep(TICK).await;
                 continue;
             }
 
-            // A lower index is taken too: after a restore, the higher one would block past all changes.
+            // Accept a lower index too. After a restore, a query with the old, higher index would not be woken by changes.
             index = response.as_ref().map_or(0, |response| response.index());
-            let now = Some(response.ok().map(|it| (it.status, index, list_digest(path, &it.body))));
-            let has_changed = now != last;
+            let observed =
+                Some(response.ok().map(|it| (it.status, index, list_digest(path, &it.body))));
+            let has_changed = observed != last;
             if has_changed {
-                blocks = true;
+                supports_blocking = true;
                 self.changed.notify_one();
             }
-            last = now;
+            last = observed;
 
             let pause = if has_changed && index > 0 { PAUSE } else { TICK };
             sleep_until(began + pause).await;

@@ -1,7 +1,8 @@
-//! What becomes of the instances of a machine whose agent is replaced. Pure.
+//! Detects instances that are lost when rutter's agent replaces Consul's on a machine. This module does no I/O.
 //!
 //! Once Consul's agent has stopped, Consul no longer serves them, so a comparison of both systems cannot show their loss.
-//! The record therefore keeps what each such machine has served, until its new agent serves the same.
+//! The import's stored record therefore lists the services of each such machine. They are *awaited* until its new agent
+//! serves as many instances.
 
 use super::inventory::{Inventory, LeftOut};
 use super::record::Marks;
@@ -14,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const REMEDY: &str = "no agent of rutter has taken over some services of Consul's agents; look for `not adopted` in the \
                           log of the node's new agent, and register them there";
 
-/// The most bytes that awaited services take in the record. Beyond it, the oldest that are no loss are forgotten first.
+/// The most bytes that awaited services may take in the record; see `Machines::limit`.
 const MAX_AWAITED_BYTES: usize = 128 << 10;
 
 /// A service that a node had when Consul's agent stopped there.
@@ -79,7 +80,7 @@ pub fn exclude_unclaimed(consul: &mut Inventory, rutter: &Inventory, running: &B
 pub struct Machines<'m> {
     consul: &'m Inventory,
     rutter: &'m Inventory,
-    /// How many instances rutter's agents have.
+    /// How many instances rutter's own agents have registered, for each service and node.
     claimed: BTreeMap<Place, usize>,
     /// The services that rutter has on a node that has not failed.
     served: BTreeSet<String>,
@@ -116,7 +117,7 @@ impl<'m> Machines<'m> {
 
         let mut all = before.to_vec();
         all.extend(imported.into_iter().map(|(place, instances)| Awaited { place, instances }));
-        all.retain(|it| !running.contains(&Id::node(&it.place.node)) && self.is_open(it));
+        all.retain(|it| !running.contains(&Id::node(&it.place.node)) && self.lacks_instances(it));
 
         self.limit(&mut all);
         all
@@ -140,7 +141,9 @@ impl<'m> Machines<'m> {
         counts
     }
 
-    /// Forgets the oldest services until the rest fits in [`MAX_AWAITED_BYTES`]. Losses go only if that is not enough.
+    /// Forgets the oldest services until the rest fits in [`MAX_AWAITED_BYTES`].
+    ///
+    /// The first pass spares the services that count as lost. The second pass drops them too, if that is still needed.
     fn limit(&self, all: &mut Vec<Awaited>) {
         let size = |it: &Awaited| serde_json::to_string(it).map_or(0, |json| json.len());
         let mut total: usize = all.iter().map(size).sum();
@@ -161,7 +164,7 @@ impl<'m> Machines<'m> {
     }
 
     /// Whether the new agent still has fewer instances of the service than the old one had.
-    fn is_open(&self, awaited: &Awaited) -> bool {
+    fn lacks_instances(&self, awaited: &Awaited) -> bool {
         self.claimed(&awaited.place) < awaited.instances
     }
 
@@ -182,7 +185,11 @@ impl<'m> Machines<'m> {
             consul: instances.to_string(),
             rutter: self.claimed(place).to_string(),
         };
-        awaited.iter().filter(|it| self.is_open(it) && self.is_loss(it)).map(difference).collect()
+        awaited
+            .iter()
+            .filter(|it| self.lacks_instances(it) && self.is_loss(it))
+            .map(difference)
+            .collect()
     }
 }
 

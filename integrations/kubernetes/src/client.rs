@@ -28,7 +28,7 @@ use tokio::time::timeout;
 /// How long the request for a cluster's identity may take.
 const IDENTITY_LIMIT: Duration = Duration::from_secs(10);
 
-/// Makes a call that may take this long.
+/// Awaits a call to the API server, and fails if it takes longer than `limit`.
 pub async fn within<T>(
     limit: Duration,
     call: impl Future<Output = kube::Result<T>>,

@@ -1,4 +1,4 @@
-//! The keys that say where an API server is, and with which credentials it is called.
+//! The configuration keys that say where an API server is, and with which credentials it is called.
 
 use gocompat::settings::{Key, Settings};
 use std::path::PathBuf;
@@ -28,11 +28,11 @@ pub const KEY_FILE: Key = Key::text_or("key_file", "the PEM file of its key", ""
 /// How an API server is reached. Files are read at each new connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Connection {
-    /// By the account of this process's Pod.
+    /// Uses the service account of the Pod in which this process runs.
     Pod,
-    /// By a kubeconfig, or else by those that kubectl finds.
+    /// Uses the kubeconfig file at `path`, or else the files that kubectl would read.
     Kubeconfig { path: Option<PathBuf>, context: Option<String> },
-    /// By the keys of the block.
+    /// Uses the URL and the credentials from rutter's own configuration.
     Direct {
         url: String,
         ca_file: Option<String>,

@@ -37,11 +37,12 @@ fn uses_host_network(arguments: &Arguments) -> Result<bool, String> {
     gocompat::number::parse_bool(text).map_err(|_| "host_network must be true or false".to_owned())
 }
 
+/// Lists the addresses of the running Pods that match the selectors in `arguments`.
 async fn find(arguments: Arguments) -> Result<Vec<String>, ApiError> {
     let path = arguments.get("kubeconfig").map(PathBuf::from);
-    let has_default = std::env::var_os("KUBECONFIG").is_some()
+    let has_default_kubeconfig = std::env::var_os("KUBECONFIG").is_some()
         || std::env::home_dir().is_some_and(|home| Path::exists(&home.join(".kube/config")));
-    let connection = match path.is_some() || has_default {
+    let connection = match path.is_some() || has_default_kubeconfig {
         true => Connection::Kubeconfig { path, context: None },
         false => Connection::Pod,
     };
@@ -59,7 +60,9 @@ async fn find(arguments: Arguments) -> Result<Vec<String>, ApiError> {
     Ok(running.iter().filter_map(|pod| address(pod, on_host)).collect())
 }
 
-/// `None` if the Pod has no address yet, or not the port that it names.
+/// The address at which to join a Pod, with a port if its annotation gives one. `on_host` selects its Node's address.
+///
+/// Returns `None` if the Pod has no address yet, or if the annotation names a port that the Pod does not declare.
 fn address(pod: &Pod, on_host: bool) -> Option<String> {
     let status = pod.status.as_ref()?;
     let ip = if on_host { &status.host_ip } else { &status.pod_ip };

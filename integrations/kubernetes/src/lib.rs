@@ -1,4 +1,4 @@
-//! Kubernetes: its Services in the catalog, the catalog's services in it, and `provider=k8s`.
+//! Imports Kubernetes Services into the catalog, exports the catalog's services to Kubernetes, and finds Pods to join.
 //!
 //! | module | does |
 //! |---|---|
@@ -29,7 +29,7 @@ use integration::Integration;
 #[cfg(feature = "kubernetes")]
 use join::PROVIDER;
 
-/// What it adds to the program.
+/// The source, the sink and the join provider that this crate adds to the program.
 pub static INTEGRATION: Integration = Integration {
     sources: &[source::FACTORY],
     sinks: &[sink::FACTORY],
@@ -48,7 +48,7 @@ const PROVIDER: integration::join::Provider = integration::join::Provider {
     find: |_| unreachable!("`check` refuses each entry"),
 };
 
-/// The errors of a block, with one more if this program cannot run it.
+/// Converts the errors of a configuration block, and adds an error if this build lacks the Kubernetes client.
 fn refusals(mut errors: Vec<String>) -> Vec<integration::ConfigError> {
     if cfg!(not(feature = "kubernetes")) {
         errors.push(NOT_BUILT.to_owned());
@@ -59,13 +59,14 @@ fn refusals(mut errors: Vec<String>) -> Vec<integration::ConfigError> {
 /// The start of the annotations that consul-k8s reads.
 const ANNOTATIONS: &str = "consul.hashicorp.com/";
 
-/// The label of all objects that a sink writes, whose value is its name.
+/// The label on all objects that a sink writes. Its value is the name of the sink.
 const SINK_LABEL: &str = "rutter/sink";
 
 /// The label of the Services that consul-k8s writes.
 const CONSUL_LABEL: &str = "consul";
 
-/// Whether consul-k8s has written a Service. People use its label for their own Services too, so the type must fit.
+/// Whether consul-k8s has written a Service. People put its label on their own Services too, so the Service must also
+/// have an external name.
 #[cfg(feature = "kubernetes")]
 fn is_of_consul_k8s(service: &k8s_openapi::api::core::v1::Service) -> bool {
     let label = kube::ResourceExt::labels(service).get(CONSUL_LABEL);

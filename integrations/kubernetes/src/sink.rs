@@ -6,13 +6,13 @@
 //! | `exports` | selects the services and their endpoints from a view |
 //! | `slices` | distributes endpoints over slices, so that few of them change |
 //! | `objects` | makes the objects of the API |
-//! | `ownership` | says whose a Service is |
-//! | `losses` | holds the endpoints of many services that vanish at once |
+//! | `ownership` | decides who owns a Service |
+//! | `losses` | holds back the removal of endpoints when many services vanish at once |
 //! | `known` | keeps the objects that exist, and writes them |
-//! | `namespace` | makes the objects of one service match |
+//! | `namespace` | makes the objects of one service match its export |
 //! | `schedule` | decides which service is next |
 //! | `writer` | follows the exports and the objects, on the node that has the lease |
-//! | `running` | passes each view to it |
+//! | `running` | passes each view of the catalog to the writer |
 
 mod exports;
 #[cfg(feature = "kubernetes")]

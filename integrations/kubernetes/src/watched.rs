@@ -1,6 +1,6 @@
 //! Lists the objects of one kind page by page, and then follows them.
 //!
-//! The library's watcher resumes a watch that has ended. Every other error ends this value, and its owner begins again
+//! The library's watcher resumes a watch that has ended. Every other error is returned, and the caller begins again
 //! with a new client: the watcher would repeat a refused watch for ever, with the same credentials and version.
 
 use crate::client::ApiError;
@@ -17,16 +17,19 @@ use tracing::debug;
 /// How long a page may take: as long as the API server allows by default.
 const PAGE_LIMIT: Duration = Duration::from_secs(60);
 
-/// After this many seconds a watch is resumed, so that a connection that died silently is left.
+/// After this many seconds a watch is resumed, so that a connection that died silently is replaced.
 const WATCH_SECONDS: u32 = 30;
 
-/// How often everything is listed again. A watch from a version that a restored cluster has not reached is silent.
+/// How often everything is listed again.
+///
+/// After a cluster is restored from a backup, a watch may wait for a version that the cluster has not reached. Such a
+/// watch reports neither changes nor an error.
 pub const LIST_PERIOD: Duration = Duration::from_secs(1800);
 
 /// The waits after failures.
 pub const RETRY: Backoff = Backoff::new(Duration::from_millis(500), sources::deadline::RETRY);
 
-/// The objects of one kind.
+/// A running watch on the objects of one kind.
 pub struct Watched<K>(BoxStream<'static, watcher::Result<Event<K>>>);
 
 /// A change of an object.
@@ -39,7 +42,9 @@ impl<K> Watched<K>
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug + Send + 'static,
 {
-    /// Passes all objects with these labels to `each`. After an error they are incomplete.
+    /// Passes all objects with these labels to `each`, and returns a watch on their later changes.
+    ///
+    /// After an error, `each` may have seen only some of the objects.
     pub async fn list(
         api: Api<K>,
         labels: Option<&str>,
@@ -60,7 +65,7 @@ where
         }
     }
 
-    /// The next change. None is lost if the future is dropped.
+    /// Waits for the next change. Dropping the future loses no change.
     pub async fn next(&mut self) -> Result<Change<K>, ApiError> {
         match self.event().await? {
             Event::Apply(object) => Ok(Change::Put(object)),
@@ -96,7 +101,7 @@ where
     }
 }
 
-/// The number in the version of an object or a list. A later one of the same kind has a higher number.
+/// Parses a `resourceVersion`, or returns 0. Within one kind of object, a later version has a higher number.
 pub fn version(text: Option<&String>) -> u64 {
     text.and_then(|it| it.parse().ok()).unwrap_or_default()
 }

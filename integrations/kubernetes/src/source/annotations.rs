@@ -1,4 +1,4 @@
-//! Reads the annotations of consul-k8s. One that makes no sense is reported, and counts as absent.
+//! Reads the annotations of consul-k8s. An invalid annotation is reported, and counts as absent.
 //!
 //! Source: Consul, "Service Sync for Consul on Kubernetes".
 
@@ -9,7 +9,8 @@ use model::Text;
 /// The most bytes of a name.
 const MAX_NAME: usize = 255;
 
-/// The most tags and the most keys of metadata, and the most bytes of each. Every instance has them all.
+/// The most tags and the most keys of metadata, and the most bytes of each. They are limited because every
+/// instance of the Service carries all of them.
 const MAX_ENTRIES: usize = 64;
 const MAX_ENTRY: usize = 4096;
 
@@ -47,7 +48,7 @@ impl<T> Annotated<T> {
     }
 }
 
-/// The port for clients that name none.
+/// The port that a client gets unless it asks for a port by name.
 #[derive(Debug, Clone, Copy)]
 pub enum DefaultPort<'s> {
     Named(&'s str),
@@ -98,7 +99,7 @@ struct Parser<'s> {
 }
 
 impl<'s> Parser<'s> {
-    /// `rule` tells the user which values `parse` accepts.
+    /// Parses the annotation `name`. If it is invalid, records an error in which `rule` describes the accepted values.
     fn parse<T>(
         &mut self,
         name: &str,

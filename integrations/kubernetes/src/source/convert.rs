@@ -1,4 +1,4 @@
-//! From the objects of the API to what the source keeps of them.
+//! Reduces the objects of the Kubernetes API to the fields that the source needs.
 //!
 //! Source: Kubernetes, "EndpointSlices".
 
@@ -29,7 +29,7 @@ fn port(name: &Option<String>, number: i32, protocol: &Option<String>) -> Option
     })
 }
 
-/// Most objects have one port, for which `collect` alone would keep room for four.
+/// Collects ports without spare capacity. Most objects have one port, for which `collect` would keep room for four.
 fn port_list(ports: impl Iterator<Item = Port>) -> Vec<Port> {
     let mut list = Vec::from_iter(ports);
     list.shrink_to_fit();
@@ -72,7 +72,7 @@ pub fn service(given: core::Service) -> Service {
     }
 }
 
-/// `None` if it belongs to no Service.
+/// Converts a slice. Returns `None` if it belongs to no Service.
 pub fn slice(given: &discovery::EndpointSlice) -> Option<Slice> {
     let endpoints: Endpoints = given.endpoints.iter().filter_map(endpoint).collect();
     let ports =
@@ -88,7 +88,7 @@ pub fn slice(given: &discovery::EndpointSlice) -> Option<Slice> {
     })
 }
 
-/// `None` if it has no IP address.
+/// Converts an endpoint. Returns `None` if it has no IP address.
 fn endpoint(given: &discovery::Endpoint) -> Option<Endpoint> {
     // The API defines that an absent `ready` or `serving` is true, and an absent `terminating` false.
     let conditions = given.conditions.clone().unwrap_or_default();

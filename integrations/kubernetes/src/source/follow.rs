@@ -1,6 +1,7 @@
-//! Reads each part in a task of its own, and publishes what they report.
+//! Reads each part of a cluster in a task of its own, and publishes the resulting set of instances.
 //!
-//! A part is reported only after all pages of both kinds have arrived. While it cannot be read, its last objects stay.
+//! A *part* is one namespace, all namespaces, or the Nodes. Namespaces are reported only after their Services and slices
+//! have been listed completely. While a part cannot be read, its last known objects stay in use.
 
 use super::convert::{self, key};
 use super::known::{Known, Update};
@@ -25,10 +26,10 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::debug;
 
-/// The most updates that wait, and that go into one set.
+/// The capacity of the queue of updates, and the most updates that are applied before the instances are published.
 const MAX_UPDATES: usize = 256;
 
-/// A part that was followed for this long before a failure begins again with the shortest wait.
+/// If a part was read for this long before it failed, its backoff starts again with the shortest wait.
 const STEADY: Duration = Duration::from_secs(10);
 
 /// The source for one cluster.
@@ -46,6 +47,7 @@ impl Source for Follower {
     }
 }
 
+/// Runs a reader for each part, and publishes the instances after each batch of updates. Never returns.
 async fn follow(config: Arc<Config>, publisher: Publisher) {
     let mut known = Known::new(Config::clone(&config), publisher.take_earlier().instances);
     let began = Instant::now();
@@ -159,6 +161,7 @@ impl PartReader {
         }
     }
 
+    /// Reports the full lists of Services and slices, and then each change, until an error occurs.
     async fn read_services(&self, client: Client) -> Result<Infallible, ApiError> {
         let mut all = Objects::default();
         let add = |service: Service| {
@@ -166,6 +169,7 @@ impl PartReader {
         };
         let mut services = Watched::list(self.api(&client), None, add).await?;
 
+        // Endpoints with the same location (Node and zone) share one copy of it, to save memory.
         // The locations of deleted Nodes stay in this set until the next list, so at most for `LIST_PERIOD`.
         let mut locations = HashSet::new();
         let mut convert_slice = |object: &EndpointSlice| {
@@ -207,6 +211,7 @@ impl PartReader {
         }
     }
 
+    /// Reports the full list of Nodes, and then each change, until an error occurs.
     async fn read_nodes(&self, client: Client) -> Result<Infallible, ApiError> {
         let api = Api::<Node>::all(client);
         let mut all = BTreeMap::new();

@@ -1,10 +1,10 @@
-//! Converts a Service with its slices to instances: pure.
+//! Converts a Service with its slices to instances. This module does no I/O.
 //!
 //! | Service, first match | an instance for each | port |
 //! |---|---|---|
-//! | has `externalIPs` | of those | the Service's |
-//! | LoadBalancer | of its addresses | the Service's |
-//! | ExternalName | its host name | the Service's, or 0 |
+//! | has `externalIPs` | external IP address | the Service's |
+//! | LoadBalancer | address of the load balancer | the Service's |
+//! | ExternalName | host name (there is only one) | the Service's, or 0 |
 //! | NodePort | endpoint, at its Node's address | `nodePort` |
 //! | ClusterIP, also headless | endpoint | the slice's |
 
@@ -22,10 +22,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::LazyLock;
 
-/// The address of the node, as in consul-k8s. Each instance has one of its own.
+/// The placeholder address of the catalog node, as in consul-k8s. Each instance has its own address.
 const NODE_ADDRESS: &str = "127.0.0.1";
 
-/// Texts of all instances, which share their memory.
+/// Texts that every instance carries. They are static so that all instances share one copy.
 static CHECK_NAME: LazyLock<Text> = LazyLock::new(|| "Kubernetes Readiness Check".into());
 static META_KEYS: LazyLock<MetaKeys> = LazyLock::new(|| MetaKeys {
     namespace: "external-k8s-ns".into(),
@@ -64,7 +64,7 @@ pub struct Input<'i> {
     pub key: &'i Key,
     pub service: &'i Service,
     pub slices: Vec<&'i Slice>,
-    /// `None` if they are not read.
+    /// The cluster's Nodes by name, or `None` if they have not been read.
     pub nodes: Option<&'i BTreeMap<Text, Node>>,
     /// The name that its instances have now. They keep it while the annotation is invalid.
     pub last_name: Option<ServiceName>,
@@ -74,9 +74,9 @@ pub struct Input<'i> {
 #[derive(Debug, Default)]
 pub struct Converted {
     pub item: Item,
-    /// Whether their name comes from that of the Service.
+    /// Whether the name in the catalog is derived from the Service's name, rather than set by an annotation.
     pub is_derived: bool,
-    /// Whether they are at the addresses of Nodes. If those are not read, there are none.
+    /// Whether the instances use the addresses of Nodes. If so, there are no instances until the Nodes have been read.
     pub uses_nodes: bool,
 }
 
@@ -101,7 +101,7 @@ struct Builder<'i> {
     input: &'i Input<'i>,
     config: &'i Config,
     annotations: &'i Annotations<'i>,
-    /// What all its instances have.
+    /// The fields that all instances of the Service have in common.
     template: Instance,
     instances: Vec<Listed>,
     /// The reasons for which endpoints were left out.
@@ -365,6 +365,7 @@ impl<'i> Builder<'i> {
         families.filter_map(|is_v6| all.iter().find(|it| it.is_ipv6() == is_v6).copied()).collect()
     }
 
+    /// Copies the template, and gives the copy its address and the id `SOURCE:NAMESPACE:SERVICE:NAME`.
     fn instance(&self, template: &Instance, name: &str, address: Text) -> Instance {
         let Key { namespace, name: service } = self.input.key;
         let id = [self.config.name.as_str(), namespace.as_str(), service.as_str(), name].join(":");
@@ -375,11 +376,11 @@ impl<'i> Builder<'i> {
     /// clients must not be sent to another port.
     fn set_ports(&self, instance: &mut Instance, ports: &[Port]) -> bool {
         let declared = &self.input.service.ports;
-        let place = |port: &Port| declared.iter().position(|it| it.name == port.name);
+        let declared_position = |port: &Port| declared.iter().position(|it| it.name == port.name);
 
         // One place stays free for the port that the annotation may add.
         let mut ports: Vec<_> = ports.iter().take(model::NAMED_PORTS_MAX - 1).collect();
-        ports.sort_by_key(|it| place(it).unwrap_or(usize::MAX));
+        ports.sort_by_key(|it| declared_position(it).unwrap_or(usize::MAX));
 
         let named = |name: &str| ports.iter().position(|it| it.name.as_str() == name);
         let mut default = match self.annotations.port {
@@ -389,16 +390,18 @@ impl<'i> Builder<'i> {
         };
 
         // The annotation may state a number that none of the ports has.
-        let given;
+        let annotated_port;
         if let (None, Some(DefaultPort::Number(number))) = (default, self.annotations.port) {
-            given = Port { name: "service-port".into(), number, ..Port::default() };
+            annotated_port = Port { name: "service-port".into(), number, ..Port::default() };
             default = Some(ports.len());
-            ports.push(&given);
+            ports.push(&annotated_port);
         }
 
         // A slice that was written by hand may have other names than its Service. The first such port is the default then.
-        let Some(default) = default.or_else(|| ports.iter().position(|it| place(it).is_none()))
+        let Some(default) =
+            default.or_else(|| ports.iter().position(|it| declared_position(it).is_none()))
         else {
+            // A Service that declares no ports needs no default port.
             return declared.is_empty();
         };
 
@@ -460,6 +463,7 @@ fn describe(
         instance.tags = instance.tags.iter().chain([hostname]).cloned().collect();
     }
 
+    // A dual-stack instance publishes the address of each family as a tagged address.
     if addresses.len() > 1 {
         let port = instance.port;
         let tagged = addresses.iter().map(|ip| {

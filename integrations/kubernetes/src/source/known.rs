@@ -1,7 +1,12 @@
-//! Keeps the objects of a cluster, and makes the set of all their instances: pure.
+//! Keeps the objects of a cluster, and makes the set of all their instances. This module does no I/O.
 //!
-//! A change converts only its Service again. The end of an instance is confirmed if its Service still exists, or if an
-//! event has deleted that. A Service that a new list lacks is left to the loss guard: it may be the wrong cluster.
+//! The set contains one *item* for each Service, so a change converts only that Service again. An item holds either the
+//! instances or a *recipe*, which is a closure that rebuilds them on demand. A *part* is one namespace, all namespaces,
+//! or the Nodes.
+//!
+//! A missing instance is reported as ended if its Service still exists, or if a watch event has deleted the Service.
+//! If a Service is merely absent from a new list, the list may come from the wrong cluster. Its instances are then left
+//! to the *loss guard*, which holds back the removal of many instances at once.
 
 use super::instances::{self, CheckResult, Converted, Input, listed};
 use super::objects::{Key, Node, Objects, Service, Slice};
@@ -64,6 +69,7 @@ struct Recent {
 }
 
 impl Recent {
+    /// Caches the result of a recipe, unless that would exceed `MAX_RECENT`.
     fn keep(&mut self, recipe: &Recipe, instances: Vec<Listed>) {
         if self.instances + instances.len() <= MAX_RECENT {
             self.instances += instances.len();
@@ -76,17 +82,17 @@ impl Recent {
 pub struct Known {
     config: Arc<Config>,
     pub parts: BTreeMap<Part, Progress>,
-    /// The recipes of the set share them.
+    /// Services and slices are in an `Arc` because the recipes in the set refer to them too.
     services: BTreeMap<Key, Arc<Service>>,
     slices: BTreeMap<Key, Arc<Slice>>,
-    /// The key of a Service, and the name of one of its slices.
+    /// An index of the slices by Service: each pair is the key of a Service and the name of one of its slices.
     slices_of: BTreeSet<(Key, Text)>,
     nodes: BTreeMap<Text, Node>,
     /// The Services that need the Nodes.
     on_nodes: BTreeSet<Key>,
     /// The instances that the catalog had at the start, until their Service is converted.
     earlier: BTreeMap<Key, Vec<Arc<Row<Instance>>>>,
-    /// The Services with instances whose name comes from their own.
+    /// Each catalog name that is derived from a Service's name, paired with that Service. It is used to find collisions.
     derived: BTreeSet<(Folded, Key)>,
     /// The Services to convert again.
     changed: BTreeMap<Key, Cause>,
@@ -95,7 +101,7 @@ pub struct Known {
 }
 
 impl Known {
-    /// Nothing is read yet. `earlier` are the source's instances in the catalog.
+    /// Starts without any objects. `earlier` are the instances that the catalog already has from this source.
     pub fn new(config: Config, earlier: Vec<Arc<Row<Instance>>>) -> Known {
         let parts = config.parts.iter().map(|part| (part.clone(), Progress::default())).collect();
 
@@ -281,6 +287,7 @@ impl Known {
 
     /// Recognizes the catalog's instances that belong to a part which was not read yet.
     fn unread(&self, part: &Part) -> Unread {
+        // `names` contains either namespaces, or Services as `NAMESPACE/NAME`.
         let is_in = |names: &BTreeSet<Text>, instance: &Instance| {
             let key = Key::in_id(instance.id.as_str()).unwrap_or_default();
             names.contains(&key.namespace) || names.contains(key.to_string().as_str())

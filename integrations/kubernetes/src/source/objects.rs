@@ -34,7 +34,7 @@ pub enum Kind {
     #[default]
     ClusterIp,
     NodePort,
-    /// With its addresses or host names.
+    /// Contains the addresses or host names of the load balancer.
     LoadBalancer(Vec<Text>),
     ExternalName(Text),
 }
@@ -42,12 +42,12 @@ pub enum Kind {
 /// A port of a Service or of a slice.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Port {
-    /// Empty for the only port.
+    /// May be empty if the object has only one port.
     pub name: Text,
     pub number: u16,
-    /// 0 if it has none.
+    /// The port that is opened on every Node, or 0 if there is none.
     pub node_port: u16,
-    /// In small letters.
+    /// The protocol in lower case, such as `tcp`.
     pub protocol: Text,
 }
 
@@ -92,7 +92,7 @@ pub struct Node {
     pub internal: Vec<IpAddr>,
 }
 
-/// All objects of a namespace, or of all.
+/// The Services and slices of one namespace, or of all namespaces.
 #[derive(Debug, Default)]
 pub struct Objects {
     pub services: BTreeMap<Key, Service>,
@@ -100,7 +100,7 @@ pub struct Objects {
 }
 
 impl Key {
-    /// Another object in the same namespace.
+    /// The key of the object called `name` in the same namespace.
     pub fn beside(&self, name: &Text) -> Key {
         Key { namespace: self.namespace.clone(), name: name.clone() }
     }

@@ -1,4 +1,4 @@
-//! The block of the source. Its defaults are those of consul-k8s's chart, so that names stay the same.
+//! The configuration block of the source. Its defaults match consul-k8s's Helm chart, so that services keep their names.
 
 use crate::connection::{self, Connection};
 use gocompat::settings::{Key, Settings};
@@ -82,10 +82,10 @@ pub const KEYS: &[Key] = &[
     sources::tokens::ENFORCE_PERMISSIONS,
 ];
 
-/// The most named namespaces. Each has three connections.
+/// The most namespaces that may be listed by name. Each needs three connections: two watches and a periodic request.
 const MAX_NAMESPACES: usize = 500;
 
-/// What is read with requests of its own, and can fail alone.
+/// A part of the cluster that is read with its own requests, and can fail independently of the other parts.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
     AllNamespaces,
@@ -107,7 +107,7 @@ pub struct Config {
     /// The name of the source, with which the ids of its instances begin.
     pub name: String,
     pub connection: Connection,
-    /// Without the Nodes, which are read only while a NodePort needs them.
+    /// The namespaces to read. `Part::Nodes` is never in here, because Nodes are read only while a Service needs them.
     pub parts: BTreeSet<Part>,
     /// The namespaces that are left out.
     pub denied: Vec<String>,
@@ -185,7 +185,7 @@ impl Config {
         })
     }
 
-    /// The part that has a namespace.
+    /// The part through which a namespace is read.
     pub fn part_of(&self, namespace: &Text) -> Part {
         match self.parts.contains(&Part::AllNamespaces) {
             true => Part::AllNamespaces,
@@ -215,6 +215,7 @@ fn service_names(settings: &Settings, errors: &mut Vec<String>) -> BTreeMap<Stri
     by_namespace
 }
 
+/// Reads which namespaces to follow, and adds what is wrong with them to `errors`.
 fn parts(settings: &Settings, errors: &mut Vec<String>) -> BTreeSet<Part> {
     let named = settings.texts(&NAMESPACES);
     let denied = settings.texts(&DENY_NAMESPACES);

@@ -296,7 +296,7 @@ pub struct ConfigSource {
     pub resource_api_version: i32,
 }
 
-/// The stream that the client already has.
+/// Tells the client to request the resource on the aggregated (ADS) stream that it has already opened.
 #[derive(Clone, PartialEq, Message)]
 pub struct AggregatedConfigSource {}
 
@@ -356,7 +356,7 @@ pub struct AdditionalAddress {
     pub address: Option<Address>,
 }
 
-/// An address. We send only those of sockets.
+/// An address. We send only socket addresses.
 #[derive(Clone, PartialEq, Message)]
 pub struct Address {
     #[prost(message, optional, tag = "1")]

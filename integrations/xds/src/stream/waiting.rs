@@ -1,4 +1,6 @@
-//! Obtains what a stream lacks, and ends the stream with the cause if that takes too long.
+//! Fetches the data that an xDS stream needs before it can respond, and ends the stream if that takes too long.
+//!
+//! A *lack* is one missing thing, for example rows that this agent has not fetched yet, or a token that it does not know.
 
 use crate::catalogs::Lack;
 use crate::hub::Hub;
@@ -22,24 +24,25 @@ const LATE_RETRY: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub(super) struct Lacks {
     all: Vec<Lack>,
-    /// The position of the first one for which the stream ends if it lasts.
+    /// The index in `all` of the first fatal lack, which ends the stream if it lasts for `TIMEOUT`.
     fatal: Option<usize>,
 }
 
 /// The wait for what a stream lacks.
 pub(super) struct Waiting {
     since: Instant,
-    /// Since when it has lacked something for which it ends.
+    /// Since when the stream has had a fatal lack without interruption.
     fatal_since: Option<Instant>,
     fetch: Option<BoxFuture<'static, Vec<Fetched>>>,
     /// The catalogs whose leaders have just confirmed that they have all tokens.
     has_all_tokens: Vec<Arc<dyn CatalogReader>>,
 }
 
-/// The end of an attempt to get something.
+/// The result of one attempt to fetch what is lacking.
 enum Fetched {
-    /// It may be there now.
+    /// Nothing is confirmed, so the stream must check again what it lacks.
     Perhaps,
+    /// The leader has confirmed that this catalog is current, so a token that it lacks does not exist.
     AllTokens(Arc<dyn CatalogReader>),
     /// The leader of this datacenter has confirmed that the catalog is current. `None` is the local datacenter.
     Current(Option<Text>),

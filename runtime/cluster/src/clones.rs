@@ -1,7 +1,8 @@
 //! Stops one of two servers that have the same ID in the log, because a data directory was copied.
 //!
-//! Both would cast the same vote, and both could lead. So a server sends its claim to each address at which its identity
-//! may live too, the other responds with its own, and both apply the same order:
+//! Both would cast the same vote, and both could lead. So a server *challenges* each address at which a copy may run: it
+//! sends a *claim* that describes itself, and the copy responds with its own claim. Both then apply the same rules to
+//! decide which of them *yields*, that is, stops:
 //!
 //! | in this order, the copy keeps running that | because |
 //! |---|---|
@@ -35,7 +36,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// The time for a response. The start of a server at a new address waits for as long.
 const TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// For how long after its start a server looks at its former address.
+/// For how long after its start a server challenges its former address.
 const FORMER_ADDRESS_TIME: Duration = Duration::from_secs(600);
 
 /// How many times an address is challenged after gossip has reported a node with this server's node ID there.
@@ -64,7 +65,7 @@ pub(crate) struct Clones {
     /// The parts of its claim that never change.
     own: Claim,
     consensus: Consensus,
-    /// It must send to the given address, not to that of the member.
+    /// Must send to the address that it is given, and not look the server up by its ID, which both copies share.
     messenger: Arc<dyn Messenger>,
     clock: Arc<Clock>,
     started: Duration,
@@ -138,9 +139,10 @@ impl Clones {
 
         loop {
             let now = Arc::clone(&members.borrow_and_update());
-            let same =
+            let with_same_id =
                 servers(&now).filter(|(it, tags)| tags.log == own && it.status == Status::Alive);
-            let mut suspects: Vec<_> = same.map(|(it, tags)| server_address(it, &tags)).collect();
+            let mut suspects: Vec<_> =
+                with_same_id.map(|(it, tags)| server_address(it, &tags)).collect();
             if attempts > 0 {
                 attempts -= 1;
                 suspects.push(duplicate.borrow().clone());

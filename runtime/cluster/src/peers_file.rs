@@ -1,6 +1,6 @@
 //! Recovery from a lost majority by `raft/peers.json`, which lists the servers that are left and is put on each of them.
 //!
-//! The first one in the list makes a new cluster of its data. The others set their data aside and join it as new
+//! The first voter in the list founds a new cluster from its data. The others set their data aside and join it as new
 //! servers. They cannot keep their logs: a server may have applied an entry that the new leader lacks, and could never
 //! undo it.
 //!
@@ -19,7 +19,7 @@ const SET_ASIDE: &str = "raft/before-recovery";
 
 /// The files of the log, in the order in which they are moved. The identity goes last in case of a crash, because a
 /// server does not start if it finds the other files without it.
-const OF_THE_LOG: [&str; 5] = ["log", "snapshots", "synced", "removed", "identity"];
+const LOG_FILES: [&str; 5] = ["log", "snapshots", "synced", "removed", "identity"];
 
 /// Why a server did not recover. It has not started; the file is still there, so the next start repeats it.
 #[derive(Debug, thiserror::Error)]
@@ -29,7 +29,7 @@ pub struct PeersFileError {
     why: String,
 }
 
-/// Carries out the file if it exists, and removes it. `address` is this server's, as `ip:port`.
+/// Performs the recovery if `peers.json` exists, and then removes the file. `address` is this server's, as `ip:port`.
 pub(crate) fn recover(
     data: &Path,
     id: Option<NodeId>,
@@ -98,11 +98,11 @@ fn is_first(text: &[u8], id: &str, address: &str) -> Result<bool, String> {
     Ok(own == first.ok_or("it lists no server with a vote")?)
 }
 
-/// Moves the log to a new directory, and returns that. After a crash, the next call completes it.
+/// Moves the log to a new numbered directory, and returns its path. After a crash, the next call completes the move.
 fn set_aside(data: &Path) -> io::Result<PathBuf> {
     let partial = data.join(format!("{SET_ASIDE}.tmp"));
     os::files::create_directory(&partial)?;
-    for name in OF_THE_LOG.into_iter().filter(|name| data.join(name).exists()) {
+    for name in LOG_FILES.into_iter().filter(|name| data.join(name).exists()) {
         fs::rename(data.join(name), partial.join(name))?;
     }
 

@@ -1,10 +1,10 @@
-//! Who sends a request, and what it may do. Pure.
+//! Identifies the sender of a request to a server, and decides what the sender may do. This module does no I/O.
 //!
 //! | sender | known by | may |
 //! |---|---|---|
-//! | an agent | its certificate, or else the name and ID that it states | what its tokens may, and `writes` has more |
-//! | an agent that sends no tokens | the same, as far as it has them | all but reading secrets, while agents are trusted |
-//! | a server, also of another datacenter | its certificate, or else its statement | everything |
+//! | an agent | its certificate, or else the name and ID that it states | what its tokens allow, and the exceptions listed in `writes` |
+//! | an agent that sends no tokens | the same, as far as it has them | everything except reading secrets, while agents are trusted |
+//! | a server, also of another datacenter | its certificate, or else its own claim to be a server | everything |
 
 use crate::authority::BACKDATED_SECONDS;
 use crate::leader::members::is_server;
@@ -18,7 +18,7 @@ use net::tls::Role;
 use rutter_core::Denied;
 use std::sync::Arc;
 
-/// The most tokens of one request; an agent's registrations may each have another.
+/// The most tokens that are read from one request. It is high because each registration may use a different token.
 const MAX_TOKENS: usize = 16_384;
 
 /// The sender of a request.
@@ -34,7 +34,8 @@ pub(crate) struct Sender {
     pub is_relayed: bool,
     /// The tokens of the request, and after them the agent's own.
     pub tokens: Vec<Token>,
-    /// If the agent's own permissions count: `acl.tokens.agent`, which may be the anonymous token.
+    /// The agent's `acl.tokens.agent`, which may be the anonymous token. `None` if the agent's own permissions do not
+    /// apply to this request.
     pub own: Option<Token>,
     /// The ID of this cluster.
     pub cluster: Option<u128>,
@@ -104,7 +105,7 @@ impl Sender {
         rules(view, self.cluster)
     }
 
-    /// Checks that it may send anything, even a request for a certificate.
+    /// Checks that the sender is admitted at all. If this fails, it may not even request a certificate.
     pub fn admit(&self, view: &View) -> Result<(), Denied> {
         let is_local_agent = !self.is_relayed && !self.is_server;
         let stated = is_local_agent.then_some(self.name.as_str());
@@ -123,7 +124,7 @@ impl Sender {
         Ok(())
     }
 
-    /// Why it may only request a certificate; `None` if it may do more.
+    /// What is wrong with the sender's certificate, if anything. Such a sender may only request a new certificate.
     pub fn certificate_fault(&self, view: &View) -> Option<String> {
         if self.peer.role == Role::Applicant {
             return Some(
@@ -140,7 +141,8 @@ impl Sender {
         // Admitting a node again must not revive the certificate with which it was shut out.
         let issued_seconds = certificate.not_before.saturating_add_signed(BACKDATED_SECONDS);
         let lifted = view.acl(Tenant::DEFAULT).exclusion(name)?.lifted?;
-        if issued_seconds < lifted.0 / 1000 {
+        let lifted_seconds = lifted.0 / 1000;
+        if issued_seconds < lifted_seconds {
             let text = "this agent's certificate is from before it was admitted again; \
                         restart it for a new one";
             return Some(text.to_owned());
@@ -174,7 +176,7 @@ impl Sender {
         (is_proved && is_server(&name, view) == Ok(false)).then_some(key.node)
     }
 
-    /// What it receives whatever its tokens are.
+    /// Which rows the sender may read regardless of its tokens.
     pub fn exposure(&self, view: &View) -> Exposure {
         match view.acl_settings() {
             None => Exposure::All,

@@ -1,4 +1,7 @@
-//! Decides about the write of an agent, and sets its author. Pure.
+//! Authorizes a write that an agent sends, and records its author. This module does no I/O.
+//!
+//! An entry is written in the name of an *owner*, such as an agent, a source or the leader. A *reconciler* is an owner
+//! that keeps its rows in line with a state outside of the catalog.
 //!
 //! A command needs a token that may send it (`catalog/acl/permit`), except in what the agent writes for itself:
 //!
@@ -42,8 +45,8 @@ pub(super) fn authorize(view: &View, sender: &Sender, entry: &mut Entry) -> Resu
     let mut used = Vec::new();
     for (at, command) in entry.commands.iter().enumerate() {
         let permit = |permissions| permit(view, permissions, &entry.commands[..at], command);
-        match (last..permissions.len()).chain(0..last).find(|it| permit(&permissions[*it]).is_ok())
-        {
+        let mut search_order = (last..permissions.len()).chain(0..last);
+        match search_order.find(|it| permit(&permissions[*it]).is_ok()) {
             Some(found) => {
                 last = found;
                 used.push(Some(found));
@@ -116,7 +119,7 @@ fn check_quotas(
     Ok(())
 }
 
-/// The node whose agent alone writes as this owner.
+/// The node to which an owner is bound, if any. Only that node's agent may write as this owner.
 pub(super) fn node_of(owner: &Owner) -> Option<Folded> {
     owner.as_agent().or_else(|| owner.as_source()?.node)
 }
@@ -151,7 +154,7 @@ fn needs_no_token(
     let rules = sender.rules(view);
     // `may_use_owner` has already checked that the owner's node is the sender's.
     let is_owner_on_node = node_of(&entry.owner).is_some();
-    if is_owner_on_node && maintains(view, &entry.owner, command) {
+    if is_owner_on_node && maintains_own_rows(view, &entry.owner, command) {
         return true;
     }
 
@@ -164,13 +167,13 @@ fn needs_no_token(
         Some(token) => {
             token.is_anonymous()
                 && (is_owner_on_node || entry.owner == Owner::leader())
-                && is_on(view, node, command)
+                && changes_only_node(view, node, command)
         }
     }
 }
 
 /// Whether a command only removes rows of this owner, or reports the result of one of its checks.
-fn maintains(view: &View, owner: &Owner, command: &Command) -> bool {
+fn maintains_own_rows(view: &View, owner: &Owner, command: &Command) -> bool {
     match command {
         // The caller requires `Claim::Reconcile`, under which the catalog removes only the owner's rows.
         Command::RemoveInstance(..) | Command::RemoveCheck(..) => true,
@@ -185,7 +188,7 @@ fn maintains(view: &View, owner: &Owner, command: &Command) -> bool {
 }
 
 /// Whether a command changes only this node.
-fn is_on(view: &View, node: &Folded, command: &Command) -> bool {
+fn changes_only_node(view: &View, node: &Folded, command: &Command) -> bool {
     let is_this_node = |name: &NodeName| name.fold() == *node;
     match command {
         Command::PutNode(new) => {
@@ -225,7 +228,9 @@ fn set_author(
 ) {
     let author = &mut entry.author;
     let accessor = |permissions: &Authorizer| {
-        Some(Text::new(&*permissions.accessor()?.hyphenated().encode_lower(&mut [0; 36])))
+        Some(Text::new(
+            &*permissions.accessor()?.hyphenated().encode_lower(&mut uuid::Uuid::encode_buffer()),
+        ))
     };
     let is_proved = || {
         author.actor.parse().is_ok_and(|id| {

@@ -10,7 +10,7 @@ use pki::{Certificate, Issuer};
 /// The most links that the TLS library of our nodes follows (`MAX_SUB_CA_COUNT` of webpki).
 const MAX_LINKS: usize = 6;
 
-/// The stored links from the root at this position back to the oldest one that they reach, the newest first.
+/// The stored links as PEM, newest first, from the root at index `signer` back until a root has no link.
 pub(super) fn stored_links(authority: &Authority, signer: usize) -> Vec<&str> {
     let roots = authority.roots[..=signer].iter().rev();
 

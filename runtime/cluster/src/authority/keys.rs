@@ -1,4 +1,4 @@
-//! The private keys of roots on this server: `ca/NAME.pem` in the data directory, readable only by its owner.
+//! The private keys of root certificates on this server: `ca/NAME.pem` in the data directory, readable only by its owner.
 //!
 //! A key's name is the SHA-256 of its public half. A key that no root needs is kept for a day, because its root may not
 //! be committed yet, or a snapshot without it may have been restored by mistake.
@@ -19,7 +19,7 @@ const KEPT_UNUSED: Duration = Duration::from_secs(24 * 3600);
 /// The most keys that no root needs. Beyond it, the oldest are removed.
 const MAX_UNUSED: usize = 32;
 
-/// The most keys at any time, also between two removals. Further ones are refused.
+/// The hard limit on stored keys, which also holds between two calls of `prune`. Further keys are refused.
 const MAX_KEYS: usize = 128;
 
 /// The name under which a key is stored: the SHA-256 of its public half, in hexadecimal digits.
@@ -29,7 +29,7 @@ pub(super) fn name_of(key: &Key) -> String {
 
 /// The root keys that this server holds. The methods block while they use the disk.
 pub(super) struct Keys {
-    /// `None` keeps them in memory.
+    /// Where the keys are stored. With `None`, they are kept only in memory.
     directory: Option<PathBuf>,
     known: Mutex<BTreeMap<String, StoredKey>>,
 }

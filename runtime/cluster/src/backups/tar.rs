@@ -1,6 +1,7 @@
 //! Writes and reads the files of a tar archive one at a time. The `tar` crate encodes the headers.
 //!
-//! Its `Builder` needs each file as a reader or an output that can seek, whereas the state writes itself to a stream.
+//! That crate's `Builder` is not used: it needs either a reader for each file or an output that can seek, whereas a
+//! backup serializes its content directly into a stream.
 
 use std::io::{self, Read, Write};
 
@@ -14,7 +15,7 @@ pub(super) const MAX_FILE_BYTES: u64 = (1 << 33) - 1;
 pub(super) struct Header {
     pub name: String,
     pub size: u64,
-    /// Others are directories, links, or the attributes of the next file.
+    /// Whether the entry is a regular file, rather than a directory, a link, or the attributes of the next file.
     pub is_file: bool,
 }
 
@@ -33,6 +34,7 @@ pub(super) fn write_file<W: Write>(
     header.set_uid(0);
     header.set_gid(0);
     header.set_size(size);
+    // The time field has eleven octal digits like the size, and therefore the same limit.
     header.set_mtime(modified_seconds.min(MAX_FILE_BYTES));
 
     // Our archives have the traditional six digits and a space, where the crate would write seven digits.

@@ -6,6 +6,8 @@
 //! all interests from the views, while their rows stay up to date. The next reader finds its rows not held and requests
 //! them, which shows them again without a server. What is still hidden at the next sweep is released.
 //!
+//! A *pinned* interest is never hidden. An interest is *covered* if other held interests already include all its rows.
+//!
 //! Large interests are fetched only while there is room for them. If rows grow beyond the limit, the largest are released.
 
 use super::journal::Journal;
@@ -20,7 +22,7 @@ use std::sync::Arc;
 /// From this many interests on, all instances of another datacenter are fetched at once, which saves round trips.
 const MANY: usize = 1024;
 
-/// What an agent holds after an operator has listed tokens through it and an older server. It stays off the disk.
+/// The secrets of tokens, which an agent holds after it has listed tokens from an older server. They are never saved.
 pub(super) const SECRETS: Interest = Interest::Secrets(Tenant::DEFAULT);
 
 /// The rows and the interests of an agent.
@@ -32,7 +34,7 @@ pub(super) struct Cache {
     pub version: u64,
     /// What has changed since the rows were saved.
     pub journal: Journal,
-    /// The interests that were added without a server, which it has yet to learn.
+    /// The covered interests that were added locally, and that the next request must report to the server.
     pub added: Vec<Interest>,
     /// See [`crate::DatacenterOptions::translates`].
     pub translates: bool,
@@ -90,7 +92,7 @@ impl Cache {
         self.shown.len() >= MAX_SHOWN
     }
 
-    /// Whether no sweep hides it.
+    /// Whether an interest is pinned, so that no sweep hides it.
     pub fn is_pinned(&self, interest: &Interest) -> bool {
         self.pinned.contains(interest)
     }
@@ -119,7 +121,8 @@ impl Cache {
         }
     }
 
-    /// What to hold of another datacenter for an interest: from [`MANY`] on, its whole registry.
+    /// The interest to request from another datacenter in place of this one. Once [`MANY`] interests are held, a single
+    /// service or node is widened to the whole registry.
     pub fn widened(&self, interest: Interest) -> Interest {
         let registry = match &interest {
             Interest::Service(key) => Interest::Registry(key.tenant),
@@ -161,13 +164,14 @@ impl Cache {
         true
     }
 
-    /// Applies the changes of a server, which have the rows of `fetched`, and shows these.
+    /// Applies the changes from a server, which include the rows of the `fetched` interests, and shows those interests.
     pub fn apply(&mut self, mut changes: Changes, fetched: &[Interest]) {
         if self.translates {
             changes.use_wan_addresses();
         }
 
-        // A whole response may come from another cluster or drop rows that are now forbidden, so it replaces the file.
+        // A response with all rows may come from another cluster or drop rows that are now forbidden, and secrets must
+        // not reach the disk. In both cases the saved file is rewritten instead of appending to its journal.
         let has_secrets = fetched.contains(&SECRETS) || self.replica.interests().contains(&SECRETS);
         if changes.is_whole() || has_secrets {
             self.journal.interrupt();
@@ -182,7 +186,7 @@ impl Cache {
         self.publish_with(touched, fetched);
     }
 
-    /// Takes over a copy of the rows that has a further interest, and shows that.
+    /// Replaces the rows with a copy into which the interest `fetched` was loaded, and shows that interest.
     pub fn replace(&mut self, mut replica: Replica, fetched: Interest) {
         // Readers may have added covered interests since the copy has caught up.
         for interest in self.replica.interests().iter() {
@@ -198,7 +202,7 @@ impl Cache {
         self.publish(&Touched::everything());
     }
 
-    /// If the rows are above the limit, releases and returns the largest interests until a quarter of it is free.
+    /// If the rows are above the limit, releases and returns the largest interests until a quarter of the limit is free.
     pub fn shrink(&mut self) -> Vec<Interest> {
         if self.replica.bytes() <= self.max_bytes + self.pinned_bytes {
             return Vec::new();
@@ -294,7 +298,7 @@ impl Cache {
             match interest {
                 // No reader has derived anything from rows that it could not read.
                 Interest::Key(_) | Interest::Kv(_) | Interest::Session(..) => {}
-                // The records of instances depend on its tables.
+                // The records of instances depend on the Cloud Map tables.
                 Interest::CloudMap(_) | Interest::Everything => touched = Touched::everything(),
                 _ => touched.extend(interest.watches()),
             }

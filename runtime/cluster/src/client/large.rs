@@ -1,4 +1,6 @@
-//! The interests that a server has found too large to send with the other rows, and which of them readers wait for.
+//! Tracks the interests that a server has found too large for a normal response, and which of them readers wait for.
+//!
+//! An *interest* is a set of rows that an agent requests together. A large interest is fetched in a separate *transfer*.
 
 use catalog::Interest;
 use std::collections::BTreeMap;
@@ -45,7 +47,7 @@ impl LargeInterests {
         self.0.borrow().get(interest).map(|finding| finding.state)
     }
 
-    /// Notes that an interest is large, unless more is known.
+    /// Records that an interest is large. An interest that is already recorded keeps its state.
     pub fn found(&self, interest: Interest) {
         self.0.send_modify(|all| {
             all.entry(interest).or_insert(Finding::now(LargeState::Found));

@@ -1,4 +1,5 @@
-//! A client agent: a member of the datacenter without a log, which holds the rows that are requested from it (invariant 5).
+//! A client agent: a member of the datacenter without a Raft log. It holds a copy of the catalog rows that its clients
+//! request (invariant 5 in `docs/invariants.md`). A set of rows that is requested together is called an *interest*.
 //!
 //! It offers the same [`CatalogAccess`] as a server, so that DNS, HTTP and the checks run on it unchanged.
 //!
@@ -113,9 +114,9 @@ struct ClientState {
     link: Link,
     /// The cluster of this agent, once it has followed a server; never set for another datacenter.
     cluster: watch::Sender<Option<u128>>,
-    /// What the catalog has of this node.
+    /// How this node is registered in the catalog.
     own: watch::Sender<OwnNode>,
-    /// How often a server has sent all rows, because it could not continue those of this agent.
+    /// How many times a server has sent all rows, because it could not send just the changes since this agent's copy.
     histories: watch::Sender<u64>,
     metrics: metrics::Metrics,
     /// The name of the datacenter, if it is not this node's own.
@@ -238,7 +239,7 @@ fn cluster_id(bytes: &[u8]) -> Option<u128> {
     bytes.try_into().ok().map(u128::from_be_bytes)
 }
 
-/// Locks the data directory, unless it is that of a server, whose cluster would lose it unnoticed.
+/// Locks the data directory. A server's directory is refused, because its cluster would lose that server unnoticed.
 fn claim(data: &Path) -> Result<DirectoryLock, StartError> {
     let lock = consensus::claim(data)?;
     if data.join("identity").exists() {
@@ -301,7 +302,8 @@ impl Client {
         self.surroundings.clone()
     }
 
-    /// Tells the other members the standing of this node's agent and of its clock, until that agent ends.
+    /// Keeps this node's gossip tags up to date with the state of its registrations (its *standing*), and with whether its
+    /// clock is wrong. The task ends when the sender of `standing` is dropped.
     pub fn publish_standing(&self, mut standing: watch::Receiver<Standing>) {
         let gossip = self.gossip();
         let configured = self.tags.clone();

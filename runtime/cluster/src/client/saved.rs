@@ -21,8 +21,10 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
-/// How soon new interests are saved, and how soon changed rows.
+/// How soon the file is saved after new interests (sets of rows that are requested together) were fetched.
 const SOON: Duration = Duration::from_secs(1);
+
+/// How often the file is saved otherwise.
 const PERIOD: Duration = Duration::from_secs(15);
 
 /// After a save, the next one waits at least this many times as long as it took.
@@ -37,7 +39,8 @@ struct Contents {
     interests: Vec<Vec<u8>>,
     #[prost(bytes = "bytes", tag = "3")]
     rows: Bytes,
-    /// In place of `cluster` if a server has left rows out. So an older version requests all again.
+    /// Holds the cluster's ID in place of `cluster` if a server has filtered the rows. An older version does not know this
+    /// field, so it requests all rows again instead of taking the filtered rows for complete.
     #[prost(bytes = "bytes", tag = "4")]
     filtered_by: Bytes,
     /// The newest format that the writer knew; 0 for versions before format 16.
@@ -45,7 +48,7 @@ struct Contents {
     format: u32,
 }
 
-/// The file of an agent.
+/// The file in which an agent saves its rows.
 pub(super) struct Saved {
     path: PathBuf,
     /// Locked during a save, so that only one runs at a time.
@@ -115,9 +118,11 @@ impl Saved {
         }
     }
 
-    /// Runs beside the feed and not in it, so that a disk that hangs delays no answer.
+    /// Appends each change to the journal, or saves all rows if that is not possible.
+    ///
+    /// This is separate from the task that receives the changes, so that a disk that hangs delays no answer.
     async fn append_each_change(&self, shared: &ClientState) {
-        let mut rested_at = Instant::now();
+        let mut next_save_at = Instant::now();
 
         loop {
             shared.changed.notified().await;
@@ -125,10 +130,10 @@ impl Saved {
                 continue;
             }
 
-            sleep_until(rested_at).await;
+            sleep_until(next_save_at).await;
             let began = Instant::now();
             self.save(shared).await;
-            rested_at = Instant::now() + began.elapsed() * REST;
+            next_save_at = Instant::now() + began.elapsed() * REST;
         }
     }
 
@@ -257,6 +262,8 @@ fn write(
     }
 }
 
+/// Appends entries to the journal of the saved file that has this checksum.
+///
 /// The entries are not synced, which would cost each agent a flush for each change. They survive the end of the
 /// process, but perhaps not a loss of power.
 fn append(path: &Path, checksum: u32, entries: &[journal::Entry]) -> io::Result<()> {

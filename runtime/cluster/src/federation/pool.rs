@@ -1,6 +1,7 @@
-//! A server's part in the pool of the servers of all datacenters, and what it does for agents and other datacenters.
+//! A server's membership in the WAN pool, which is the gossip group of the servers of all datacenters. This module also
+//! answers the requests that agents and other datacenters make about it.
 //!
-//! It joins the other servers of its own datacenter there by itself, so one `join -wan` connects two datacenters.
+//! A server joins the other servers of its own datacenter in the pool by itself, so one `join -wan` connects two datacenters.
 
 use super::{Datacenters, learning, order, replication, search};
 use crate::joining::{self, SearchState, join};
@@ -31,10 +32,10 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tracing::debug;
 
-/// The name of the pool in place of a datacenter's, which cannot have these characters.
+/// The name that the pool uses in place of a datacenter name. No real datacenter can have angle brackets in its name.
 pub(crate) const NAME: &str = "<wan>";
 
-/// How often the distances are compared, while there are several other datacenters.
+/// How often the other datacenters are sorted by network distance again, if there are several.
 const ORDER_PERIOD: Duration = Duration::from_secs(5);
 
 /// The first and the longest pause before servers that are not in the pool are tried again.
@@ -49,7 +50,7 @@ pub(crate) struct ServerWan {
     pub remotes: Datacenters,
     pub members: Arc<Members>,
     pub access: CatalogAccess,
-    /// Changes with what agents must know of the pool; 0 while there is no other datacenter.
+    /// A hash of the pool's members and order, by which agents notice changes; 0 while there is no other datacenter.
     pub version: AtomicU64,
     pub replication: Mutex<Replication>,
     search: SearchState,
@@ -127,7 +128,8 @@ impl ServerWan {
     /// Brings the list of datacenters up to date, and returns the members of the others.
     fn refresh(&self, wan: &Gossip) -> Vec<Member> {
         let members = Arc::clone(&wan.members().borrow());
-        // Not borrowed any longer than this: gossip replaces it under the lock that `coordinates` takes.
+        // Copy the coordinate to end the borrow at once. Gossip replaces it under the lock that `coordinates` takes, so a
+        // longer borrow could deadlock.
         let here = *wan.coordinate().borrow();
         let order = order::by_distance(&members, self.own_name(), here, &wan.coordinates());
         self.remotes.update(&members, &order);
@@ -137,7 +139,7 @@ impl ServerWan {
             (member.address, &member.tags, member.status as u8).hash(&mut hasher);
         }
         order.hash(&mut hasher);
-        // Agents rely on every version but 0 being odd.
+        // Every version but 0 must be odd, because agents use 2 as a value that matches no pool; see `learning`.
         let version = if order.is_empty() { 0 } else { hasher.finish() | 1 };
         self.version.store(version, Relaxed);
 
@@ -171,6 +173,7 @@ impl ServerWan {
         }
     }
 
+    /// The members of the pool and the order of the datacenters, as they are sent to agents.
     fn pool(&self) -> Pool {
         let Some(wan) = &self.members.wan else { return Pool::default() };
 
@@ -207,9 +210,10 @@ impl ServerWan {
             }
             // A server of another datacenter is recognised by the name in its certificate.
             (Role::Agent, Some(certificate)) if certificate.agent.is_none() => {
-                let own = peer.identity.iter().map(|it| it.datacenter.as_str());
+                let peer_datacenter = peer.identity.iter().map(|it| it.datacenter.as_str());
                 let domain = self.remotes.options.domain.trim_matches('.');
-                own.chain(distant.map(order::datacenter))
+                peer_datacenter
+                    .chain(distant.map(order::datacenter))
                     .any(|name| certificate.has_name(&format!("server.{name}.{domain}")))
             }
             _ => false,
@@ -353,7 +357,7 @@ fn wan_port(member: &Member) -> Option<u16> {
     (port != 0).then_some(port)
 }
 
-/// The tags of a server in the pool.
+/// The tags that a server publishes in the WAN pool, given its tags in its own datacenter.
 pub(crate) fn in_wan(tags: &gossip::Tags) -> gossip::Tags {
     tags.iter()
         .filter(|(name, _)| *name != "wan_join_port")

@@ -3,7 +3,8 @@
 //!
 //! The server that got a request from its client keeps it until it has the result: it repeats the request if
 //! the leader changes or the response is lost, and waits until its own view contains what was written.
-//! Repetitions are harmless: a write has a request key (invariant 6), and the others change nothing in the log.
+//! Repetitions are harmless: a write carries a key by which a duplicate is recognized (invariant 6 in `docs/invariants.md`),
+//! and the other requests change nothing in the log.
 //!
 //! | to find | look in |
 //! |---|---|
@@ -47,7 +48,7 @@ pub(crate) struct Parts {
     pub node: NodeName,
     /// The views of the log's state machine.
     pub published: Arc<Published>,
-    /// The entries in flight, which the state machine shares.
+    /// The entries that were proposed and not yet applied. The state machine shares this table.
     pub in_flight: Arc<InFlight>,
     /// Where the writer counts its proposals.
     pub metrics: Metrics,
@@ -61,7 +62,7 @@ pub(crate) struct Parts {
 pub(crate) struct Connected {
     /// The interfaces to the catalog.
     pub access: CatalogAccess,
-    /// The timers of sessions, for the leader's duty.
+    /// The timers by which this server expires sessions while it leads.
     pub timers: Arc<SessionTimers>,
     /// Executes the requests of other servers.
     pub leading: Arc<Leading>,

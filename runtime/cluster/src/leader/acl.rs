@@ -14,7 +14,7 @@ use uuid::Uuid;
 /// The most tokens that one entry removes.
 const EXPIRED_AT_ONCE: usize = 256;
 
-/// The longest wait for the next expiry. The leader's clock is slewed, so the time is computed again.
+/// The longest wait for the next expiry. The leader's clock is adjusted gradually, so a long wait must be computed again.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
 /// What a leader with ACLs needs besides their settings.
@@ -29,7 +29,7 @@ pub struct AclSetup {
 }
 
 impl Runner {
-    /// Makes the changes that are due. Returns whether all succeeded.
+    /// Brings the stored ACL objects into line with this leader's configuration and clock. Returns whether that succeeded.
     pub(super) async fn correct_acl(&self, is_new_leader: bool) -> bool {
         let view = self.access.reader.view();
         let changes = due(&view, &self.member_sync.acl, self.clock.now(), is_new_leader);
@@ -98,6 +98,7 @@ fn due(view: &View, setup: &AclSetup, now: Timestamp, is_new_leader: bool) -> Ve
         created: now,
         ..Token::default()
     };
+    // Create the built-in objects that are missing. Each is paired with its secret, which only a token has.
     let anonymous =
         (Object::Token(token(ANONYMOUS, "Anonymous Token")), Some(Secret(ANONYMOUS_SECRET.into())));
     let policies = templates::built_in_policies().map(|policy| (Object::Policy(policy), None));

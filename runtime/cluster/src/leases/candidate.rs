@@ -1,5 +1,7 @@
 //! A node that competes for one lease: it waits on standby, takes the lease, and passes it on.
 //!
+//! A lease gives one node of the cluster the right to run a *job*, such as a source or a sink.
+//!
 //! | the catalog has | the candidate |
 //! |---|---|
 //! | no lease | takes it; the leader at once, any other node after [`LEADER_FIRST`] |
@@ -30,7 +32,9 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
-/// How long a node that does not lead waits before it takes a new lease. The leader's writes have the shortest way.
+/// How long a node that does not lead waits before it takes a new lease.
+///
+/// The leader is preferred because its writes need no forwarding.
 const LEADER_FIRST: Duration = Duration::from_secs(5);
 
 /// How long an orderly stop waits until the lease is written as vacant and another node has taken it.
@@ -43,7 +47,7 @@ const IDENTIFICATION_WAIT: Duration = Duration::from_secs(2);
 /// standby have had time to take it.
 const QUALIFICATION_LIMIT: Duration = EXPIRY.saturating_add(PERIOD.saturating_mul(2));
 
-/// The longest trial.
+/// A trial that takes longer than this counts as failed.
 const TRIAL_LIMIT: Duration = Duration::from_secs(90);
 
 /// The pause after a trial that has failed, and after one that has failed in part.
@@ -86,7 +90,7 @@ impl Candidate {
         }
     }
 
-    /// Competes until it receives the resignation.
+    /// Competes for the lease until `resignation` fires or its sender is dropped, and then gives the lease up.
     pub async fn run(mut self, resignation: oneshot::Receiver<()>) {
         let reader = Arc::clone(&self.leases.reader);
 
@@ -112,8 +116,9 @@ impl Candidate {
         let _ = timeout(RESIGNATION_LIMIT, self.resign()).await;
     }
 
+    /// Takes the lease, runs the job until the lease ends, and starts over. Never returns.
     async fn compete(&mut self) {
-        // A lease that is taken without the identity must be taken again with it, which restarts the job.
+        // A lease that is taken before the system is identified must be taken again afterwards, which restarts the job.
         let mut reached = self.reached.subscribe();
         let _ = timeout(IDENTIFICATION_WAIT, reached.wait_for(Option::is_some)).await;
 
@@ -246,7 +251,7 @@ impl Candidate {
         system::obstacle(lease, &self.leases.node, self.reached.borrow().as_ref())
     }
 
-    /// The system that the lease names now. A lease whose block was removed belongs to none.
+    /// The system that the lease names now. A lease whose job was removed from the configuration names no system.
     fn named_system(&self) -> Option<u64> {
         let view = self.leases.reader.view();
         let lease = view.lease(Tenant::DEFAULT, &self.application.owner)?;
@@ -263,6 +268,8 @@ impl Candidate {
         lease.holder.clone().filter(|holder| lease.tenure.is_some() || is_alive(view, holder))
     }
 
+    /// Whether this node may take a lease that no other node holds. The leader gets the first chance at a new lease, and
+    /// in a cluster the node must be alive according to the catalog.
     fn may_take(&self, view: &View, lease: Option<&Lease>) -> bool {
         let is_its_turn = lease.is_some()
             || self.leases.reader.leadership().is_leader
@@ -390,7 +397,8 @@ impl Candidate {
         warn!(lease = %self.application.owner, %successor, "job keeps failing here, its lease is handed over");
 
         self.next_trial = Instant::now() + self.abstention.step();
-        self.release(successor, false).await;
+        let is_vacant = false;
+        self.release(successor, is_vacant).await;
     }
 
     /// Stops the job and makes the lease vacant.
@@ -403,11 +411,13 @@ impl Candidate {
         let changes = reader.subscribe(&[Watch::Leases(Tenant::DEFAULT)]);
 
         // The lease keeps this node's name, so that after a restart it withdraws a source that it no longer configures.
-        if !self.release(self.leases.node.clone(), true).await || !has_standby {
+        let is_vacant = true;
+        let is_released = self.release(self.leases.node.clone(), is_vacant).await;
+        if !is_released || !has_standby {
             return;
         }
 
-        // The successor needs a leader to take the lease, and this node may be the leader.
+        // Wait for a successor before stopping: it needs a leader to take the lease, and this node may be the leader.
         let owner = &self.application.owner;
         while reader.view().lease(Tenant::DEFAULT, owner).is_some_and(Lease::is_vacant) {
             changes.changed().await;

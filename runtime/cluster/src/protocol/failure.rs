@@ -17,12 +17,12 @@ pub(crate) struct Failure {
     amount: u64,
     #[prost(uint64, tag = "4")]
     limit: u64,
-    /// The lacking permission and its name, or the limit and its quota.
+    /// For `Lacks`, the missing permission and the name of the resource. For `OverQuota`, the names of the limit and the quota.
     #[prost(string, repeated, tag = "5")]
     details: Vec<String>,
 }
 
-/// The kinds of failures. One that the receiver does not know leaves the outcome unknown.
+/// The kinds of failures. A receiver reads a kind that it does not know as `Unknown`: the request may have taken effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
 pub(crate) enum Cause {
     Unknown = 0,
@@ -33,11 +33,11 @@ pub(crate) enum Cause {
     Unsupported = 5,
     /// This server cannot do it now; another one may.
     Unavailable = 6,
-    /// The server does not have the agent's interests, which it must send again.
+    /// The server does not know which rows the agent follows, so the agent must list them again.
     NoFeed = 7,
     NotFound = 8,
     Refused = 9,
-    /// This and the following ones are not sent to older agents.
+    /// A token lacks a permission. This cause and the following causes are not sent to older agents.
     Lacks = 10,
     UnknownToken = 11,
     OverQuota = 12,
@@ -69,7 +69,7 @@ impl Failure {
         *self == Failure::too_new()
     }
 
-    /// The request is from a newer version.
+    /// The failure for a request that the server does not understand, because a newer version has sent it.
     pub fn too_new() -> Failure {
         let text = "the server does not know this request; upgrade the servers before the agents";
         Failure::new(Cause::Unsupported, text)

@@ -1,4 +1,7 @@
-//! One request for changes: what it states, and what its response does to the agent's rows.
+//! Builds one request for changes to a server, and applies the response to the agent's rows.
+//!
+//! An *interest* is a set of rows that is requested together. A *first* request lists all of the agent's interests, and
+//! later requests only the differences. A *round* collects what local readers and writers need from the next request.
 
 use super::Replicator;
 use crate::client::cache::Cache;
@@ -21,7 +24,7 @@ use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-/// How long a server may take for changes. One that does not even answer the connection's pings is given up sooner.
+/// The timeout of a request for changes. A server that does not even answer pings is given up sooner.
 const CHANGES_LIMIT: Duration = HEARTBEAT.saturating_add(Duration::from_secs(4));
 
 /// A request that is ready to be sent.
@@ -111,7 +114,7 @@ impl Replicator {
         tokio::select! {
             biased;
             response = shared.link.send_encoded(server, request, limit) => Some(response),
-            // A request that only waits changes nothing at the server, and nobody waits for it.
+            // An idle long poll can be cancelled for new work: it changes nothing at the server, and no reader needs it.
             () = shared.link.woken(), if waits => None,
             Some(Ok(ended)) = self.transfers.join_next(), if waits => {
                 self.on_transferred(ended);
@@ -135,8 +138,9 @@ impl Replicator {
         true
     }
 
-    /// Takes over the cluster and the time of a response, unless it is from another cluster than the expected one:
-    /// servers of older versions do not state that when they are connected.
+    /// Adopts the cluster ID and the clocks of a response, or fails if it comes from an unexpected cluster.
+    ///
+    /// The cluster is checked here because older servers do not state it when the connection is opened.
     fn accept(&self, server: &Target, response: &Response) -> Result<(), Failure> {
         let cluster = cluster_id(&response.cluster);
         if server.cluster.is_some() && server.cluster != cluster {
@@ -151,10 +155,10 @@ impl Replicator {
         {
             self.shared.set_cluster(id, "it was recovered from the former one");
         }
-        if let Some(day) = response.clock_ms
-            && let Some(log) = response.log_clock_ms
+        if let Some(wall_ms) = response.clock_ms
+            && let Some(log_ms) = response.log_clock_ms
         {
-            self.shared.published.clock.follow_server(Timestamp(day), Timestamp(log));
+            self.shared.published.clock.follow_server(Timestamp(wall_ms), Timestamp(log_ms));
         }
         Ok(())
     }
@@ -217,7 +221,10 @@ impl Replicator {
         self.shared.metrics.bytes.store(cache.replica.bytes(), Relaxed);
     }
 
-    /// The outer error is the server's fault. The inner one is a response that does not fit the agent's rows.
+    /// Decodes the changes in `bytes` and applies them to the cache.
+    ///
+    /// The outer error is the server's fault. The inner error means that the changes do not fit the agent's rows, so the
+    /// request must be sent again.
     async fn apply(
         &self,
         bytes: Vec<u8>,

@@ -2,7 +2,7 @@
 //!
 //! A cached response is used only while none of the catalog keys that it was made from has changed
 //! ([`rutter_core::KeyVersions`]), so it is never older than the caller's view. A row is its own key, because rows are
-//! immutable.
+//! immutable. A *view* is an immutable snapshot of the catalog.
 //!
 //! | module | contains |
 //! |---|---|
@@ -84,6 +84,7 @@ impl ReadInfo {
     /// would miss the change.
     fn is_valid_at(&self, at: Index, versions: &KeyVersions) -> bool {
         if self.at == at {
+            // An equal index is not enough, because a client agent can replace its rows without a new index.
             return !versions.is_replaced(self.since);
         }
         self.until_changed && self.at < at && versions.untouched(&self.watches, self.since)
@@ -192,8 +193,9 @@ impl ResponseCache {
         lock(&self.in_flight[hash % IN_FLIGHT_LOCKS])
     }
 
-    /// Caches a response, or shares it if it is too large. Returns the body to send. Responses that watch no
-    /// keys are not cached, because nothing would invalidate them.
+    /// Caches a response, and returns the body to send. A response that is too large is only shared with concurrent requests.
+    ///
+    /// Responses that watch no keys are not cached, because nothing would invalidate them.
     pub fn store_read(
         &self,
         key: &ReadKey,
@@ -311,6 +313,7 @@ impl ResponseCache {
         self.count_insertion(self.store.insert(hash, value, size));
     }
 
+    /// Updates the metrics after an insertion.
     fn count_insertion(&self, evicted: u64) {
         if evicted > 0 {
             self.metrics.dropped.inc_by(evicted);

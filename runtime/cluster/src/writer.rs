@@ -131,6 +131,7 @@ impl Writer {
     /// it has applied the entry, and refuses it. A late time therefore avoids needless errors. It is
     /// capped because this server's clock may be fast, and must not move the log's time.
     fn first_tried(&self, time: Timestamp) -> Timestamp {
+        // The catalog also refuses a time equal to that of a dropped outcome, so the cap is one millisecond later.
         time.min(Timestamp(self.newest_time().0.saturating_add(1)))
     }
 

@@ -316,6 +316,7 @@ impl Decision<'_> {
         let permissions = self.permissions;
         let text = String::from_utf8_lossy;
 
+        // `key_list` decides, because it honours `acl.enable_key_list_policy`. `require` only builds the error.
         if let Some(Selection::KvTree(prefix)) = &operation.shows
             && !permissions.key_list(&text(prefix.as_bytes()))
         {
@@ -332,6 +333,7 @@ impl Decision<'_> {
             Some(RowName::Kv(key)) => {
                 permissions.require(Resource::Key, &text(key.as_bytes()), Access::Read)?
             }
+            // No node has the empty name, so it reveals nothing. A `get` with an invalid node id uses that name.
             Some(RowName::Node(node) | RowName::Instance(node, _) | RowName::Check(node, _))
                 if !node.is_empty() =>
             {
@@ -371,6 +373,7 @@ impl Decision<'_> {
                 self.require_write(Resource::Service, new.consul_name.as_str())
             }
             Change::Register(instance) => {
+                // The node of a Cloud Map instance is named by the id of its service.
                 self.instance(instance).and(require_for_service(instance.node.text()))
             }
             Change::UpdateService { id, .. }
@@ -384,6 +387,7 @@ impl Decision<'_> {
             | Change::DeleteNamespace(_)
             | Change::AssociateVpc(..)
             | Change::DisassociateVpc(..) => self.require_write(Resource::Operator, ""),
+            // These changes are duties of the leader, so they get the strict rule for commands of servers.
             Change::Probed { .. } | Change::SettleHealth => self.require_write(Resource::Acl, ""),
         }
     }

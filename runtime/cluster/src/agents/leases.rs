@@ -26,6 +26,8 @@ impl Agents {
             self.decide(|view| may_compete(view, sender, &Owner::new(owner), node)).await?;
         }
 
+        // This server calls in its own name, because it checks the agent's permissions itself: above for competing, and
+        // below for reading reports.
         let mut reply = self.board.call(Credential::OWN, operation).await?;
 
         let view = self.access.reader.view();
@@ -38,6 +40,7 @@ impl Agents {
 
 /// An agent may compete in its own name, for a lease that it may take.
 fn may_compete(view: &View, sender: &Sender, owner: &Owner, node: &str) -> Result<(), Denied> {
+    // A relayed sender is an agent of another datacenter, so it is not the local node of that name.
     if !Folded::same(node, &sender.name) || sender.is_relayed {
         return Err(Denied::Agent(format!(
             "{} may not compete for a lease as {node}",

@@ -180,6 +180,7 @@ impl Membership for ClientMembers {
             let contact = self.shared.link.contact.borrow().clone();
 
             let mut conditions = crate::conditions::of_gossip(&self.gossip, own);
+            // `false` says that this node does not lead. Only the leader reports that the cluster's time is wrong.
             conditions.extend(self.shared.published.clock.conditions(own, false));
             conditions.extend(crate::conditions::of_disks(&self.now()));
             if contact.server.is_some() {

@@ -38,6 +38,7 @@ pub(super) async fn run(
             attempt.add_configured(&configured).await;
         }
         is_first = false;
+        // An unrelated datacenter may have taken over the address of a failed server, and must not be joined.
         expect_known(&mut attempt, wan);
 
         // While no datacenter is lost, only the addresses that were never reached are worth trying.
@@ -67,6 +68,7 @@ pub(super) async fn run(
             changes.wait_for(|now| of_lost_datacenters(now).len() > lost.len()).await.is_ok()
         };
         tokio::select! {
+            // `peek(0)` is the current pause. It grows only after it has been waited out.
             () = sleep(pause.peek(0)), if has_work => {
                 pause.step();
             }

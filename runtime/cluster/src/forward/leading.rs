@@ -107,6 +107,7 @@ impl Leading {
             return (bytes, Err(Failure::Unreadable(why)));
         }
 
+        // While this guard lives, the state machine can apply the entry without decoding its bytes.
         let _in_flight = self.in_flight.insert(entry, &bytes);
         let applied = self.log.propose(priority, bytes.clone()).await;
         (bytes, applied.map_err(Failure::Log))
@@ -223,6 +224,7 @@ pub(crate) fn priority(commands: &[Command]) -> Priority {
     if commands.iter().all(is_urgent) {
         Priority::Urgent
     } else if commands.iter().all(Command::may_use_reserve) {
+        // These writes keep their place in the queue, but are accepted even if the disk is nearly full.
         Priority::Withdrawal
     } else {
         Priority::Usual

@@ -32,6 +32,7 @@ impl Runner {
             let expired = self.board.expire(&self.access.reader.view(), Instant::now());
 
             for Expired { owner, vacancy } in expired {
+                // `vacancy` is the write that marks the lease as vacant. It still names the last holder.
                 let holder = vacancy.holder.clone().unwrap_or_default();
                 warn!(lease = %owner, %holder, "lease was not renewed, another node may take it");
 

@@ -28,6 +28,7 @@ impl Runner {
         // The view of a server is complete, so these lookups cannot fail.
         let expected = self.member_sync.expected(&view, state, Instant::now()).unwrap_or_default();
 
+        // Nothing is renamed here. The constant only limits the number of commands in one entry.
         for names in expected.failed.chunks(RENAMED_AT_ONCE) {
             self.write(names.iter().map(fail).collect()).await?;
             for node in names {
@@ -128,6 +129,7 @@ impl Runner {
             info!(node = %server.node.name, "member alive");
         }
         if is_new && server.node.name == self.member_sync.own.node.name {
+            // When the program runs as `consul`, this adds the line `Synced service 'consul'`, which scripts wait for.
             info!(service = "consul", "service synced");
         }
         Ok(())

@@ -126,6 +126,7 @@ impl From<Failure> for CertificateError {
         match failure.cause() {
             Cause::NotFound => CertificateError::Disabled,
             Cause::Refused => CertificateError::Refused(failure.text),
+            // This is Consul's wording for an agent that reaches no server.
             Cause::NoLeader => CertificateError::Unavailable("No known Consul servers".to_owned()),
             _ => CertificateError::Unavailable(failure.text),
         }

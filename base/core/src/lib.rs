@@ -86,9 +86,10 @@ pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;
 pub use sink::{Applied, AtEdge, Page, Sink, SinkAccess, SinkReport, Sinks};
 pub use source::{
-    CachedInstances, CloudMapInstance, CloudMapSet, ConsulName, Diagnostic, Earlier, Ends,
-    EventError, Inbox, Item, Listed, NamedService, Part, PartReport, Published, Publisher, Recipe,
-    ServiceInstances, ServiceRef, Set, Source, SourceReport, Sources, Unread, publishing,
+    CachedInstances, CloudMapInstance, ConsulName, Coverage, Diagnostic, Earlier, Ends, EventError,
+    Inbox, Item, JoinedService, Listed, NamedService, Part, PartReport, Provisioner, Published,
+    Publisher, Recipe, ServiceInstances, ServiceRef, Set, Source, SourceReport, Sources, Unread,
+    publishing,
 };
 pub use subscribers::{Subscriber, Subscribers};
 pub use tokens::{AgentTokens, TokenInUse, TokenUse};

@@ -4,6 +4,7 @@
 //! again, the last set remains valid. An empty set removes all its instances.
 
 mod cloud_map;
+mod provisioner;
 mod publisher;
 mod recipe;
 mod set;
@@ -14,8 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use cloud_map::{
-    CloudMapInstance, CloudMapSet, ConsulName, NamedService, ServiceInstances, ServiceRef,
+    CloudMapInstance, ConsulName, JoinedService, NamedService, ServiceInstances, ServiceRef,
 };
+pub use provisioner::{Coverage, Provisioner};
 pub use publisher::{Earlier, Published, Publisher, publishing};
 pub use recipe::{CachedInstances, Recipe};
 pub use set::{Ends, Item, Part, Set, Unread};

@@ -21,7 +21,7 @@ mod responses;
 mod signed;
 
 pub use calls::{SERVICES_PER_CALL, TASKS_PER_CALL};
-pub use endpoints::{Endpoints, Variant};
+pub use endpoints::{EndpointError, Endpoints, Variant};
 pub use others::Message;
 
 use super::settings::{Access, Login};
@@ -132,9 +132,9 @@ impl Aws {
             fips: config.use_fips().unwrap_or_default(),
             dual_stack: config.use_dual_stack().unwrap_or_default(),
         };
-        let endpoints = Endpoints::of(region.as_ref(), variant)
-            .await
-            .map_err(|detail| Diagnostic { cause: "region has no such endpoint", detail })?;
+        let endpoints = Endpoints::of(region.as_ref(), variant).await.map_err(|error| {
+            Diagnostic { cause: "region has no such endpoint", detail: error.to_string() }
+        })?;
         Ok(Aws {
             endpoints,
             region: region.as_ref().into(),

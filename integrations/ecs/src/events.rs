@@ -26,8 +26,28 @@ pub enum Event {
     Other,
 }
 
-/// Parses a message; the error says what is wrong with it.
-pub fn parse(message: &[u8]) -> Result<Event, String> {
+/// What is wrong with a message.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ParseError {
+    /// The message, or the event in a notification, is not JSON. The text is the parser's.
+    #[error("it is not JSON: {0}")]
+    NotJson(String),
+    /// The message is JSON, but does not say which kind of event it is.
+    #[error("it is no event of EventBridge: detail-type is missing")]
+    NotAnEvent,
+    /// The event's detail does not have the shape of a task. The text is the parser's.
+    #[error("detail: {0}")]
+    InvalidTask(String),
+    /// This member of the task is missing or empty.
+    #[error("detail.{0} is missing")]
+    MissingMember(&'static str),
+    /// The task's id is too long, or has other characters than ASCII letters, digits and hyphens.
+    #[error("detail.taskArn does not end with the id of a task")]
+    InvalidTaskId,
+}
+
+/// Parses a message.
+pub fn parse(message: &[u8]) -> Result<Event, ParseError> {
     let mut event = json(message)?;
     match (event["Type"].as_str(), event["Message"].as_str()) {
         (Some("SubscriptionConfirmation"), _) => {
@@ -38,7 +58,7 @@ pub fn parse(message: &[u8]) -> Result<Event, String> {
         _ => {}
     }
     let Some(kind) = event["detail-type"].as_str() else {
-        return Err("it is no event of EventBridge: detail-type is missing".to_owned());
+        return Err(ParseError::NotAnEvent);
     };
     match (event["source"].as_str(), kind) {
         (Some("aws.ecs"), "ECS Task State Change") => task(event["detail"].take()),
@@ -50,22 +70,23 @@ pub fn parse(message: &[u8]) -> Result<Event, String> {
     }
 }
 
-fn json(bytes: &[u8]) -> Result<Value, String> {
-    serde_json::from_slice(bytes).map_err(|error| format!("it is not JSON: {error}"))
+fn json(bytes: &[u8]) -> Result<Value, ParseError> {
+    serde_json::from_slice(bytes).map_err(|error| ParseError::NotJson(error.to_string()))
 }
 
 fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-fn task(mut detail: Value) -> Result<Event, String> {
+fn task(mut detail: Value) -> Result<Event, ParseError> {
     remove_nulls(&mut detail);
     // Tags come only from `DescribeTasks`, so a member of this name must not make an event invalid.
     if let Some(members) = detail.as_object_mut() {
         members.remove("tags");
     }
 
-    let task: Task = serde_json::from_value(detail).map_err(|error| format!("detail: {error}"))?;
+    let task: Task = serde_json::from_value(detail)
+        .map_err(|error| ParseError::InvalidTask(error.to_string()))?;
     let required = [
         ("taskArn", task.id()),
         ("clusterArn", last_segment(&task.cluster_arn)),
@@ -73,11 +94,11 @@ fn task(mut detail: Value) -> Result<Event, String> {
         ("taskDefinitionArn", &task.task_definition_arn),
     ];
     if let Some((name, _)) = required.iter().find(|(_, value)| value.is_empty()) {
-        return Err(format!("detail.{name} is missing"));
+        return Err(ParseError::MissingMember(name));
     }
     let fits = |letter: char| letter.is_ascii_alphanumeric() || letter == '-';
     if task.id().len() > MAX_ID || !task.id().chars().all(fits) {
-        return Err("detail.taskArn does not end with the id of a task".to_owned());
+        return Err(ParseError::InvalidTaskId);
     }
     Ok(Event::Task(Box::new(task)))
 }
@@ -104,7 +125,7 @@ mod tests {
         })
     }
 
-    fn parsed(message: &Value) -> Result<Event, String> {
+    fn parsed(message: &Value) -> Result<Event, ParseError> {
         parse(message.to_string().as_bytes())
     }
 
@@ -152,7 +173,7 @@ mod tests {
             (with("lastStatus", json!("")), "detail.lastStatus is missing"),
             (with("version", json!("3")), "detail: invalid type"),
         ] {
-            let error = parse(message.as_bytes()).unwrap_err();
+            let error = parse(message.as_bytes()).unwrap_err().to_string();
             assert!(error.starts_with(expected), "{message}: {error}");
         }
     }

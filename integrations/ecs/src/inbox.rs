@@ -54,7 +54,9 @@ impl Inbox for Mailbox {
     }
 
     fn deliver(&self, event: &[u8]) -> Result<(), EventError> {
-        self.shared.apply(events::parse(event).map_err(EventError::Malformed)?);
+        let event =
+            events::parse(event).map_err(|error| EventError::Malformed(error.to_string()))?;
+        self.shared.apply(event);
         Ok(())
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Each task is an item of the set. An event converts its task again, and a poll those of its cluster.
 
+use super::cloud_map::CloudMap;
 use super::cluster::{Cluster, Polled, Tracked};
 use super::documents::{Service, Task, last_segment};
 use super::instances::{self, Row};
@@ -11,7 +12,7 @@ use super::settings::Rules;
 use super::task::is_ending;
 use model::cloud_map::attribute;
 use model::{Instance, InstanceId, Phase, Text};
-use rutter_core::{CloudMapSet, Diagnostic, Item, Part, ServiceInstances, Set, Unread};
+use rutter_core::{Diagnostic, Item, Part, ServiceInstances, Set, Unread};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,6 +36,8 @@ pub struct Known {
     earlier_ports: BTreeMap<Text, Vec<u16>>,
     /// Whether lookups were performed since the last set.
     has_results: bool,
+    /// The provisioner of the set.
+    cloud_map: Arc<CloudMap>,
     set: Set,
 }
 
@@ -66,13 +69,15 @@ impl Known {
     /// Nothing is known yet.
     pub fn new(rules: Rules, region: Text) -> Known {
         let (clusters, lookups, due, earlier, has_results) = Default::default();
-        let mut set = Set::default();
-        set.cloud_map = Some(CloudMapSet {
+        let cloud_map = Arc::new(CloudMap {
             region: region.clone(),
             vpc: rules.vpc.clone(),
             consul_name: rules.consul_name.clone(),
             origins: None,
         });
+        let mut set = Set::default();
+        set.provisioner = Some(cloud_map.clone());
+
         Known {
             rules,
             region,
@@ -82,6 +87,7 @@ impl Known {
             earlier,
             earlier_ports: BTreeMap::new(),
             has_results,
+            cloud_map,
             set,
         }
     }
@@ -265,14 +271,20 @@ impl Known {
         }
         let prunes = self.rules.prunes_services
             && self.set.parts.values().all(|part| *part == Part::default());
-        if let Some(settings) =
-            self.set.cloud_map.as_mut().filter(|it| is_polled || prunes && it.origins.is_none())
-        {
-            settings.origins = prunes.then(|| Arc::new(origins(&clusters)));
+        if is_polled || prunes && self.cloud_map.origins.is_none() {
+            self.set_origins(prunes.then(|| Arc::new(origins(&clusters))));
         }
         self.clusters = clusters;
         self.set.ended.expire(now);
         self.set.clone()
+    }
+
+    /// Gives the set a new provisioner if the origins have changed. The sets that are already published keep theirs.
+    fn set_origins(&mut self, origins: Option<Arc<BTreeSet<Text>>>) {
+        if origins != self.cloud_map.origins {
+            Arc::make_mut(&mut self.cloud_map).origins = origins;
+            self.set.provisioner = Some(self.cloud_map.clone());
+        }
     }
 
     /// The ports with which the task of an item was last listed.

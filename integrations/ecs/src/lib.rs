@@ -4,7 +4,8 @@
 //! receive events. Only these need the cargo feature `ecs`.
 //!
 //! The rest is pure: `documents` and `events` are the input, `cluster` and `lookups` keep it, `task` and `mapping`
-//! interpret it, `instances` and `known` make the set, and `schedule` decides what is read when.
+//! interpret it, `instances` and `known` make the set, `cloud_map` turns it into commands and rows, and `schedule`
+//! decides what is read when.
 //!
 //! Decision 0021.
 
@@ -17,6 +18,7 @@ mod api;
 #[allow(missing_docs, reason = "it is public only for `judged`")]
 #[cfg(feature = "ecs")]
 mod aws;
+mod cloud_map;
 mod cluster;
 #[allow(missing_docs, reason = "it is public only for `judged`")]
 mod documents;
@@ -54,7 +56,7 @@ use sources::{Scope, SourceFactory, Tools};
 #[cfg(feature = "ecs")]
 #[doc(hidden)]
 pub mod judged {
-    pub use crate::aws::{Aws, AwsError, Endpoints, FailureKind, Variant};
+    pub use crate::aws::{Aws, AwsError, EndpointError, Endpoints, FailureKind, Variant};
     pub use crate::documents::*;
     pub use crate::settings::{Access, Login};
 }

@@ -55,6 +55,6 @@ fn is_done(message: &Message, shared: &SourceState) -> bool {
         return true;
     };
     let is_deleted = message.receives >= MAX_RECEIVES;
-    warn!(error, is_deleted, "message in the queue of ECS cannot be parsed");
+    warn!(error = error.to_string(), is_deleted, "message in the queue of ECS cannot be parsed");
     is_deleted
 }

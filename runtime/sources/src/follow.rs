@@ -17,20 +17,19 @@ mod review;
 mod steps;
 mod task_ends;
 
-use crate::cloud_map::Joined;
 use crate::desired::desired_rows;
 use crate::place::{Places, ThisNode};
-use crate::{cloud_map, tokens};
+use crate::tokens;
 use algorithms::Backoff;
 use catalog::{Command, Held, InstanceKey, NodeKey, TableIndexes, View};
-use diagnostics::{diagnostics, subject};
+use diagnostics::{diagnostics, subject, unwritten};
 use handover::Handover;
 use model::{Author, Check, InstanceId, NodeName, Origin, Owner, Tenant};
 use reconcile::guard::{Guard, Read};
 use reconcile::{Desired, Difference, reconcile};
 use rutter_core::{
-    CatalogAccess, CloudMapSet, Consistency, Diagnostic, Item, LoggedDiagnostics, Prober,
-    Published, ReadError, Reconciler, Set, WriteError, evaluate,
+    CatalogAccess, Consistency, Coverage, Diagnostic, Item, JoinedService, LoggedDiagnostics,
+    Prober, Published, ReadError, Reconciler, Set, WriteError, evaluate,
 };
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -345,7 +344,7 @@ impl SetWriter {
         self.is_simple = progress.held == 0
             && progress.diagnostics.is_empty()
             && self.kept.is_empty()
-            && set.cloud_map.is_none()
+            && set.provisioner.is_none()
             && whole.instances().all(|it| {
                 self.is_plain(it) && !reconcile::doctor::can_merge(&it.registration.instance)
             });
@@ -365,8 +364,8 @@ impl SetWriter {
         let mut view = reader.view();
         self.ids = ids::Counts::default();
         set.items().flat_map(Item::ids).for_each(|id| self.ids.add(&id));
-        let services = cloud_map::join(set.items());
-        let mut refused = self.prepare(&mut view, set.cloud_map.as_ref(), &services).await?;
+        let services = join_services(set, set.items());
+        let mut refused = self.prepare(&mut view, set, &services, Coverage::AllItems).await?;
         let named = tokens::named_in(set);
         let purpose = format!("the definitions of {}", self.owner);
         let in_use =
@@ -411,29 +410,32 @@ impl SetWriter {
         Ok(progress)
     }
 
-    /// Creates and deletes the namespaces and services of Cloud Map for a set, and replaces the view by one that has
-    /// these changes. Returns those that the catalog refuses.
+    /// Writes the commands with which the set's provisioner prepares these services, and replaces the view by one that has
+    /// these changes. Returns the changes that the catalog refuses.
     async fn prepare(
         &self,
         view: &mut Arc<View>,
-        settings: Option<&CloudMapSet>,
-        services: &[Joined<'_>],
+        set: &Set,
+        services: &[JoinedService<'_>],
+        coverage: Coverage,
     ) -> Result<Vec<Diagnostic>, Failure> {
-        let Some(settings) = settings else { return Ok(Vec::new()) };
+        let Some(provisioner) = &set.provisioner else { return Ok(Vec::new()) };
+
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(Failure::Random)?;
         let reader = &*self.access.reader;
         let changes =
-            |view: &View| cloud_map::changes(view, &self.owner, settings, services, random);
+            |view: &View| provisioner.prepare(view, &self.owner, services, coverage, random);
         let commands = evaluate(reader, Arc::clone(view), HOLD_LIMIT, changes).await?;
         if commands.is_empty() {
             return Ok(Vec::new());
         }
+
         let reconciler = self.reconciler(view)?;
         let writer = &*self.access.writer;
         let reconciled = reconciler.propose(writer, commands, true, |_| {}).await?;
         *view = reader.current(Consistency::Default).await?;
-        Ok(diagnostics(&[], &reconciled))
+        Ok(unwritten(&reconciled, &|command: &Command| provisioner.subject(command)).collect())
     }
 
     /// The identity under which the differences to this view are written.
@@ -460,7 +462,7 @@ impl SetWriter {
         &mut self,
         view: &View,
         set: &Set,
-        services: &[Joined<'_>],
+        services: &[JoinedService<'_>],
         reads: u64,
     ) -> Held<Compared> {
         let has_hosts = set.instances().any(|listed| !listed.host.is_empty());
@@ -489,13 +491,13 @@ impl SetWriter {
         Ok(Compared { desired, difference, held, diagnostics })
     }
 
-    /// The rows of these items of a set, whose services of Cloud Map are `services`.
+    /// The rows of these items of a set, whose joined services are `services`.
     fn rows<'s>(
         &self,
         view: &View,
         set: &Set,
         items: impl Iterator<Item = &'s Item>,
-        services: &[Joined<'_>],
+        services: &[JoinedService<'_>],
     ) -> Held<(Desired, Vec<Diagnostic>)> {
         let local = Places::local(&self.this);
         let mut gate = self.limit.gate(view, &self.owner);
@@ -505,15 +507,15 @@ impl SetWriter {
         diagnostics.append(&mut gate.diagnostics);
 
         task_ends::leave_out_ended(view, &mut desired)?;
-        if let Some(settings) = &set.cloud_map {
-            cloud_map::add_nodes(view, settings, services, &mut desired.nodes, &mut diagnostics)?;
+        if let Some(provisioner) = &set.provisioner {
+            provisioner.add_nodes(view, services, &mut desired.nodes, &mut diagnostics)?;
         }
         Ok((desired, diagnostics))
     }
 
-    /// Whether a missing instance has ended, or is in another service of Cloud Map now.
+    /// Whether a missing instance has ended, or has moved to another service of the set's provisioner.
     fn is_no_loss(&self, set: &Set, id: &InstanceId) -> bool {
-        set.ended.contains(id) || set.cloud_map.is_some() && self.ids.contains(id)
+        set.ended.contains(id) || set.provisioner.is_some() && self.ids.contains(id)
     }
 
     /// Drops the removals that a partial set does not justify: the source may have failed to read these instances.
@@ -577,6 +579,17 @@ impl SetWriter {
 
 #[cfg(test)]
 pub(crate) mod tests;
+
+/// The services of these items of a set, each once. A set without a provisioner has none.
+fn join_services<'s>(
+    set: &Set,
+    mut items: impl Iterator<Item = &'s Item>,
+) -> Vec<JoinedService<'s>> {
+    match &set.provisioner {
+        Some(provisioner) => provisioner.join(&mut items),
+        None => Vec::new(),
+    }
+}
 
 /// The instances that these commands remove.
 fn removed_instances(removals: &[Command]) -> BTreeSet<InstanceKey> {

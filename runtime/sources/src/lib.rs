@@ -6,12 +6,11 @@
 //!
 //! `place` assigns instances to nodes. `running` starts and ends sources according to the configuration, and `runner`
 //! is the job that runs on the node that has a source's lease. `upstream` has what sources that query
-//! HTTP servers share, and `cloud_map` creates the services of instances.
+//! HTTP servers share.
 //!
-//! Decisions 0000, 0017, 0018, 0021, 0023, 0039.
+//! Decisions 0000, 0017, 0018, 0021, 0023, 0039, 0061.
 
 mod alias;
-mod cloud_map;
 mod counters;
 pub mod deadline;
 mod desired;

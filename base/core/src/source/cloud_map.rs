@@ -1,24 +1,10 @@
 //! The instances of a source that belong to services of Cloud Map.
+//!
+//! These types are only data. The [`Provisioner`](super::Provisioner) of a set turns them into commands and rows.
 
 use model::cloud_map::{NamespaceKind, RecordType};
 use model::{Phase, Text, TextMap};
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
-/// How the namespaces and services of a source are created and deleted.
-#[derive(Debug, Clone, PartialEq, Default)]
-pub struct CloudMapSet {
-    /// The region in which namespaces are found by name, and created.
-    pub region: Text,
-    /// The VPC of the private namespaces that are created.
-    pub vpc: Text,
-    /// The name in Consul's API of a service that is created, with `{service}` and `{namespace}` in it.
-    pub consul_name: Text,
-
-    /// If set, a service that was created for this source is deleted once it is empty and its
-    /// [`origin`](NamedService::origin) is not among these.
-    pub origins: Option<Arc<BTreeSet<Text>>>,
-}
+use std::collections::BTreeMap;
 
 /// The instances of a source in one service of Cloud Map.
 #[derive(Debug, Clone, PartialEq)]
@@ -27,6 +13,15 @@ pub struct ServiceInstances {
     pub service: ServiceRef,
     /// Its instances.
     pub instances: Vec<CloudMapInstance>,
+}
+
+/// A service with the instances that several items have in it.
+#[derive(Debug)]
+pub struct JoinedService<'s> {
+    /// The service, as one of the items describes it.
+    pub service: &'s ServiceRef,
+    /// Its instances by id.
+    pub members: BTreeMap<&'s Text, &'s CloudMapInstance>,
 }
 
 /// A service of Cloud Map.
@@ -86,6 +81,6 @@ impl CloudMapInstance {
     }
 }
 
-/// The pattern for [`CloudMapSet::consul_name`], if the configuration has one.
+/// The configured pattern for the name of a new service in Consul's API, with `{service}` and `{namespace}` in it.
 #[derive(Clone)]
 pub struct ConsulName(pub Text);

@@ -3,7 +3,7 @@
 //! A set is a persistent map: a source changes its own copy and publishes clones. Both a clone and the difference between
 //! two of them cost only what has changed.
 
-use super::{CloudMapSet, Diagnostic, Listed, Recipe, ServiceInstances};
+use super::{Diagnostic, Listed, Provisioner, Recipe, ServiceInstances};
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
 use model::{DefinedApp, Instance, InstanceId, Text};
@@ -33,8 +33,8 @@ pub struct Set {
     /// Those of them that the system has given up with their host. They may still run, so their end does not count for
     /// the row that another source has for the same task.
     pub given_up: Ends,
-    /// The settings for the items that have services of Cloud Map.
-    pub cloud_map: Option<CloudMapSet>,
+    /// Turns the [`Item::services`] into commands and rows. Without a provisioner, they are not written.
+    pub provisioner: Option<Arc<dyn Provisioner>>,
 }
 
 /// What changes together, such as a task, a container or a file.

@@ -19,6 +19,17 @@ pub struct Variant {
     pub dual_stack: bool,
 }
 
+/// Why a region has no endpoints of a variant.
+#[derive(Debug, thiserror::Error)]
+pub enum EndpointError {
+    /// The SDK's rules reject the region or the variant.
+    #[error(transparent)]
+    Rejected(Box<dyn std::error::Error + Send + Sync>),
+    /// The rules give STS this URL, from which the domain of the other services cannot be derived.
+    #[error("the domain of {0} is not known")]
+    UnknownDomain(String),
+}
+
 /// The endpoints of a region.
 pub struct Endpoints {
     /// What follows the name of a service, such as `eu-west-1.amazonaws.com`.
@@ -27,16 +38,17 @@ pub struct Endpoints {
 }
 
 impl Endpoints {
-    /// Finds the endpoints. The error says why the region has none of this variant.
-    pub async fn of(region: &str, variant: Variant) -> Result<Endpoints, String> {
+    /// Finds the endpoints in the SDK's rules, without a request.
+    pub async fn of(region: &str, variant: Variant) -> Result<Endpoints, EndpointError> {
         let parameters = Params::builder().region(region).use_dual_stack(variant.dual_stack);
-        let parameters = parameters.build().map_err(|error| error.to_string())?;
+        let parameters =
+            parameters.build().map_err(|error| EndpointError::Rejected(error.into()))?;
         let resolved = DefaultResolver::new().resolve_endpoint(&parameters).await;
-        let sts = resolved.map_err(|error| error.to_string())?;
+        let sts = resolved.map_err(EndpointError::Rejected)?;
 
         match sts.url().strip_prefix("https://sts.") {
             Some(domain) => Ok(Endpoints { domain: domain.to_owned(), variant }),
-            None => Err(format!("the domain of {} is not known", sts.url())),
+            None => Err(EndpointError::UnknownDomain(sts.url().to_owned())),
         }
     }
 

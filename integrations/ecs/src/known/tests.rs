@@ -9,6 +9,7 @@ use crate::documents::{
 use crate::settings::tests::read;
 use rutter_core::{CloudMapInstance, Diagnostic, ServiceRef};
 use serde_json::json;
+use std::any::Any;
 
 const NOW: Duration = Duration::from_secs(1);
 
@@ -265,7 +266,8 @@ fn a_failed_lookup_makes_the_set_partial_or_leaves_the_earlier_rows() {
     let mut known = case.polled("prune_services = true");
     let set = case.complete(&mut known, |lookup| matches!(lookup, Lookup::Machine(_)));
     assert_eq!((shown(&set).as_str(), set.is_partial()), ("failed", true));
-    assert_eq!(set.cloud_map.unwrap().origins, None, "nothing is pruned");
+    let provisioner: &dyn Any = set.provisioner.as_deref().unwrap();
+    assert_eq!(provisioner.downcast_ref::<CloudMap>().unwrap().origins, None, "nothing is pruned");
 
     let mut known = case.polled("");
     case.complete(&mut known, |_| false);

@@ -8,12 +8,11 @@
 //! - An instance has a token, or a check that this node runs. The full pass keeps the lists of both.
 //! - A node's address has changed, or its agent has left.
 
-use super::{Failure, HOLD_LIMIT, SetWriter, removed_id, removed_instances};
-use crate::cloud_map::{self, Joined};
+use super::{Failure, HOLD_LIMIT, SetWriter, join_services, removed_id, removed_instances};
 use catalog::{Command, Held, NodeKey, View};
 use model::Tenant;
 use reconcile::{Desired, additions};
-use rutter_core::{CloudMapSet, Consistency, Item, Listed, Set, evaluate};
+use rutter_core::{Consistency, Coverage, Item, JoinedService, Listed, Set, evaluate};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -52,7 +51,7 @@ impl SetWriter {
 
         let frees_kept = !self.kept.is_empty()
             && (set.parts != earlier.parts || self.kept.iter().any(|id| set.ended.contains(id)));
-        if frees_kept || set.is_withdrawal || set.cloud_map != earlier.cloud_map {
+        if frees_kept || set.is_withdrawal || set.provisioner != earlier.provisioner {
             return Ok(false);
         }
         if old.is_empty() && new.is_empty() {
@@ -79,9 +78,8 @@ impl SetWriter {
 
         let reader = Arc::clone(&self.access.reader);
         let mut view = reader.current(Consistency::Default).await?;
-        let services = cloud_map::join(new.iter().map(Cow::as_ref));
-        let settings = set.cloud_map.clone().map(|it| CloudMapSet { origins: None, ..it });
-        let refused = self.prepare(&mut view, settings.as_ref(), &services).await?;
+        let services = join_services(set, new.iter().map(Cow::as_ref));
+        let refused = self.prepare(&mut view, set, &services, Coverage::SomeItems).await?;
 
         let reconciler = self.reconciler(&view)?;
         let compare = |view: &View| self.compare_items(view, set, old, new, &services);
@@ -133,11 +131,11 @@ impl SetWriter {
         set: &Set,
         old: Items<'_>,
         new: Items<'_>,
-        services: &[Joined<'_>],
+        services: &[JoinedService<'_>],
     ) -> Held<Option<(Desired, Vec<Command>)>> {
         let old = old.iter().map(Cow::as_ref);
         let new = new.iter().map(Cow::as_ref);
-        let (before, _) = self.rows(view, set, old.clone(), &cloud_map::join(old))?;
+        let (before, _) = self.rows(view, set, old.clone(), &join_services(set, old))?;
         let (desired, diagnostics) = self.rows(view, set, new, services)?;
         let difference = additions(view, Tenant::DEFAULT, &self.owner, &desired)?;
         let mut removals = self.removals(view, &before, &desired)?;

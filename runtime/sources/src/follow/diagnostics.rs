@@ -1,6 +1,5 @@
 //! What the loop reports about the rows of a source.
 
-use crate::cloud_map;
 use catalog::Command;
 use reconcile::Conflict;
 use reconcile::doctor;
@@ -15,19 +14,27 @@ pub fn diagnostics(conflicts: &[Conflict], reconciled: &Reconciled) -> Vec<Diagn
             conflict.row, conflict.owner
         ),
     });
-    let refused = reconciled.refused.iter().map(|(command, refusal)| Diagnostic {
+    conflicts.chain(unwritten(reconciled, &subject)).collect()
+}
+
+/// The commands that could not be written, each with its `subject` and the reason.
+pub fn unwritten(
+    reconciled: &Reconciled,
+    subject: &impl Fn(&Command) -> String,
+) -> impl Iterator<Item = Diagnostic> {
+    let refused = reconciled.refused.iter().map(move |(command, refusal)| Diagnostic {
         cause: "catalog refuses a row",
         detail: format!("{}: {refusal}", subject(command)),
     });
-    let too_large = reconciled.too_large.iter().map(|(command, error)| Diagnostic {
+    let too_large = reconciled.too_large.iter().map(move |(command, error)| Diagnostic {
         cause: "row is too large",
         detail: format!("{}: {error}", subject(command)),
     });
-    let denied = reconciled.denied.iter().map(|(command, why)| Diagnostic {
+    let denied = reconciled.denied.iter().map(move |(command, why)| Diagnostic {
         cause: "permission denied",
         detail: format!("{}: {why}; set the source's `token`", subject(command)),
     });
-    conflicts.chain(refused).chain(too_large).chain(denied).collect()
+    refused.chain(too_large).chain(denied)
 }
 
 /// What a command is about.
@@ -43,7 +50,6 @@ pub fn subject(command: &Command) -> String {
         }
         Command::PutApp(defined) => format!("app {}", defined.app.id.escape_debug()),
         Command::RemoveApp(id) => format!("app {}", id.escape_debug()),
-        Command::CloudMap(request) => cloud_map::subject(&request.change),
         other => format!("{other:?}"),
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 /// The longest delay. Sources poll a task that waits once a second.
 const DELAY: Duration = Duration::from_millis(1500);
 
-/// A service: its namespace in Cloud Map, and its name.
+/// A service: its namespace, if it has one, and its name.
 type Service = (Text, Text);
 
 /// The delays of one source.

@@ -14,7 +14,8 @@ use tokio::time::Instant;
 impl SetWriter {
     /// Makes the catalog match a set. Unless it returns true, a full pass must follow.
     pub(super) async fn pass_in_steps(&mut self, set: &Set) -> Result<bool, Failure> {
-        if !(self.is_simple && set.has_recipes() && set.cloud_map.is_none()) || set.listed() < LARGE
+        if !(self.is_simple && set.has_recipes() && set.provisioner.is_none())
+            || set.listed() < LARGE
         {
             return Ok(false);
         }

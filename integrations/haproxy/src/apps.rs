@@ -20,13 +20,13 @@ mod unlisted;
 use super::app::{App, Condition, Definition, Kind, Task};
 use super::labels;
 use super::settings::Options;
+use crate::diagnostic::EdgeDiagnostic;
 use catalog::steering::MAX_WEIGHT;
 use catalog::{Held, NodeKey, View};
 use endpoints::Host;
 use model::{
     DefinedApp, Index, Instance, Mesos, Owner, Row, Tenant, Text, TextMap, is_haproxy_label,
 };
-use rutter_core::Diagnostic;
 use standing::{NodeChecks, Standing};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub struct Apps {
     /// By id, which apps of several sources can share. An app whose tasks get no traffic now is among them.
     pub apps: Vec<App>,
     /// What is wrong with others.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<EdgeDiagnostic>,
 }
 
 /// The apps of a view. If it does not hold them, the configuration must stay as it is.
@@ -75,7 +75,7 @@ pub fn apps(view: &View, options: &Options) -> Held<Apps> {
                 _ => host.endpoints(row),
             };
             if standing != Standing::Out && endpoints.iter().all(Option::is_none) {
-                diagnostics.extend(host.why_unreachable(row));
+                diagnostics.extend(host.why_unreachable(row).map(EdgeDiagnostic::from));
             }
             let host = host.name.clone();
             let condition = Condition::default();
@@ -129,7 +129,7 @@ fn is_for_all(options: &Options) -> bool {
 
 fn without_tasks<'v>(
     row: &'v Row<DefinedApp>,
-    diagnostics: &mut Vec<Diagnostic>,
+    diagnostics: &mut Vec<EdgeDiagnostic>,
 ) -> groups::Member<'v> {
     let pairs = row.labels.pairs().iter().map(|(name, value)| (name.as_str(), value.as_str()));
     let labels = labels_of(&row.app.id, pairs, diagnostics);
@@ -167,16 +167,15 @@ fn own_labels(row: &Instance) -> impl Iterator<Item = (&str, &str)> {
 
 /// The labels of an app that count. Those without effect are reported.
 fn labels_of<'l>(
-    app: &str,
+    app: &Text,
     pairs: impl Iterator<Item = (&'l str, &'l str)>,
-    diagnostics: &mut Vec<Diagnostic>,
+    diagnostics: &mut Vec<EdgeDiagnostic>,
 ) -> TextMap {
     let mut ignored = Vec::new();
     let labels = labels::normalised(pairs, &mut ignored);
-    diagnostics.extend(ignored.into_iter().map(|why| Diagnostic {
-        cause: "label has no effect",
-        detail: format!("app {}: {why}", app.escape_debug()),
-    }));
+    diagnostics.extend(
+        ignored.into_iter().map(|why| EdgeDiagnostic::of_app(app, "label has no effect", why)),
+    );
     labels
 }
 
@@ -256,7 +255,7 @@ impl<'v> Draft<'v> {
     fn finish(
         mut self,
         Key { id, source }: Key,
-        diagnostics: &mut Vec<Diagnostic>,
+        diagnostics: &mut Vec<EdgeDiagnostic>,
     ) -> groups::Member<'v> {
         let is_ready = |(at, task): (usize, &Task)| {
             task.condition == Condition::Ready && self.yielding.binary_search(&at).is_err()

@@ -17,6 +17,7 @@ mod app;
 mod apps;
 mod cli;
 mod configuration;
+mod diagnostic;
 mod drop_in;
 #[cfg(test)]
 mod fixtures;

@@ -37,6 +37,7 @@ pub mod user;
 pub mod validate;
 
 use super::configuration::Configuration;
+use crate::diagnostic::EdgeDiagnostic;
 use crate::settings::Shortage;
 use algorithms::sync::lock;
 use bind_lines::Unusable;
@@ -78,9 +79,9 @@ pub struct Deployed {
     pub configuration: Configuration,
 
     /// What else is wrong, such as ports that another process uses.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<EdgeDiagnostic>,
     /// The diagnostics that only say that this machine lacks the default certificate.
-    pub shortages: BTreeMap<Diagnostic, Shortage>,
+    pub shortages: BTreeMap<EdgeDiagnostic, Shortage>,
     /// How long it took, without the time until the reload was allowed.
     pub took: Duration,
 }

@@ -19,6 +19,7 @@ use super::configuration::{Bind, Configuration, Section};
 use super::route::Route;
 use super::settings::Options;
 use super::templates::Templates;
+use crate::diagnostic::EdgeDiagnostic;
 use model::Text;
 use port::Port;
 use rutter_core::Diagnostic;
@@ -43,9 +44,8 @@ pub struct RefusedApp {
 
 impl RefusedApp {
     /// The refusal as an operator sees it.
-    pub fn diagnostic(&self) -> Diagnostic {
-        let detail = format!("app {}: {}", self.app.escape_debug(), self.reason);
-        Diagnostic { cause: CAUSE, detail }
+    pub fn diagnostic(&self) -> EdgeDiagnostic {
+        EdgeDiagnostic::of_app(&self.app, CAUSE, &self.reason)
     }
 }
 
@@ -57,7 +57,7 @@ pub struct Rendered {
     /// The apps with a port that is left out, and why.
     pub refused: Vec<RefusedApp>,
     /// The labels that have no effect.
-    pub unused: Vec<Diagnostic>,
+    pub unused: Vec<EdgeDiagnostic>,
     /// What is wrong with the templates of all apps, or with the limits of this machine.
     pub diagnostics: Vec<Diagnostic>,
 }

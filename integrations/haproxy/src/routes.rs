@@ -17,6 +17,7 @@ pub use memory::Memory;
 use super::app::{App, Definition};
 use super::route::Route;
 use super::settings::Options;
+use crate::diagnostic::EdgeDiagnostic;
 use assigned::assign;
 use claims::{Claim, Holders, claims_of};
 use memory::Held;
@@ -40,7 +41,7 @@ pub struct Routed {
     /// By app, then port.
     pub routes: Vec<Route>,
     /// What is wrong with apps: they are left out, or an earlier definition is used.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<EdgeDiagnostic>,
     /// The apps that are published, by id.
     used: Vec<Used>,
     /// The apps that are not published because something is wrong with them.
@@ -157,7 +158,7 @@ fn is_router(id: &str, options: &Options) -> bool {
 struct Router<'a> {
     options: &'a Options,
     memory: &'a Memory,
-    diagnostics: Vec<Diagnostic>,
+    diagnostics: Vec<EdgeDiagnostic>,
     left_out: BTreeSet<Text>,
 }
 
@@ -214,8 +215,8 @@ impl Router<'_> {
             true => "until this is fixed, its last good definition is used",
             false => "until this is fixed, it is not published",
         };
-        let detail = format!("app {}: {}; {result}", app.id.escape_debug(), why.detail);
-        self.diagnostics.push(Diagnostic { cause: why.cause, detail });
+        let message = format_args!("{}; {result}", why.detail);
+        self.diagnostics.push(EdgeDiagnostic::of_app(&app.id, why.cause, message));
         if !is_published {
             self.left_out.insert(app.id.clone());
         }
@@ -295,8 +296,7 @@ impl Router<'_> {
             for label in &plan.ignored {
                 ignored += 1;
                 if ignored <= MAX_IGNORED {
-                    let detail = format!("app {}: {label}", plan.app.id.escape_debug());
-                    diagnostics.push(Diagnostic { cause: label.cause(), detail });
+                    diagnostics.push(EdgeDiagnostic::of_app(&plan.app.id, label.cause(), label));
                 }
             }
             let held = Arc::new(Held::new(&plan, claims));

@@ -2,8 +2,8 @@
 //! the old one. The old one defines labels and ports, and as many of its tasks are drained as the new one replaces.
 
 use super::super::app::{App, Condition, Task};
+use crate::diagnostic::EdgeDiagnostic;
 use model::{Owner, Text};
-use rutter_core::Diagnostic;
 use std::collections::BTreeMap;
 
 const GROUP: &str = "HAPROXY_DEPLOYMENT_GROUP";
@@ -41,7 +41,7 @@ impl Member<'_> {
 }
 
 /// The apps by id, with those of a group as one.
-pub fn join(members: Vec<Member<'_>>, diagnostics: &mut Vec<Diagnostic>) -> Vec<App> {
+pub fn join(members: Vec<Member<'_>>, diagnostics: &mut Vec<EdgeDiagnostic>) -> Vec<App> {
     let mut groups: BTreeMap<(Text, Option<Owner>), Vec<Member<'_>>> = BTreeMap::new();
     let mut apps = Vec::with_capacity(members.len());
     for member in members {
@@ -60,11 +60,10 @@ pub fn join(members: Vec<Member<'_>>, diagnostics: &mut Vec<Diagnostic>) -> Vec<
         let mut namesakes =
             apps[apps.partition_point(|app| app.id < id)..].iter().take_while(|app| app.id == id);
         if namesakes.any(|app| app.source == source) {
-            let first = members[0].app.id.escape_debug();
+            let first = &members[0].app.id;
             let id = id.escape_debug();
-            let detail =
-                format!("app {first}: label {GROUP}: there is an app {id}; use another name");
-            diagnostics.push(Diagnostic { cause: "label cannot be used", detail });
+            let message = format_args!("label {GROUP}: there is an app {id}; use another name");
+            diagnostics.push(EdgeDiagnostic::of_app(first, "label cannot be used", message));
             continue;
         }
         // The stable sort keeps the order of ids.

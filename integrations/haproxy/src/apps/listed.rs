@@ -3,9 +3,10 @@
 use super::super::app::{App, Condition, Task};
 use super::groups::{self, Member};
 use super::{Apps, labels_of, marathon_definition};
+use crate::diagnostic::EdgeDiagnostic;
 use catalog::InstanceKey;
 use model::{Folded, Index, Tenant};
-use rutter_core::{BalancedApp, BalancedTask, Diagnostic};
+use rutter_core::{BalancedApp, BalancedTask};
 use std::sync::Arc;
 
 /// The apps with the tasks that may get traffic: all, or with `health_check` the healthy ones.
@@ -21,7 +22,7 @@ pub fn apps(listed: &[BalancedApp], health_check: bool) -> Apps {
 fn member<'l>(
     listed: &'l BalancedApp,
     health_check: bool,
-    diagnostics: &mut Vec<Diagnostic>,
+    diagnostics: &mut Vec<EdgeDiagnostic>,
 ) -> Member<'l> {
     let BalancedApp { app, settings, tasks } = listed;
     let pairs = settings.pairs().iter().map(|(name, value)| (name.as_str(), value.as_str()));

@@ -5,6 +5,7 @@ use super::culprits::Fault;
 use super::renewal::Loaded;
 use super::validate::Rejection;
 use crate::configuration::Configuration;
+use crate::diagnostic::EdgeDiagnostic;
 use crate::settings::{DEFAULT_CERTIFICATE, Shortage};
 use crate::templates::section;
 use model::Text;
@@ -74,17 +75,17 @@ impl Candidate {
     }
 
     /// What is missing in the files, and why.
-    pub fn diagnostics(&self) -> Vec<Diagnostic> {
+    pub fn diagnostics(&self) -> Vec<EdgeDiagnostic> {
         self.omissions().into_iter().map(|(diagnostic, _)| diagnostic).collect()
     }
 
     /// The diagnostics that only say that this machine lacks the default certificate.
-    pub fn shortages(&self) -> BTreeMap<Diagnostic, Shortage> {
+    pub fn shortages(&self) -> BTreeMap<EdgeDiagnostic, Shortage> {
         let omissions = self.omissions().into_iter();
         omissions.filter_map(|(diagnostic, shortage)| Some((diagnostic, shortage?))).collect()
     }
 
-    fn omissions(&self) -> Vec<(Diagnostic, Option<Shortage>)> {
+    fn omissions(&self) -> Vec<(EdgeDiagnostic, Option<Shortage>)> {
         let apps: BTreeMap<&str, &Text> = self
             .configuration
             .binds
@@ -94,8 +95,12 @@ impl Candidate {
 
         let omitted = self.omitted.iter().map(|Omitted { address, reason }| {
             let app = apps.get(address.as_str());
-            let whose = app.map_or("shared".to_owned(), |app| format!("app {app}:"));
-            let detail = format!("{whose} port {address}: {reason}");
+            let cause = "port not opened";
+            let message = format_args!("port {address}: {reason}");
+            let diagnostic = match app {
+                Some(app) => EdgeDiagnostic::of_app_unescaped(app, cause, message),
+                None => Diagnostic { cause, detail: format!("shared {message}") }.into(),
+            };
 
             let lacks_default = match reason {
                 Obstacle::Certificates(paths) => {
@@ -104,7 +109,7 @@ impl Candidate {
                 Obstacle::Port(_) => false,
             };
             let shortage = (app.is_none() && lacks_default).then_some(Shortage::HttpsPort);
-            (Diagnostic { cause: "port not opened", detail }, shortage)
+            (diagnostic, shortage)
         });
 
         let certificates = self.unusable.certificates.iter().map(|(path, bad)| {
@@ -116,7 +121,7 @@ impl Candidate {
 
             let lacks_default = path == DEFAULT_CERTIFICATE && bad.is_missing();
             let shortage = lacks_default.then_some(Shortage::Certificate);
-            (Diagnostic { cause: "certificate cannot be used", detail }, shortage)
+            (Diagnostic { cause: "certificate cannot be used", detail }.into(), shortage)
         });
 
         omitted.chain(certificates).collect()

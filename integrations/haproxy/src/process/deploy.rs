@@ -15,6 +15,7 @@ use super::status::LastReload;
 use super::trial::Trials;
 use super::{Deployed, Inner, SOCKET_LIMIT, ports};
 use crate::configuration::Configuration;
+use crate::diagnostic::EdgeDiagnostic;
 use algorithms::sync::lock;
 use rutter_core::Diagnostic;
 use std::collections::BTreeMap;
@@ -142,13 +143,15 @@ impl Inner {
         }
         let mut diagnostics = candidate.diagnostics();
         let shortages = candidate.shortages();
-        diagnostics.extend(running.and_then(|running| self.superfluous(running)));
+        diagnostics.extend(
+            running.and_then(|running| self.superfluous(running)).map(EdgeDiagnostic::from),
+        );
         // A failure is reported after the reload, when all are copied.
         let _ = self.copies.keep_new(&candidate.certificates, &candidate.unusable.certificates);
         match self.apply(running, previous.as_ref()) {
             Ok(diagnostic) => {
                 lock(&self.state).is_missing = diagnostic.is_some();
-                diagnostics.extend(diagnostic);
+                diagnostics.extend(diagnostic.map(EdgeDiagnostic::from));
             }
             Err(why) => {
                 let diagnostic = restore(&target, previous, running.is_some(), why);
@@ -162,7 +165,7 @@ impl Inner {
             self.copies.keep(&candidate.certificates, &candidate.unusable.certificates)
         {
             let detail = format!("{}: {error}", self.launch.run_directory.display());
-            diagnostics.push(Diagnostic { cause: "certificates not copied", detail });
+            diagnostics.push(Diagnostic { cause: "certificates not copied", detail }.into());
         }
         self.has_written();
         let mut state = lock(&self.state);

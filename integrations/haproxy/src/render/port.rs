@@ -6,10 +6,10 @@ use super::head;
 use super::hosts;
 use super::shared::SharedFrontends;
 use crate::configuration::Section;
+use crate::diagnostic::EdgeDiagnostic;
 use crate::route::{Auth, Route, cleaned};
 use crate::settings::{Dialect, Options};
 use crate::templates::{self, Pattern, Placeholder, Templates, Value, Values, Words, lines, quote};
-use rutter_core::Diagnostic;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -43,7 +43,7 @@ pub struct PortText {
     pub users: String,
     pub frontend: Option<String>,
     pub backend: Section,
-    pub unused: Vec<Diagnostic>,
+    pub unused: Vec<EdgeDiagnostic>,
 }
 
 impl<'a> Port<'a> {

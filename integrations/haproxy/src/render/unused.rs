@@ -1,10 +1,10 @@
 //! The labels of a port that have left nothing in the configuration.
 
 use super::port::Port;
-use rutter_core::Diagnostic;
+use crate::diagnostic::EdgeDiagnostic;
 
 /// A diagnostic for each, once the port is rendered.
-pub fn labels(port: &Port<'_>) -> Vec<Diagnostic> {
+pub fn labels(port: &Port<'_>) -> Vec<EdgeDiagnostic> {
     let route = port.route;
     let written = port.written.borrow();
     let is_tcp = !route.is_http;
@@ -43,9 +43,10 @@ pub fn labels(port: &Port<'_>) -> Vec<Diagnostic> {
             Some((*name, why))
         },
     );
-    let diagnostic = |(name, why)| Diagnostic {
-        cause: "label has no effect",
-        detail: format!("app {}: label {}: {why}", route.app.escape_debug(), route.label(name)),
+    let diagnostic = |(name, why)| {
+        let label = route.label(name);
+        let message = format_args!("label {label}: {why}");
+        EdgeDiagnostic::of_app(&route.app, "label has no effect", message)
     };
     values.chain(templates).map(diagnostic).collect()
 }

@@ -3,6 +3,7 @@
 use super::super::route::Route;
 use super::super::settings::Options;
 use super::plan::Plan;
+use crate::diagnostic::EdgeDiagnostic;
 use crate::templates::lines::{arguments, unquoted};
 use model::Text;
 use rutter_core::Diagnostic;
@@ -173,7 +174,7 @@ impl Holders {
     }
 
     /// The first of the claims that the app gets although another one has it too, as a diagnostic.
-    pub fn shared(&self, app: &Text, claims: &[(Claim, usize)]) -> Option<Diagnostic> {
+    pub fn shared(&self, app: &Text, claims: &[(Claim, usize)]) -> Option<EdgeDiagnostic> {
         if !self.may_share {
             return None;
         }
@@ -185,8 +186,7 @@ impl Holders {
                 Claim::Port(..) => "each connection goes to one of them at random",
                 _ => "the one with the higher weight gets all requests, else the first by id",
             };
-            let detail = format!("app {}: {detail}; until then {result}", app.escape_debug());
-            Some(Diagnostic { cause, detail })
+            Some(EdgeDiagnostic::of_app(app, cause, format_args!("{detail}; until then {result}")))
         })
     }
 

@@ -4,6 +4,7 @@
 use super::{statistics, status};
 use crate::apps::Apps;
 use crate::configuration::{Backend, Configuration, ServerLine};
+use crate::diagnostic::EdgeDiagnostic;
 use crate::process::Process;
 use crate::runtime::Socket;
 use crate::settings::{Options, Runtime};
@@ -39,7 +40,7 @@ pub struct Snapshot {
     pub process: Process,
     pub options: Arc<Options>,
     pub configuration: Arc<Configuration>,
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<EdgeDiagnostic>,
     pub left_out: Vec<Text>,
     pub apps: Arc<Apps>,
     pub servers: Vec<ServerState>,
@@ -191,7 +192,7 @@ impl Snapshot {
             "_haproxy_getrender" => Page::Text(self.configuration.text()),
             "_haproxy_getcomplaints" => {
                 let mut text = String::new();
-                for Diagnostic { cause, detail } in &self.diagnostics {
+                for EdgeDiagnostic { cause, detail, .. } in &self.diagnostics {
                     let _ = writeln!(text, "{cause}: {detail}");
                 }
                 Page::Text(text)

@@ -5,12 +5,12 @@
 use crate::apps::datacenters::{self, Place};
 use crate::apps::{Apps, namesakes};
 use crate::configuration::Configuration;
+use crate::diagnostic::EdgeDiagnostic;
 use crate::render::{RefusedApp, Rendered, render, update};
 use crate::routes::{Memory, Routed, routes};
 use crate::settings::Options;
 use catalog::Held;
 use model::Text;
-use rutter_core::Diagnostic;
 use std::sync::Arc;
 
 /// How often the routes are determined again because an app cannot be rendered. The last good definition of an app may
@@ -30,7 +30,7 @@ pub struct Inputs {
 pub struct Built {
     pub inputs: Inputs,
     /// The labels without effect.
-    unused: Vec<Diagnostic>,
+    unused: Vec<EdgeDiagnostic>,
     /// Whether an app is missing because it cannot be rendered.
     has_refused: bool,
     pub configuration: Arc<Configuration>,
@@ -38,7 +38,7 @@ pub struct Built {
     pub structure: String,
     /// The routes; the servers in them may be older.
     pub routed: Arc<Routed>,
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<EdgeDiagnostic>,
     /// The apps that are left out because something is wrong with them.
     pub left_out: Vec<Text>,
 }
@@ -119,7 +119,7 @@ impl Built {
         let mut diagnostics = inputs.apps.diagnostics.clone();
         diagnostics.extend_from_slice(&routed.diagnostics);
         diagnostics.extend_from_slice(&rendered.unused);
-        diagnostics.extend(rendered.diagnostics);
+        diagnostics.extend(rendered.diagnostics.into_iter().map(EdgeDiagnostic::from));
         diagnostics.extend(rendered.refused.iter().map(RefusedApp::diagnostic));
 
         Built {

@@ -12,6 +12,7 @@ use super::reviews::Reviews;
 use super::timers::{Check, Retry};
 use crate::apps::datacenters::Datacenters;
 use crate::configuration::Configuration;
+use crate::diagnostic::EdgeDiagnostic;
 use crate::process::{Deployed, Process};
 use crate::refusals::{Loading, Newest, Selection};
 use crate::routes::{Memory, Routed};
@@ -57,9 +58,9 @@ pub struct Edge {
     loaded: Option<Loaded>,
     deploying: Option<Deploying>,
     /// What the last deploy had to leave out, or why it has failed.
-    deploy_diagnostics: Vec<Diagnostic>,
+    deploy_diagnostics: Vec<EdgeDiagnostic>,
     /// See [`Deployed::shortages`].
-    shortages: BTreeMap<Diagnostic, Shortage>,
+    shortages: BTreeMap<EdgeDiagnostic, Shortage>,
     retry: Retry,
     check: Check,
     /// Why a reload is needed although nothing has changed.
@@ -171,11 +172,14 @@ impl Edge {
         // The snapshot keeps all diagnostics, but the result has only those on which an operator must act.
         let redirects = built.routed.routes.iter().any(|route| route.redirects_to_https);
         diagnostics.retain(|diagnostic| !self.is_expected(diagnostic, redirects));
-        Applied { is_complete, diagnostics }
+        Applied {
+            is_complete,
+            diagnostics: diagnostics.into_iter().map(Diagnostic::from).collect(),
+        }
     }
 
     /// Whether a diagnostic only says that this machine lacks what a default needs.
-    fn is_expected(&self, diagnostic: &Diagnostic, redirects_to_https: bool) -> bool {
+    fn is_expected(&self, diagnostic: &EdgeDiagnostic, redirects_to_https: bool) -> bool {
         let shortage = match diagnostic.cause {
             LIMIT_TOO_LOW => Some(Shortage::OpenFiles),
             _ => self.shortages.get(diagnostic).copied(),
@@ -184,24 +188,22 @@ impl Edge {
     }
 
     /// Everything that is wrong with the apps, the files and HAProxy.
-    fn diagnostics(&self, built: &Built, followed: &Followed) -> Vec<Diagnostic> {
+    fn diagnostics(&self, built: &Built, followed: &Followed) -> Vec<EdgeDiagnostic> {
         let mut diagnostics = built.diagnostics.clone();
-        diagnostics.extend(self.unread_templates.iter().cloned());
+        diagnostics.extend(self.unread_templates.iter().cloned().map(EdgeDiagnostic::from));
         diagnostics.extend(self.deploy_diagnostics.iter().cloned());
-        diagnostics.extend(followed.diagnostics.iter().cloned());
+        diagnostics.extend(followed.diagnostics.iter().cloned().map(EdgeDiagnostic::from));
 
         // Before its first configuration, HAProxy is not expected to run.
         if self.loaded.is_some()
             && let Some(detail) = &followed.error
         {
-            diagnostics.push(Diagnostic {
-                cause: "HAProxy does not run or respond",
-                detail: detail.clone(),
-            });
+            let cause = "HAProxy does not run or respond";
+            diagnostics.push(Diagnostic { cause, detail: detail.clone() }.into());
         }
 
-        diagnostics.extend(self.files.diagnostic.clone());
-        diagnostics.extend(self.datacenters.diagnostics());
+        diagnostics.extend(self.files.diagnostic.clone().map(EdgeDiagnostic::from));
+        diagnostics.extend(self.datacenters.diagnostics().into_iter().map(EdgeDiagnostic::from));
         diagnostics
     }
 
@@ -390,7 +392,7 @@ impl Edge {
             }
             Err(diagnostic) => {
                 metrics.reloaded(Reload::Failed);
-                self.deploy_diagnostics = vec![diagnostic];
+                self.deploy_diagnostics = vec![diagnostic.into()];
                 self.retry.postpone();
             }
         }

@@ -58,13 +58,8 @@ pub fn explain(
         .iter()
         .filter(|app| app.tasks.iter().any(|it| requested.contains_key(&it.instance)))
     {
-        let start = format!("app {}: ", app.id.escape_debug());
-        let diagnostics = Vec::from_iter(
-            snapshot
-                .diagnostics
-                .iter()
-                .filter_map(|it| it.detail.strip_prefix(&start).map(str::to_owned)),
-        );
+        let messages = snapshot.diagnostics.iter().filter_map(|it| it.message_for(&app.id));
+        let diagnostics = Vec::from_iter(messages.map(str::to_owned));
         let mut add =
             |key: &InstanceKey, state: AtEdge| {
                 found.extend(requested.get(key).map(|key| {

@@ -130,5 +130,5 @@ impl Router {
 /// What is wrong with apps and ports. No one has chosen the default of `maxconn`.
 fn diagnostics(built: &Built, candidate: &Candidate) -> Vec<Diagnostic> {
     let of_apps = built.diagnostics.iter().filter(|it| it.cause != LIMIT_TOO_LOW);
-    of_apps.cloned().chain(candidate.diagnostics()).collect()
+    of_apps.cloned().chain(candidate.diagnostics()).map(Diagnostic::from).collect()
 }

@@ -1,0 +1,86 @@
+//! Diagnostics that record which app they are about, so that the explanation of an instance can list those of its app.
+
+use model::Text;
+use rutter_core::Diagnostic;
+use std::fmt::{Display, Write};
+
+/// A [`Diagnostic`] that may be about one app. It sorts by cause and detail first, as a `Diagnostic` does.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EdgeDiagnostic {
+    pub cause: &'static str,
+    /// The whole text. It begins with the name of the app, if there is one.
+    pub detail: String,
+    about: Option<About>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct About {
+    app: Text,
+    /// The byte offset in the detail at which the message follows the app's name.
+    message_start: usize,
+}
+
+impl EdgeDiagnostic {
+    /// A diagnostic with the detail `app ID: MESSAGE`. Special characters in the id are escaped.
+    pub fn of_app(app: &Text, cause: &'static str, message: impl Display) -> EdgeDiagnostic {
+        EdgeDiagnostic::with_prefix(format!("app {}: ", app.escape_debug()), app, cause, message)
+    }
+
+    /// Like [`EdgeDiagnostic::of_app`], but shows the id as it is.
+    pub fn of_app_unescaped(
+        app: &Text,
+        cause: &'static str,
+        message: impl Display,
+    ) -> EdgeDiagnostic {
+        EdgeDiagnostic::with_prefix(format!("app {app}: "), app, cause, message)
+    }
+
+    fn with_prefix(
+        prefix: String,
+        app: &Text,
+        cause: &'static str,
+        message: impl Display,
+    ) -> EdgeDiagnostic {
+        let about = About { app: app.clone(), message_start: prefix.len() };
+
+        let mut detail = prefix;
+        let _ = write!(detail, "{message}");
+        EdgeDiagnostic { cause, detail, about: Some(about) }
+    }
+
+    /// The message without the app's name, if the diagnostic is about this app.
+    pub fn message_for(&self, app: &Text) -> Option<&str> {
+        let about = self.about.as_ref().filter(|about| about.app == *app)?;
+        self.detail.get(about.message_start..)
+    }
+}
+
+/// The result is about no app.
+impl From<Diagnostic> for EdgeDiagnostic {
+    fn from(Diagnostic { cause, detail }: Diagnostic) -> EdgeDiagnostic {
+        EdgeDiagnostic { cause, detail, about: None }
+    }
+}
+
+impl From<EdgeDiagnostic> for Diagnostic {
+    fn from(EdgeDiagnostic { cause, detail, .. }: EdgeDiagnostic) -> Diagnostic {
+        Diagnostic { cause, detail }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_is_found_by_its_app_and_not_by_its_text() {
+        let app = Text::new("a: b");
+        let diagnostic = EdgeDiagnostic::of_app(&app, "cause", "wrong");
+        assert_eq!(diagnostic.detail, "app a: b: wrong");
+        assert_eq!(diagnostic.message_for(&app), Some("wrong"));
+        assert_eq!(diagnostic.message_for(&Text::new("a")), None);
+
+        let only_text = EdgeDiagnostic::from(Diagnostic::from(diagnostic));
+        assert_eq!(only_text.message_for(&app), None);
+    }
+}

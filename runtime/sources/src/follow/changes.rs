@@ -49,6 +49,8 @@ impl SetWriter {
             new.extend(after);
         }
 
+        // Kept instances have left the set, but stay in the catalog until their end is confirmed. A confirmation, or a
+        // change in which parts of the orchestrator could be read, may allow their removal.
         let frees_kept = !self.kept.is_empty()
             && (set.parts != earlier.parts || self.kept.iter().any(|id| set.ended.contains(id)));
         if frees_kept || set.is_withdrawal || set.provisioner != earlier.provisioner {
@@ -70,7 +72,9 @@ impl SetWriter {
         old: Items<'_>,
         new: Items<'_>,
     ) -> Result<Written, Failure> {
+        // The last full comparison no longer describes the catalog.
         self.matched = None;
+
         let mut instances = old.iter().chain(new).flat_map(|item| &item.instances);
         if !instances.all(|it| self.is_plain(it)) || !self.count_ids(old, new) {
             return Ok(Written::default());
@@ -104,6 +108,8 @@ impl SetWriter {
     }
 
     /// Whether an instance can be written without a full pass.
+    ///
+    /// It must have no token and no check to run. If it names a host, a full pass must already have mapped hosts to nodes.
     pub(super) fn is_plain(&self, Listed { host, registration }: &Listed) -> bool {
         registration.token.is_none()
             && registration.checks.iter().all(|check| check.definition.is_none())
@@ -140,6 +146,8 @@ impl SetWriter {
         let difference = additions(view, Tenant::DEFAULT, &self.owner, &desired)?;
         let mut removals = self.removals(view, &before, &desired)?;
 
+        // Other items may have instances on the same node, so only the creation of a node is handled here. A node
+        // without an address is expected only for a provisioned service.
         let changes_node = |command: &Command| {
             let Command::PutNode(node) = command else { return false };
             let is_new =

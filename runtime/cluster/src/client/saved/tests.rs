@@ -81,14 +81,15 @@ fn a_journal_that_is_cut_anywhere_gives_the_rows_of_its_complete_records() {
     let journal = journal_path(&agent.path());
     let records = fs::read(&journal).unwrap();
 
-    let mut rows = Vec::new();
+    let mut nodes = Vec::new();
     for length in 0..=records.len() {
         fs::write(&journal, &records[..length]).unwrap();
-        rows.push(agent.restarted().as_changes().rows());
+        let view = agent.restarted().view(Acl::Off, Interests::from_iter([REGISTRY]));
+        nodes.push(view.nodes(Tenant::DEFAULT).unwrap().value.len());
     }
 
-    rows.dedup();
-    assert_eq!(rows, [1, 2, 3]);
+    nodes.dedup();
+    assert_eq!(nodes, [1, 2, 3]);
     assert_eq!(agent.restarted().position(), agent.cache.replica.position());
 }
 

@@ -151,6 +151,7 @@ fn each_step(seed: u64, mut check: impl FnMut(&Entry, &Applied, &[(Watch, Answer
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn no_index_that_a_reader_sees_ever_decreases() {
     for seed in 0..SEEDS {
         each_step(seed, |entry, applied, answers| {
@@ -165,6 +166,7 @@ fn no_index_that_a_reader_sees_ever_decreases() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn every_change_increases_an_index() {
     for seed in 0..SEEDS {
         each_step(seed, |entry, _, answers| {
@@ -179,6 +181,7 @@ fn every_change_increases_an_index() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn exactly_the_changed_keys_are_touched() {
     for seed in 0..SEEDS {
         each_step(seed, |entry, applied, answers| {
@@ -217,6 +220,7 @@ fn a_batch_touches_the_keys_of_all_its_entries() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_refused_entry_changes_only_the_index() {
     let mut refused = 0;
     for seed in 0..SEEDS {

@@ -167,6 +167,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))]
 
     #[test]
+    #[ignore = "full tier: slow"]
     fn each_token_gets_what_it_would_get_alone(
         policies in prop::collection::vec(rules(), 6),
         chunk_bytes in prop::sample::select(&[64, 2000, 1 << 18][..]),

@@ -155,6 +155,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
+    #[ignore = "full tier: slow"]
     fn an_updated_table_answers_like_a_new_one(
         lines in proptest::collection::vec(line(), 1..150),
         only_passing in any::<bool>(),
@@ -199,6 +200,7 @@ proptest! {
 
     /// A part is encoded without the table's lock, and must catch up with the writes that happen meanwhile.
     #[test]
+    #[ignore = "full tier: slow"]
     fn rows_that_are_encoded_during_writes_miss_none_of_them(
         lines in proptest::collection::vec(line(), 50..150),
     ) {
@@ -217,6 +219,7 @@ proptest! {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn all_instances_of_a_large_service_are_returned_as_it_grows_and_shrinks() {
     let world = World::new(Config::default());
     let mut responder = Responder::new(&world.config, &world.table).expect("a domain");

@@ -266,6 +266,7 @@ pub fn undo(cause: &Cause, instance: &mut Instance, commands: &mut Vec<Command>)
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn explanations_match_responses_and_an_instance_is_served_once_its_causes_are_undone() {
     let mut reached: BTreeMap<&str, usize> = BTreeMap::new();
     let mut served = 0;

@@ -65,9 +65,28 @@ pub struct Instance {
     pub ready: Option<Duration>,
     pub failed: Option<Duration>,
     pub ended: Option<Duration>,
+    /// If it is registered through an agent's API: when that API first responded after its end. No node could be told earlier.
+    pub end_announced: Option<Duration>,
+    /// Whether it runs under `rutter run`, which has another token than its service.
+    #[serde(default)]
+    pub is_wrapped: bool,
 }
 
 impl Instance {
+    /// An instance that has not passed its check yet.
+    pub fn new(service: Service, endpoint: SocketAddr, host: Option<Node>) -> Instance {
+        Instance {
+            service,
+            endpoint,
+            host,
+            ready: None,
+            failed: None,
+            ended: None,
+            end_announced: None,
+            is_wrapped: false,
+        }
+    }
+
     pub fn is_healthy_throughout(&self, span: Span) -> bool {
         let was_ready = self.ready.is_some_and(|ready| ready <= span.from);
         let is_later = |time: Option<Duration>| time.is_none_or(|time| time > span.to);

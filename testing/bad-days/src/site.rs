@@ -45,7 +45,7 @@ pub struct Site {
     directory: PathBuf,
     machines: Vec<Machine>,
     management_token: Mutex<String>,
-    diary: &'static Diary,
+    pub diary: &'static Diary,
     _dns_server: Child,
 }
 

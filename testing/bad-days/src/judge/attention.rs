@@ -74,6 +74,7 @@ fn is_noticeable(chronicle: &Chronicle, trouble: Trouble, report: &HealthReport)
 
     chronicle.instances.iter().any(|instance| {
         instance.service == service
+            && !instance.is_wrapped
             && instance.is_healthy_throughout(recently)
             && instance.host.is_some_and(is_connected)
     })

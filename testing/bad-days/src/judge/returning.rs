@@ -15,9 +15,11 @@ pub(super) fn findings(history: &History<'_>) -> Vec<Finding> {
 
 fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
     let ended = instance.ended?;
+    let announced = instance.end_announced.unwrap_or(ended);
+
     let mut was_served = false;
     let mut last_absent = None;
-    let mut was_absent_while_running = false;
+    let mut was_absent_while_registered = false;
 
     for observation in &history.observations {
         if observation.answer.endpoints().is_none() {
@@ -28,16 +30,16 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
             if was_served && observation.span.from > ended {
                 last_absent = Some(observation.span.from);
             }
-            was_absent_while_running |= was_served && observation.span.to < ended;
+            was_absent_while_registered |= was_served && observation.span.to < announced;
             continue;
         }
 
         was_served = true;
-        let was_withheld = std::mem::take(&mut was_absent_while_running);
+        let was_withheld = std::mem::take(&mut was_absent_while_registered);
         let Some(absent) = last_absent.take() else { continue };
 
         // It was absent for another reason, such as the failure of its node, and the news of its end may be on its way.
-        if was_withheld && observation.span.to < ended + 2 * TRUTH_DELAY {
+        if was_withheld && observation.span.to < announced + 2 * TRUTH_DELAY {
             continue;
         }
 

@@ -32,12 +32,9 @@ impl Day {
     /// The client gets the truth at once, and the monitoring reports nothing.
     fn of(service: Service) -> Day {
         let instance = |port, ended: Option<u64>| Instance {
-            service,
-            endpoint: endpoint(port),
-            host: Some(Node::A1),
             ready: Some(Duration::ZERO),
-            failed: None,
             ended: ended.map(Duration::from_secs),
+            ..Instance::new(service, endpoint(port), Some(Node::A1))
         };
         let observation = |second| Observation {
             observer: Observer { way: Way::ConsulDns, node: Some(Node::Edge) },
@@ -208,6 +205,18 @@ fn a_withdrawn_instance_comes_back_only_after_a_restore() {
 }
 
 #[test]
+fn an_instance_is_withdrawn_only_when_its_agent_can_be_told() {
+    let back_at = |second| {
+        let mut day = Day::of(Service::Search).with(Trouble::Down(Node::A1), 5..30);
+        day.0.instances[1].end_announced = Some(Duration::from_secs(30));
+        day.serving(second..second + 1, &[STEADY, ENDING])
+    };
+
+    back_at(31).breaks(&[]);
+    back_at(32).breaks(&[Rule::NothingReturns]);
+}
+
+#[test]
 fn all_clients_get_the_truth_after_the_time_for_recovery() {
     let day = || Day::of(Service::Cart).with_mishap(5..40);
 
@@ -251,6 +260,10 @@ fn a_deleted_token_must_be_named_only_if_a_connected_agent_uses_it() {
 
     day().breaks(&[Rule::TroubleIsReported]);
     day().with(Trouble::CutOff(Node::A1), 5..40).breaks(&[]);
+
+    let mut with_another_token = day();
+    with_another_token.0.instances[0].is_wrapped = true;
+    with_another_token.breaks(&[]);
 }
 
 #[test]

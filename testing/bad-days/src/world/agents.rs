@@ -67,6 +67,8 @@ fn reconcile(
         |method, path: &str, body: &Value| site.machine(worker).call(method, path, &token, body);
 
     let listed = call("GET", "/v1/agent/services", &Value::Null)?;
+    record_announced_ends(site, service, worker);
+
     let listed = listed.as_object().context("the agent's services are no object")?;
     let own = listed.iter().filter(|(_, instance)| instance["Service"] == service.name());
     let mut surplus: BTreeSet<&String> =
@@ -87,6 +89,18 @@ fn reconcile(
     }
 
     outcome.map(drop)
+}
+
+/// Records that the agent of a worker can now be told of the instances that have ended there.
+fn record_announced_ends(site: &Site, service: Service, worker: Node) {
+    let now = site.diary.now();
+
+    for instance in &mut site.diary.chronicle().instances {
+        if instance.service == service && instance.host == Some(worker) && instance.ended.is_some()
+        {
+            instance.end_announced.get_or_insert(now);
+        }
+    }
 }
 
 fn running_on(worker: Node, members: &[Member]) -> impl Iterator<Item = &Member> {

@@ -164,8 +164,7 @@ impl Fleet {
         };
 
         let ready = Some(self.0.diary.now());
-        let truth =
-            Instance { service, endpoint, host: member.host, ready, failed: None, ended: None };
+        let truth = Instance { ready, ..Instance::new(service, endpoint, member.host) };
         self.0.diary.chronicle().instances.push(truth);
 
         let mut state = self.state();

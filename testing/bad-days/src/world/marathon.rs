@@ -195,8 +195,7 @@ impl Apps {
             if endpoints.insert(task.id.clone(), endpoint).is_none() {
                 let host =
                     Node::WORKERS.into_iter().find(|worker| task.address == worker.address());
-                let truth =
-                    Instance { service, endpoint, host, ready: None, failed: None, ended: None };
+                let truth = Instance::new(service, endpoint, host);
                 diary.chronicle().instances.push(truth);
             }
 

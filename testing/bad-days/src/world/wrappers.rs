@@ -58,6 +58,7 @@ impl Wrappers {
             if !self.is_running(&id) {
                 let process = self.launch(&id, member).spawn()?;
                 self.running.insert(id, process);
+                self.site.diary.amend(member.endpoint, |truth, _| truth.is_wrapped = true);
             }
         }
         Ok(())

@@ -15,7 +15,12 @@ pub(super) fn findings(history: &History<'_>) -> Vec<Finding> {
 
 fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
     let ended = instance.ended?;
-    let announced = instance.end_announced.unwrap_or(ended);
+
+    // An agent needs nobody to tell it that a check fails.
+    let announced = match instance.failed {
+        Some(_) => ended,
+        None => instance.end_announced.unwrap_or(ended),
+    };
 
     let mut was_served = false;
     let mut last_absent = None;

@@ -49,7 +49,7 @@ fn unreported_trouble(chronicle: &Chronicle, entry: &TroubleSpan) -> Option<Find
             // A trouble ends when its repair is confirmed, and the repair takes effect before that.
             && report.span.to + REPAIR_TIME <= entry.span.to
             && is_from_a_working_cluster(chronicle, report)
-            && is_noticeable(chronicle, entry.trouble, report)
+            && is_noticeable(chronicle, entry, report)
     };
     let mentions_it = |text: &String| text.to_lowercase().contains(keyword);
 
@@ -65,8 +65,11 @@ fn unreported_trouble(chronicle: &Chronicle, entry: &TroubleSpan) -> Option<Find
 }
 
 /// A deleted token shows only while an agent that reaches the servers has an instance with it.
-fn is_noticeable(chronicle: &Chronicle, trouble: Trouble, report: &HealthReport) -> bool {
-    let Trouble::ServiceTokenDeleted(service) = trouble else { return true };
+fn is_noticeable(chronicle: &Chronicle, entry: &TroubleSpan, report: &HealthReport) -> bool {
+    let Trouble::ServiceTokenDeleted(service) = entry.trouble else { return true };
+
+    // The registration of an instance that starts after the deletion is refused, so no agent has that instance.
+    let since_deletion = Span { from: entry.span.from, to: report.span.to };
 
     let recently = Span::before(report.span.to, CALM_BOUND);
     let is_connected =
@@ -75,7 +78,7 @@ fn is_noticeable(chronicle: &Chronicle, trouble: Trouble, report: &HealthReport)
     chronicle.instances.iter().any(|instance| {
         instance.service == service
             && !instance.is_wrapped
-            && instance.is_healthy_throughout(recently)
+            && instance.is_healthy_throughout(since_deletion)
             && instance.host.is_some_and(is_connected)
     })
 }

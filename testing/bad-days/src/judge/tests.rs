@@ -264,6 +264,10 @@ fn a_deleted_token_must_be_named_only_if_a_connected_agent_uses_it() {
     let mut with_another_token = day();
     with_another_token.0.instances[0].is_wrapped = true;
     with_another_token.breaks(&[]);
+
+    let mut never_registered = day();
+    never_registered.0.instances[0].ready = Some(Duration::from_secs(6));
+    never_registered.breaks(&[]);
 }
 
 #[test]

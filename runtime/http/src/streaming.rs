@@ -131,7 +131,9 @@ pub fn body(call: &Call, list: impl List + 'static) -> Body {
 
     match next {
         None if size <= chunk_bytes => {
-            whole(renderings.into_iter().flat_map(|it| it.text).collect())
+            // Flattening the texts with an iterator would copy them byte by byte.
+            let texts: Vec<_> = renderings.into_iter().map(|it| it.text).collect();
+            whole(texts.concat())
         }
         None => long(call, Box::new(list), renderings, size),
         Some(_) => long(call, Box::new(list), renderings, estimate.max(size)),

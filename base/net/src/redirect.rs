@@ -6,7 +6,7 @@ use http::header::LOCATION;
 use http::{HeaderMap, StatusCode};
 use std::borrow::Cow;
 
-/// Go's limit on the redirects of one request. Sources keep their own limit of 5, in [`crate::client`].
+/// Go's limit on the redirects of one request. Sources keep their own limit of 5, in the module `client`.
 pub const MAX_REDIRECTS: usize = 10;
 
 /// Where a response redirects to; `None` if it is not a redirect or names no location.

@@ -48,7 +48,9 @@ fn create(client: usize, mut http: Http) -> Result<Vec<String>> {
     http.register_service(&service)?;
     let mut paths = Vec::new();
     for id in ids() {
-        let made = http.put_ok("/v1/session/create", json!({ "TTL": SESSION_TTL }).to_string())?;
+        // On a busy machine this burst can cause an election. A session that is then created twice only expires unused.
+        let body = json!({ "TTL": SESSION_TTL }).to_string();
+        let made = eventually("a session", || http.put_ok("/v1/session/create", &body))?;
         paths.push(format!("/v1/session/renew/{}", made.json()?["ID"].as_str().context("no ID")?));
         paths.push(format!("/v1/agent/check/pass/{id}"));
     }

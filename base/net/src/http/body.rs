@@ -8,6 +8,7 @@
 //! Received bytes are copied: otherwise they would keep the buffer alive that the head was read into, which may
 //! be large.
 
+use super::multiplexed::unread::LentBody;
 use super::pool::{Pool, Share};
 use super::{Limit, Limits, Request, Traffic};
 use bytes::Bytes;
@@ -94,7 +95,7 @@ pub(super) enum Source {
     /// A connection of HTTP/1.1.
     Connection(Incoming),
     /// A stream of HTTP/2.
-    Stream(Box<h2::RecvStream>),
+    Stream(Box<LentBody>),
 }
 
 impl Source {
@@ -107,12 +108,7 @@ impl Source {
                     // Trailers are no part of the body.
                     Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
                 }
-                Source::Stream(body) => {
-                    let data = body.data().await.transpose().map_err(|_| BodyError::Cut)?;
-                    let length = data.as_ref().map_or(0, Bytes::len);
-                    body.flow_control().release_capacity(length).map_err(|_| BodyError::Cut)?;
-                    Ok(data)
-                }
+                Source::Stream(body) => body.next().await.map_err(|_| BodyError::Cut),
             }
         };
 

@@ -4,6 +4,7 @@
 //! and the service sees it in the same form as one of HTTP/1.1.
 
 mod exchange;
+pub(super) mod unread;
 
 use super::seat::Seat;
 use super::stream::Stream;

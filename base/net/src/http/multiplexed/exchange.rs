@@ -1,6 +1,7 @@
 //! One request of HTTP/2 and its response.
 
 use super::Multiplexed;
+use super::unread::{self, Unread};
 use crate::connections::ConnectionLimit;
 use crate::http::body::{BodySpace, Source};
 use crate::http::presence::Presence;
@@ -56,6 +57,7 @@ pub(super) struct Exchange {
     client: IpAddr,
     is_head: bool,
     answer: ResponseFuture,
+    unread: Unread,
     respond: SendResponse<Bytes>,
     wait_flag: WaitFlag,
     /// Tells work that outlives this exchange that nobody waits for it any more.
@@ -83,6 +85,7 @@ impl Exchange {
         let is_head = head.method == Method::HEAD;
         let wait_flag = WaitFlag::at(&connection.seat);
         let ended = CancellationToken::new();
+        let (body, unread) = unread::lend(body);
         let request = Request {
             head,
             peer: connection.peer,
@@ -100,6 +103,7 @@ impl Exchange {
             client,
             is_head,
             answer: connection.service.call(request),
+            unread,
             respond,
             wait_flag,
             presence: ended.drop_guard(),
@@ -132,8 +136,16 @@ impl Exchange {
     }
 
     async fn send(self, response: Response) {
-        let Exchange { shared, client, is_head, answer, mut respond, presence: _presence, .. } =
-            self;
+        let Exchange {
+            shared,
+            client,
+            is_head,
+            answer,
+            unread,
+            mut respond,
+            presence: _presence,
+            ..
+        } = self;
         // Frees the data that the response was made from, because the client may read slowly.
         drop(answer);
 
@@ -141,6 +153,8 @@ impl Exchange {
             counted_from(SMALLEST_COUNTED, response, client, &shared).into_parts();
         complete(&mut head, body.length());
         let is_empty = is_head || !has_length(head.status) || body.length() == Some(0);
+
+        shared.ending.run_until_cancelled(unread.discard()).await;
 
         let sent = respond.send_response(http::Response::from_parts(head, ()), is_empty);
         let Ok(stream) = sent else { return };

@@ -115,6 +115,24 @@ async fn a_client_gets_http_2_only_if_it_offers_that() {
 }
 
 #[tokio::test]
+async fn a_body_that_the_service_ignores_is_received_without_a_reset() {
+    let running = start_secure(Limits::default());
+    let mut sender = Client::connect(&running).await.0.ready().await.unwrap();
+    let (response, mut body) = sender.send_request(request(Method::PUT, "/news"), false).unwrap();
+
+    // The body is sent only after the service has answered.
+    running.began.notified().await;
+    running.news.notify_one();
+    wait_for_blocked(&running, 0).await;
+
+    // A reset would arrive before the response to a later request on the same connection.
+    Client(sender).echo("later").await;
+    body.send_data("late".into(), true).expect("the stream is still open");
+
+    assert_eq!(read(response).await.unwrap().body(), b"news of /news");
+}
+
+#[tokio::test]
 async fn bodies_of_every_form_arrive_whole() {
     let running = start_secure(Limits::default());
     let client = Client::connect(&running).await;

@@ -3,9 +3,12 @@
 //! A connection's streams run in its own task, so that a message needs no second wake-up. A client that is gone is found
 //! by pings, and a connection without streams is closed.
 
+mod eager;
+
 use crate::connections::{ConnectionLimit, Connections, Permit};
 use crate::tls::{Connection, HANDSHAKE, HANDSHAKE_LIMIT, HTTP_2, Refusal, Tls};
 use algorithms::sync::lock;
+use eager::poll_eagerly;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hyper::body::Body;
@@ -13,7 +16,7 @@ use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
-use std::future::{poll_fn, ready};
+use std::future::ready;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
@@ -151,6 +154,7 @@ async fn connection<S: Service>(
         Ok(Err(refusal)) => return tls.refuse(client, &refusal),
         Err(_) => return,
     };
+
     let started = Started::default();
     let mut engine = Box::pin(
         http2::Builder::new(started.clone())
@@ -166,18 +170,23 @@ async fn connection<S: Service>(
                 service_fn(|request| ready(Ok::<_, Infallible>(service.call(request, client)))),
             ),
     );
+
     let mut streams = FuturesUnordered::new();
     let mut idle = pin!(sleep(IDLE_LIMIT));
     let mut was_idle = true;
-    poll_fn(|context| {
+
+    poll_eagerly(|context| {
+        // The streams come first, so that the engine sends their messages in the same poll.
         while let Poll::Ready(Some(())) = streams.poll_next_unpin(context) {}
         if engine.as_mut().poll(context).is_ready() {
             return Poll::Ready(());
         }
+
         for stream in lock(&started.0).drain(..) {
             streams.push(stream);
             context.waker().wake_by_ref();
         }
+
         if streams.is_empty() && !was_idle {
             idle.as_mut().reset(Instant::now() + IDLE_LIMIT);
         }

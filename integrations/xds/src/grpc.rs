@@ -128,9 +128,14 @@ impl Message {
             ..DiscoveryResponse::default()
         };
 
-        let length = own.encoded_len() + resources.iter().map(Bytes::len).sum::<usize>();
+        let own_length = own.encoded_len();
+        let length = own_length + resources.iter().map(Bytes::len).sum::<usize>();
         let length = u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes();
-        let head = [&[UNCOMPRESSED][..], &length, &own.encode_to_vec()].concat();
+
+        let mut head = Vec::with_capacity(1 + length.len() + own_length);
+        head.push(UNCOMPRESSED);
+        head.extend(length);
+        own.encode(&mut head).expect("a vector grows as needed");
 
         // `Buf::chunk` may be empty only at the end, so no part may be empty.
         Message([head.into()].into_iter().chain(resources).filter(|it| !it.is_empty()).collect())

@@ -152,6 +152,11 @@ impl<T> Session<T> {
         self.nonce > 0
     }
 
+    /// Whether any resource may have changed since it was last looked up.
+    pub fn is_any_due(&self) -> bool {
+        self.kinds.iter().any(|it| it.is_due)
+    }
+
     /// Whether a request of this kind has arrived.
     pub fn has_requested(&self, kind: Kind) -> bool {
         self.kinds[kind as usize].has_requested

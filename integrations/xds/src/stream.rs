@@ -223,6 +223,9 @@ impl Stream {
             // Subscribing comes before reading, so that no change is missed.
             if state.session.take_new_sources() || self.watching.is_none() {
                 self.subscribe(state);
+            } else if self.waiting.is_none() && !state.session.is_any_due() {
+                // This is the usual case after a response and after its acknowledgement.
+                return Ok(None);
             }
 
             let mut lacks = Lacks::default();

@@ -9,9 +9,6 @@ use model::Text;
 use rutter_core::{Changed, Subscription};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Up to this many keys, looking all resources up again costs less than recording which keys have changed.
-const FEW_KEYS: usize = 8;
-
 /// One subscription for each catalog that the stream reads.
 pub(super) struct Watching(Vec<Watched>);
 
@@ -40,11 +37,11 @@ impl Watching {
             let watches = Vec::from_iter(watches);
             let subscription = reader.subscribe(&watches);
 
-            if watches.len() > FEW_KEYS {
-                subscription.record();
-                // Discard the initial `Changed::Unknown`: the stream looks up all resources after subscribing anyway.
-                subscription.take_changed();
-            }
+            // A change of endpoints must not make the stream encode its listener and its cluster again.
+            subscription.record();
+            // Discard the initial `Changed::Unknown`: the stream looks up all resources after subscribing anyway.
+            subscription.take_changed();
+
             all.push(Watched { datacenter, subscription });
         }
         Watching(all)

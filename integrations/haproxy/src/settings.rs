@@ -16,18 +16,24 @@ pub const GROUPS: Key = Key::texts(
 );
 pub const DATACENTERS: Key = Key::texts_or(
     "datacenters",
-    "the datacenters whose apps are published, instead of the own one; an app is taken from the first in which it has a healthy task",
+    "the datacenters whose apps are published, instead of the agent's own datacenter; each app is taken from the first datacenter in which it has a healthy task",
     &[],
 );
-pub const CONFIG: Key =
-    Key::text_or("config", "the configuration file that is written", DEFAULT_CONFIG);
+pub const CONFIG: Key = Key::text_or(
+    "config",
+    "the path of the HAProxy configuration file that rutter writes",
+    DEFAULT_CONFIG,
+);
 pub const HEALTH_CHECK: Key = Key::truth(
     "health_check",
     "whether a task gets traffic only while its health checks succeed",
     true,
 );
-pub const ANY_ALIVE: Key =
-    Key::truth("any_alive", "whether one successful health check of several is enough", false);
+pub const ANY_ALIVE: Key = Key::truth(
+    "any_alive",
+    "whether a task with several health checks gets traffic while at least one check succeeds",
+    false,
+);
 pub const STRICT: Key = Key::truth(
     "strict",
     "whether a port is published only if its label `HAPROXY_{n}_ENABLED` is true",
@@ -44,7 +50,7 @@ pub const GROUP_HTTPS_BY_VHOST: Key = Key::truth(
 );
 pub const SSL_CERTS: Key = Key::texts_or(
     "ssl_certs",
-    "the certificates of port 443, each a file with its private key, or a directory",
+    "the certificates for port 443; each entry is a file that contains a certificate and its private key, or a directory of such files",
     &[DEFAULT_CERTIFICATE],
 );
 pub const KEEP_EMPTY: Key = Key::truth(
@@ -59,7 +65,7 @@ pub const CHECKS: Key = Key::truth(
 );
 pub const CHECK_HOST: Key = Key::truth(
     "check_host",
-    "whether HAProxy's checks have the app's first host in the header `Host`, instead of the task's address",
+    "whether HAProxy's checks send the app's first host name in the `Host` header, instead of the task's address",
     false,
 );
 pub const AUTH_ON_ALL: Key = Key::truth(
@@ -72,12 +78,20 @@ pub const ADMIN_ALLOW: Key = Key::texts_or(
     "the networks that may read the configuration and signal a reload on port 9090",
     &["127.0.0.0/8", "::1"],
 );
-pub const HTTP_BIND: Key = Key::text_or("http_bind", "the shared port for HTTP", "*:80");
-pub const HTTPS_BIND: Key = Key::text_or("https_bind", "the shared port for HTTPS", "*:443");
-pub const APPID_BIND: Key =
-    Key::text_or("appid_bind", "the port that routes by `X-Marathon-App-Id`", "*:9091");
-pub const ADMIN_BIND: Key =
-    Key::text_or("admin_bind", "the port of the statistics", "0.0.0.0:9090");
+pub const HTTP_BIND: Key =
+    Key::text_or("http_bind", "the address and port that all apps share for HTTP", "*:80");
+pub const HTTPS_BIND: Key =
+    Key::text_or("https_bind", "the address and port that all apps share for HTTPS", "*:443");
+pub const APPID_BIND: Key = Key::text_or(
+    "appid_bind",
+    "the address and port at which HAProxy routes requests by their `X-Marathon-App-Id` header",
+    "*:9091",
+);
+pub const ADMIN_BIND: Key = Key::text_or(
+    "admin_bind",
+    "the address and port at which HAProxy serves its statistics",
+    "0.0.0.0:9090",
+);
 pub const RUNTIME: Key = Key::text_or(
     "runtime",
     "how tasks change without a reload: `dynamic` servers, `slots`, or `none`",
@@ -85,7 +99,7 @@ pub const RUNTIME: Key = Key::text_or(
 );
 pub const MAXCONN: Key = Key::whole(
     "maxconn",
-    "the most connections; fewer if the limit of open files is low",
+    "the maximum number of concurrent connections; rutter lowers it if the limit of open files is too low",
     DEFAULT_MAXCONN,
     10,
     10_000_000,
@@ -97,27 +111,33 @@ pub const MIN_SERV_PORT_IP_PER_TASK: Key = Key::whole(
     0,
     65_535,
 );
-pub const MAX_SERV_PORT_IP_PER_TASK: Key =
-    Key::whole("max_serv_port_ip_per_task", "the last of them", 10_100, 0, 65_535);
+pub const MAX_SERV_PORT_IP_PER_TASK: Key = Key::whole(
+    "max_serv_port_ip_per_task",
+    "the last port of the range that begins at `min_serv_port_ip_per_task`",
+    10_100,
+    0,
+    65_535,
+);
 pub const TEMPLATES: Key = Key::text_or(
     "templates",
     "a directory with files such as `HAPROXY_HEAD`, which replace the built-in templates",
     "",
 );
-pub const PROGRAM: Key = Key::text_or("program", "the HAProxy program", "haproxy");
+pub const PROGRAM: Key =
+    Key::text_or("program", "the name or path of the HAProxy program", "haproxy");
 pub const START: Key = Key::truth(
     "start",
-    "whether HAProxy is started if none runs with this configuration file",
+    "whether rutter starts HAProxy if it is not already running with this configuration file",
     true,
 );
 pub const RUN_DIR: Key = Key::text_or(
     "run_dir",
-    "the directory for HAProxy's sockets and process id; by default one for this file in `/run/rutter`",
+    "the directory for HAProxy's sockets and process id; by default, each configuration file gets its own directory in `/run/rutter`",
     "",
 );
 pub const HARD_STOP_AFTER: Key = Key::duration(
     "hard_stop_after",
-    "how long connections may live on after a reload",
+    "how long an old HAProxy worker may keep its connections open after a reload",
     Duration::from_secs(600),
     Duration::from_secs(1),
     Duration::from_secs(86_400),

@@ -173,6 +173,9 @@ impl Caller {
         self.put(&format!("/v1/agent/token/{of}"), &json!({ "Token": token.secret })).map(drop)
     }
 
+    /// Writes a node with one instance to the catalog.
+    ///
+    /// Do not name the node of a running agent, such as the server's `n1`: its real address may return at any time.
     fn register(&self, node: &str, service: &str, address: &str) -> Result<()> {
         let instance = json!({ "Service": service, "Port": 80 });
         let body = json!({ "Node": node, "Address": address, "Service": instance });

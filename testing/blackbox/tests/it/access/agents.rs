@@ -22,7 +22,7 @@ fn agents_enforce_acls_and_follow_their_down_policy() -> Result<()> {
     let strict =
         start(&client("strict", r#"enabled = true down_policy = "deny" token_ttl = "1s""#))?;
     let lax = start(&client("lax", r#"enabled = true down_policy = "allow" token_ttl = "1s""#))?;
-    root.register("n1", "web", "10.0.0.1")?;
+    root.register("m1", "web", "10.0.0.1")?;
     let app = root.issue("app", &finds("web"))?;
     for agent in [&plain, &strict, &lax] {
         ensure!(app.at(agent).get("/v1/health/service/web")?.text().contains("10.0.0.1"));
@@ -36,7 +36,7 @@ fn agents_enforce_acls_and_follow_their_down_policy() -> Result<()> {
             .expect_status(403)?;
     }
     let db = root.issue("db", r#"service "db" { policy = "write" }"#)?.at(&plain);
-    let take_over = json!([{ "Service": { "Verb": "set", "Node": "n1", "Service": { "ID": "web", "Service": "db" } } }]);
+    let take_over = json!([{ "Service": { "Verb": "set", "Node": "m1", "Service": { "ID": "web", "Service": "db" } } }]);
     db.refused("PUT", "/v1/txn", &take_over, 409, "'service:write' on \\\"web\\\"")?;
     root.revoke(&db)?;
     eventually("the deletion to reach the agent", || {

@@ -69,7 +69,7 @@ fn an_id_that_the_agent_does_not_have_is_not_found_with_any_token() -> Result<()
 fn a_blocking_query_follows_the_permissions_of_its_token() -> Result<()> {
     let server = start(&protected(Launch::dev(), ""))?;
     let root = Caller::new(&server, ROOT);
-    root.register("n1", "web", "10.0.0.1")?;
+    root.register("m1", "web", "10.0.0.1")?;
     let app = root.issue("app", &finds("db"))?;
     let path = "/v1/health/service/web";
     let shown = while_waiting(&root, &app, path, || root.change(&app, &finds("web")))?;

@@ -31,7 +31,7 @@ fn commands_say_that_a_token_may_not_see_everything() -> Result<()> {
 fn dns_has_the_same_error_for_hidden_and_absent_names() -> Result<()> {
     let server = start(&protected(Launch::durable(), ""))?;
     let agent = start(&Launch::client_of(&server, "a"))?;
-    Caller::new(&server, ROOT).register("n1", "web", "10.0.0.1")?;
+    Caller::new(&server, ROOT).register("m1", "web", "10.0.0.1")?;
     for dns in [server.dns, agent.dns] {
         for name in ["web.service.consul", "absent.service.consul", "n1.node.consul"] {
             let host = format!("@{}", dns.ip());

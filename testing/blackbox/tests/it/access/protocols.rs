@@ -35,8 +35,8 @@ fn has_diagnostic(root: &Caller, words: &str) -> Result<()> {
 fn dns_has_the_permissions_of_its_token_or_else_of_the_default_one() -> Result<()> {
     let server = start(&protected(Launch::dev(), ""))?;
     let root = Caller::new(&server, ROOT);
-    root.register("n1", "web", "10.0.0.1")?;
-    root.register("n1", "db", "10.0.0.1")?;
+    root.register("m1", "web", "10.0.0.1")?;
+    root.register("m1", "db", "10.0.0.1")?;
     let is_served = |web: bool, db: bool| {
         let addresses = |is| if is { &["10.0.0.1"][..] } else { &[] };
         resolves(&server, "web", addresses(web))
@@ -79,8 +79,8 @@ fn a_template_shows_what_its_token_may_read_and_stays_when_that_is_deleted() -> 
         &launch.args(&["-hcl", &format!("sink \"template\" \"t\" {{ {keys} token = {LATER:?} }}")]),
     )?;
     let root = Caller::new(&server, ROOT);
-    root.register("n1", "web", "10.0.0.1")?;
-    root.register("n1", "db", "10.0.0.1")?;
+    root.register("m1", "web", "10.0.0.1")?;
+    root.register("m1", "db", "10.0.0.1")?;
     has_diagnostic(&root, "token does not exist")?;
     let token = root.issue_with("sink", &finds("web"), json!({ "SecretID": LATER }))?;
     comes_to(&file, |text| text == "web ")?;
@@ -102,7 +102,7 @@ fn haproxy_routes_only_what_the_default_token_may_read() -> Result<()> {
             let instance = json!({ "Service": service, "Port": 80, "Meta": meta });
             root.put(
                 "/v1/catalog/register",
-                &json!({ "Node": "n1", "Address": "127.0.0.1", "Service": instance }),
+                &json!({ "Node": "m1", "Address": "127.0.0.1", "Service": instance }),
             )?;
         }
         has_diagnostic(&root, "token may read no instance")?;
@@ -161,13 +161,13 @@ fn cloud_map_hides_the_services_that_a_token_may_not_read() -> Result<()> {
     let namespace = api.namespace("Http", "shop")?;
     let db = api.service(&namespace, "db", json!({}))?;
     api.register(&db, "i1", json!({ "AWS_INSTANCE_IPV4": "10.0.0.9" }))?;
-    root.register("n1", "web", "10.0.0.1")?;
-    root.register("n2", "web", "10.0.0.2")?;
+    root.register("m1", "web", "10.0.0.1")?;
+    root.register("m2", "web", "10.0.0.2")?;
     let of_web = json!({ "NamespaceName": "consul", "ServiceName": "web" });
     ensure!(api.call("DiscoverInstances", of_web.clone())?.to_string().contains("10.0.0.2"));
     root.assign(
         "default",
-        &root.issue("web", &(finds("web") + r#"node "n2" { policy = "deny" }"#))?,
+        &root.issue("web", &(finds("web") + r#"node "m2" { policy = "deny" }"#))?,
     )?;
     let found = api.call("DiscoverInstances", of_web)?.to_string();
     ensure!(found.contains("10.0.0.1") && !found.contains("10.0.0.2"), "{found}");

@@ -48,16 +48,16 @@ fn instances_and_the_rate_of_writes_are_limited() -> Result<()> {
     let root = Caller::new(&server, ROOT);
     let app = root
         .issue("app", &format!(r#"{ALL} quota "i" {{ service_prefix = "a-" instances = 2 }}"#))?;
-    app.register("n1", "a-1", "10.0.0.1")?;
+    app.register("m1", "a-1", "10.0.0.1")?;
     app.put("/v1/agent/service/register", &json!({ "Name": "a-2" }))?;
     let full = r#"quota "i" allows 2 instances of services that begin with "a-""#;
     app.refused("PUT", "/v1/agent/service/register", &json!({ "Name": "A-3" }), 403, full)?;
     ensure!(
-        app.register("n2", "a-1", "10.0.0.2")
+        app.register("m2", "a-1", "10.0.0.2")
             .is_err_and(|error| format!("{error:#}").contains(full))
     );
     app.put("/v1/agent/service/register", &json!({ "Name": "a-2", "Port": 1 }))?;
-    app.register("n1", "b", "10.0.0.1")?;
+    app.register("m1", "b", "10.0.0.1")?;
 
     let slow = root.issue("slow", &format!(r#"{ALL} quota "r" {{ writes_per_second = 1 }}"#))?;
     slow.put("/v1/kv/a", &json!("v"))?;

@@ -15,7 +15,7 @@ fn a_token_cannot_replace_the_rows_of_another_service() -> Result<()> {
     let check = |id: &str| json!({ "CheckID": id, "Name": id, "TTL": "1m" });
     root.put("/v1/agent/service/register", &json!({ "Name": "db", "Check": check("db-ttl") }))?;
     let on_node = |mut body: Value| {
-        body["Node"] = json!("n1");
+        body["Node"] = json!("m1");
         body["Address"] = json!("10.0.0.1");
         body
     };
@@ -51,8 +51,8 @@ fn a_token_cannot_replace_the_rows_of_another_service() -> Result<()> {
             "service:write",
         ),
         (catalog, on_node(json!({ "Check": { "CheckID": "of-node" } })), "node:write"),
-        (catalog, json!({ "Node": "n1", "Address": "10.6.6.6" }), "node:write"),
-        ("/v1/catalog/deregister", json!({ "Node": "n1", "ServiceID": "db" }), "node:write"),
+        (catalog, json!({ "Node": "m1", "Address": "10.6.6.6" }), "node:write"),
+        ("/v1/catalog/deregister", json!({ "Node": "m1", "ServiceID": "db" }), "node:write"),
         (
             "/v1/config",
             json!({ "Kind": "service-intentions", "Name": "web", "Sources": [{ "Name": "a", "Action": "allow" }] }),
@@ -63,7 +63,7 @@ fn a_token_cannot_replace_the_rows_of_another_service() -> Result<()> {
         let words = format!("token with AccessorID '{}' lacks permission '{right}'", web.accessor);
         web.refused("PUT", path, &body, 403, &words)?;
     }
-    web.put("/v1/catalog/deregister", &json!({ "Node": "n1", "ServiceID": "web" })).map(drop)
+    web.put("/v1/catalog/deregister", &json!({ "Node": "m1", "ServiceID": "web" })).map(drop)
 }
 
 #[test]
@@ -88,10 +88,10 @@ fn lists_of_keys_need_the_right_to_list_where_that_is_enabled() -> Result<()> {
 fn the_deciding_rule_is_named_only_to_those_who_may_read_acls() -> Result<()> {
     let server = start(&protected(Launch::dev(), ""))?;
     let root = Caller::new(&server, ROOT);
-    root.register("n1", "web", "10.0.0.1")?;
-    root.register("n2", "web", "10.0.0.2")?;
+    root.register("m1", "web", "10.0.0.1")?;
+    root.register("m2", "web", "10.0.0.2")?;
     let rules = format!(
-        r#"{} service "db" {{ policy = "deny" }} node "n2" {{ policy = "deny" }}"#,
+        r#"{} service "db" {{ policy = "deny" }} node "m2" {{ policy = "deny" }}"#,
         finds("web")
     );
     let app = root.issue("app", &rules)?;
@@ -121,13 +121,13 @@ fn the_deciding_rule_is_named_only_to_those_who_may_read_acls() -> Result<()> {
     ensure!(denied.code == 1 && denied.err.contains(rule), "{denied:?}");
     let explained = operator.output(&["why", &token, "web"])?;
     for line in [
-        r#"withheld: this token lacks node:read: policy "app" has the rule node "n2" { policy = "deny" }"#,
+        r#"withheld: this token lacks node:read: policy "app" has the rule node "m2" { policy = "deny" }"#,
         "withheld: the token of DNS lacks service:read: no rule of the token matches",
     ] {
         ensure!(explained.contains(line), "{explained}");
     }
     let own = Cli::of(server.http).output(&["why", &token, "web"])?;
-    ensure!(own.contains("the token of DNS lacks service:read\n") && !own.contains("n2"), "{own}");
+    ensure!(own.contains("the token of DNS lacks service:read\n") && !own.contains("m2"), "{own}");
     let anonymous = server.client().get("/v1/kv/a")?.expect_status(403)?;
     ensure!(
         anonymous

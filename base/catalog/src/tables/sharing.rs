@@ -4,9 +4,10 @@
 //! same id, name and settings on all its nodes.
 
 use super::Before;
+use super::sorted::SortKey;
 use crate::state::State;
 use crate::{CheckKey, ServiceKey};
-use model::{Check, Instance, Row};
+use model::{Check, Instance, Row, Tenant};
 use std::sync::Arc;
 
 /// How many instances of a service are searched for one with the same details or the same app.
@@ -22,10 +23,25 @@ impl State {
         if instance.locality.is_some() {
             // The first sibling may be in another zone.
             siblings().for_each(|row| instance.details.share(&row.details));
+
+            if instance.details.unshared().is_some() {
+                self.share_with_neighbours(service.tenant, instance);
+            }
         }
         if instance.app().is_some() {
             // The first siblings may be of another source, or of another version of the app.
             let _ = siblings().filter_map(|row| row.app()).any(|known| instance.share_app(known));
+        }
+    }
+
+    /// Lets the first instance of a service in its zone share with other services of the same node. Those of an
+    /// orchestrator mostly have the same few zones, ports and keys of metadata.
+    fn share_with_neighbours(&self, tenant: Tenant, instance: &mut Instance) {
+        let node = instance.node.clone();
+        let neighbours = self.instances.from(tenant, SortKey([node.as_str(), "", ""]));
+
+        for neighbour in neighbours.take(SIBLINGS) {
+            instance.share(neighbour);
         }
     }
 
@@ -81,10 +97,11 @@ fn share_instance(check: &mut Check, instance: &Instance) {
 
 #[cfg(test)]
 mod tests {
+    use crate::Command;
     use crate::format::{read_snapshot, write_snapshot};
     use crate::state::State;
     use crate::tables::rig::{Rig, put_check, put_instance, put_node};
-    use model::Tenant;
+    use model::{Locality, Tenant};
     use std::collections::BTreeSet;
 
     /// The number of allocations for the names of nodes, the names of services and the ids of checks.
@@ -99,6 +116,23 @@ mod tests {
                 texts.into_iter().map(std::ptr::from_ref).collect::<BTreeSet<_>>().len()
             },
         )
+    }
+
+    #[test]
+    fn different_services_of_a_node_share_equal_localities() {
+        let mut rig = Rig::new();
+        rig.does(put_node("n1", 0, "10.0.0.1"));
+        for (service, zone) in [("db", "a"), ("shop", "b"), ("web", "a")] {
+            let mut command = put_instance("n1", service, service);
+            let Command::PutInstance(instance) = &mut command else { panic!("{command:?}") };
+            let locality = Locality { availability_zone: zone.into(), ..Locality::default() };
+            instance.locality = Some(Box::new(locality));
+            rig.does(command);
+        }
+
+        let instances = rig.view.state().instances.of(Tenant::DEFAULT);
+        let details = BTreeSet::from_iter(instances.map(|it| std::ptr::from_ref(&*it.details)));
+        assert_eq!(details.len(), 2);
     }
 
     #[test]

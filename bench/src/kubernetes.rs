@@ -19,6 +19,9 @@ const WRITERS: u32 = 16;
 const CHANGES: u32 = 400;
 const LIMIT: Duration = Duration::from_secs(120);
 
+/// The time after a change in which the server's work still counts for it.
+const AFTERMATH: Duration = Duration::from_millis(50);
+
 /// Runs the benchmark.
 pub fn run() -> Result<()> {
     let cluster = ControlPlane::start()?;
@@ -87,34 +90,71 @@ fn until_read(server: &Server) -> Result<()> {
     Ok(())
 }
 
-/// Makes one Pod after the other not ready. The API server sends the event while it responds to the write.
+/// What one change has taken.
+struct Change {
+    /// From the API server's response to DNS.
+    delay_ms: f64,
+    /// All CPU time of the server during the change.
+    cpu_ms: f64,
+    /// The same for an equally long period, with as many DNS queries but without a change.
+    control_ms: f64,
+}
+
+/// Makes one Pod after the other not ready.
 fn changes(cluster: &ControlPlane, server: &Server) -> Result<()> {
-    let resolver = Resolver::of(server)?;
-    let mut times = Vec::new();
-    let mut costs = Vec::new();
-    let first = exact_seconds(server.pid())?;
-    for number in 0..CHANGES {
-        let before = exact_seconds(server.pid())?;
-        cluster.put(&path_of("endpointslices", "default"), &pods(number, false))?;
-        let began = Instant::now();
-        while resolver.addresses(&format!("service-{number}-default"))? == PODS {
-            ensure!(began.elapsed() < LIMIT, "a change did not arrive");
-            sleep(Duration::from_millis(1));
-        }
-        times.push(began.elapsed().as_secs_f64() * 1e3);
-        sleep(Duration::from_millis(100));
-        costs.push((exact_seconds(server.pid())? - before) * 1e3);
-    }
-    times.sort_by(f64::total_cmp);
-    let slow = times[times.len() * 99 / 100];
-    let mean = (exact_seconds(server.pid())? - first) * 1e3 / f64::from(CHANGES);
-    println!(
-        "  ms from the write to DNS: 99th percentile {slow:.1}; {}",
-        Spread::of(times).show(1)
-    );
-    println!(
-        "  CPU ms of a change, with the queries: {}; the mean {mean:.2}",
-        Spread::of(costs).show(2)
-    );
+    let all = (0..CHANGES).map(|number| change(cluster, server, number));
+    let mut all = all.collect::<Result<Vec<_>>>()?;
+
+    all.sort_by(|one, other| one.delay_ms.total_cmp(&other.delay_ms));
+    let slow = all[all.len() * 99 / 100].delay_ms;
+    println!("  ms from the write to DNS, 99th percentile: {slow:.1}");
+
+    let print = |what: &str, figure: fn(&Change) -> f64| {
+        let mean = all.iter().map(figure).sum::<f64>() / f64::from(CHANGES);
+        let spread = Spread::of(all.iter().map(figure));
+        println!("  CPU ms {what}: {}; the mean {mean:.2}", spread.show(2));
+    };
+    print("of a change with its queries and idle time", |it| it.cpu_ms);
+    print("of the change alone", |it| it.cpu_ms - it.control_ms);
     Ok(())
+}
+
+fn change(cluster: &ControlPlane, server: &Server, number: u32) -> Result<Change> {
+    let resolver = Resolver::of(server)?;
+    let served = || {
+        sleep(Duration::from_millis(1));
+        resolver.addresses(&format!("service-{number}-default"))
+    };
+
+    // The first query makes DNS build the service's rows, which the change must then update.
+    ensure!(served()? == PODS, "a Pod is missing before its change");
+    sleep(AFTERMATH);
+
+    let before = exact_seconds(server.pid())?;
+    let began = Instant::now();
+    cluster.put(&path_of("endpointslices", "default"), &pods(number, false))?;
+
+    // The API server sends the event while it responds to the write.
+    let written = Instant::now();
+    let mut queries = 1;
+    while served()? == PODS {
+        ensure!(written.elapsed() < LIMIT, "a change did not arrive");
+        queries += 1;
+    }
+    let delay = written.elapsed();
+    sleep(AFTERMATH);
+    let between = exact_seconds(server.pid())?;
+
+    let control_ends = Instant::now() + began.elapsed();
+    for _ in 0..queries {
+        served()?;
+    }
+    sleep(control_ends.saturating_duration_since(Instant::now()));
+    let after = exact_seconds(server.pid())?;
+
+    Ok(Change {
+        delay_ms: delay.as_secs_f64() * 1e3,
+        cpu_ms: (between - before) * 1e3,
+        control_ms: (after - between) * 1e3,
+    })
 }

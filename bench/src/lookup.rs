@@ -1,6 +1,6 @@
 //! Single DNS queries, for benchmarks that wait for an answer instead of counting answers.
 
-use std::net::UdpSocket;
+use std::net::{Ipv4Addr, UdpSocket};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -10,6 +10,7 @@ use crate::queries::question;
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 const TYPE_A: u16 = 1;
+const TYPE_PTR: u16 = 12;
 
 /// A socket that queries one server.
 pub struct Resolver(UdpSocket);
@@ -24,11 +25,21 @@ impl Resolver {
 
     /// The number of A records in the response for a service.
     pub fn addresses(&self, service: &str) -> Result<u32> {
-        let labels = [service, "service", "consul"].map(str::to_owned);
-        self.0.send(&question(1, &labels, TYPE_A))?;
+        self.count_records(&format!("{service}.service.consul"), TYPE_A)
+    }
+
+    /// The number of PTR records in the response for an address.
+    pub fn names(&self, address: Ipv4Addr) -> Result<u32> {
+        let reversed = Ipv4Addr::from_bits(address.to_bits().swap_bytes());
+        self.count_records(&format!("{reversed}.in-addr.arpa"), TYPE_PTR)
+    }
+
+    fn count_records(&self, name: &str, record_type: u16) -> Result<u32> {
+        let labels = Vec::from_iter(name.split('.').map(str::to_owned));
+        self.0.send(&question(1, &labels, record_type))?;
 
         let mut response = [0; 1232];
-        self.0.recv(&mut response).with_context(|| format!("query for {service}"))?;
+        self.0.recv(&mut response).with_context(|| format!("query for {name}"))?;
         Ok(u16::from_be_bytes([response[6], response[7]]).into())
     }
 }

@@ -37,6 +37,7 @@ mod mesos_dns;
 mod metrics;
 mod packets;
 mod pages;
+mod pauses;
 mod peers;
 mod process;
 mod queries;
@@ -92,6 +93,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "tls", run: tls::run, seconds: 120, needs: &[NGINX] },
     Bench { name: "datacenters", run: datacenters::run, seconds: 60, needs: &[] },
     Bench { name: "memory", run: memory::run, seconds: 240, needs: &[] },
+    Bench { name: "pauses", run: pauses::run, seconds: 180, needs: &[] },
     Bench { name: "idle", run: idle::run, seconds: 100, needs: &[ETCD] },
     Bench { name: "waiters", run: waiters::run, seconds: 120, needs: &[] },
     Bench { name: "streams", run: streams::run, seconds: 30, needs: &[] },

@@ -50,6 +50,20 @@ fn agent_of(server: &Server, name: &str, blocks: &str) -> Launch {
     Launch::client_of(server, name).hcl(blocks)
 }
 
+/// The rows that a client agent has on its disk, as text: its journal and its last save.
+fn held_on_disk(launch: &Launch) -> Result<String> {
+    let data = launch.dir().join("data");
+
+    // A save replaces `held` and then removes the journal, so reading the journal first misses no row.
+    let mut bytes = match std::fs::read(data.join("held-changes")) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
+        journal => journal?,
+    };
+    bytes.extend(std::fs::read(data.join("held"))?);
+
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
 /// A client with a token.
 #[derive(Clone)]
 struct Caller {

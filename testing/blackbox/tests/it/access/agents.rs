@@ -1,6 +1,6 @@
 //! Client agents enforce the servers' ACLs, also without a configuration of their own and without a server.
 
-use super::{Caller, ROOT, agent_of, finds, protected, start};
+use super::{Caller, ROOT, agent_of, finds, held_on_disk, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::expect::resolves;
@@ -67,7 +67,7 @@ fn agents_enforce_acls_and_follow_their_down_policy() -> Result<()> {
     rescue.ok("GET", "/v1/agent/self", &Value::Null)?;
     ensure!(rescue.get(STALE)?.json()? == json!([]));
     let data = kept.dir().join("data");
-    let held = String::from_utf8_lossy(&std::fs::read(data.join("held"))?).into_owned();
+    let held = held_on_disk(&kept)?;
     ensure!(held.contains("10.0.0.1") && !held.contains(ROOT) && !held.contains(&app.secret));
     ensure!(std::fs::metadata(data.join("acl-tokens.json"))?.permissions().mode() & 0o777 == 0o600);
     Ok(())

@@ -1,6 +1,6 @@
 //! Servers check their client agents: what an agent receives, and with which token it writes.
 
-use super::{Caller, ROOT, agent_of, finds, protected, start};
+use super::{Caller, ROOT, agent_of, finds, held_on_disk, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::findings::Finding;
@@ -32,8 +32,7 @@ fn a_full_replica_holds_only_what_the_tokens_of_its_clients_may_read() -> Result
     app.at(&agent).sees("/v1/kv/?recurse", "app/a")?;
     agent.stop()?;
 
-    let held = std::fs::read(launch.dir().join("data/held"))?;
-    let held = String::from_utf8_lossy(&held);
+    let held = held_on_disk(&launch)?;
     ensure!(held.contains("readable-value"));
     for text in ["private-", "global-management", ROOT, &app.secret, &other.secret] {
         ensure!(!held.contains(text), "the agent has {text}");

@@ -80,8 +80,10 @@ fn a_drain_waits_for_a_refused_client_and_one_without_permission_is_named() -> R
         ensure!(drained.code != 0, "{drained:?}");
         contains(&drained.err, &["shop at", "the token does not exist"])
     })?;
-    let why = after_an_attempt(&["why", "web"])?.out;
-    contains(&why, &["shop at", "anonymous at", "needs service:read"])?;
+    eventually("an explanation that names both clients", || {
+        let why = after_an_attempt(&["why", "web"])?.out;
+        contains(&why, &["shop at", "anonymous at", "needs service:read"])
+    })?;
 
     put(&server, "acl/token", &token)?;
     let mut returned = connect()?;

@@ -187,6 +187,12 @@ class Editor {
   state = { known: { tokens: [], policies: [], roles: [], datacenter: "" } };
   isRevealed = false;
   isSaved = false;
+  /**
+   * The indexes of the versions that this editor has overwritten, until a read returns another version. They are not
+   * compared by order, because the indexes of a rebuilt cluster begin again.
+   * @type {Set<number | undefined>}
+   */
+  overwritten = new Set();
 
   constructor(/** @type {string} */ kind, /** @type {string} */ id) {
     this.kind = kind;
@@ -203,8 +209,16 @@ class Editor {
     return Object.assign({}, ...this.form.map((field) => field.value()));
   }
 
+  /** Takes the result of a read, which may be older than the last write. */
+  receive(/** @type {Ui.AclObject | null | undefined} */ found, /** @type {Ui.AclLists} */ known) {
+    if (found && this.overwritten.has(found.ModifyIndex)) return this.setLatest(this.latest, known);
+
+    this.overwritten.clear();
+    this.setLatest(found, known);
+  }
+
   /** Takes the present state. An edited form stays. */
-  receive(/** @type {Ui.AclObject | null | undefined} */ latest, /** @type {Ui.AclLists} */ known) {
+  setLatest(/** @type {Ui.AclObject | null | undefined} */ latest, /** @type {Ui.AclLists} */ known) {
     const { base, unedited } = this.state;
     this.state = { ...this.state, latest, known };
     if (latest && (!base || (latest.ModifyIndex !== base.ModifyIndex && JSON.stringify(this.value) === unedited)))
@@ -318,6 +332,17 @@ class Editor {
 
   save() {
     const { word, id, value, latest } = this;
+    // The next action must start from the saved version, even if no read has returned it yet.
+    const showSaved = (/** @type {string} */ response) => {
+      /** @type {Ui.AclObject} */
+      const saved = JSON.parse(response);
+      if (saved.ModifyIndex !== latest.ModifyIndex) this.overwritten.add(latest.ModifyIndex);
+
+      this.state.unedited = JSON.stringify(value);
+      this.isSaved = true;
+      this.setLatest(saved, this.state.known);
+    };
+
     propose({
       title: id ? `Change the ${word} ${short(nameOf(latest))}` : `Create a ${word}`,
       effects: [
@@ -330,12 +355,7 @@ class Editor {
       details: word === "policy" && comparison(latest.Rules ?? "", value.Rules),
       verb: id ? "Save" : "Create",
       requests: () => [{ method: "PUT", target: url(id ? `acl/${word}/` : `acl/${word}`, id), json: value }],
-      done: id
-        ? () => {
-            this.state.unedited = JSON.stringify(value);
-            this.isSaved = true;
-          }
-        : this.follow,
+      done: id ? showSaved : this.follow,
     });
   }
 

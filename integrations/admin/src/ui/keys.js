@@ -5,7 +5,7 @@
 import { propose } from "./actions.js";
 import { datacenter, read, tab, url } from "./api.js";
 import { codeArea, comparison } from "./code.js";
-import { badge, button, copier, counted, h, muted, notice, short, update } from "./dom.js";
+import { badge, copier, counted, h, muted, notice, short, update } from "./dom.js";
 import { crumbs } from "./folder.js";
 import { formatted, jsonError, looksLikeJson } from "./json.js";
 import { timeline } from "./timeline.js";
@@ -73,6 +73,11 @@ class Editor {
   latest;
   /** @type {Version | undefined} The version that the text was begun from. */
   base;
+  /**
+   * Whether the key has yet to be read after a write. The response to a write has no index, so a further write must
+   * wait for that read.
+   */
+  isOutdated = false;
 
   constructor(/** @type {string} */ name) {
     this.name = name;
@@ -121,6 +126,10 @@ class Editor {
 
   /** Takes the key's present version. An edited text stays, unless it is that version. */
   receive(/** @type {Version} */ latest) {
+    // What was typed since a save continues the saved version, and is not in conflict with it.
+    if (this.isOutdated && latest.index > 0 && latest.text === this.base?.text) this.base = latest;
+    this.isOutdated = false;
+
     this.latest = latest;
     if (!this.isEdited || (latest.text === this.area.value && latest.index > 0)) this.reset();
     this.remember(this.outcome);
@@ -136,7 +145,7 @@ class Editor {
     const { latest, base, jsonError: error } = this;
     this.code.show(error ? error.line : 0);
     if (!latest || !base) return;
-    const hasConflict = latest.index !== base.index;
+    const hasConflict = !this.isOutdated && latest.index !== base.index;
     const theirs = latest.index
       ? [
           "Someone else has changed this key since you began. Your text is kept and not saved. Their change:",
@@ -162,9 +171,16 @@ class Editor {
         copier("value", this.area.value),
       ),
     );
+
+    // With `disabled`, a button would lose the focus that its dialog has just returned to it.
+    const writes = { type: "button", "aria-disabled": this.isOutdated && "true" };
     update(
       this.buttons,
-      button(hasConflict ? "Overwrite their change…" : "Save…", () => this.save(latest, base.form), "primary"),
+      h(
+        "button",
+        { ...writes, class: "primary", onclick: () => this.save(latest, base.form) },
+        hasConflict ? "Overwrite their change…" : "Save…",
+      ),
       error === null && h("button", { type: "button", key: "format", onclick: () => this.format() }, "Format JSON"),
       this.isEdited &&
         h(
@@ -180,16 +196,14 @@ class Editor {
           "Discard my text",
         ),
       latest.index > 0 &&
-        h(
-          "button",
-          { type: "button", key: "delete", class: "danger end", onclick: () => this.remove(latest) },
-          "Delete…",
-        ),
+        h("button", { ...writes, key: "delete", class: "danger end", onclick: () => this.remove(latest) }, "Delete…"),
     );
   }
 
   /** @type {(latest: Version, form: Version["form"]) => void} */
   save(latest, form) {
+    if (this.isOutdated) return;
+
     const text = this.area.value;
     const error = this.jsonError;
     let bytes;
@@ -214,6 +228,7 @@ class Editor {
         { method: "PUT", target: url("kv/", this.name, { cas: latest.index, flags: latest.flags }), bytes },
       ],
       done: (response) => {
+        this.isOutdated = true;
         if (response === "true") this.base = { ...latest, text, form };
         this.remember(
           response === "true"
@@ -226,6 +241,8 @@ class Editor {
 
   /** @type {(latest: Version) => void} */
   remove(latest) {
+    if (this.isOutdated) return;
+
     propose({
       title: `Delete ${short(this.name)}`,
       effects: [
@@ -235,12 +252,14 @@ class Editor {
       details: comparison(latest.text, ""),
       verb: "Delete",
       requests: () => [{ method: "DELETE", target: url("kv/", this.name, { cas: latest.index }) }],
-      done: (response) =>
+      done: (response) => {
+        this.isOutdated = true;
         this.remember(
           response === "true"
             ? succeeded("Deleted.")
             : failed("The key was not deleted, because it has changed meanwhile."),
-        ),
+        );
+      },
     });
   }
 }
@@ -253,7 +272,8 @@ export function key(name) {
   const refresh = async (isFirst, signal) => {
     if (!isFirst && !(await changes.next(false, signal))) return;
     if (isFirst) await changes.next(true, signal);
-    const { data, text } = await read("kv/", name, {}, signal);
+    // A stale read could return the version that the editor has just overwritten.
+    const { data, text } = await read("kv/", name, { stale: !editor.isOutdated }, signal);
     editor.receive(version(/** @type {Api.KeyEntry[] | null} */ (data)?.[0], text));
   };
   return {

@@ -82,6 +82,7 @@ module.exports = {
     await seesAsText(page, page, ["version", "name", "notes"]);
     const shown = await page.getByRole("main").innerText();
     assert.deepEqual([/the disk is full/g, /\bwithheld\b/g, /Datacenter\s+dc1/g].map((it) => shown.match(it)?.length), [1, 3, 1], shown);
+    await sees(page.getByRole("banner"), "Datacenter dc1");
     assert.match(await page.getByRole("banner").innerText(), /rutter\s+\d+\.\d+\.\d+.*Datacenter dc1/s);
     await tab(page, "Metadata");
     await seesAsText(page, page, ["key", "value", "wan"]);

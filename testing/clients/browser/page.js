@@ -9,7 +9,7 @@
 const assert = require("assert");
 // @ts-ignore: the packages are not installed for the type check.
 const { chromium } = require("playwright-core");
-const { MARKUP: markup, act, api, enter, isAccessible, opened, origin, passing, picture, press, register, sees, server, tab } = require("./steps.js");
+const { MARKUP: markup, act, api, enter, isAccessible, opened, origin, passing, picture, press, register, sees, seesSaved, server, tab } = require("./steps.js");
 
 /** @typedef {any} Page */
 
@@ -70,6 +70,8 @@ const CHAPTERS = {
     await sees(await one(), "7 if passing");
     await act(page, await one(), "Drain…", "1 instance of web will still be served", "Drain");
     await sees(await one(), "it is draining");
+    // The next dialog counts the rows, which are read separately from the details.
+    await sees(page.locator("tr.instance"), "withheld");
     await act(page, await two(), "Maintenance…", "No instance of web will be served any more", "Begin maintenance");
     await sees(await two(), "it is in maintenance");
     assert.equal(await passing("web"), 0);
@@ -102,7 +104,7 @@ const CHAPTERS = {
     await sees(page, "This key does not exist");
     await value.fill("größe = 1");
     await act(page, page, "Save…", "+ größe = 1", "Save");
-    await sees(page, "Saved.");
+    await seesSaved(page);
     const key = `kv/${encodeURIComponent("app/a b?c#d%")}`;
     assert.equal(await api("GET", `${key}?raw`), Buffer.from("größe = 1").toString("latin1"));
 
@@ -127,7 +129,7 @@ const CHAPTERS = {
       await act(page, page, "Save…", "The value will have", "Save");
       assert.equal(await api("GET", `kv/app/${name}?raw`), after);
     }
-    await sees(page, "Saved.");
+    await seesSaved(page);
     await sees(page, /key app\/binary changed/);
     await act(page, page, "Delete…", "cannot be restored", "Delete");
     await sees(page, "This key does not exist");
@@ -157,7 +159,7 @@ const CHAPTERS = {
     await sees(dialog, "Nothing was changed");
     await enter(page, dialog, (await issue()).SecretID);
     await press(dialog, "Save");
-    await sees(page, "Saved.");
+    await seesSaved(page);
     assert.equal(await api("GET", "kv/motd?raw"), "typed before the restart");
     await register("secret", 1, "passing");
     for (const [section, text] of [["Services", "No service to show"], ["History", "motd"]]) {

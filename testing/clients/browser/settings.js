@@ -2,7 +2,7 @@
 "use strict";
 
 const assert = require("assert");
-const { MARKUP, act, api, copied, enter, isAccessible, origin, picture, press, sees, seesAsText } = require("./steps.js");
+const { MARKUP, act, api, copied, enter, isAccessible, origin, picture, press, sees, seesAsText, seesSaved } = require("./steps.js");
 
 /** @typedef {any} Page */
 
@@ -40,6 +40,7 @@ module.exports = {
     assert.equal(await api("GET", "kv/limits?raw"), '{\n  "a": 1,\n}');
     await api("PUT", "kv/ini", `[section]\n${"a = 1\n".repeat(20_000)}`);
     await page.goto(`${origin}/ui/#/keys/ini`);
+    await sees(page.getByRole("heading"), "ini");
     await sees(page, "flags 0");
     assert.doesNotMatch(await page.getByRole("main").innerText(), /JSON/);
     await value.evaluate((/** @type {Element} */ area) => void (area.scrollTop = area.scrollHeight));
@@ -118,7 +119,7 @@ module.exports = {
     await api("PUT", `acl/token/${token.AccessorID}`, { ...token, ...more, Description: "theirs" });
     await sees(page, "Someone else has changed this token");
     await act(page, page, "Overwrite their change…", "affected at once", "Save");
-    await sees(page, "Saved.");
+    await seesSaved(page);
     const changed = await stored("tokens", "mine");
     assert.deepEqual([changed.ServiceIdentities, changed.TemplatedPolicies[0].TemplateName, changed.ExpirationTime], [more.ServiceIdentities, "builtin/dns", token.ExpirationTime]);
     await act(page, page, "Clone…", "another secret", "Clone");

@@ -43,6 +43,9 @@ const passing = async (service) => JSON.parse(await api("GET", `health/service/$
 /** @type {(within: Page, text: string | RegExp) => Promise<void>} */
 const sees = (within, text) => within.getByText(text).filter({ visible: true }).first().waitFor();
 
+/** A plain text would also match "not saved." in the notice of a conflict. @type {(page: Page) => Promise<void>} */
+const seesSaved = (page) => sees(page, /^Saved\.$/);
+
 /** @type {(within: Page, name: string) => Promise<void>} */
 const press = (within, name) => within.getByRole("button", { name, exact: true }).first().click();
 
@@ -97,4 +100,4 @@ async function opened(page, id) {
 /** Chooses a tab of a service or a node. @type {(page: Page, name: string) => Promise<void>} */
 const tab = (page, name) => page.getByRole("navigation", { name: "Views" }).getByRole("button", { name }).click();
 
-module.exports = { MARKUP, act, api, copied, enter, isAccessible, opened, origin, passing, picture, press, register, sees, seesAsText, server, tab };
+module.exports = { MARKUP, act, api, copied, enter, isAccessible, opened, origin, passing, picture, press, register, sees, seesAsText, seesSaved, server, tab };

@@ -130,7 +130,9 @@ fn apps_among(endpoints: &[Endpoint]) -> BTreeSet<&str> {
     // Mesos may report a new task before Marathon does, and does not know the task's app.
     let awaits_its_app = |endpoint: &Endpoint| {
         let instance = &endpoint.instance;
-        instance.app().is_none() && services_of_apps.contains(instance.service.as_str())
+        instance.is_task()
+            && instance.app().is_none()
+            && services_of_apps.contains(instance.service.as_str())
     };
 
     endpoints.iter().filter(|it| !awaits_its_app(it)).map(|it| it.app().as_str()).collect()
@@ -169,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_whose_app_is_not_known_yet_does_not_share_the_vip_with_that_app() {
+    fn an_app_shares_its_vip_with_a_plain_instance_but_not_with_its_own_new_task() {
         let task = |port: u16, app: Option<&str>| {
             let app = app.map(|id| Arc::new(model::App { id: id.into(), ..Default::default() }));
             let task = model::MesosTask { app, host_ports: vec![port], ..Default::default() };
@@ -194,6 +196,11 @@ mod tests {
 
         assert_eq!(table.vips().values().flat_map(|all| all.iter()).count(), 2);
         assert_eq!(table.findings().count(), 0);
+
+        rig.does(put("redis", 3, "1.2.3.4:80"));
+        table.follow(&rig.view, TENANT).expect(HELD);
+
+        assert_eq!(table.findings().map(|one| one.cause).collect::<Vec<_>>(), ["VIP is shared"]);
     }
 
     #[test]

@@ -56,6 +56,12 @@ pub(super) struct EncodedRequest {
     pub is_long_poll: bool,
 }
 
+/// A response, and the server that has sent it.
+pub(super) struct Answered {
+    pub server: Target,
+    pub response: Response,
+}
+
 impl Operation {
     /// This request with the agent's own permissions.
     pub(super) fn own(self) -> Authorized {
@@ -384,6 +390,16 @@ impl Link {
         deadline: Instant,
         limit: Duration,
     ) -> Result<Response, Failure> {
+        Ok(self.call_followed(request, deadline, limit).await?.response)
+    }
+
+    /// Like [`Link::call_within`], and also tells which server has responded.
+    pub async fn call_followed(
+        &self,
+        request: Authorized,
+        deadline: Instant,
+        limit: Duration,
+    ) -> Result<Answered, Failure> {
         let mut contact = self.contact.subscribe();
         if contact.borrow().server.is_none()
             && !self.rounds(Reached::Server, deadline, |_| {}).await
@@ -394,13 +410,15 @@ impl Link {
             return Err(Failure::new(Cause::Unavailable, "the server was lost"));
         };
 
-        tokio::select! {
+        let response = tokio::select! {
             biased;
-            response = self.send(&server, request, limit) => response,
+            response = self.send(&server, request, limit) => response?,
             _ = contact.wait_for(|now| now.server.is_none()) => {
-                Err(Failure::new(Cause::Unknown, "the server was lost"))
+                return Err(Failure::new(Cause::Unknown, "the server was lost"));
             }
-        }
+        };
+
+        Ok(Answered { server, response })
     }
 
     /// Sends a request until a server has executed or refused it, or the time for a change of servers is over.

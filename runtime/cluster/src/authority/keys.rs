@@ -101,7 +101,9 @@ impl Keys {
     pub fn add(&self, key: &Key) -> io::Result<()> {
         let name = name_of(key);
         let pem = key.pem();
-        if self.known().len() >= MAX_KEYS {
+
+        let is_new = !self.known().contains_key(&name);
+        if is_new && self.known().len() >= MAX_KEYS {
             return Err(io::Error::other(format!("this server has {MAX_KEYS} keys already")));
         }
 
@@ -145,6 +147,20 @@ impl Keys {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_server_at_its_limit_refuses_only_new_keys() {
+        let generate = || Key::generate(pki::Algorithm::P256).unwrap();
+        let keys = Keys::open(None);
+        let stored = generate();
+        keys.add(&stored).unwrap();
+        for number in 1..MAX_KEYS {
+            keys.remember(number.to_string(), String::new());
+        }
+
+        assert!(keys.add(&stored).is_ok());
+        assert!(keys.add(&generate()).is_err());
+    }
 
     #[test]
     fn an_unreadable_directory_is_not_taken_for_an_empty_one() {

@@ -27,7 +27,10 @@ const SOON: Duration = Duration::from_secs(1);
 /// How often the file is saved otherwise.
 const PERIOD: Duration = Duration::from_secs(15);
 
-/// After a save, the next one waits at least this many times as long as it took.
+/// A loop that has saved the file waits at least this many times as long as that took before it saves again.
+///
+/// Each of the two loops rests on its own, so a change that the journal cannot take does not wait for the rest that
+/// follows a regular save.
 const REST: u32 = 50;
 
 /// The file after its checksum.

@@ -5,7 +5,7 @@ use super::objects::{Endpoint, Key, Kind, Node, Objects, Port, Service, Slice, T
 use super::settings::{Config, KEYS, Part};
 use crate::Readiness::{self, Draining, NotReady, Ready};
 use gocompat::settings::Settings;
-use model::{Index, Instance, Owner, Row};
+use model::{Index, Instance, Locality, NamedPort, Owner, Row, Text};
 use proptest::prelude::*;
 use rutter_core::Set;
 use std::sync::Arc;
@@ -234,6 +234,62 @@ fn only_a_service_that_a_list_lacks_is_left_to_the_loss_guard() {
     let renamed =
         after(&mut started(), ALL, listed(service(&[("service-name", "")]), vec![one_pod()]));
     assert_eq!(lines(&renamed), ["web-shop a 10.0.0.1:8080 passing", "annotation is invalid"]);
+}
+
+/// The instance that the release 6af42be5 makes of [`one_pod`].
+fn released_instance() -> Instance {
+    let meta = [
+        ("external-k8s-node-name", "n1"),
+        ("external-k8s-ns", "shop"),
+        ("external-k8s-ref-kind", "Pod"),
+        ("external-k8s-ref-name", "a"),
+        ("external-k8s-topology-zone", "a"),
+        ("external-source", "kubernetes"),
+        ("port-admin", "90"),
+        ("port-http", "80"),
+    ];
+    let mut instance = Instance {
+        node: "k8s-sync".into(),
+        id: "k:shop:web:a".into(),
+        service: "web-shop".into(),
+        address: "10.0.0.1".into(),
+        tags: [Text::new("k8s")].into(),
+        meta: Some(meta.into_iter().map(|(key, value)| (key.into(), value.into())).collect()),
+        ..Instance::default()
+    };
+
+    let port = |name: &str, number| NamedPort {
+        name: name.into(),
+        number,
+        is_default: name == "http",
+        protocol: "tcp".into(),
+    };
+    instance.name_ports(vec![port("http", 8080), port("admin", 9090)]).unwrap();
+
+    let locality = Locality { availability_zone: "a".into(), ..Locality::default() };
+    instance.locality = Some(Box::new(locality));
+    instance
+}
+
+/// The cluster's identity is in the source's lease, so that an upgrade need not rewrite the rows (decision 0054).
+#[test]
+fn a_row_of_the_last_release_is_adopted_unchanged_and_ends_with_its_pod() {
+    let owner = Owner::source("kubernetes", "k");
+    let row =
+        Arc::new(Row { claim: released_instance(), owner, created: Index(1), modified: Index(1) });
+    let upgraded = |slices| {
+        let mut known = Known::new(read("").0, vec![Arc::clone(&row)]);
+        after(&mut known, ALL, listed(service(&[]), slices))
+    };
+
+    let set = upgraded(vec![one_pod()]);
+    let registrations: Vec<_> = set.instances().map(|it| &it.registration).collect();
+    assert_eq!(registrations.len(), 1);
+    assert_eq!(registrations[0].instance, row.claim);
+    assert_eq!(registrations[0].checks[0].id.as_str(), "shop/k:shop:web:a");
+    assert!(!set.ended.contains(&row.id));
+
+    assert!(upgraded(Vec::new()).ended.contains(&row.id));
 }
 
 #[test]

@@ -412,3 +412,20 @@ async fn a_lease_follows_its_holder_to_a_rebuilt_system() {
     world.check_starts(&["n1", "n1"]).await;
     assert_eq!(world.lease().and_then(|lease| lease.system()), Some(2));
 }
+
+/// Rows have the identity of their owner's lease, so this also adopts the rows that the older version has written.
+#[tokio::test(start_paused = true)]
+async fn a_lease_of_an_older_version_gets_the_system_of_its_next_holder() {
+    for next_holder in ["n1", "n2"] {
+        let world = World::new();
+        let older = TakeLease { holder: Some("n1".into()), expected: None, tenure: None };
+        world.catalog.write_as(owner(), vec![Command::TakeLease(older)]);
+        world.set_alive("n1", next_holder == "n1");
+
+        world.set_system(next_holder, SystemIdentity::Known(1));
+        let _upgraded = world.compete(next_holder);
+
+        world.check_starts(&[next_holder]).await;
+        assert_eq!(world.lease().and_then(|lease| lease.system()), Some(1));
+    }
+}

@@ -417,6 +417,8 @@ fn go_name(method: &Method) -> String {
 pub enum KnownCause {
     /// The token lacks the permission `agent:read`.
     LacksAgentRead,
+    /// The token lacks the permission `service:read`.
+    LacksServiceRead,
     /// ACLs are enabled, but have not been bootstrapped.
     NotBootstrapped,
     /// The agent cannot reach the requested datacenter.
@@ -434,6 +436,7 @@ impl ClientError {
             403 if body.contains("'agent:read'") => Some(KnownCause::LacksAgentRead),
             403 if body.contains("must be bootstrapped") => Some(KnownCause::NotBootstrapped),
             _ if body.contains("No path to datacenter") => Some(KnownCause::NoPathToDatacenter),
+            403 if body.contains("'service:read'") => Some(KnownCause::LacksServiceRead),
             _ => None,
         }
     }

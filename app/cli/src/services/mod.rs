@@ -10,7 +10,7 @@ pub mod register;
 
 use super::failure::Outcome;
 use clap::{Args, Subcommand};
-use client::{Client, ClientError, Query, status};
+use client::{Client, KnownCause, Query, status};
 
 /// Lists services, or registers or deregisters them with the local agent.
 #[derive(Args)]
@@ -57,14 +57,13 @@ pub fn host_and_port(host: &str, port: impl std::fmt::Display) -> String {
 pub async fn node_address(client: &Client, service: &str) -> Result<String, String> {
     // Unlike `/v1/agent/self`, this needs only the permission for some service.
     let response = client.get("/v1/rutter/rows", &Query::new().with_flag("identity", true)).await;
-    let response = response.map_err(|error| match error {
-        // The permission that the agent names would not be enough to register. Only the body tells this refusal from
-        // others, such as for an unknown token.
-        ClientError::ErrorStatus { code: 403, body } if body.contains("'service:read'") => format!(
+    let response = response.map_err(|error| match error.known_cause() {
+        // The permission that the agent names would not be enough to register.
+        Some(KnownCause::LacksServiceRead) => format!(
             "Error registering {service}: Permission denied: you need a token with 'service:write' on {service:?}; \
              pass it with -token or CONSUL_HTTP_TOKEN"
         ),
-        error => format!("Error querying the agent: {}", status::reason(error)),
+        _ => format!("Error querying the agent: {}", status::reason(error)),
     })?;
 
     match response.header("x-rutter-address") {

@@ -4,9 +4,8 @@
 
 use crate::initial_tokens::{self, InitialToken};
 use crate::log::Rotation;
-use crate::values::{Setting, Values, duration, scalar, truth};
+use crate::values::{Setting, Values, duration, members_of, scalar, text_in, truth, values_in};
 use catalog::Acl;
-use gocompat::settings::members;
 use gocompat::tree::Tree;
 use model::acl::{Secret, Settings};
 use rutter_core::TokenUse;
@@ -104,35 +103,31 @@ fn secret(values: &mut Values<'_>, name: &str) -> Option<Secret> {
 
 /// The files of `audit { enabled = true sink "NAME" { path = … } }`.
 fn audit(block: &Setting, warnings: &mut Vec<String>) -> Vec<(PathBuf, Rotation)> {
-    let all = |tree: &Tree, key: &str| {
-        let members = members(tree.clone()).unwrap_or_default().into_iter();
-        members
-            .filter(|one| one.key.eq_ignore_ascii_case(key))
-            .map(|one| one.tree)
-            .collect::<Vec<_>>()
-    };
-    let value = |tree: &Tree, key: &str| all(tree, key).last().and_then(scalar);
-    if value(&block.tree, "enabled").and_then(|text| truth(&text)) != Some(true) {
+    if text_in(&block.tree, "enabled").and_then(|text| truth(&text)) != Some(true) {
         return Vec::new();
     }
-    let sinks =
-        all(&block.tree, "sink").into_iter().flat_map(|named| members(named).unwrap_or_default());
-    let file = |sink: gocompat::tree::Member| {
-        let number = |key| value(&sink.tree, key)?.parse::<u64>().ok().filter(|number| *number > 0);
-        let after = value(&sink.tree, "rotate_duration").and_then(|text| duration(&text));
-        let rotation = Rotation {
-            bytes: number("rotate_bytes"),
-            after: after.filter(|time| !time.is_zero()).unwrap_or(DEFAULT_ROTATION),
-            keep: number("rotate_max_files").and_then(|files| usize::try_from(files).ok()),
-        };
-        Some((PathBuf::from(value(&sink.tree, "path").filter(|path| !path.is_empty())?), rotation))
-    };
-    let files: Vec<_> = sinks.filter_map(file).collect();
+
+    let sinks = values_in(&block.tree, "sink").into_iter().filter_map(members_of).flatten();
+    let files: Vec<_> = sinks.filter_map(|sink| audit_file(&sink.tree)).collect();
     if files.is_empty() {
         warnings
             .push(format!("{}: audit has no sink with a path, so no file is written", block.place));
     }
     files
+}
+
+/// The file of one sink; `None` if it has no path. A limit that is invalid or zero counts as unset.
+fn audit_file(sink: &Tree) -> Option<(PathBuf, Rotation)> {
+    let path = text_in(sink, "path")?;
+
+    let number = |key| text_in(sink, key)?.parse::<u64>().ok().filter(|number| *number > 0);
+    let after = text_in(sink, "rotate_duration").and_then(|text| duration(&text));
+    let rotation = Rotation {
+        bytes: number("rotate_bytes"),
+        after: after.filter(|time| !time.is_zero()).unwrap_or(DEFAULT_ROTATION),
+        keep: number("rotate_max_files").and_then(|files| usize::try_from(files).ok()),
+    };
+    Some((PathBuf::from(path), rotation))
 }
 
 impl AccessControl {

@@ -7,11 +7,11 @@ use crate::config::Config;
 use crate::keys::own::{self, DISK_RESERVE_BYTES};
 use crate::ports::meet;
 use crate::recursors;
-use crate::values::OwnSetting;
+use crate::values::{OwnSetting, members_of};
 use crate::watches::{self, Watches};
 use catalog::{Interest, Interests};
-use gocompat::settings::{Adapter, Configured, Diagnostic, Settings, members};
-use gocompat::tree::{Member, Tree, Value};
+use gocompat::settings::{Adapter, Configured, Diagnostic, Settings};
+use gocompat::tree::Member;
 use integration::Setup;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -274,14 +274,14 @@ fn labelled<'t>(whole: &'t Member, example: &str) -> Vec<Result<Labelled<'t>, Ve
         Err(vec![Diagnostic { place: member.place, what }])
     };
     let mut found = Vec::new();
-    let Some(kinds) = objects(&whole.tree) else { return vec![unlabelled(whole, example)] };
+    let Some(kinds) = members_of(&whole.tree) else { return vec![unlabelled(whole, example)] };
     for kind in kinds {
-        let Some(names) = objects(&kind.tree) else {
+        let Some(names) = members_of(&kind.tree) else {
             found.push(unlabelled(kind, &kind.key));
             continue;
         };
         for name in names {
-            found.push(match members(name.tree.clone()) {
+            found.push(match members_of(&name.tree) {
                 Some(_) => Ok(Labelled { kind: &kind.key, name: &name.key, member: name }),
                 // In `source "file" { path = … }` the name is missing, and the first key is in its place.
                 None => unlabelled(name, &kind.key),
@@ -291,21 +291,10 @@ fn labelled<'t>(whole: &'t Member, example: &str) -> Vec<Result<Labelled<'t>, Ve
     found
 }
 
-/// The members of an object or of a list of objects.
-fn objects(tree: &Tree) -> Option<Vec<&Member>> {
-    match &tree.value {
-        Value::Object(members) => Some(members.iter().collect()),
-        Value::List(items) => {
-            let all: Option<Vec<_>> = items.iter().map(objects).collect();
-            all.map(|all| all.concat())
-        }
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use gocompat::settings::members;
 
     fn read(files: &[&str]) -> Result<Vec<String>, String> {
         integration::install(bundle::ALL);

@@ -4,9 +4,8 @@
 //! protected something, the endpoints concerned fail closed.
 
 use crate::entries;
-use crate::values::Setting;
+use crate::values::{Setting, members_of, scalar};
 use consul_api::{authority_settings, config_entry};
-use gocompat::settings::members;
 use gocompat::tree::{Tree, Value};
 use model::ConfigEntry;
 use rutter_core::AuthorityChange;
@@ -60,7 +59,7 @@ impl Connect {
     }
 
     fn read_policy(&mut self, Setting { key, place, tree }: &Setting, warnings: &mut Vec<String>) {
-        self.guards.default_allows = match scalar(tree).as_str() {
+        self.guards.default_allows = match scalar(tree).as_deref() {
             Some("") => None,
             Some("allow") => Some(true),
             Some("deny") => Some(false),
@@ -90,23 +89,24 @@ impl Connect {
         for Setting { key, place, tree } in
             keys.iter().filter(|it| it.key.split('.').next() == Some("connect"))
         {
-            match (key.as_str(), scalar(tree)) {
-                ("connect.enabled", Json::Bool(is)) => self.is_enabled = is,
-                ("connect.enabled", text) if text == "true" || text == "false" => {
-                    self.is_enabled = text == "true";
-                }
-                ("connect.ca_provider", provider) => {
-                    other_provider = (provider != "consul" && provider != "").then_some(place);
+            // Unlike `values::truth`, this accepts neither "1" nor "TRUE": released versions only warn about them.
+            let switch = scalar(tree).and_then(|text| text.parse::<bool>().ok());
+
+            match (key.as_str(), switch) {
+                ("connect.enabled", Some(is_enabled)) => self.is_enabled = is_enabled,
+                ("connect.ca_provider", _) => {
+                    let is_built_in = matches!(scalar(tree).as_deref(), Some("consul" | ""));
+                    other_provider = if is_built_in { None } else { Some(place) };
                 }
                 ("connect.ca_config", _) => {
-                    let all = members(tree.clone()).into_iter().flatten();
-                    config.extend(all.map(|member| (member.key, scalar(&member.tree))));
+                    let all = members_of(tree).into_iter().flatten();
+                    config.extend(all.map(|member| (member.key.clone(), ca_value(&member.tree))));
                 }
-                (_, Json::Bool(false)) => {}
-                (_, text) if text == "false" => {}
+                (_, Some(false)) => {}
                 _ => warnings.push(format!("{place}: {}", crate::keys::no_effect(key))),
             }
         }
+
         if let Some(id) = config.shift_remove("cluster_id") {
             self.cluster_id =
                 id.as_str().and_then(|id| uuid::Uuid::parse_str(id).ok()).map(|id| id.to_string());
@@ -116,6 +116,7 @@ impl Connect {
                 );
             }
         }
+
         // Its `ca_config` has the credentials of that provider, which must not be stored.
         if let Some(place) = other_provider {
             self.guards.lacks_authority = true;
@@ -123,6 +124,7 @@ impl Connect {
                 "{place}: connect.ca_provider is not supported, so services get no certificates"
             ));
         }
+
         let has_own_root = config.keys().any(|key| {
             matches!(&*key.replace('_', "").to_ascii_lowercase(), "privatekey" | "rootcert")
         });
@@ -139,8 +141,8 @@ impl Connect {
     }
 }
 
-/// Lists and objects are null: only providers that this version does not have use them.
-fn scalar(tree: &Tree) -> Json {
+/// A value of `ca_config`. Lists and objects are null: only providers that this version does not have use them.
+fn ca_value(tree: &Tree) -> Json {
     match &tree.value {
         Value::Bool(is) => (*is).into(),
         Value::Text(text) => text.as_str().into(),

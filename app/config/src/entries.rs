@@ -1,14 +1,12 @@
 //! Config entries in HCL: in `config_entries.bootstrap`, and in the files of commands.
 
+use crate::values::items;
 use gocompat::json::Json;
 use gocompat::tree::{Tree, Value};
 
 /// The entries of a list or of one block.
 pub(super) fn each(tree: &Tree) -> Vec<Json> {
-    match json(tree.clone()) {
-        Json::Array(entries) => entries,
-        entry => vec![entry],
-    }
+    items(tree).iter().cloned().map(json).collect()
 }
 
 /// Whether an entry that cannot be read may be meant as intentions: it has their kind, or their sources.

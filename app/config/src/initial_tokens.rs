@@ -2,9 +2,8 @@
 //!
 //! They let an installer hand out narrow tokens before the cluster exists. No error quotes a secret.
 
-use crate::values::{Setting, scalar};
+use crate::values::{Setting, members_of, scalar};
 use catalog::acl::Rules;
-use gocompat::settings::members;
 use gocompat::tree::Member;
 use model::acl::Secret;
 
@@ -31,7 +30,7 @@ pub(super) fn resolve(keys: &[Setting], errors: &mut Vec<String>) -> Vec<Initial
     let mut tokens: Vec<InitialToken> = Vec::new();
 
     for Setting { place, tree, .. } in keys.iter().filter(|it| it.key == KEY) {
-        let Some(blocks) = members(tree.clone()) else {
+        let Some(blocks) = members_of(tree) else {
             errors.push(format!("{place}: {KEY} must be a block with a name"));
             continue;
         };
@@ -39,7 +38,7 @@ pub(super) fn resolve(keys: &[Setting], errors: &mut Vec<String>) -> Vec<Initial
         for block in blocks {
             tokens.retain(|earlier| !earlier.name.eq_ignore_ascii_case(&block.key));
 
-            match read(&block, &tokens) {
+            match read(block, &tokens) {
                 Ok(token) => tokens.push(token),
                 Err(cause) => errors.push(format!("{place}: {KEY} {:?} {cause}", block.key)),
             }
@@ -58,10 +57,10 @@ fn read(block: &Member, others: &[InitialToken]) -> anyhow::Result<InitialToken>
 
     let mut secret = String::new();
     let mut rules = String::new();
-    for Member { key, tree, .. } in members(block.tree.clone()).unwrap_or_default() {
+    for Member { key, tree, .. } in members_of(&block.tree).unwrap_or_default() {
         match key.to_ascii_lowercase().as_str() {
-            "secret" => secret = scalar(&tree).unwrap_or_default(),
-            "rules" => rules = scalar(&tree).unwrap_or_default(),
+            "secret" => secret = scalar(tree).unwrap_or_default(),
+            "rules" => rules = scalar(tree).unwrap_or_default(),
             _ => anyhow::bail!("has the unknown key {key}; its keys are secret and rules"),
         }
     }

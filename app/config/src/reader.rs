@@ -10,7 +10,7 @@ use crate::diagnostics::{Missed, nearest};
 use crate::format::Format;
 use crate::keys::{self, Key, Target, Type};
 use crate::raw::Raw;
-use crate::values::{OwnSetting, Setting, is_off, is_off_or_empty};
+use crate::values::{OwnSetting, Setting, into_items, is_off, is_off_or_empty};
 use gocompat::settings::{Diagnostic, Kind, members, unknown};
 use gocompat::tree::{Member, Place, SyntaxError, Tree, Value};
 use serde_json::Value as Json;
@@ -353,10 +353,7 @@ fn names(keys: &'static [Key]) -> impl Iterator<Item = &'static str> {
 }
 
 fn into_list(tree: Tree) -> Tree {
-    match tree.value {
-        Value::List(_) => tree,
-        _ => Tree { place: tree.place, value: Value::List(vec![tree]) },
-    }
+    Tree { place: tree.place, value: Value::List(into_items(tree)) }
 }
 
 /// Whether a value asks for the key's feature. A missing feature is off already, so turning it off needs no warning.

@@ -103,6 +103,41 @@ pub fn items(tree: &Tree) -> &[Tree] {
     }
 }
 
+/// Like [`items`], but consumes the value.
+pub fn into_items(tree: Tree) -> Vec<Tree> {
+    match tree.value {
+        Value::List(items) => items,
+        _ => vec![tree],
+    }
+}
+
+/// The members of a block or of a list of blocks; `None` for any other value.
+pub fn members_of(tree: &Tree) -> Option<Vec<&Member>> {
+    match &tree.value {
+        Value::Object(members) => Some(members.iter().collect()),
+        Value::List(blocks) => {
+            let all: Option<Vec<_>> = blocks.iter().map(members_of).collect();
+            all.map(|all| all.concat())
+        }
+        _ => None,
+    }
+}
+
+/// All values of a key in a block, in their order. The block may write the key in any case.
+pub fn values_in<'t>(block: &'t Tree, key: &str) -> Vec<&'t Tree> {
+    let members = members_of(block).into_iter().flatten();
+    members
+        .filter(|member| member.key.eq_ignore_ascii_case(key))
+        .map(|member| &member.tree)
+        .collect()
+}
+
+/// The last value of a key in a block, if it is a [`scalar`] that is not empty.
+pub fn text_in(block: &Tree, key: &str) -> Option<String> {
+    let last = values_in(block, key).pop()?;
+    scalar(last).filter(|text| !text.is_empty())
+}
+
 /// A string, number or boolean as text.
 pub fn scalar(tree: &Tree) -> Option<String> {
     match &tree.value {

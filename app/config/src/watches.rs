@@ -242,6 +242,8 @@ fn header_value(text: &str) -> Option<HeaderValue> {
 }
 
 /// The keys of a block, without those that are `null`.
+///
+/// Unlike `Values`, it converts nothing: a number is not a string, and `"true"` is not a boolean.
 struct Block {
     place: Place,
     members: Vec<Member>,

@@ -4,6 +4,7 @@ use super::keys::Rule::{Ignored, Is, Kept, List, NamedObjects, Names, Object};
 use super::keys::{OTHERS, Rule, Shape, same};
 use super::scope::Scope;
 use crate::diagnostics::nearest;
+use crate::values::into_items;
 use consul_api::definitions;
 use gocompat::json::Json;
 use gocompat::settings::{Diagnostic, Kind, members, unknown};
@@ -91,7 +92,7 @@ fn member(
             put(out, name, object(scope, tree, shape, diagnostics));
         }
         List(name, shape) => {
-            let all = blocks(tree).into_iter().map(|tree| {
+            let all = into_items(tree).into_iter().map(|tree| {
                 let scope = scope.of(&tree);
                 let place = tree.place;
                 let before = diagnostics.len();
@@ -159,13 +160,5 @@ fn put(out: &mut Vec<(String, Json)>, key: &str, value: Json) {
         }
         (Some(held), value) => *held = value,
         (None, value) => out.push((key.to_owned(), value)),
-    }
-}
-
-/// The blocks of a list, or a single block.
-pub(super) fn blocks(tree: Tree) -> Vec<Tree> {
-    match tree.value {
-        Value::List(items) => items,
-        _ => vec![tree],
     }
 }

@@ -12,8 +12,9 @@ mod scope;
 #[cfg(test)]
 mod tests;
 
+use crate::values::{into_items, items};
 use consul_api::definitions::{self, Service};
-use convert::{blocks, object};
+use convert::object;
 use gocompat::json::Json;
 use gocompat::settings::Diagnostic;
 use gocompat::tree::{Place, Tree, Value};
@@ -61,7 +62,7 @@ pub fn read(key: &str, tree: Tree, diagnostics: &mut Vec<Diagnostic>) -> Vec<Def
     let is_service = key.starts_with("service");
     let shape: &Shape = if is_service { &SERVICE } else { &LONE_CHECK };
     let mut read = Vec::new();
-    for block in blocks(tree) {
+    for block in into_items(tree) {
         let place = block.place;
         let scope = Scope { path: key.to_owned(), ..Scope::default() }.of(&block);
         let checks = places_of_checks(&block);
@@ -99,10 +100,7 @@ fn places_of_checks(service: &Tree) -> Vec<Place> {
     let Value::Object(members) = &service.value else { return Vec::new() };
     let under = |key: &'static str| {
         let members = members.iter().filter(move |member| same(key, &member.key));
-        members.flat_map(|member| match &member.tree.value {
-            Value::List(items) => items.iter().collect(),
-            _ => vec![&member.tree],
-        })
+        members.flat_map(|member| items(&member.tree))
     };
     let has_keys = |check: &&Tree| !matches!(&check.value, Value::Object(keys) if keys.is_empty());
     under("checks").chain(under("check")).filter(has_keys).map(|check| check.place).collect()

@@ -88,7 +88,8 @@ impl<'a> Attempts<'a> {
                 .inspect_err(|_| self.cause = "configuration file not written")?;
             let Err(rejection) = validate(program, directory, &path)? else {
                 let started = self.trials.run(
-                    (program, directory),
+                    program,
+                    directory,
                     &path,
                     &self.loaded,
                     &launch.run_directory,

@@ -208,7 +208,8 @@ mod tests {
     /// The apps that are blamed, and the number of attempts. `judge` gets the apps of a configuration, and fails with those
     /// that it names.
     fn blamed(
-        (established, count): (usize, usize),
+        established: usize,
+        count: usize,
         judge: impl Fn(&[usize]) -> Option<Vec<usize>>,
     ) -> Result<(Vec<usize>, usize), IsolationFailure> {
         let mut attempts = 0;
@@ -237,8 +238,7 @@ mod tests {
         for bad in [0, 1, 499, 500, 777, 999] {
             let check = |named: fn(usize, &[usize]) -> Vec<usize>, most| {
                 let (found, attempts) =
-                    blamed((0, 1000), |apps| apps.contains(&bad).then(|| named(bad, apps)))
-                        .unwrap();
+                    blamed(0, 1000, |apps| apps.contains(&bad).then(|| named(bad, apps))).unwrap();
                 assert!(found == [bad] && attempts <= most, "{bad}: {found:?} after {attempts}");
             };
             check(|bad, _| vec![bad], 2);
@@ -250,14 +250,14 @@ mod tests {
     #[test]
     fn of_two_apps_that_exclude_each_other_the_established_one_stays() {
         let judge = |apps: &[usize]| (apps.contains(&2) && apps.contains(&8)).then(|| vec![2]);
-        assert_eq!(blamed((5, 10), judge).unwrap().0, [8]);
+        assert_eq!(blamed(5, 10, judge).unwrap().0, [8]);
     }
 
     #[test]
     fn a_fault_outside_of_apps_blames_none() {
         for count in [0, 1, 9] {
             assert_eq!(
-                blamed((0, count), |apps| Some(apps.to_vec())),
+                blamed(0, count, |apps| Some(apps.to_vec())),
                 Err(IsolationFailure::Shared("no".into()))
             );
         }
@@ -273,7 +273,7 @@ mod tests {
             let lacks = |apps: &[usize]| apps.contains(&user) && !apps.contains(&used);
             let judge = |apps: &[usize]| (lacks(apps) || apps.iter().any(|it| bad.contains(it))).then(|| named.clone());
             let expected = (0..30).filter(|it| bad.contains(it) || *it == user && bad.contains(&used));
-            prop_assert_eq!(blamed((established, 30), judge).unwrap().0, Vec::from_iter(expected));
+            prop_assert_eq!(blamed(established, 30, judge).unwrap().0, Vec::from_iter(expected));
         }
     }
 }

@@ -58,7 +58,8 @@ impl Trials {
     /// `directory`. The outer error is not about the file.
     pub fn run(
         self,
-        (program, directory): (&str, &Path),
+        program: &str,
+        directory: &Path,
         file: &Path,
         loaded: &str,
         scratch: &Path,

@@ -115,7 +115,7 @@ impl Destination {
             Some(text) if !processes(&self.config).is_empty() => text,
             _ => String::new(),
         };
-        trials.run((&program()?, Path::new(".")), file.path(), &loaded, &std::env::temp_dir())
+        trials.run(&program()?, Path::new("."), file.path(), &loaded, &std::env::temp_dir())
     }
 
     /// Requires that HAProxy accepts the files as a whole.

@@ -10,18 +10,13 @@
 //! they are on its file system.
 
 use super::command;
+use super::error::{Cause, UpdateError};
 use super::settings::Options;
 use os::files::Draft;
-use rutter_core::Diagnostic;
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-
-/// The causes of diagnostics.
-pub const NOT_WRITTEN: &str = "file cannot be written";
-pub const REJECTED: &str = "check rejected the new file";
-pub const NOT_RELOADED: &str = "reload failed";
 
 /// In a check, the path of the new file, as in bamboo's.
 const PLACEHOLDER: &str = "{{.}}";
@@ -63,10 +58,10 @@ pub fn checks_in_place(options: &Options) -> bool {
     !options.check.is_empty() && !options.check.contains(PLACEHOLDER)
 }
 
-/// Validates the text, replaces the file and reloads. The diagnostic says which file is in place.
-pub fn install(file: &Path, options: &Options, text: &[u8]) -> Result<(), Diagnostic> {
-    let unwritten = |error: io::Error| Diagnostic {
-        cause: NOT_WRITTEN,
+/// Validates the text, replaces the file and reloads. The error says which file is in place.
+pub fn install(file: &Path, options: &Options, text: &[u8]) -> Result<(), UpdateError> {
+    let unwritten = |error: io::Error| UpdateError {
+        cause: Cause::NotWritten,
         detail: format!("{}: {error}", file.display()),
     };
     let (lock, was_pending) = begin(file, options).map_err(unwritten)?;
@@ -75,7 +70,7 @@ pub fn install(file: &Path, options: &Options, text: &[u8]) -> Result<(), Diagno
     let _ = fs::remove_file(beside(file, "new"));
     let is_settled = match &done {
         Ok(Ok(())) => true,
-        Ok(Err(diagnostic)) => diagnostic.cause == REJECTED && !was_pending,
+        Ok(Err(error)) => error.cause == Cause::Rejected && !was_pending,
         Err(_) => !was_pending && !beside(file, "old").exists(),
     };
     if is_settled {
@@ -120,14 +115,14 @@ fn begin(file: &Path, options: &Options) -> io::Result<(File, bool)> {
     Ok((lock, was_pending))
 }
 
-fn replace(file: &Path, options: &Options, text: &[u8]) -> io::Result<Result<(), Diagnostic>> {
+fn replace(file: &Path, options: &Options, text: &[u8]) -> io::Result<Result<(), UpdateError>> {
     let new = beside(file, "new");
     let old = beside(file, "old");
     let run = |command: &str| {
         if command.is_empty() { Ok(()) } else { command::run(command, options.command_timeout) }
     };
     let failed = |cause, what: String, state| {
-        Ok(Err(Diagnostic { cause, detail: format!("{}: {what}; {state}", file.display()) }))
+        Ok(Err(UpdateError { cause, detail: format!("{}: {what}; {state}", file.display()) }))
     };
     write(&new, file, options, text)?;
     if !checks_in_place(options) {
@@ -135,7 +130,7 @@ fn replace(file: &Path, options: &Options, text: &[u8]) -> io::Result<Result<(),
         // The path is quoted here, so quotes around the placeholder must go.
         let check = options.check.replace("\"{{.}}\"", PLACEHOLDER).replace("'{{.}}'", PLACEHOLDER);
         if let Err(what) = run(&check.replace(PLACEHOLDER, &path)) {
-            return failed(REJECTED, what, "the file stays as it is");
+            return failed(Cause::Rejected, what, "the file stays as it is");
         }
     }
     let had_file = file.exists();
@@ -152,7 +147,7 @@ fn replace(file: &Path, options: &Options, text: &[u8]) -> io::Result<Result<(),
         } else {
             fs::remove_file(file)?
         }
-        return failed(REJECTED, what, "the file is as it was");
+        return failed(Cause::Rejected, what, "the file is as it was");
     }
     // Without a check, only the reload shows whether the file is good.
     if !options.check.is_empty() {
@@ -160,10 +155,9 @@ fn replace(file: &Path, options: &Options, text: &[u8]) -> io::Result<Result<(),
     }
     match run(&options.reload) {
         Ok(()) => remove(&old).map(Ok),
-        Err(what) if old.exists() => {
-            take_back(file).and_then(|()| failed(NOT_RELOADED, what, "the previous file is back"))
-        }
-        Err(what) => failed(NOT_RELOADED, what, "the new file stays"),
+        Err(what) if old.exists() => take_back(file)
+            .and_then(|()| failed(Cause::NotReloaded, what, "the previous file is back")),
+        Err(what) => failed(Cause::NotReloaded, what, "the new file stays"),
     }
 }
 

@@ -17,6 +17,7 @@ mod certificates;
 mod cli;
 mod command;
 mod consul;
+mod error;
 mod install;
 mod jinja;
 mod marathon;

@@ -1,5 +1,6 @@
 //! One rendering outside of an agent, for `rutter template`.
 
+use super::error::UpdateError;
 use super::reading::{self, MAX_FETCHES, Reading};
 use super::settings::{KEYS, Options};
 use super::source::Source;
@@ -17,7 +18,8 @@ pub struct Once {
     source: Source,
 }
 
-fn text(Diagnostic { cause, detail }: Diagnostic) -> String {
+fn text(error: UpdateError) -> String {
+    let Diagnostic { cause, detail } = error.into();
     format!("Error: {cause}: {detail}")
 }
 
@@ -104,10 +106,11 @@ impl Once {
                 }
             }
             for (name, result) in hosts::look_up_all(names).await {
-                found.insert(
-                    Need::Host(name),
-                    Known { view: None, json: result.clone().ok(), error: result.err() },
-                );
+                let known = match result {
+                    Ok(addresses) => Known { json: Some(addresses), ..Known::default() },
+                    Err(error) => Known { error: Some(error.to_string()), ..Known::default() },
+                };
+                found.insert(Need::Host(name), known);
             }
         }
         Err(format!("Error: the template still reads other rows after {MAX_FETCHES} requests"))

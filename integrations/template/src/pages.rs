@@ -8,10 +8,11 @@
 //! | `services` | bamboo's services |
 //! | `health`, `metrics` | nixy's |
 
+use super::error::{Cause, UpdateError};
 use super::marathon::{bamboo, nixy};
 use super::reading::{self, Reading};
 use super::settings::{Options, Syntax};
-use super::source::{self, Rendered};
+use super::source::Rendered;
 use super::{SinkContext, sink};
 use algorithms::sync::lock;
 use catalog::InstanceKey;
@@ -48,7 +49,7 @@ pub struct Pages {
 #[derive(Default)]
 pub struct Status {
     pub syntax: Option<Syntax>,
-    pub failure: Option<Diagnostic>,
+    pub failure: Option<UpdateError>,
     pub warnings: Vec<(&'static str, String)>,
     warned: BTreeMap<&'static str, u64>,
     renderings: u64,
@@ -166,12 +167,17 @@ impl Pages {
             endpoint
         });
         let endpoints: Vec<_> = endpoints.collect();
+
         let failure = lock(&self.status).failure.clone();
-        let is_of_template =
-            |one: &&Diagnostic| [source::INVALID, source::FAILED].contains(&one.cause);
+        let (of_template, of_config) = match failure {
+            Some(error) if matches!(error.cause, Cause::NotLoaded | Cause::NotRendered) => {
+                (Some(Diagnostic::from(error)), None)
+            }
+            other => (None, other.map(Diagnostic::from)),
+        };
         json!({
-            "Config": part(failure.as_ref().filter(|one| !is_of_template(one))),
-            "Template": part(failure.as_ref().filter(is_of_template)),
+            "Config": part(of_config.as_ref()),
+            "Template": part(of_template.as_ref()),
             "Endpoints": endpoints,
         })
     }
@@ -191,8 +197,8 @@ impl Pages {
                     &value(reading),
                     JsonStyle { is_pretty: false, escapes_html: true },
                 );
-                let text = text.map(String::into_bytes).map_err(|error| Diagnostic {
-                    cause: "data is too large",
+                let text = text.map(String::into_bytes).map_err(|error| UpdateError {
+                    cause: Cause::Other("data is too large"),
                     detail: error.to_string(),
                 });
                 Rendered { text, reads: reading.finish() }

@@ -1,6 +1,7 @@
 //! Renders a template when something that it has read changes, and installs the text if it differs from the file.
 
 use super::SinkContext;
+use super::error::{Cause, UpdateError};
 use super::install;
 use super::pages::Pages;
 use super::reading::{self, MAX_FETCHES, Reading, Reads, Stamp};
@@ -108,12 +109,13 @@ pub async fn with_rows(
             if let Some(denied) = denied
                 && !rendered.reads.rows.is_empty()
             {
-                rendered.text = Err(denied);
+                rendered.text = Err(denied.into());
             } else if let Some((right, name)) =
                 rendered.reads.rows.iter().find_map(|it| authorizer.lacks_for(it))
             {
                 let detail = format!("it needs {right} on {name:?}; the file stays as it is");
-                rendered.text = Err(Diagnostic { cause: "token lacks a permission", detail });
+                rendered.text =
+                    Err(Diagnostic { cause: "token lacks a permission", detail }.into());
             }
             rendered
         };
@@ -131,7 +133,7 @@ pub async fn with_rows(
         match fetched {
             Ok(view) => reading.view = view,
             Err(detail) => {
-                rendered.text = Err(Diagnostic { cause: "rows cannot be fetched", detail });
+                rendered.text = Err(Diagnostic { cause: "rows cannot be fetched", detail }.into());
                 return rendered;
             }
         }
@@ -158,7 +160,7 @@ impl Sink for TemplateSink {
             let recover =
                 move || install::recover(&install::resolved(&options.destination), &options);
             blocking(&self.shared.installs, recover).await;
-            self.load().await.err().into_iter().collect()
+            self.load().await.err().map(Diagnostic::from).into_iter().collect()
         })
     }
 
@@ -229,7 +231,7 @@ impl TemplateSink {
         std::future::pending().await
     }
 
-    async fn load(&mut self) -> Result<Arc<Source>, Diagnostic> {
+    async fn load(&mut self) -> Result<Arc<Source>, UpdateError> {
         let file = source::file(&self.options).map(PathBuf::from);
         if let Some(source) = &self.source {
             return Ok(Arc::clone(source));
@@ -254,12 +256,12 @@ impl TemplateSink {
                 status.failure = None;
                 self.retry = RETRY;
             }
-            Err(diagnostic) => {
+            Err(error) => {
                 // Only a change of what it has read helps a template.
-                if ![source::FAILED, source::WAITS].contains(&diagnostic.cause) {
+                if !matches!(error.cause, Cause::NotRendered | Cause::WaitsForKey) {
                     self.due = Some(Instant::now() + self.retry.step());
                 }
-                status.failure = Some(diagnostic);
+                status.failure = Some(error);
             }
         }
         self.since = None;
@@ -267,11 +269,12 @@ impl TemplateSink {
             .warnings
             .iter()
             .map(|(cause, detail)| Diagnostic { cause, detail: detail.clone() });
+        let failure = status.failure.clone().map(Diagnostic::from);
         self.diagnostics =
-            status.failure.iter().cloned().chain(warnings).chain(self.pages.unserved()).collect();
+            failure.into_iter().chain(warnings).chain(self.pages.unserved()).collect();
     }
 
-    async fn render(&mut self, view: &Arc<View>) -> Result<(Vec<u8>, bool), Diagnostic> {
+    async fn render(&mut self, view: &Arc<View>) -> Result<(Vec<u8>, bool), UpdateError> {
         let source = self.load().await?;
         let reading = Reading::new(
             Arc::clone(view),
@@ -298,7 +301,7 @@ impl TemplateSink {
     }
 
     /// Returns whether the file is current; if not, it waits for the interval between reloads.
-    async fn bring_up_to_date(&mut self, view: &Arc<View>) -> Result<bool, Diagnostic> {
+    async fn bring_up_to_date(&mut self, view: &Arc<View>) -> Result<bool, UpdateError> {
         // With the time of the last text, so that the clock alone changes no file.
         let (mut text, has_time) = self.render(view).await?;
         let options = Arc::clone(&self.options);
@@ -328,7 +331,7 @@ impl TemplateSink {
         self.install(file, text).await.map(|()| true)
     }
 
-    async fn install(&mut self, file: PathBuf, text: Vec<u8>) -> Result<(), Diagnostic> {
+    async fn install(&mut self, file: PathBuf, text: Vec<u8>) -> Result<(), UpdateError> {
         // A check of all files of a program must not see one that another sink is trying.
         let name = match install::checks_in_place(&self.options) {
             true => self.options.check.clone(),
@@ -341,17 +344,17 @@ impl TemplateSink {
             (install::install(&file, &options, &text), guard).0
         })
         .await;
-        let cause = done.as_ref().err().map(|diagnostic| diagnostic.cause);
+        let cause = done.as_ref().err().map(|error| error.cause);
         match cause {
             None => {
                 self.metrics.reloaded(Reload::Done);
                 self.metrics.applied(Way::Reload, self.since.unwrap_or(began).elapsed());
                 info!(sink = format!("template/{}", self.name), "file replaced");
             }
-            Some(install::REJECTED) => self.metrics.rejected(),
+            Some(Cause::Rejected) => self.metrics.rejected(),
             Some(_) => self.metrics.reloaded(Reload::Failed),
         }
-        if matches!(cause, None | Some(install::NOT_RELOADED)) {
+        if matches!(cause, None | Some(Cause::NotReloaded)) {
             self.installed_at = Some(Instant::now());
         }
         lock(&self.pages.status).installed(done.is_ok(), began.elapsed());

@@ -1,11 +1,11 @@
 //! Reads a template, recognises its syntax, and renders it.
 
+use super::error::{Cause, UpdateError};
 use super::jinja;
 use super::marathon::{bamboo, nixy};
 use super::reading::{Reading, Reads, read_file};
 use super::settings::{Options, Syntax};
 use gocompat::template::{Dialect, Limits, MAX_SOURCE_BYTES, Template, Value};
-use rutter_core::Diagnostic;
 use std::path::Path;
 
 /// The templates that the program has, by what follows `builtin:`.
@@ -15,11 +15,6 @@ const BUILT_IN: &[(&str, &str)] = &[
     ("nginx-paths", include_str!("builtin/nginx-paths.conf.j2")),
     ("nginx-streams", include_str!("builtin/nginx-streams.conf.j2")),
 ];
-
-/// The causes of diagnostics about the template itself.
-pub const INVALID: &str = "template cannot be loaded";
-pub const FAILED: &str = "template failed";
-pub const WAITS: &str = "template waits for a key";
 
 /// What only templates of one of the two programs have.
 const OF_NIXY: &[&str] = &[
@@ -60,7 +55,7 @@ enum Parsed {
 
 /// The result of a rendering.
 pub struct Rendered {
-    pub text: Result<Vec<u8>, Diagnostic>,
+    pub text: Result<Vec<u8>, UpdateError>,
     pub reads: Reads,
 }
 
@@ -79,9 +74,12 @@ pub fn decoded(bytes: Vec<u8>) -> Result<String, String> {
 }
 
 impl Source {
-    pub fn load(options: &Options) -> Result<Source, Diagnostic> {
+    pub fn load(options: &Options) -> Result<Source, UpdateError> {
         let name = if options.source.is_empty() { "contents" } else { &options.source };
-        let wrong = |what: String| Diagnostic { cause: INVALID, detail: format!("{name}: {what}") };
+        let wrong = |what: String| UpdateError {
+            cause: Cause::NotLoaded,
+            detail: format!("{name}: {what}"),
+        };
         let text = match (file(options), name.strip_prefix("builtin:")) {
             (Some(path), _) => read_file(path).map_err(|error| error.to_string()).and_then(decoded),
             (None, None) => Ok(options.contents.clone()),
@@ -155,14 +153,14 @@ impl Source {
             }
         };
         let reads = reading.finish();
-        let diagnostic = |cause, what: &str| Diagnostic {
+        let error = |cause, what: &str| UpdateError {
             cause,
             detail: format!("{}: {what}; the file stays as it is", self.name),
         };
         let text = match (&reads.unavailable, &reads.awaited) {
-            (Some(why), _) => Err(diagnostic(why.cause, &why.detail)),
-            (_, Some(what)) => Err(diagnostic(WAITS, what)),
-            _ => text.map_err(|what| diagnostic(FAILED, &what)),
+            (Some(why), _) => Err(error(Cause::Other(why.cause), &why.detail)),
+            (_, Some(what)) => Err(error(Cause::WaitsForKey, what)),
+            _ => text.map_err(|what| error(Cause::NotRendered, &what)),
         };
         Rendered { text, reads }
     }

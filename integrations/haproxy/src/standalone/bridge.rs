@@ -110,7 +110,7 @@ pub async fn with_unresolved(sections: &str) -> (String, Vec<Diagnostic>) {
         unresolved
             .into_values()
             .filter_map(Result::err)
-            .map(|detail| Diagnostic { cause: hosts::CAUSE, detail })
+            .map(|error| Diagnostic { cause: hosts::CAUSE, detail: error.to_string() })
             .collect(),
     )
 }

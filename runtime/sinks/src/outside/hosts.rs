@@ -2,6 +2,7 @@
 
 use super::{Slot, limited};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -33,13 +34,14 @@ async fn look_up(name: &str) -> Result<serde_json::Value, String> {
     Ok(BTreeSet::from_iter(found.map(|it| it.ip().to_string())).into_iter().collect())
 }
 
-/// The same for many.
+/// Looks up many names at once. Each result is a list of addresses in JSON, or an error that begins with the name.
 pub async fn look_up_all(
     names: BTreeSet<String>,
-) -> BTreeMap<String, Result<serde_json::Value, String>> {
-    let all = JoinSet::from_iter(
-        names.into_iter().map(|name| async move { (name.clone(), look_up(&name).await) }),
-    );
+) -> BTreeMap<String, io::Result<serde_json::Value>> {
+    let all = JoinSet::from_iter(names.into_iter().map(|name| async move {
+        let found = look_up(&name).await.map_err(io::Error::other);
+        (name, found)
+    }));
     all.join_all().await.into_iter().collect()
 }
 

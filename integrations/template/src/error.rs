@@ -1,0 +1,43 @@
+//! Why a file is not up to date. The cause decides whether the sink retries, and what it counts.
+
+use rutter_core::Diagnostic;
+
+/// A failure to load or render a template, or to install its text. Operators see it as a [`Diagnostic`].
+#[derive(Debug, Clone)]
+pub struct UpdateError {
+    pub cause: Cause,
+    pub detail: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    NotLoaded,
+    NotRendered,
+    WaitsForKey,
+    NotWritten,
+    Rejected,
+    NotReloaded,
+    /// Any other cause, such as a missing permission. Its text is only shown.
+    Other(&'static str),
+}
+
+impl From<Diagnostic> for UpdateError {
+    fn from(Diagnostic { cause, detail }: Diagnostic) -> UpdateError {
+        UpdateError { cause: Cause::Other(cause), detail }
+    }
+}
+
+impl From<UpdateError> for Diagnostic {
+    fn from(UpdateError { cause, detail }: UpdateError) -> Diagnostic {
+        let cause = match cause {
+            Cause::NotLoaded => "template cannot be loaded",
+            Cause::NotRendered => "template failed",
+            Cause::WaitsForKey => "template waits for a key",
+            Cause::NotWritten => "file cannot be written",
+            Cause::Rejected => "check rejected the new file",
+            Cause::NotReloaded => "reload failed",
+            Cause::Other(text) => text,
+        };
+        Diagnostic { cause, detail }
+    }
+}

@@ -1,5 +1,6 @@
 //! Diagnostics that record which app they are about, so that the explanation of an instance can list those of its app.
 
+use crate::settings::Shortage;
 use model::Text;
 use rutter_core::Diagnostic;
 use std::fmt::{Display, Write};
@@ -11,6 +12,8 @@ pub struct EdgeDiagnostic {
     /// The whole text. It begins with the name of the app, if there is one.
     pub detail: String,
     about: Option<About>,
+    /// Set if the diagnostic only says that this machine lacks something that the default settings need.
+    pub shortage: Option<Shortage>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,7 +48,11 @@ impl EdgeDiagnostic {
 
         let mut detail = prefix;
         let _ = write!(detail, "{message}");
-        EdgeDiagnostic { cause, detail, about: Some(about) }
+        EdgeDiagnostic { cause, detail, about: Some(about), shortage: None }
+    }
+
+    pub fn with_shortage(self, shortage: Option<Shortage>) -> EdgeDiagnostic {
+        EdgeDiagnostic { shortage, ..self }
     }
 
     /// The message without the app's name, if the diagnostic is about this app.
@@ -58,7 +65,7 @@ impl EdgeDiagnostic {
 /// The result is about no app.
 impl From<Diagnostic> for EdgeDiagnostic {
     fn from(Diagnostic { cause, detail }: Diagnostic) -> EdgeDiagnostic {
-        EdgeDiagnostic { cause, detail, about: None }
+        EdgeDiagnostic { cause, detail, about: None, shortage: None }
     }
 }
 

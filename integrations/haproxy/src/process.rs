@@ -38,7 +38,6 @@ pub mod validate;
 
 use super::configuration::Configuration;
 use crate::diagnostic::EdgeDiagnostic;
-use crate::settings::Shortage;
 use algorithms::sync::lock;
 use bind_lines::Unusable;
 use certificates::Copies;
@@ -50,7 +49,6 @@ use reload::Launch;
 use renewal::Loaded;
 use rutter_core::Diagnostic;
 use status::LastReload;
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -80,8 +78,6 @@ pub struct Deployed {
 
     /// What else is wrong, such as ports that another process uses.
     pub diagnostics: Vec<EdgeDiagnostic>,
-    /// The diagnostics that only say that this machine lacks the default certificate.
-    pub shortages: BTreeMap<EdgeDiagnostic, Shortage>,
     /// How long it took, without the time until the reload was allowed.
     pub took: Duration,
 }

@@ -22,7 +22,6 @@ use super::templates::Templates;
 use crate::diagnostic::EdgeDiagnostic;
 use model::Text;
 use port::Port;
-use rutter_core::Diagnostic;
 use shared::SharedFrontends;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,12 +58,12 @@ pub struct Rendered {
     /// The labels that have no effect.
     pub unused: Vec<EdgeDiagnostic>,
     /// What is wrong with the templates of all apps, or with the limits of this machine.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<EdgeDiagnostic>,
 }
 
 /// Renders the routes, which are sorted by app and port.
 pub fn render(routes: &[Route], options: &Options) -> Rendered {
-    let (templates, mut diagnostics) = Templates::of(options);
+    let (templates, of_templates) = Templates::of(options);
     let mut refused = Vec::new();
     let mut unused = Vec::new();
     let mut shared = SharedFrontends::new(options, &templates);
@@ -98,7 +97,7 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
     sections.retain(|section| !section.text.is_empty());
     let sections: Vec<Arc<Section>> = sections.into_iter().map(Arc::new).collect();
     let (maxconn, too_low) = limits::maxconn(options, binds.len(), &sections);
-    diagnostics.extend(too_low);
+    let diagnostics = of_templates.into_iter().map(EdgeDiagnostic::from).chain(too_low).collect();
     let maps = Arc::new(maps);
     let binds = Arc::new(binds);
     let name = options.name.clone();
@@ -110,7 +109,7 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
 /// Renders the backends of these routes again and takes over the rest: the result of [`render`] if only the servers of
 /// these routes have changed since. `None` if HAProxy would need a reload.
 pub fn update(before: &Configuration, routes: &[Route], options: &Options) -> Option<Rendered> {
-    let (templates, mut diagnostics) = Templates::of(options);
+    let (templates, of_templates) = Templates::of(options);
     let backend = |route: &Route| {
         let port = Port::new(route, options, &templates).ok()?;
         let section = backend::section(&port, &port.values()).ok()?;
@@ -129,7 +128,7 @@ pub fn update(before: &Configuration, routes: &[Route], options: &Options) -> Op
     let ports = configuration.binds.len();
     let (maxconn, too_low) = limits::maxconn(options, ports, &configuration.sections);
     configuration.maxconn = maxconn;
-    diagnostics.extend(too_low);
+    let diagnostics = of_templates.into_iter().map(EdgeDiagnostic::from).chain(too_low).collect();
     new.is_empty().then_some(Rendered { configuration, diagnostics, ..Rendered::default() })
 }
 

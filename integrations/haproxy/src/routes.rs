@@ -266,8 +266,11 @@ impl Router<'_> {
         let app = plan.app;
         let mut given =
             if plan.needs_port() { self.with_ports(plan, holders) } else { (plan, claims) };
-        if let Some(mut conflict) = holders.conflict(&app.id, &given.1) {
-            conflict.detail.extend(claims::label_with_bind(&given.0, &conflict));
+        if let Some((claim, mut conflict)) = holders.conflict(&app.id, &given.1) {
+            if matches!(claim, Claim::Port(..)) {
+                conflict.detail.extend(claims::label_with_bind(&given.0));
+            }
+
             let good = self.last_good(app).map(|plan| self.with_ports(plan, holders));
             let good = good.filter(|(_, claims)| holders.conflict(&app.id, claims).is_none());
             self.diagnose(app, conflict, good.is_some());

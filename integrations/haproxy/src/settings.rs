@@ -155,8 +155,6 @@ pub const DEFAULT_CONFIG: &str = "/etc/haproxy/haproxy.cfg";
 /// The default of [`SSL_CERTS`].
 pub const DEFAULT_CERTIFICATE: &str = "/etc/ssl/cert.pem";
 
-/// The cause of the diagnostic that fewer connections than `maxconn` are possible.
-pub const LIMIT_TOO_LOW: &str = "the limit of open files is too low";
 /// The default of [`MAXCONN`].
 const DEFAULT_MAXCONN: i64 = 50_000;
 

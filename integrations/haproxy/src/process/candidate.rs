@@ -76,16 +76,6 @@ impl Candidate {
 
     /// What is missing in the files, and why.
     pub fn diagnostics(&self) -> Vec<EdgeDiagnostic> {
-        self.omissions().into_iter().map(|(diagnostic, _)| diagnostic).collect()
-    }
-
-    /// The diagnostics that only say that this machine lacks the default certificate.
-    pub fn shortages(&self) -> BTreeMap<EdgeDiagnostic, Shortage> {
-        let omissions = self.omissions().into_iter();
-        omissions.filter_map(|(diagnostic, shortage)| Some((diagnostic, shortage?))).collect()
-    }
-
-    fn omissions(&self) -> Vec<(EdgeDiagnostic, Option<Shortage>)> {
         let apps: BTreeMap<&str, &Text> = self
             .configuration
             .binds
@@ -109,7 +99,7 @@ impl Candidate {
                 Obstacle::Port(_) => false,
             };
             let shortage = (app.is_none() && lacks_default).then_some(Shortage::HttpsPort);
-            (diagnostic, shortage)
+            diagnostic.with_shortage(shortage)
         });
 
         let certificates = self.unusable.certificates.iter().map(|(path, bad)| {
@@ -121,7 +111,8 @@ impl Candidate {
 
             let lacks_default = path == DEFAULT_CERTIFICATE && bad.is_missing();
             let shortage = lacks_default.then_some(Shortage::Certificate);
-            (Diagnostic { cause: "certificate cannot be used", detail }.into(), shortage)
+            let diagnostic = Diagnostic { cause: "certificate cannot be used", detail };
+            EdgeDiagnostic::from(diagnostic).with_shortage(shortage)
         });
 
         omitted.chain(certificates).collect()
@@ -204,7 +195,7 @@ mod tests {
         ] {
             let omitted = vec![Omitted { address: "*:443".to_owned(), reason }];
             let candidate = Candidate { omitted, ..Candidate::default() };
-            assert_eq!(candidate.shortages().into_values().next(), expected, "{candidate:?}");
+            assert_eq!(candidate.diagnostics()[0].shortage, expected, "{candidate:?}");
         }
     }
 
@@ -222,7 +213,7 @@ mod tests {
         ] {
             let mut candidate = Candidate::default();
             candidate.unusable.certificates.insert(path.to_owned(), bad);
-            assert_eq!(candidate.shortages().into_values().next(), expected, "{candidate:?}");
+            assert_eq!(candidate.diagnostics()[0].shortage, expected, "{candidate:?}");
         }
     }
 }

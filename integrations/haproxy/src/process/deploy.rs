@@ -142,7 +142,6 @@ impl Inner {
             warn!(%file, %kept, "a configuration file that rutter did not write was replaced");
         }
         let mut diagnostics = candidate.diagnostics();
-        let shortages = candidate.shortages();
         diagnostics.extend(
             running.and_then(|running| self.superfluous(running)).map(EdgeDiagnostic::from),
         );
@@ -172,12 +171,7 @@ impl Inner {
         state.unusable = Some(candidate.unusable);
         state.certificates = Some(candidate.versions);
         drop(state);
-        Ok(Deployed {
-            configuration: candidate.configuration,
-            diagnostics,
-            shortages,
-            took: Duration::ZERO,
-        })
+        Ok(Deployed { configuration: candidate.configuration, diagnostics, took: Duration::ZERO })
     }
 
     /// The path of the runtime socket and another notation of it, if its file is gone.

@@ -1,7 +1,8 @@
 //! How many open files HAProxy needs. It does not start if the limit is lower, although it calls the file valid.
 
 use crate::configuration::Section;
-use crate::settings::{LIMIT_TOO_LOW, Options};
+use crate::diagnostic::EdgeDiagnostic;
+use crate::settings::{Options, Shortage};
 use rutter_core::Diagnostic;
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ pub fn maxconn(
     options: &Options,
     ports: usize,
     sections: &[Arc<Section>],
-) -> (usize, Option<Diagnostic>) {
+) -> (usize, Option<EdgeDiagnostic>) {
     let backends = sections.iter().filter_map(|section| section.backend.as_ref());
     let checked = backends.filter(|it| {
         it.is_static
@@ -26,11 +27,13 @@ pub fn maxconn(
                 .any(|word| word == "check")
     });
     let checks = checked.map(|backend| backend.servers.len() + backend.slots).sum();
+
     let Some(limit) = options.open_files else { return (options.maxconn, None) };
     let needed = open_files(options.maxconn, ports, checks);
     if needed <= limit {
         return (options.maxconn, None);
     }
+
     let fits = limit.saturating_sub(open_files(0, ports, checks)) / 2;
     // The text has no number that changes with each app, because each new text is logged.
     let detail = format!(
@@ -38,7 +41,9 @@ pub fn maxconn(
          (`LimitNOFILE` of the service) or lower maxconn",
         options.maxconn
     );
-    (fits.max(LEAST), Some(Diagnostic { cause: LIMIT_TOO_LOW, detail }))
+    let cause = "the limit of open files is too low";
+    let diagnostic = EdgeDiagnostic::from(Diagnostic { cause, detail });
+    (fits.max(LEAST), Some(diagnostic.with_shortage(Some(Shortage::OpenFiles))))
 }
 
 /// The open files that HAProxy reserves when it starts.

@@ -10,8 +10,6 @@ use rutter_core::Diagnostic;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 
-const PORT_TAKEN: &str = "port belongs to another";
-
 /// What only one app can have.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Claim {
@@ -79,11 +77,7 @@ pub fn claims_of(plan: &Plan<'_>, options: &Options) -> Vec<(Claim, usize)> {
 }
 
 /// The end of a diagnostic about a port that a template may have opened.
-pub fn label_with_bind(plan: &Plan<'_>, conflict: &Diagnostic) -> Option<String> {
-    if conflict.cause != PORT_TAKEN {
-        return None;
-    }
-
+pub fn label_with_bind(plan: &Plan<'_>) -> Option<String> {
     plan.ports.iter().find_map(|port| {
         let (name, _) = port
             .route
@@ -165,11 +159,15 @@ impl Holders {
         }
     }
 
-    /// The first of the claims that someone else has, as a diagnostic.
-    pub fn conflict(&self, app: &Text, claims: &[(Claim, usize)]) -> Option<Diagnostic> {
+    /// The first of the claims that someone else has, and a diagnostic about it.
+    pub fn conflict<'c>(
+        &self,
+        app: &Text,
+        claims: &'c [(Claim, usize)],
+    ) -> Option<(&'c Claim, Diagnostic)> {
         claims.iter().find_map(|(claim, index)| {
             let holder = self.other_holder(app, claim)?;
-            (!self.is_shared(claim, &holder)).then(|| diagnostic(claim, *index, &holder))
+            (!self.is_shared(claim, &holder)).then(|| (claim, diagnostic(claim, *index, &holder)))
         })
     }
 
@@ -219,7 +217,7 @@ fn diagnostic(claim: &Claim, index: usize, holder: &Holder) -> Diagnostic {
     };
     let (cause, detail) = match claim {
         Claim::Port(port, _) => (
-            PORT_TAKEN,
+            "port belongs to another",
             format!("port {port} belongs to {holder}; set HAPROXY_{index}_PORT to another one"),
         ),
         Claim::Host(host) => (

@@ -119,7 +119,7 @@ impl Built {
         let mut diagnostics = inputs.apps.diagnostics.clone();
         diagnostics.extend_from_slice(&routed.diagnostics);
         diagnostics.extend_from_slice(&rendered.unused);
-        diagnostics.extend(rendered.diagnostics.into_iter().map(EdgeDiagnostic::from));
+        diagnostics.extend(rendered.diagnostics);
         diagnostics.extend(rendered.refused.iter().map(RefusedApp::diagnostic));
 
         Built {

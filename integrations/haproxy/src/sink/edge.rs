@@ -17,13 +17,12 @@ use crate::process::{Deployed, Process};
 use crate::refusals::{Loading, Newest, Selection};
 use crate::routes::{Memory, Routed};
 use crate::runtime::{Followed, Live, Mode, Server, Socket};
-use crate::settings::{LIMIT_TOO_LOW, Options, Shortage};
+use crate::settings::Options;
 use algorithms::sync::lock;
 use catalog::View;
 use model::Index;
 use rutter_core::{Applied, Diagnostic};
 use sinks::{Reload, ServerState, Way};
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -59,8 +58,6 @@ pub struct Edge {
     deploying: Option<Deploying>,
     /// What the last deploy had to leave out, or why it has failed.
     deploy_diagnostics: Vec<EdgeDiagnostic>,
-    /// See [`Deployed::shortages`].
-    shortages: BTreeMap<EdgeDiagnostic, Shortage>,
     retry: Retry,
     check: Check,
     /// Why a reload is needed although nothing has changed.
@@ -107,7 +104,6 @@ impl Edge {
             loaded: None,
             deploying: None,
             deploy_diagnostics: Vec::new(),
-            shortages: BTreeMap::new(),
             retry: Retry::new(),
             check: Check::new(),
             forced: None,
@@ -180,11 +176,9 @@ impl Edge {
 
     /// Whether a diagnostic only says that this machine lacks what a default needs.
     fn is_expected(&self, diagnostic: &EdgeDiagnostic, redirects_to_https: bool) -> bool {
-        let shortage = match diagnostic.cause {
-            LIMIT_TOO_LOW => Some(Shortage::OpenFiles),
-            _ => self.shortages.get(diagnostic).copied(),
-        };
-        shortage.is_some_and(|shortage| self.options.has_expected(shortage, redirects_to_https))
+        diagnostic
+            .shortage
+            .is_some_and(|shortage| self.options.has_expected(shortage, redirects_to_https))
     }
 
     /// Everything that is wrong with the apps, the files and HAProxy.
@@ -384,7 +378,6 @@ impl Edge {
                 }
 
                 self.deploy_diagnostics = deployed.diagnostics;
-                self.shortages = deployed.shortages;
                 self.live.loaded(Arc::clone(&configuration));
                 let structure = configuration.structure();
                 self.loaded = Some(Loaded { configuration, structure });

@@ -10,7 +10,7 @@ use crate::process::bind_lines::Unusable;
 use crate::process::candidate::Candidate;
 use crate::refusals::{self, Selection};
 use crate::routes::Memory;
-use crate::settings::LIMIT_TOO_LOW;
+use crate::settings::Shortage;
 use crate::sink::build::{Built, Inputs};
 use crate::templates::Templates;
 use rutter_core::{BalancedApp, Diagnostic};
@@ -129,6 +129,6 @@ impl Router {
 
 /// What is wrong with apps and ports. No one has chosen the default of `maxconn`.
 fn diagnostics(built: &Built, candidate: &Candidate) -> Vec<Diagnostic> {
-    let of_apps = built.diagnostics.iter().filter(|it| it.cause != LIMIT_TOO_LOW);
+    let of_apps = built.diagnostics.iter().filter(|it| it.shortage != Some(Shortage::OpenFiles));
     of_apps.cloned().chain(candidate.diagnostics()).map(Diagnostic::from).collect()
 }

@@ -29,8 +29,6 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// The most bytes of events that are kept while the state is read.
 const MAX_KEPT: usize = 64 << 20;
 
-const NO_EVENTS: &str = "events cannot be followed";
-
 /// Follows the leading master for ever.
 pub async fn follow(mut leaders: Leaders, mut tracker: Tracker, resync: Duration) {
     let mut backoff = Backoff::default();
@@ -56,18 +54,17 @@ async fn session(
     tracker.masters.leader_read_at = leader.at();
     tracker.masters.found = leaders.found();
     let took = began.elapsed();
-    tracker.notes.retain(|note| note.cause == NO_EVENTS);
-    tracker.notes.extend(leaders.failure());
+    tracker.discovery_failure = leaders.failure();
     let effect = tracker.replace(snapshot, &[]);
     backoff.reset();
     let stream = tokio::select! {
         stream = tracker.during(leader.subscribe(resync)) => stream,
         () = leaders.replaced() => return Ok(()),
     };
-    tracker.notes = Vec::from_iter(stream.as_ref().err().map(|error| Diagnostic {
-        cause: NO_EVENTS,
+    tracker.stream_failure = stream.as_ref().err().map(|error| Diagnostic {
+        cause: "events cannot be followed",
         detail: format!("{error}; the state is read every {resync:?} instead"),
-    }));
+    });
     note(leaders, tracker);
     let Ok(Some(stream)) = stream else {
         let soon = tracker
@@ -102,8 +99,7 @@ async fn wait(limit: Duration, leaders: &mut Leaders, tracker: &mut Tracker) {
 /// Publishes what changed in ZooKeeper.
 fn note(leaders: &Leaders, tracker: &mut Tracker) {
     tracker.masters.found = leaders.found();
-    tracker.notes.retain(|note| note.cause == NO_EVENTS);
-    tracker.notes.extend(leaders.failure());
+    tracker.discovery_failure = leaders.failure();
     tracker.changed();
 }
 

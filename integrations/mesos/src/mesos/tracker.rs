@@ -32,8 +32,10 @@ pub struct Tracker {
     hosts: Hosts,
     /// The masters, which the session finds.
     pub masters: Masters,
-    /// Diagnostics about the source itself.
-    pub notes: Vec<Diagnostic>,
+    /// Why the last attempt to subscribe to the leader's events failed.
+    pub stream_failure: Option<Diagnostic>,
+    /// What is wrong with finding the masters in ZooKeeper.
+    pub discovery_failure: Option<Diagnostic>,
     publisher: Publisher,
     began: Instant,
     lookups: Lookups,
@@ -64,7 +66,8 @@ impl Tracker {
             listing,
             hosts,
             masters,
-            notes: Vec::new(),
+            stream_failure: None,
+            discovery_failure: None,
             publisher,
             began: now,
             lookups: Lookups::new(LOOKUPS),
@@ -179,7 +182,8 @@ impl Tracker {
             self.due = Some(patient_until);
             return;
         }
-        set.notes.extend(self.notes.iter().cloned());
+        set.notes.extend(self.stream_failure.clone());
+        set.notes.extend(self.discovery_failure.clone());
         match std::mem::take(&mut self.is_read) {
             true => self.publisher.publish(set),
             false => self.publisher.change(set),

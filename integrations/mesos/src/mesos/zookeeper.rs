@@ -65,7 +65,7 @@ enum SessionError {
 
 impl Directory {
     /// Parses `zk://user:password@host1:2181,host2:2181/path`; the error says what is wrong.
-    pub fn parse(text: &str) -> Result<Directory, String> {
+    pub(super) fn parse(text: &str) -> Result<Directory, String> {
         const PORT: u16 = 2181;
         // The password is not shown.
         let shown = text.rsplit_once('@').map_or(text.to_owned(), |(_, rest)| format!("…@{rest}"));

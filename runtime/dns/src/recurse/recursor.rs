@@ -50,7 +50,7 @@ struct State {
 
 /// Why a recursor gave no usable response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Failure {
+pub(super) enum RecursorFailure {
     /// None arrived in time.
     Silent,
     /// The system could not send the query, or reported that nothing listens there.
@@ -63,29 +63,29 @@ pub(super) enum Failure {
     Loop,
 }
 
-impl Failure {
+impl RecursorFailure {
     /// The value of the metric's `result` label.
     pub fn name(self) -> &'static str {
         match self {
-            Failure::Silent => "timeout",
-            Failure::Unreachable => "unreachable",
-            Failure::Rejected(_) => "rejected",
-            Failure::Malformed => "malformed",
-            Failure::Loop => "loop",
+            RecursorFailure::Silent => "timeout",
+            RecursorFailure::Unreachable => "unreachable",
+            RecursorFailure::Rejected(_) => "rejected",
+            RecursorFailure::Malformed => "malformed",
+            RecursorFailure::Loop => "loop",
         }
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for RecursorFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Failure::Silent => f.write_str("no response in time"),
-            Failure::Unreachable => f.write_str("unreachable"),
-            Failure::Rejected(rcode::SERVFAIL) => f.write_str("SERVFAIL"),
-            Failure::Rejected(rcode::REFUSED) => f.write_str("REFUSED"),
-            Failure::Rejected(code) => write!(f, "response code {code}"),
-            Failure::Malformed => f.write_str("malformed response"),
-            Failure::Loop => f.write_str("forwards this query back to this server"),
+            RecursorFailure::Silent => f.write_str("no response in time"),
+            RecursorFailure::Unreachable => f.write_str("unreachable"),
+            RecursorFailure::Rejected(rcode::SERVFAIL) => f.write_str("SERVFAIL"),
+            RecursorFailure::Rejected(rcode::REFUSED) => f.write_str("REFUSED"),
+            RecursorFailure::Rejected(code) => write!(f, "response code {code}"),
+            RecursorFailure::Malformed => f.write_str("malformed response"),
+            RecursorFailure::Loop => f.write_str("forwards this query back to this server"),
         }
     }
 }
@@ -115,20 +115,20 @@ impl Recursor {
         query: &Query,
         limit: Duration,
         is_repeated: impl Fn() -> bool,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, RecursorFailure> {
         if self.loops(query) {
-            return Err(Failure::Loop);
+            return Err(RecursorFailure::Loop);
         }
 
         let sent = Instant::now();
         let result = tokio::select! {
             biased;
-            result = timeout(limit, self.send(query)) => result.unwrap_or(Err(Failure::Silent)),
-            () = self.find_loop(query, is_repeated) => Err(Failure::Loop),
+            result = timeout(limit, self.send(query)) => result.unwrap_or(Err(RecursorFailure::Silent)),
+            () = self.find_loop(query, is_repeated) => Err(RecursorFailure::Loop),
             never = self.test_after(limit / 2, sent) => match never {},
         };
 
-        if matches!(result, Err(Failure::Silent | Failure::Unreachable))
+        if matches!(result, Err(RecursorFailure::Silent | RecursorFailure::Unreachable))
             && self.state().health.on_silence(sent, Instant::now())
         {
             tracing::warn!(recursor = %self.address, "dns recursor does not respond");
@@ -136,16 +136,16 @@ impl Recursor {
         result
     }
 
-    async fn send(&self, query: &Query) -> Result<Response, Failure> {
+    async fn send(&self, query: &Query) -> Result<Response, RecursorFailure> {
         let received = transport::exchange(self.address, query).await?;
         if self.state().health.on_response(Instant::now()) {
             tracing::info!(recursor = %self.address, "dns recursor responds again");
         }
 
-        let response = Response::read(received, query).ok_or(Failure::Malformed)?;
+        let response = Response::read(received, query).ok_or(RecursorFailure::Malformed)?;
         match response.rcode() {
             rcode::NOERROR | rcode::NXDOMAIN => Ok(response),
-            code => Err(Failure::Rejected(code)),
+            code => Err(RecursorFailure::Rejected(code)),
         }
     }
 

@@ -4,7 +4,7 @@
 //! which are for the agent's clients.
 
 use super::message::Query;
-use super::recursor::Failure;
+use super::recursor::RecursorFailure;
 use super::transport;
 use bytes::Bytes;
 use dnswire::rtype;
@@ -76,7 +76,7 @@ impl SrvResolver {
         let mut reasons = Vec::new();
         for server in &self.servers {
             let received = tokio::time::timeout(TIMEOUT, exchange(*server, query.clone())).await;
-            let reason = match received.unwrap_or(Err(Failure::Silent)) {
+            let reason = match received.unwrap_or(Err(RecursorFailure::Silent)) {
                 Ok(response) => match response.header().rcode() {
                     Rcode::NOERROR | Rcode::NXDOMAIN => return Ok(targets_in(&response)),
                     code => code.to_string(),
@@ -90,8 +90,8 @@ impl SrvResolver {
 }
 
 /// Sends a query over UDP, and again over TCP if the response is truncated.
-async fn exchange(server: SocketAddr, mut query: Query) -> Result<Message<Bytes>, Failure> {
-    let parse = |bytes| Message::from_octets(bytes).map_err(|_| Failure::Malformed);
+async fn exchange(server: SocketAddr, mut query: Query) -> Result<Message<Bytes>, RecursorFailure> {
+    let parse = |bytes| Message::from_octets(bytes).map_err(|_| RecursorFailure::Malformed);
 
     let response = parse(transport::exchange(server, &query).await?)?;
     if !response.header().tc() {

@@ -4,7 +4,7 @@
 //! and question from the recursor's address is accepted.
 
 use super::message::{MAX_OVER_UDP, Query};
-use super::recursor::Failure;
+use super::recursor::RecursorFailure;
 use bytes::Bytes;
 use domain::base::iana::OptionCode;
 use domain::base::message::CopyRecordsError;
@@ -30,8 +30,11 @@ use tokio::net::{TcpStream, UdpSocket};
 const NO_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Sends a query and waits for the response, without a time limit.
-pub(super) async fn exchange(recursor: SocketAddr, query: &Query) -> Result<Bytes, Failure> {
-    let request = Request::new(query).map_err(|_| Failure::Malformed)?;
+pub(super) async fn exchange(
+    recursor: SocketAddr,
+    query: &Query,
+) -> Result<Bytes, RecursorFailure> {
+    let request = Request::new(query).map_err(|_| RecursorFailure::Malformed)?;
     let received = match query.udp_size {
         Some(_) => over_udp(recursor, request).await,
         None => over_tcp(recursor, request).await,
@@ -100,17 +103,17 @@ impl AsyncDgramSend for Connected {
     }
 }
 
-fn failure(error: Error) -> Failure {
+fn failure(error: Error) -> RecursorFailure {
     match error {
         Error::Dgram(error) => match error.kind() {
-            dgram::QueryErrorKind::Timeout => Failure::Silent,
-            _ => Failure::Unreachable,
+            dgram::QueryErrorKind::Timeout => RecursorFailure::Silent,
+            _ => RecursorFailure::Unreachable,
         },
-        Error::StreamReadTimeout => Failure::Silent,
+        Error::StreamReadTimeout => RecursorFailure::Silent,
         Error::WrongReplyForQuery | Error::MessageParseError | Error::ShortMessage => {
-            Failure::Malformed
+            RecursorFailure::Malformed
         }
-        _ => Failure::Unreachable,
+        _ => RecursorFailure::Unreachable,
     }
 }
 

@@ -4,6 +4,7 @@ use super::*;
 use doubles::FakeCatalog;
 use model::{Folded, Instance, InstanceId, Phase, Registration, Status, Text};
 use proptest::collection::vec;
+use reconcile::Difference;
 use rutter_core::{BoxFuture, Listed, Publisher, Recipe, publishing};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};

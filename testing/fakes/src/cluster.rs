@@ -177,10 +177,10 @@ impl Handle {
     }
 
     /// Adds an app, or changes it. The error is the text for the client.
-    pub fn put(&self, definition: Value) -> Result<String, String> {
+    pub fn put(&self, definition: Value) -> Result<String> {
         let id = {
             let mut world = self.world();
-            let id = world.define(definition)?;
+            let id = world.define(definition).map_err(anyhow::Error::msg)?;
             world.notify(&Change::Defined(&world.apps[&id]));
             id
         };

@@ -75,7 +75,7 @@ impl Apps {
     }
 
     fn deploy(&self, definition: Value) -> Result<()> {
-        self.0.cluster.put(definition).map(drop).map_err(anyhow::Error::msg)
+        self.0.cluster.put(definition).map(drop)
     }
 
     fn deploy_shop(&self, checked_path: &str) -> Result<()> {

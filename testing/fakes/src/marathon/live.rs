@@ -51,7 +51,7 @@ fn create(cluster: &Handle, definition: Value) -> Reply {
             let world = cluster.world();
             Reply::json(201, &render::app(&world, &world.apps[&id]))
         }
-        Err(refused) => invalid(&refused),
+        Err(refused) => invalid(&refused.to_string()),
     }
 }
 
@@ -60,7 +60,7 @@ fn change(cluster: &Handle, id: &str, mut definition: Value) -> Reply {
     let is_new = !cluster.world().apps.contains_key(id);
     match cluster.put(definition) {
         Ok(_) => deployment(if is_new { 201 } else { 200 }),
-        Err(refused) => invalid(&refused),
+        Err(refused) => invalid(&refused.to_string()),
     }
 }
 

@@ -9,31 +9,27 @@ const END: &str = "<!-- end -->\n";
 
 /// Compares the text between the markers of a page in `docs/manual` with `made`.
 pub fn table(page: &str, made: &str) -> Result<()> {
-    let path = workspace().join("docs/manual").join(page);
-    let text = std::fs::read_to_string(&path)?;
+    let name = format!("docs/manual/{page}");
+    let text = read(&name)?;
     let (before, rest) = text.split_once(BEGIN).context("a marker precedes the table")?;
-    let (is, after) = rest.split_once(END).context("a marker follows the table")?;
-    if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        return Ok(std::fs::write(&path, format!("{before}{BEGIN}{made}{END}{after}"))?);
-    }
-    ensure!(
-        is == made,
-        "docs/manual/{page} differs; `cargo xtask golden --update --full blackbox`:\n{made}"
-    );
-    Ok(())
+    let (_, after) = rest.split_once(END).context("a marker follows the table")?;
+
+    file(&name, &format!("{before}{BEGIN}{made}{END}{after}"))
 }
 
 /// Compares a whole file with `made`. `name` is its path within the workspace.
 pub fn file(name: &str, made: &str) -> Result<()> {
-    let path = workspace().join(name);
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        return Ok(std::fs::write(&path, made)?);
+        return Ok(std::fs::write(workspace().join(name), made)?);
     }
 
-    let expected = std::fs::read_to_string(&path).with_context(|| format!("cannot read {name}"))?;
     ensure!(
-        expected == made,
+        read(name)? == made,
         "{name} differs; `cargo xtask golden --update --full blackbox`:\n{made}"
     );
     Ok(())
+}
+
+fn read(name: &str) -> Result<String> {
+    std::fs::read_to_string(workspace().join(name)).with_context(|| format!("cannot read {name}"))
 }

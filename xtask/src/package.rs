@@ -65,13 +65,14 @@ fn lay(program: &Path, components: &Components, source: &Path) -> Result<()> {
     shell::write(&debian.join("changelog"), changelog()?)?;
     shell::copy_into(&Path::new(SOURCES).join("rutter.hcl"), &built)?;
     shell::write(&built.join(components::LICENCES), components.licences()?)?;
-    copy_examples(&built)?;
+    copy_examples_and_docs(&built)?;
     shell::copy(program, &built.join("rutter"))
 }
 
-/// Copies the directory `examples` into `destination`.
-pub fn copy_examples(destination: &Path) -> Result<()> {
-    copy_tree(Path::new("examples"), &destination.join("examples"))
+/// Copies the examples into `destination`, and the documents to which they link.
+pub fn copy_examples_and_docs(destination: &Path) -> Result<()> {
+    copy_tree(Path::new("examples"), &destination.join("examples"))?;
+    copy_tree(Path::new("docs"), &destination.join("docs"))
 }
 
 /// Copies a directory without Python's caches. A link becomes a file, since its target may be elsewhere in the checkout.

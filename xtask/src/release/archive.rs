@@ -44,7 +44,7 @@ fn lay(program: &Path, components: &Components, top: &Path) -> Result<()> {
     for file in FILES {
         shell::copy_into(Path::new(file), top)?;
     }
-    package::copy_examples(top)?;
+    package::copy_examples_and_docs(top)?;
 
     // `/usr/bin` belongs to the package manager.
     let unit = std::fs::read_to_string("packaging/debian/service").context("read the unit")?;

@@ -11,7 +11,7 @@ use crate::listing::parse;
 use crate::live::Live;
 use crate::naming::{Lookup, Selection};
 use crate::options::Options;
-use crate::pick::{Scratch, Want};
+use crate::pick::{RecordChoice, Scratch};
 use crate::recurse::Hosts;
 use crate::zone::{Viewer, ZoneMatch};
 use catalog::why::{Cause, Causes, Family};
@@ -326,15 +326,17 @@ fn of_query(
 ) -> Vec<(NodeName, InstanceId, Causes)> {
     let Ok(Ok(query)) = request.resolve(view) else { return Vec::new() };
     let Ok(result) = encoder.execute(&query, request) else { return Vec::new() };
-    let want = Want::of(qtype, CONSUL);
+    let choice = RecordChoice::of(qtype, CONSUL);
     let rows = |offer, health| encoder.rows_of(view, offer, Ok(health));
     let has_addresses = LazyCell::new(|| {
         let mut served = result.served.iter();
-        served.any(|(offer, health)| Chunk::new(rows(*offer, *health)).matching(Want::Ip) != 0)
+        served.any(|(offer, health)| {
+            Chunk::new(rows(*offer, *health)).matching(RecordChoice::Ip) != 0
+        })
     });
     let served = result.served.iter().map(|(offer, health)| {
         let mut causes = Causes::default();
-        let cause = cause_of_records(rows(*offer, *health), want, qtype, || *has_addresses);
+        let cause = cause_of_records(rows(*offer, *health), choice, qtype, || *has_addresses);
         cause.into_iter().for_each(|cause| causes.push(cause));
         (*offer, causes)
     });
@@ -381,9 +383,9 @@ impl<'v> OfService<'v> {
         if !has_policy || self.uses_fallback {
             return;
         }
-        let want = self.want(qtype);
+        let choice = self.choice(qtype);
         let has =
-            |chunk: &Chunk| chunk.matching(want) != 0 || want.may_be_alias() && chunk.host != 0;
+            |chunk: &Chunk| chunk.matching(choice) != 0 || choice.may_be_alias() && chunk.host != 0;
         if !self.has_served(has) {
             self.uses_fallback = true;
             self.uses_fallback = self.has_served(has);
@@ -410,19 +412,23 @@ impl<'v> OfService<'v> {
 
     /// The records that the response has. In zones other than Consul's a name has addresses or SRV records, and ANY
     /// returns what it has.
-    fn want(&self, qtype: u16) -> Want {
-        let has = |want: Want| self.has_served(|chunk| chunk.matching(want) != 0);
-        match Want::of(qtype, self.scheme) {
-            Want::Ip if self.scheme != CONSUL && !has(Want::Ip) && has(Want::Srv) => Want::Srv,
-            want => want,
+    fn choice(&self, qtype: u16) -> RecordChoice {
+        let has = |choice: RecordChoice| self.has_served(|chunk| chunk.matching(choice) != 0);
+        match RecordChoice::of(qtype, self.scheme) {
+            RecordChoice::Ip
+                if self.scheme != CONSUL && !has(RecordChoice::Ip) && has(RecordChoice::Srv) =>
+            {
+                RecordChoice::Srv
+            }
+            choice => choice,
         }
     }
 
     /// Every instance, perhaps only those on one node, with all reasons why the response does not have it.
     fn instances(&self, qtype: u16, on: Option<&str>) -> Vec<(NodeName, InstanceId, Causes)> {
-        let want = self.want(qtype);
+        let choice = self.choice(qtype);
         let has_addresses =
-            LazyCell::new(|| self.has_served(|chunk| chunk.matching(Want::Ip) != 0));
+            LazyCell::new(|| self.has_served(|chunk| chunk.matching(RecordChoice::Ip) != 0));
         let judge = self.encoder.judge(self.view);
         let mut judged = Vec::new();
         let mut explained = 0;
@@ -444,12 +450,14 @@ impl<'v> OfService<'v> {
                 causes.push(self.lacks(instance));
             }
             let cause = match is_served {
-                true => cause_of_records(rows, want, qtype, || *has_addresses),
-                false => (want == Want::Nothing).then(|| Cause::Address(family(want, qtype))),
+                true => cause_of_records(rows, choice, qtype, || *has_addresses),
+                false => {
+                    (choice == RecordChoice::Nothing).then(|| Cause::Address(family(choice, qtype)))
+                }
             };
             match cause {
                 // It has no such records, whatever its health.
-                Some(cause) if want == Want::Nothing => causes.push_front(cause),
+                Some(cause) if choice == RecordChoice::Nothing => causes.push_front(cause),
                 Some(cause) => causes.push(cause),
                 None => {}
             }
@@ -483,13 +491,13 @@ impl<'v> OfService<'v> {
 /// Why none of an instance's served rows has the wanted records; `None` if one has.
 fn cause_of_records(
     rows: Vec<Draft>,
-    want: Want,
+    choice: RecordChoice,
     qtype: u16,
     has_addresses: impl FnOnce() -> bool,
 ) -> Option<Cause> {
     let served = rows.into_iter().filter(|row| row.is_served);
     let chunks: Vec<Chunk> = served.map(|row| Chunk::new(vec![row])).collect();
-    if want != Want::Host && chunks.iter().any(|chunk| chunk.matching(want) != 0) {
+    if choice != RecordChoice::Host && chunks.iter().any(|chunk| chunk.matching(choice) != 0) {
         return None;
     }
 
@@ -500,21 +508,25 @@ fn cause_of_records(
     }
 
     Some(match with_host {
-        _ if want == Want::Nothing => Cause::Address(family(want, qtype)),
-        Some(chunk) if want.may_be_alias() => Cause::HostName(host(chunk)),
-        _ => Cause::Address(missing(&chunks, want)),
+        _ if choice == RecordChoice::Nothing => Cause::Address(family(choice, qtype)),
+        Some(chunk) if choice.may_be_alias() => Cause::HostName(host(chunk)),
+        _ => Cause::Address(missing(&chunks, choice)),
     })
 }
 
 /// What instances with these rows do not have.
-fn missing(chunks: &[Chunk], want: Want) -> Family {
-    let has = |want: Want| chunks.iter().any(|chunk| chunk.matching(want) != 0 || chunk.host != 0);
-    match want {
-        Want::Srv if has(Want::Ip) => Family::Service,
-        Want::V4 | Want::V6 | Want::Ip | Want::Host if !has(Want::Ip) && has(Want::Srv) => {
+fn missing(chunks: &[Chunk], choice: RecordChoice) -> Family {
+    let has = |choice: RecordChoice| {
+        chunks.iter().any(|chunk| chunk.matching(choice) != 0 || chunk.host != 0)
+    };
+    match choice {
+        RecordChoice::Srv if has(RecordChoice::Ip) => Family::Service,
+        RecordChoice::V4 | RecordChoice::V6 | RecordChoice::Ip | RecordChoice::Host
+            if !has(RecordChoice::Ip) && has(RecordChoice::Srv) =>
+        {
             Family::Below
         }
-        _ => family(want, 0),
+        _ => family(choice, 0),
     }
 }
 
@@ -527,14 +539,14 @@ fn host(chunk: &Chunk) -> Text {
     Text::from(dotted.unwrap_or_default())
 }
 
-fn family(want: Want, qtype: u16) -> Family {
-    match want {
-        Want::V4 => Family::V4,
-        Want::V6 => Family::V6,
-        Want::Ip | Want::Srv => Family::Any,
-        Want::Host => Family::Host,
-        Want::Nothing if matches!(qtype, rtype::SOA | rtype::NS) => Family::Zone,
-        Want::Nothing => Family::None,
+fn family(choice: RecordChoice, qtype: u16) -> Family {
+    match choice {
+        RecordChoice::V4 => Family::V4,
+        RecordChoice::V6 => Family::V6,
+        RecordChoice::Ip | RecordChoice::Srv => Family::Any,
+        RecordChoice::Host => Family::Host,
+        RecordChoice::Nothing if matches!(qtype, rtype::SOA | rtype::NS) => Family::Zone,
+        RecordChoice::Nothing => Family::None,
     }
 }
 

@@ -23,7 +23,7 @@ pub(crate) struct Scratch {
     /// The index that each step swapped with, to undo it.
     swaps: Vec<u32>,
     /// What is selected, if the service's own totals apply; otherwise `sums` and `masks` are used.
-    untagged: Option<Want>,
+    untagged: Option<RecordChoice>,
     /// Running totals of the selected rows in each chunk.
     sums: Vec<u32>,
     /// The selected rows in each chunk; if near rows come first, those and then the far ones of each chunk.
@@ -31,7 +31,7 @@ pub(crate) struct Scratch {
     /// How many of the rows in `masks` come first.
     near: u32,
     /// What `masks` select, if near rows come first and no tag restricts them.
-    untagged_near: Option<Want>,
+    untagged_near: Option<RecordChoice>,
     total: u32,
     /// How many selected rows only repeated a record.
     repeats: u32,
@@ -77,9 +77,9 @@ impl RowPosition {
     }
 }
 
-/// The records that a query wants.
+/// Which records of a service answer a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Want {
+pub(crate) enum RecordChoice {
     V4,
     V6,
     /// Any address.
@@ -89,27 +89,34 @@ pub(crate) enum Want {
     Nothing,
 }
 
-impl Want {
+impl RecordChoice {
     /// All values, in order.
-    pub const ALL: [Want; 6] = [Want::V4, Want::V6, Want::Ip, Want::Srv, Want::Host, Want::Nothing];
+    pub const ALL: [RecordChoice; 6] = [
+        RecordChoice::V4,
+        RecordChoice::V6,
+        RecordChoice::Ip,
+        RecordChoice::Srv,
+        RecordChoice::Host,
+        RecordChoice::Nothing,
+    ];
 
     /// The records that a query of this type wants from a service of a scheme.
-    pub fn of(qtype: u16, scheme: usize) -> Want {
+    pub fn of(qtype: u16, scheme: usize) -> RecordChoice {
         match qtype {
-            rtype::A => Want::V4,
-            rtype::AAAA => Want::V6,
-            rtype::ANY => Want::Ip,
+            rtype::A => RecordChoice::V4,
+            rtype::AAAA => RecordChoice::V6,
+            rtype::ANY => RecordChoice::Ip,
             // Consul returns addresses for TXT queries.
-            rtype::TXT if scheme == CONSUL => Want::Ip,
-            rtype::SRV => Want::Srv,
-            rtype::CNAME => Want::Host,
-            _ => Want::Nothing,
+            rtype::TXT if scheme == CONSUL => RecordChoice::Ip,
+            rtype::SRV => RecordChoice::Srv,
+            rtype::CNAME => RecordChoice::Host,
+            _ => RecordChoice::Nothing,
         }
     }
 
     /// Whether a CNAME may be returned if there are no such records.
     pub fn may_be_alias(self) -> bool {
-        matches!(self, Want::V4 | Want::V6 | Want::Ip | Want::Host)
+        matches!(self, RecordChoice::V4 | RecordChoice::V6 | RecordChoice::Ip | RecordChoice::Host)
     }
 }
 
@@ -172,31 +179,36 @@ impl Scratch {
     }
 
     /// Selects the served rows with `tag` that have the wanted records; [`Scratch::pick`] returns them.
-    pub fn select(&mut self, service: &ServiceRow, tag: Option<u64>, want: Want) -> Selected {
+    pub fn select(
+        &mut self,
+        service: &ServiceRow,
+        tag: Option<u64>,
+        choice: RecordChoice,
+    ) -> Selected {
         self.undo();
         self.seen.clear();
         self.repeats = 0;
         let selected = match tag {
             None => Selected {
                 served: service.served(),
-                matching: service.matching(want),
-                hosts: service.matching(Want::Host),
+                matching: service.matching(choice),
+                hosts: service.matching(RecordChoice::Host),
             },
-            Some(tag) => self.select_tagged(service, tag, want),
+            Some(tag) => self.select_tagged(service, tag, choice),
         };
-        self.untagged = tag.is_none().then_some(want);
+        self.untagged = tag.is_none().then_some(choice);
         self.total = selected.matching;
         let known = self.order.len() as u32;
         self.order.extend(known..self.total.max(known));
         selected
     }
 
-    fn select_tagged(&mut self, service: &ServiceRow, tag: u64, want: Want) -> Selected {
+    fn select_tagged(&mut self, service: &ServiceRow, tag: u64, choice: RecordChoice) -> Selected {
         self.clear_masks();
         let mut selected = Selected::default();
         for chunk in service.chunks.iter() {
             let served = chunk.served_with(Some(tag));
-            let matching = served & chunk.matching(want);
+            let matching = served & chunk.matching(choice);
             selected.served += served.count_ones();
             selected.hosts += (served & chunk.host).count_ones();
             selected.matching += matching.count_ones();
@@ -212,13 +224,13 @@ impl Scratch {
         &mut self,
         service: &ServiceRow,
         tag: Option<u64>,
-        want: Want,
+        choice: RecordChoice,
         with_far: bool,
     ) {
         self.clear_masks();
         self.untagged = None;
-        self.untagged_near = tag.is_none().then_some(want);
-        let matching = |chunk: &Chunk| chunk.served_with(tag) & chunk.matching(want);
+        self.untagged_near = tag.is_none().then_some(choice);
+        let matching = |chunk: &Chunk| chunk.served_with(tag) & chunk.matching(choice);
         self.masks.extend(service.chunks.iter().map(|chunk| matching(chunk) & chunk.near));
         if with_far {
             self.masks.extend(service.chunks.iter().map(|chunk| matching(chunk) & !chunk.near));
@@ -288,9 +300,9 @@ impl Scratch {
             return None;
         }
         let (chunk, row) = match self.untagged {
-            Some(want) => {
-                let (chunk, nth) = service.nth(want, self.shuffle(step, self.total));
-                (chunk, nth_bit(service.chunks[chunk].matching(want), nth))
+            Some(choice) => {
+                let (chunk, nth) = service.nth(choice, self.shuffle(step, self.total));
+                (chunk, nth_bit(service.chunks[chunk].matching(choice), nth))
             }
             None => {
                 let nth = self.shuffle(step, if step < self.near { self.near } else { self.total });
@@ -324,8 +336,8 @@ impl Scratch {
         self.repeats += 1;
         if self.repeats == REPEATS {
             match (self.untagged.take(), self.untagged_near) {
-                (Some(want), _) => self.select_different(service, want),
-                (None, Some(want)) => self.keep_different(service, want),
+                (Some(choice), _) => self.select_different(service, choice),
+                (None, Some(choice)) => self.keep_different(service, choice),
                 (None, None) => {}
             }
         }
@@ -337,11 +349,11 @@ impl Scratch {
         self.seen.insert(key)
     }
 
-    fn select_different(&mut self, service: &ServiceRow, want: Want) {
+    fn select_different(&mut self, service: &ServiceRow, choice: RecordChoice) {
         self.undo();
         self.clear_masks();
         for chunk in service.chunks.iter() {
-            let different = chunk.different(want);
+            let different = chunk.different(choice);
             self.total += different.count_ones();
             self.sums.push(self.total);
             self.masks.push(different);
@@ -350,9 +362,9 @@ impl Scratch {
 
     /// The same if near rows come first.
     #[cold]
-    fn keep_different(&mut self, service: &ServiceRow, want: Want) {
+    fn keep_different(&mut self, service: &ServiceRow, choice: RecordChoice) {
         for (mask, chunk) in self.masks.iter_mut().zip(service.chunks.iter().cycle()) {
-            *mask &= chunk.different(want);
+            *mask &= chunk.different(choice);
         }
         self.sum_near_first(service);
     }

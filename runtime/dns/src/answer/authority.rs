@@ -3,7 +3,7 @@
 use super::reason::Cut;
 use super::{Answer, Detour, Reply};
 use crate::encoded::{CONSUL, NodeFacts, ServiceRow};
-use crate::pick::Want;
+use crate::pick::RecordChoice;
 use crate::zone::{MAX_NAME_SERVERS, NameServer};
 use dnswire::{Owner, Section, rcode, rtype};
 use rutter_core::Absence;
@@ -173,7 +173,7 @@ impl<'a> Answer<'a, '_, '_> {
         let ttl = self.context.options.node_ttl;
         let mut named: [Option<(&NodeFacts, usize)>; NAME_SERVERS] = [None; NAME_SERVERS];
         let mut count = 0;
-        self.scratch.select(servers, None, Want::Ip);
+        self.scratch.select(servers, None, RecordChoice::Ip);
         while let Some(place) = self.scratch.pick(servers) {
             let node = &*place.find(servers).1.node;
             let is_named = named.iter().flatten().any(|(other, _)| other.key == node.key);
@@ -208,7 +208,7 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// Writes one NS record for `ns` below the apex, as in the SOA record, with some servers' addresses.
     fn put_name_server(&mut self, section: Section, servers: &ServiceRow) {
-        if servers.matching(Want::Ip) == 0 {
+        if servers.matching(RecordChoice::Ip) == 0 {
             return;
         }
         let at = self.domain_at();
@@ -219,7 +219,7 @@ impl<'a> Answer<'a, '_, '_> {
         let Ok(target_at) = written else { return self.leave_servers_out(section, Cut::Size) };
         self.mark_error_room();
         let owner = Owner::Earlier { at: target_at, copy: NS, suffix: Some(at) };
-        self.scratch.select(servers, None, Want::Ip);
+        self.scratch.select(servers, None, RecordChoice::Ip);
         let mut left = NAME_SERVERS;
         while let Some(place) = self.scratch.pick(servers)
             && left > 0

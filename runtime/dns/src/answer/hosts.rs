@@ -20,7 +20,7 @@ pub(super) use chain::{Alias, Known};
 use super::Answer;
 use super::reason::Cut;
 use crate::encoded::{NodeFacts, ServiceRow, Target};
-use crate::pick::Want;
+use crate::pick::RecordChoice;
 use crate::recurse::Resolution;
 use chain::{Chain, End};
 use dnswire::{Owner, Section, rtype};
@@ -67,12 +67,12 @@ impl<'a> Output<'a> {
     }
 
     /// The addresses that are wanted.
-    fn want(&self) -> Want {
+    fn choice(&self) -> RecordChoice {
         match self.qtype {
-            rtype::A => Want::V4,
-            rtype::AAAA => Want::V6,
-            rtype::ANY => Want::Ip,
-            _ => Want::Nothing,
+            rtype::A => RecordChoice::V4,
+            rtype::AAAA => RecordChoice::V6,
+            rtype::ANY => RecordChoice::Ip,
+            _ => RecordChoice::Nothing,
         }
     }
 }
@@ -194,10 +194,10 @@ impl<'a> Answer<'a, '_, '_> {
 
     fn put_node_target(&mut self, node: &NodeFacts, output: &mut Output<'a>) {
         let ttl = self.context.options.node_ttl;
-        let address = match output.want() {
-            Want::V4 => node.addresses.v4.map(IpAddr::V4),
-            Want::V6 => node.addresses.v6.map(IpAddr::V6),
-            Want::Ip => node.addresses.any,
+        let address = match output.choice() {
+            RecordChoice::V4 => node.addresses.v4.map(IpAddr::V4),
+            RecordChoice::V6 => node.addresses.v6.map(IpAddr::V6),
+            RecordChoice::Ip => node.addresses.any,
             _ => None,
         };
         if let Some(ip) = address {
@@ -220,13 +220,13 @@ impl<'a> Answer<'a, '_, '_> {
         tag: Option<u64>,
         output: &mut Output<'a>,
     ) {
-        let want = output.want();
-        let (service, selected) = self.select(service, tag, want);
-        if want == Want::Nothing || selected.matching == 0 {
+        let choice = output.choice();
+        let (service, selected) = self.select(service, tag, choice);
+        if choice == RecordChoice::Nothing || selected.matching == 0 {
             return;
         }
 
-        self.prefer_near(service, tag, want, selected.matching);
+        self.prefer_near(service, tag, choice, selected.matching);
         if self.scratch.obey_weights(service) {
             self.shorten_uncounted(Cut::Weights);
         }
@@ -236,7 +236,7 @@ impl<'a> Answer<'a, '_, '_> {
             if row.target == Target::Alias {
                 continue;
             }
-            let Some(ip) = row.address(want) else { continue };
+            let Some(ip) = row.address(choice) else { continue };
             if !self.scratch.is_new(service, super::service::key(ip)) {
                 continue;
             }

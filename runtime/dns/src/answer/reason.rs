@@ -15,7 +15,7 @@
 
 use super::Answer;
 use crate::encoded::{Chunk, ServiceRow};
-use crate::pick::Want;
+use crate::pick::RecordChoice;
 use catalog::why::MAX_SENTENCE;
 use dnswire::{ExtendedError, Mark, Section, rcode, rtype};
 use rutter_core::Absence;
@@ -112,8 +112,13 @@ const MAX_TEXT: usize = MAX_SENTENCE + 24;
 impl<'a> Answer<'a, '_, '_> {
     /// Determines why none of a service's instances, or of those with a tag, is returned. Instances that would
     /// have the queried records come first.
-    pub(super) fn explain_empty(&mut self, service: &'a ServiceRow, tag: Option<u64>, want: Want) {
-        self.explain_type(service, tag, want);
+    pub(super) fn explain_empty(
+        &mut self,
+        service: &'a ServiceRow,
+        tag: Option<u64>,
+        choice: RecordChoice,
+    ) {
+        self.explain_type(service, tag, choice);
         if self.why != Why::Complete {
             return;
         }
@@ -126,17 +131,23 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// Determines why none of the served instances has the queried records. If withheld instances have
     /// them, that is the reason.
-    pub(super) fn explain_type(&mut self, service: &'a ServiceRow, tag: Option<u64>, want: Want) {
+    pub(super) fn explain_type(
+        &mut self,
+        service: &'a ServiceRow,
+        tag: Option<u64>,
+        choice: RecordChoice,
+    ) {
         if service.withheld == 0 {
             return;
         }
 
         // A host name would not be returned beside addresses, even if its instance were healthy.
-        let hides_hosts =
-            want.may_be_alias() && self.scratch.select(service, tag, Want::Ip).matching > 0;
+        let hides_hosts = choice.may_be_alias()
+            && self.scratch.select(service, tag, RecordChoice::Ip).matching > 0;
         let count = self.count_withheld(service, |chunk| {
-            let hidden = if hides_hosts { chunk.withheld_making(Want::Host, tag) } else { 0 };
-            chunk.withheld_making(want, tag) & !hidden
+            let hidden =
+                if hides_hosts { chunk.withheld_making(RecordChoice::Host, tag) } else { 0 };
+            chunk.withheld_making(choice, tag) & !hidden
         });
         if count > 0 {
             self.why = Why::Withheld(count);

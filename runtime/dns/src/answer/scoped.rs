@@ -14,7 +14,7 @@ use super::service::key;
 use super::{Answer, Context, Detour, Reply};
 use crate::encoded::{Row, ServiceRow};
 use crate::naming::Lookup;
-use crate::pick::Want;
+use crate::pick::RecordChoice;
 use crate::zone::Zone;
 use dnswire::{Name, Owner, Section, rcode, rtype};
 use rutter_core::Absence;
@@ -63,11 +63,11 @@ impl<'a> Answer<'a, '_, '_> {
         };
         let mut answer = self;
         match rows.service(key) {
-            Some(service) if service.answering(Want::Nothing).served() > 0 => {
+            Some(service) if service.answering(RecordChoice::Nothing).served() > 0 => {
                 return Ok(answer.routed(service));
             }
             Some(service) => {
-                answer.explain_empty(service, None, Want::of(question.qtype, zone.number))
+                answer.explain_empty(service, None, RecordChoice::of(question.qtype, zone.number))
             }
             None if !rows.is_complete => {
                 return Err(Detour::Service(zone.number, key.to_vec().into()));
@@ -88,35 +88,35 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// Answers for a name that has served rows.
     fn routed(mut self, service: &'a ServiceRow) -> Reply {
-        let has = |want: Want| service.answering(want).matching(want) > 0;
-        let want = match self.question.qtype {
-            rtype::A => Want::V4,
-            rtype::AAAA => Want::V6,
-            rtype::SRV if has(Want::Srv) => Want::Srv,
-            rtype::ANY if has(Want::Ip) => Want::Ip,
-            rtype::ANY if has(Want::Srv) => Want::Srv,
+        let has = |choice: RecordChoice| service.answering(choice).matching(choice) > 0;
+        let choice = match self.question.qtype {
+            rtype::A => RecordChoice::V4,
+            rtype::AAAA => RecordChoice::V6,
+            rtype::SRV if has(RecordChoice::Srv) => RecordChoice::Srv,
+            rtype::ANY if has(RecordChoice::Ip) => RecordChoice::Ip,
+            rtype::ANY if has(RecordChoice::Srv) => RecordChoice::Srv,
             // A CNAME is the answer for every type (RFC 1034 §3.6.2).
-            _ if has(Want::Host) => Want::Host,
-            rtype::SRV => Want::Srv,
-            _ => Want::Nothing,
+            _ if has(RecordChoice::Host) => RecordChoice::Host,
+            rtype::SRV => RecordChoice::Srv,
+            _ => RecordChoice::Nothing,
         };
-        let rows = service.answering(want);
-        self.candidates = self.scratch.select(rows, None, want).matching;
-        let mut absence = match want {
-            Want::V4 if has(Want::Ip) => Absence::NoIpv4,
-            Want::V6 if has(Want::Ip) => Absence::NoIpv6,
-            Want::V4 | Want::V6 if has(Want::Srv) => Absence::OnlyServices,
+        let rows = service.answering(choice);
+        self.candidates = self.scratch.select(rows, None, choice).matching;
+        let mut absence = match choice {
+            RecordChoice::V4 if has(RecordChoice::Ip) => Absence::NoIpv4,
+            RecordChoice::V6 if has(RecordChoice::Ip) => Absence::NoIpv6,
+            RecordChoice::V4 | RecordChoice::V6 if has(RecordChoice::Srv) => Absence::OnlyServices,
             _ => Absence::NoSuchType,
         };
-        if want == Want::Srv {
+        if choice == RecordChoice::Srv {
             self.put_targets(rows);
-        } else if want != Want::Nothing {
+        } else if choice != RecordChoice::Nothing {
             let chain = Chain { owner: Owner::Question, is_flat: false, ttl: u32::MAX };
-            if let Some(link) = self.put_rows(rows, None, want, chain) {
+            if let Some(link) = self.put_rows(rows, None, choice, chain) {
                 absence = Absence::NoAliasTarget;
                 // The records of the target are not counted.
                 self.candidates = 0;
-                self.follow(link, want, chain);
+                self.follow(link, choice, chain);
             }
         }
         if self.writer.count(Section::Answer) > 0 || self.overflowed {
@@ -124,7 +124,7 @@ impl<'a> Answer<'a, '_, '_> {
         }
         self.why = Why::Complete;
         if absence != Absence::NoAliasTarget {
-            self.explain_type(service, None, want);
+            self.explain_type(service, None, choice);
         }
         self.no_data(absence)
     }
@@ -134,12 +134,12 @@ impl<'a> Answer<'a, '_, '_> {
         &mut self,
         rows: &'a ServiceRow,
         tag: Option<u64>,
-        want: Want,
+        choice: RecordChoice,
         chain: Chain<'a>,
     ) -> Option<Link<'a>> {
         let ttl = rows.ttl();
-        if want == Want::Host || self.scratch.select(rows, tag, want).matching == 0 {
-            self.scratch.select(rows, tag, Want::Host);
+        if choice == RecordChoice::Host || self.scratch.select(rows, tag, choice).matching == 0 {
+            self.scratch.select(rows, tag, RecordChoice::Host);
             let (chunk, row) = self.scratch.pick(rows)?.find(rows);
             if rows.has_several_hosts(tag) {
                 self.shorten_uncounted(Cut::OneAlias);
@@ -152,7 +152,7 @@ impl<'a> Answer<'a, '_, '_> {
         let mut written = 0;
         while let Some(place) = self.scratch.pick(rows) {
             let (chunk, row) = place.find(rows);
-            let Some(ip) = row.address(want) else { continue };
+            let Some(ip) = row.address(choice) else { continue };
             let alias = chunk.alias(row);
             if alias.is_none() && !self.scratch.is_new(rows, key(ip)) {
                 continue;
@@ -172,7 +172,7 @@ impl<'a> Answer<'a, '_, '_> {
     }
 
     /// Follows a chain to its addresses, or until it repeats a name or is too long.
-    fn follow(&mut self, mut link: Link<'a>, want: Want, mut chain: Chain<'a>) {
+    fn follow(&mut self, mut link: Link<'a>, choice: RecordChoice, mut chain: Chain<'a>) {
         let mut visited: [&[u8]; DEPTH] = [&[]; DEPTH];
         for depth in 0..DEPTH {
             let (Link::Cname(host, _) | Link::Alias(host, ..)) = link;
@@ -182,7 +182,7 @@ impl<'a> Answer<'a, '_, '_> {
             visited[depth] = host;
             match link {
                 Link::Alias(_, row, ttl) if !self.can_resolve(host) => {
-                    let own = row.address(want).filter(|ip| !ip.is_unspecified());
+                    let own = row.address(choice).filter(|ip| !ip.is_unspecified());
                     own.into_iter().for_each(|ip| _ = self.put_chained(chain, ip, ttl));
                     return;
                 }
@@ -198,7 +198,8 @@ impl<'a> Answer<'a, '_, '_> {
                 }
             }
             // For other types than addresses, the client queries the target itself.
-            let next = (want != Want::Host).then(|| self.put_target_of(host, want, chain));
+            let next =
+                (choice != RecordChoice::Host).then(|| self.put_target_of(host, choice, chain));
             let Some(next) = next.flatten() else { return };
             link = next;
         }
@@ -213,23 +214,28 @@ impl<'a> Answer<'a, '_, '_> {
     }
 
     /// Writes the addresses of a host name, or returns where the chain continues.
-    fn put_target_of(&mut self, host: &'a [u8], want: Want, chain: Chain<'a>) -> Option<Link<'a>> {
+    fn put_target_of(
+        &mut self,
+        host: &'a [u8],
+        choice: RecordChoice,
+        chain: Chain<'a>,
+    ) -> Option<Link<'a>> {
         let ttl = self.context.options.node_ttl;
         let ip = match self.known(host) {
             Some(Known::Service(service, tag)) => {
-                return self.put_rows(service.answering(want), tag, want, chain);
+                return self.put_rows(service.answering(choice), tag, choice, chain);
             }
-            Some(Known::Node(node)) => match (&node.addresses.host, want) {
+            Some(Known::Node(node)) => match (&node.addresses.host, choice) {
                 (Some(next), _) if node.addresses.any.is_none() => {
                     return Some(Link::Cname(next, ttl));
                 }
-                (_, Want::V4) => node.addresses.v4.map(IpAddr::V4),
-                (_, Want::V6) => node.addresses.v6.map(IpAddr::V6),
+                (_, RecordChoice::V4) => node.addresses.v4.map(IpAddr::V4),
+                (_, RecordChoice::V6) => node.addresses.v6.map(IpAddr::V6),
                 _ => node.addresses.any,
             },
-            Some(Known::Address(ip)) => {
-                Some(ip).filter(|ip| want == Want::Ip || ip.is_ipv4() == (want == Want::V4))
-            }
+            Some(Known::Address(ip)) => Some(ip).filter(|ip| {
+                choice == RecordChoice::Ip || ip.is_ipv4() == (choice == RecordChoice::V4)
+            }),
             None => {
                 self.put_foreign(host, chain);
                 None

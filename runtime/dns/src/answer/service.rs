@@ -12,7 +12,7 @@ use super::hosts::Known;
 use super::reason::{Cut, Why};
 use super::{Answer, Detour, Reply};
 use crate::encoded::{CONSUL, Row, ServiceRow, Target, above, port_of};
-use crate::pick::{Accepted, Selected, Want};
+use crate::pick::{Accepted, RecordChoice, Selected};
 use dnswire::{Mark, Owner, Section, rcode, rtype};
 use rutter_core::Absence;
 use std::net::IpAddr;
@@ -60,10 +60,10 @@ impl<'a> Answer<'a, '_, '_> {
             None => return Err(Detour::Service(scheme, key.into())),
         };
 
-        let want = Want::of(self.question.qtype, scheme);
+        let choice = RecordChoice::of(self.question.qtype, scheme);
         let names_port = port_of(tag).is_some();
         let (service, tag) = encoded.selected(service, tag);
-        let (service, selected) = self.select(service, tag, want);
+        let (service, selected) = self.select(service, tag, choice);
         self.candidates = selected.matching;
 
         if selected.served == 0 {
@@ -72,7 +72,7 @@ impl<'a> Answer<'a, '_, '_> {
                 return self.no_such_service(scheme, key);
             }
 
-            self.explain_empty(service, tag, want);
+            self.explain_empty(service, tag, choice);
             if names_port && self.why == Why::Empty(Absence::NoSuchTag) {
                 self.why = Why::Empty(Absence::NoSuchPort);
             }
@@ -87,26 +87,26 @@ impl<'a> Answer<'a, '_, '_> {
             });
         }
 
-        match want {
-            Want::V4 | Want::V6 | Want::Ip if selected.matching > 0 => {
-                self.candidates = self.prefer_near(service, tag, want, selected.matching);
-                self.put_addresses(service, want);
+        match choice {
+            RecordChoice::V4 | RecordChoice::V6 | RecordChoice::Ip if selected.matching > 0 => {
+                self.candidates = self.prefer_near(service, tag, choice, selected.matching);
+                self.put_addresses(service, choice);
                 self.put_apex_records_for_any();
             }
-            Want::Srv if selected.matching > 0 => match encoded.enough_near {
+            RecordChoice::Srv if selected.matching > 0 => match encoded.enough_near {
                 None => self.put_targets(service),
                 Some(_) => self.put_targets_near_first(service, tag),
             },
             // If this guard holds, `put_one_alias` has written the response.
             _ if selected.hosts > 0 && self.put_one_alias(service, tag, selected.hosts) => {}
             // Outside of Consul's zone, a name without addresses answers with its SRV records instead.
-            Want::Ip if scheme != CONSUL && service.matching(Want::Srv) > 0 => {
-                self.candidates = self.scratch.select(service, tag, Want::Srv).matching;
+            RecordChoice::Ip if scheme != CONSUL && service.matching(RecordChoice::Srv) > 0 => {
+                self.candidates = self.scratch.select(service, tag, RecordChoice::Srv).matching;
                 self.put_targets(service);
             }
             _ => {
-                self.explain_type(service, tag, want);
-                let absence = self.reason_for_no_data(service, tag, want);
+                self.explain_type(service, tag, choice);
+                let absence = self.reason_for_no_data(service, tag, choice);
                 return Ok(self.no_data(absence));
             }
         }
@@ -131,20 +131,22 @@ impl<'a> Answer<'a, '_, '_> {
         &mut self,
         service: &ServiceRow,
         tag: Option<u64>,
-        want: Want,
+        choice: RecordChoice,
     ) -> Absence {
-        let addresses = self.scratch.select(service, tag, Want::Ip);
+        let addresses = self.scratch.select(service, tag, RecordChoice::Ip);
         let has_addresses = addresses.matching > 0 || addresses.hosts > 0;
-        match want {
-            Want::Nothing => Absence::NoSuchType,
-            Want::Srv if has_addresses => Absence::OnlyAddresses,
-            _ if !has_addresses && self.scratch.select(service, tag, Want::Srv).matching > 0 => {
+        match choice {
+            RecordChoice::Nothing => Absence::NoSuchType,
+            RecordChoice::Srv if has_addresses => Absence::OnlyAddresses,
+            _ if !has_addresses
+                && self.scratch.select(service, tag, RecordChoice::Srv).matching > 0 =>
+            {
                 Absence::OnlyServices
             }
-            Want::V4 => Absence::NoIpv4,
-            Want::V6 => Absence::NoIpv6,
-            Want::Ip | Want::Srv => Absence::NoAddress,
-            Want::Host => Absence::NoHostName,
+            RecordChoice::V4 => Absence::NoIpv4,
+            RecordChoice::V6 => Absence::NoIpv6,
+            RecordChoice::Ip | RecordChoice::Srv => Absence::NoAddress,
+            RecordChoice::Host => Absence::NoHostName,
         }
     }
 
@@ -158,7 +160,7 @@ impl<'a> Answer<'a, '_, '_> {
         let encoded = self.context.encoded;
         let tag = (!tag.is_empty()).then(|| encoded.tag(tag));
         match encoded.rows(scheme).service(key) {
-            Some(service) if self.select(service, tag, Want::Nothing).1.served > 0 => {
+            Some(service) if self.select(service, tag, RecordChoice::Nothing).1.served > 0 => {
                 Ok(self.no_data(Absence::NoSuchType))
             }
             None if !encoded.is_absent(scheme, key) => Err(Detour::Service(scheme, key.into())),
@@ -172,15 +174,15 @@ impl<'a> Answer<'a, '_, '_> {
         &mut self,
         service: &'s ServiceRow,
         tag: Option<u64>,
-        want: Want,
+        choice: RecordChoice,
     ) -> (&'s ServiceRow, Selected) {
-        let selected = self.scratch.select(service, tag, want);
+        let selected = self.scratch.select(service, tag, choice);
         if selected.served > 0 {
             return (service, selected);
         }
 
         match service.fallback() {
-            Some(fallback) => (fallback, self.scratch.select(fallback, tag, want)),
+            Some(fallback) => (fallback, self.scratch.select(fallback, tag, choice)),
             None => (service, selected),
         }
     }
@@ -199,7 +201,7 @@ impl<'a> Answer<'a, '_, '_> {
     }
 
     /// Writes each different address once, in random order, up to the limits.
-    fn put_addresses(&mut self, service: &ServiceRow, want: Want) {
+    fn put_addresses(&mut self, service: &ServiceRow, choice: RecordChoice) {
         let max_addresses = self.most_addresses();
         let ttl = service.ttl();
 
@@ -212,7 +214,7 @@ impl<'a> Answer<'a, '_, '_> {
 
         while let Some(place) = self.scratch.pick(service) {
             let (_, row) = place.find(service);
-            let Some(ip) = row.address(want) else { continue };
+            let Some(ip) = row.address(choice) else { continue };
             if !self.scratch.is_new(service, key(ip)) {
                 continue;
             }

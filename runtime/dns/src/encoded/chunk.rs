@@ -5,7 +5,7 @@
 
 use super::NodeFacts;
 use super::encoder::TENANT;
-use crate::pick::Want;
+use crate::pick::RecordChoice;
 use catalog::why::Cause;
 use catalog::{Health, InstanceKey};
 use model::{Folded, Instance};
@@ -85,10 +85,10 @@ impl Row {
 
     /// The address for a query that wants one family, or any.
     #[inline]
-    pub fn address(&self, want: Want) -> Option<IpAddr> {
-        match want {
-            Want::V4 => self.v4.map(IpAddr::V4),
-            Want::V6 => self.v6.map(IpAddr::V6),
+    pub fn address(&self, choice: RecordChoice) -> Option<IpAddr> {
+        match choice {
+            RecordChoice::V4 => self.v4.map(IpAddr::V4),
+            RecordChoice::V6 => self.v6.map(IpAddr::V6),
             _ => self.any(),
         }
     }
@@ -111,16 +111,18 @@ impl Row {
     }
 
     /// Whether the row has the wanted records, or a CNAME that can replace them. Ignores whether it is served.
-    fn makes(&self, want: Want) -> bool {
+    fn makes(&self, choice: RecordChoice) -> bool {
         let is_host = self.target == Target::Host;
-        match want {
-            Want::Srv => self.kinds != RecordKinds::Addresses && self.target != Target::Nothing,
+        match choice {
+            RecordChoice::Srv => {
+                self.kinds != RecordKinds::Addresses && self.target != Target::Nothing
+            }
             _ if self.kinds == RecordKinds::Srv => false,
-            Want::V4 => self.v4.is_some() || is_host,
-            Want::V6 => self.v6.is_some() || is_host,
-            Want::Ip => self.any.is_some() || is_host,
-            Want::Host => is_host,
-            Want::Nothing => false,
+            RecordChoice::V4 => self.v4.is_some() || is_host,
+            RecordChoice::V6 => self.v6.is_some() || is_host,
+            RecordChoice::Ip => self.any.is_some() || is_host,
+            RecordChoice::Host => is_host,
+            RecordChoice::Nothing => false,
         }
     }
 }
@@ -228,13 +230,14 @@ pub(crate) struct Chunk {
     /// Whether all host names in the rows are the same.
     has_one_host: bool,
     /// Withheld rows by the records that they would have; `None` if no row is withheld.
-    withheld: Option<Box<[u64; Want::ALL.len()]>>,
+    withheld: Option<Box<[u64; RecordChoice::ALL.len()]>>,
     /// The first row of each different record, for each of [`REPEATABLE`]; `None` if no records repeat.
     different: Option<Box<[u64; REPEATABLE.len()]>>,
 }
 
 /// The kinds of records that several rows may share.
-const REPEATABLE: [Want; 4] = [Want::V4, Want::V6, Want::Ip, Want::Srv];
+const REPEATABLE: [RecordChoice; 4] =
+    [RecordChoice::V4, RecordChoice::V6, RecordChoice::Ip, RecordChoice::Srv];
 
 impl Chunk {
     /// Makes a chunk of at most [`ROWS`] drafts.
@@ -326,8 +329,8 @@ impl Chunk {
             let first = hosts.next();
             hosts.all(|host| first.is_some_and(|first| first.eq_ignore_ascii_case(host)))
         };
-        let different = REPEATABLE.map(|want| self.first_of_each(want));
-        let matching = REPEATABLE.map(|want| self.matching(want));
+        let different = REPEATABLE.map(|choice| self.first_of_each(choice));
+        let matching = REPEATABLE.map(|choice| self.matching(choice));
         self.different = (different != matching).then(|| Box::new(different));
     }
 
@@ -339,8 +342,8 @@ impl Chunk {
             self.note(row, bit);
         } else {
             let withheld = self.withheld.get_or_insert_default();
-            let makes = Want::ALL.into_iter().filter(|want| row.makes(*want));
-            makes.for_each(|want| withheld[want as usize] |= bit);
+            let makes = RecordChoice::ALL.into_iter().filter(|choice| row.makes(*choice));
+            makes.for_each(|choice| withheld[choice as usize] |= bit);
         }
     }
 
@@ -354,7 +357,7 @@ impl Chunk {
 
     fn note(&mut self, row: &Row, bit: u64) {
         let set = |mask: &mut u64, has: bool| *mask |= if has { bit } else { 0 };
-        set(&mut self.srv, row.makes(Want::Srv));
+        set(&mut self.srv, row.makes(RecordChoice::Srv));
         if row.kinds == RecordKinds::Srv {
             return;
         }
@@ -365,12 +368,12 @@ impl Chunk {
     }
 
     /// The wanted rows without those that repeat an earlier row's record. Near and far rows are compared apart.
-    fn first_of_each(&self, want: Want) -> u64 {
-        let matching = self.matching(want);
-        let same = |one: &Row, other: &Row| match want {
-            Want::V4 => one.v4 == other.v4,
-            Want::V6 => one.v6 == other.v6,
-            Want::Ip => one.any() == other.any(),
+    fn first_of_each(&self, choice: RecordChoice) -> u64 {
+        let matching = self.matching(choice);
+        let same = |one: &Row, other: &Row| match choice {
+            RecordChoice::V4 => one.v4 == other.v4,
+            RecordChoice::V6 => one.v6 == other.v6,
+            RecordChoice::Ip => one.any() == other.any(),
             _ => one.identity == other.identity,
         };
         let mut first = matching;
@@ -385,11 +388,11 @@ impl Chunk {
     }
 
     /// The rows that have the wanted records, one for each different record in this chunk.
-    pub fn different(&self, want: Want) -> u64 {
-        let at = REPEATABLE.iter().position(|kind| *kind == want);
+    pub fn different(&self, choice: RecordChoice) -> u64 {
+        let at = REPEATABLE.iter().position(|kind| *kind == choice);
         match (&self.different, at) {
             (Some(different), Some(at)) => different[at],
-            _ => self.matching(want),
+            _ => self.matching(choice),
         }
     }
 
@@ -443,8 +446,8 @@ impl Chunk {
     }
 
     /// The withheld rows that would have the wanted records, or a CNAME in their place.
-    pub fn withheld_making(&self, want: Want, tag: Option<u64>) -> u64 {
-        let making = self.withheld.as_ref().map_or(0, |withheld| withheld[want as usize]);
+    pub fn withheld_making(&self, choice: RecordChoice, tag: Option<u64>) -> u64 {
+        let making = self.withheld.as_ref().map_or(0, |withheld| withheld[choice as usize]);
         making & tag.map_or(u64::MAX, |tag| self.tagged(tag))
     }
 
@@ -454,14 +457,14 @@ impl Chunk {
     }
 
     /// The rows that are served and have the wanted records.
-    pub fn matching(&self, want: Want) -> u64 {
-        match want {
-            Want::V4 => self.v4,
-            Want::V6 => self.v6,
-            Want::Ip => self.ip,
-            Want::Srv => self.srv,
-            Want::Host => self.host,
-            Want::Nothing => 0,
+    pub fn matching(&self, choice: RecordChoice) -> u64 {
+        match choice {
+            RecordChoice::V4 => self.v4,
+            RecordChoice::V6 => self.v6,
+            RecordChoice::Ip => self.ip,
+            RecordChoice::Srv => self.srv,
+            RecordChoice::Host => self.host,
+            RecordChoice::Nothing => 0,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::chunk::{Chunk, Draft, ROWS, Row};
 use crate::naming::{Selection, Ttl};
-use crate::pick::Want;
+use crate::pick::RecordChoice;
 use catalog::InstanceKey;
 use catalog::why::Nearness;
 use model::Folded;
@@ -62,15 +62,15 @@ struct More {
     is_steered: bool,
 }
 
-/// Number of rows with the wanted records, in the order of [`Want`]; for `Want::Nothing` that of all served
-/// rows.
-type Sums = [u32; Want::ALL.len()];
+/// Number of rows with the wanted records, in the order of [`RecordChoice`].
+/// For `RecordChoice::Nothing`, it is the number of all served rows.
+type Sums = [u32; RecordChoice::ALL.len()];
 
 /// The same rows of one chunk, as a mask.
-fn mask(chunk: &Chunk, want: Want) -> u64 {
-    match want {
-        Want::Nothing => chunk.served,
-        _ => chunk.matching(want),
+fn mask(chunk: &Chunk, choice: RecordChoice) -> u64 {
+    match choice {
+        RecordChoice::Nothing => chunk.served,
+        _ => chunk.matching(choice),
     }
 }
 
@@ -81,10 +81,10 @@ impl ServiceRow {
         chunks: Vec<Arc<Chunk>>,
         ports: Box<[(Folded, ServiceRow)]>,
     ) -> ServiceRow {
-        let mut so_far = [0; Want::ALL.len()];
+        let mut so_far = [0; RecordChoice::ALL.len()];
         let sums = chunks.iter().map(|chunk| {
-            for want in Want::ALL {
-                so_far[want as usize] += mask(chunk, want).count_ones();
+            for choice in RecordChoice::ALL {
+                so_far[choice as usize] += mask(chunk, choice).count_ones();
             }
             so_far
         });
@@ -113,15 +113,15 @@ impl ServiceRow {
     }
 
     /// The rows that answer a query: these, or the fallback. See [`Selection`].
-    pub fn answering(&self, want: Want) -> &ServiceRow {
+    pub fn answering(&self, choice: RecordChoice) -> &ServiceRow {
         let Some(fallback) = self.fallback() else { return self };
-        let lacks = self.selection() != Selection::All && !self.has(want) && fallback.has(want);
+        let lacks = self.selection() != Selection::All && !self.has(choice) && fallback.has(choice);
         if self.served() == 0 || lacks { fallback } else { self }
     }
 
     /// Whether a served row has the wanted records, or a CNAME that can replace them.
-    fn has(&self, want: Want) -> bool {
-        self.matching(want) > 0 || want.may_be_alias() && self.matching(Want::Host) > 0
+    fn has(&self, choice: RecordChoice) -> bool {
+        self.matching(choice) > 0 || choice.may_be_alias() && self.matching(RecordChoice::Host) > 0
     }
 
     fn ports(&self) -> &[(Folded, ServiceRow)] {
@@ -155,13 +155,13 @@ impl ServiceRow {
     }
 
     /// Number of rows with the wanted records.
-    pub fn matching(&self, want: Want) -> u32 {
-        if want == Want::Nothing { 0 } else { self.count(want) }
+    pub fn matching(&self, choice: RecordChoice) -> u32 {
+        if choice == RecordChoice::Nothing { 0 } else { self.count(choice) }
     }
 
     /// Number of served rows.
     pub fn served(&self) -> u32 {
-        self.count(Want::Nothing)
+        self.count(RecordChoice::Nothing)
     }
 
     /// Whether the served instances, with a tag or all, have different host names as addresses.
@@ -172,20 +172,20 @@ impl ServiceRow {
     }
 
     /// Counts the near and the far rows that have the wanted records, with a tag or all.
-    pub fn nearness(&self, tag: Option<u64>, want: Want, enough: NonZeroU32) -> Nearness {
+    pub fn nearness(&self, tag: Option<u64>, choice: RecordChoice, enough: NonZeroU32) -> Nearness {
         let mut nearness = Nearness { near: 0, far: 0, enough: enough.get() };
         for chunk in self.chunks.iter() {
-            let matching = chunk.served_with(tag) & chunk.matching(want);
+            let matching = chunk.served_with(tag) & chunk.matching(choice);
             nearness.near += (matching & chunk.near).count_ones();
             nearness.far += (matching & !chunk.near).count_ones();
         }
         nearness
     }
 
-    fn count(&self, want: Want) -> u32 {
+    fn count(&self, choice: RecordChoice) -> u32 {
         match (self.sums.last(), self.chunks.first()) {
-            (Some(sums), _) => sums[want as usize],
-            (None, Some(chunk)) => mask(chunk, want).count_ones(),
+            (Some(sums), _) => sums[choice as usize],
+            (None, Some(chunk)) => mask(chunk, choice).count_ones(),
             (None, None) => 0,
         }
     }
@@ -194,9 +194,9 @@ impl ServiceRow {
     ///
     /// # Panics
     /// If there are fewer rows.
-    pub fn nth(&self, want: Want, nth: u32) -> (usize, u32) {
-        let chunk = self.sums.partition_point(|sums| sums[want as usize] <= nth);
-        let before = if chunk == 0 { 0 } else { self.sums[chunk - 1][want as usize] };
+    pub fn nth(&self, choice: RecordChoice, nth: u32) -> (usize, u32) {
+        let chunk = self.sums.partition_point(|sums| sums[choice as usize] <= nth);
+        let before = if chunk == 0 { 0 } else { self.sums[chunk - 1][choice as usize] };
         (chunk, nth - before)
     }
 }

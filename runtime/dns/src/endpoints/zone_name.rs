@@ -8,7 +8,7 @@ use crate::encoded::{CONSUL, Chunk, EncodedView, Part, Row, Target};
 use crate::listing::parse;
 use crate::live::Live;
 use crate::naming::Lookup;
-use crate::pick::Want;
+use crate::pick::RecordChoice;
 use crate::zone::{Viewer, ZoneMatch};
 use catalog::{Authorizer, Held, Watch};
 use dnswire::rtype;
@@ -98,12 +98,12 @@ impl ZoneName {
     pub fn endpoints(&self, permissions: &Authorizer, port: Option<u16>) -> Vec<Endpoint> {
         let rows = self.encoded.rows(self.scheme);
         let Some(service) = rows.service(self.key.as_str().as_bytes()) else { return Vec::new() };
-        let has_srv = service.answering(Want::Srv).matching(Want::Srv) > 0;
-        let want = if has_srv { Want::Srv } else { Want::Ip };
+        let has_srv = service.answering(RecordChoice::Srv).matching(RecordChoice::Srv) > 0;
+        let choice = if has_srv { RecordChoice::Srv } else { RecordChoice::Ip };
 
         let mut endpoints = Vec::new();
-        for chunk in service.answering(want).chunks.iter() {
-            let matching = chunk.matching(want);
+        for chunk in service.answering(choice).chunks.iter() {
+            let matching = chunk.matching(choice);
             let rows = chunk.rows().iter().enumerate().filter(|(at, _)| matching >> at & 1 == 1);
             for (_, row) in rows {
                 let endpoint = if has_srv { of_srv(chunk, row) } else { of_address(row, port) };

@@ -2,7 +2,7 @@
 
 use crate::encoded::{CONSUL, Chunk, EncodedView, Encoder, QUERY_KEY};
 use crate::naming::Lookup;
-use crate::pick::Want;
+use crate::pick::RecordChoice;
 use catalog::why::{Cause, Causes, Preference};
 use catalog::{NodeKey, View};
 use model::{InstanceId, NodeName, Tenant};
@@ -21,18 +21,19 @@ pub(super) fn preference(
     };
     let enough = encoded.enough_near_now()?;
     let (service, tag) = encoded.selected(encoded.rows(CONSUL).service(key)?, tag);
-    let want = Some(Want::of(qtype, CONSUL)).filter(|want| *want != Want::Nothing)?;
-    let mut nearness = service.nearness(tag, want, enough);
+    let choice =
+        Some(RecordChoice::of(qtype, CONSUL)).filter(|choice| *choice != RecordChoice::Nothing)?;
+    let mut nearness = service.nearness(tag, choice, enough);
     // Host names are returned only if no instance has the wanted records.
-    if nearness.near + nearness.far == 0 && want.may_be_alias() {
-        nearness = service.nearness(tag, Want::Host, enough);
+    if nearness.near + nearness.far == 0 && choice.may_be_alias() {
+        nearness = service.nearness(tag, RecordChoice::Host, enough);
     }
-    let withheld = |chunk: &Chunk| (chunk.withheld_making(want, tag) & chunk.near).count_ones();
+    let withheld = |chunk: &Chunk| (chunk.withheld_making(choice, tag) & chunk.near).count_ones();
     Some(Preference {
         availability_zone: encoder.preferred_zone()?.clone(),
         nearness,
         near_withheld: service.chunks.iter().map(|chunk| withheld(chunk)).sum(),
-        is_srv: want == Want::Srv,
+        is_srv: choice == RecordChoice::Srv,
     })
 }
 

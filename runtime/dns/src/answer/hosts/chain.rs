@@ -4,7 +4,7 @@ use crate::answer::reason::Cut;
 use crate::answer::{Answer, Context, Detour};
 use crate::encoded::{NodeFacts, ServiceRow};
 use crate::naming::Lookup;
-use crate::pick::Want;
+use crate::pick::RecordChoice;
 use crate::recurse::{HostRecord, Resolution};
 use crate::zone::ZoneMatch;
 use dnswire::{Name, rtype};
@@ -120,14 +120,14 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// A name has only one CNAME record (RFC 1034 §3.6.2), so one of the host names is selected at random.
     fn alias_of_service(&mut self, service: &'a ServiceRow, tag: Option<u64>) -> Option<Alias<'a>> {
-        let (service, selected) = self.select(service, tag, Want::Ip);
+        let (service, selected) = self.select(service, tag, RecordChoice::Ip);
         if selected.matching > 0 || selected.hosts == 0 {
             return None;
         }
-        let has_other_records = self.scratch.select(service, tag, Want::Srv).matching > 0;
+        let has_other_records = self.scratch.select(service, tag, RecordChoice::Srv).matching > 0;
 
-        self.scratch.select(service, tag, Want::Host);
-        let hosts = self.prefer_near(service, tag, Want::Host, selected.hosts);
+        self.scratch.select(service, tag, RecordChoice::Host);
+        let hosts = self.prefer_near(service, tag, RecordChoice::Host, selected.hosts);
         let (chunk, row) = self.scratch.pick(service)?.find(service);
         if hosts > 1 && service.has_several_hosts(tag) {
             // Only the instances of the queried name are counted.

@@ -10,7 +10,7 @@
 
 use crate::answer::Answer;
 use crate::encoded::ServiceRow;
-use crate::pick::Want;
+use crate::pick::RecordChoice;
 use catalog::why::{FAR_PRIORITY, Nearness};
 
 /// Length of an SRV record's priority, weight and port, which precede its target.
@@ -24,30 +24,35 @@ impl<'a> Answer<'a, '_, '_> {
         &mut self,
         service: &ServiceRow,
         tag: Option<u64>,
-        want: Want,
+        choice: RecordChoice,
         selected: u32,
     ) -> u32 {
         match self.context.encoded.enough_near {
             None => selected,
-            Some(_) => self.narrow(service, tag, want).unwrap_or(selected),
+            Some(_) => self.narrow(service, tag, choice).unwrap_or(selected),
         }
     }
 
     /// Returns the number of near rows if the far ones were removed.
     #[inline(never)]
-    fn narrow(&mut self, service: &ServiceRow, tag: Option<u64>, want: Want) -> Option<u32> {
-        let nearness = self.nearness(service, tag, want)?;
-        self.scratch.put_near_first(service, tag, want, nearness.spills_over());
+    fn narrow(
+        &mut self,
+        service: &ServiceRow,
+        tag: Option<u64>,
+        choice: RecordChoice,
+    ) -> Option<u32> {
+        let nearness = self.nearness(service, tag, choice)?;
+        self.scratch.put_near_first(service, tag, choice, nearness.spills_over());
         (!nearness.spills_over()).then_some(nearness.near)
     }
 
     /// Writes the SRV records of the selected rows, near ones first, so that far ones are dropped first.
     #[inline(never)]
     pub(super) fn put_targets_near_first(&mut self, service: &'a ServiceRow, tag: Option<u64>) {
-        let Some(nearness) = self.nearness(service, tag, Want::Srv) else {
+        let Some(nearness) = self.nearness(service, tag, RecordChoice::Srv) else {
             return self.put_targets(service);
         };
-        self.scratch.put_near_first(service, tag, Want::Srv, true);
+        self.scratch.put_near_first(service, tag, RecordChoice::Srv, true);
         self.put_targets(service);
         if nearness.spills_over() {
             return;
@@ -58,8 +63,13 @@ impl<'a> Answer<'a, '_, '_> {
     }
 
     /// Counts the selected rows; `None` if the zone makes no difference among them.
-    fn nearness(&self, service: &ServiceRow, tag: Option<u64>, want: Want) -> Option<Nearness> {
-        let nearness = service.nearness(tag, want, self.context.encoded.enough_near_now()?);
+    fn nearness(
+        &self,
+        service: &ServiceRow,
+        tag: Option<u64>,
+        choice: RecordChoice,
+    ) -> Option<Nearness> {
+        let nearness = service.nearness(tag, choice, self.context.encoded.enough_near_now()?);
         (nearness.near > 0 && nearness.far > 0).then_some(nearness)
     }
 }

@@ -11,7 +11,7 @@ use crate::forward::leading::{Leading, priority};
 use crate::forward::route::{Attempts, Leader, Route};
 use crate::metrics::Metrics;
 use crate::network::Kind;
-use crate::protocol::leader::Failure;
+use crate::protocol::leader::LeaderFailure;
 use bytes::Bytes;
 use catalog::{Entry, Outcome, Rejection, format};
 use consensus::ProposeError;
@@ -104,10 +104,12 @@ impl Writer {
         let (bytes, applied) = self.leading.append(entry).await;
         let is_uncertain = match applied {
             Ok(applied) => return self.committed(applied.index, &applied.response),
-            Err(Failure::Log(ProposeError::Unknown)) => true,
-            Err(Failure::Log(ProposeError::NoLeader)) if may_forward => false,
-            Err(Failure::Log(error)) => return Err(write_error(error)),
-            Err(Failure::Unreadable(problem)) => return Err(WriteError::Unsupported(problem)),
+            Err(LeaderFailure::Log(ProposeError::Unknown)) => true,
+            Err(LeaderFailure::Log(ProposeError::NoLeader)) if may_forward => false,
+            Err(LeaderFailure::Log(error)) => return Err(write_error(error)),
+            Err(LeaderFailure::Unreadable(problem)) => {
+                return Err(WriteError::Unsupported(problem));
+            }
         };
 
         let bytes = if may_forward { tried_since(&bytes, first_tried) } else { bytes };
@@ -155,14 +157,16 @@ impl Writer {
                     entry.bytes = tried_since(&entry.bytes, self.newest_time());
                 }
                 Ok(committed) => return committed,
-                Err(Failure::Log(ProposeError::Unknown)) => entry.is_uncertain = true,
-                Err(Failure::Log(ProposeError::NoLeader)) if entry.may_forward => {}
+                Err(LeaderFailure::Log(ProposeError::Unknown)) => entry.is_uncertain = true,
+                Err(LeaderFailure::Log(ProposeError::NoLeader)) if entry.may_forward => {}
                 // This error says nothing about the earlier attempt that may have succeeded, so keep trying until a
                 // leader reports the outcome.
                 Err(_) if entry.is_uncertain && entry.may_forward => {}
                 Err(_) if entry.is_uncertain => break,
-                Err(Failure::Log(error)) => return Err(write_error(error)),
-                Err(Failure::Unreadable(problem)) => return Err(WriteError::Unsupported(problem)),
+                Err(LeaderFailure::Log(error)) => return Err(write_error(error)),
+                Err(LeaderFailure::Unreadable(problem)) => {
+                    return Err(WriteError::Unsupported(problem));
+                }
             }
 
             if !attempts.pause().await {
@@ -186,7 +190,7 @@ impl Writer {
         &self,
         entry: &Repeated,
         attempts: &mut Attempts<'_>,
-    ) -> Result<Result<Committed, WriteError>, Failure> {
+    ) -> Result<Result<Committed, WriteError>, LeaderFailure> {
         let server = match self.route.leader() {
             Leader::Here => {
                 let applied = self.leading.append_again(&entry.bytes).await?;
@@ -207,7 +211,7 @@ impl Writer {
         let done = match attempts.run(call).await {
             Some(Ok(done)) => done,
             // That server stops, and another one will lead.
-            Some(Err(Failure::Log(ProposeError::Stopped))) => {
+            Some(Err(LeaderFailure::Log(ProposeError::Stopped))) => {
                 return Err(ProposeError::NoLeader.into());
             }
             Some(Err(error)) => return Err(error),

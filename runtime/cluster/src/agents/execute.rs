@@ -4,7 +4,7 @@ use super::findings::Activity;
 use super::sender::Sender;
 use super::{Agents, enrolment, relay, writes};
 use crate::protocol::agents::{
-    Cause, Failure, Follow, Forwarded, Header, Operation, Relayed, Response, Save, Write,
+    Cause, Follow, Forwarded, Header, Operation, Relayed, Response, RpcFailure, Save, Write,
 };
 use crate::protocol::authority::{Operation as AuthorityOperation, Signing};
 use crate::protocol::federation::Operation as FederationOperation;
@@ -32,7 +32,7 @@ impl Agents {
         sender: &Sender,
         operation: Operation,
         failovers: Relayed,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, RpcFailure> {
         match operation {
             Operation::Follow(follow) => self.follow(sender, follow, failovers).await,
             Operation::NextPage(agent) => self.feeds.next_page(agent).await,
@@ -41,14 +41,15 @@ impl Agents {
             }
             Operation::Renew(id) => self.renew(sender, &id).await,
             Operation::Lease(request) => {
-                self.on_lease(sender, request.operation.ok_or_else(Failure::too_new)?).await
+                self.on_lease(sender, request.operation.ok_or_else(RpcFailure::too_new)?).await
             }
             Operation::Forward(request) => self.forward(sender, request).await,
             Operation::Datacenters(request) => {
-                self.for_federation(sender, request.operation.ok_or_else(Failure::too_new)?).await
+                self.for_federation(sender, request.operation.ok_or_else(RpcFailure::too_new)?)
+                    .await
             }
             Operation::Authority(request) => {
-                self.for_authority(sender, request.operation.ok_or_else(Failure::too_new)?).await
+                self.for_authority(sender, request.operation.ok_or_else(RpcFailure::too_new)?).await
             }
             Operation::ReleaseName(()) => self.release_name(sender).await,
             Operation::Save(save) => self.begin_backup(save).await,
@@ -59,7 +60,7 @@ impl Agents {
                 Ok(Response { has_more, bytes, ..Response::default() })
             }
             Operation::AdmitBackup(origin) => {
-                let origin = Uuid::from_slice(&origin).map_err(|_| Failure::too_new())?;
+                let origin = Uuid::from_slice(&origin).map_err(|_| RpcFailure::too_new())?;
                 Ok(Response::admitting(self.backups.admit(origin).await?))
             }
             Operation::ListServers(()) => {
@@ -77,7 +78,7 @@ impl Agents {
                 Ok(Response { index: index.0, bytes, ..Response::default() })
             }
             Operation::RemoveServer(server) => {
-                let server = Option::<ServerRef>::from(server).ok_or_else(Failure::too_new)?;
+                let server = Option::<ServerRef>::from(server).ok_or_else(RpcFailure::too_new)?;
                 self.members.remove_server(OWN, server).await?;
                 Ok(Response::default())
             }
@@ -89,7 +90,7 @@ impl Agents {
     }
 
     /// Begins a backup, whose chunks the agent then requests by the ID that it has chosen.
-    async fn begin_backup(&self, save: Save) -> Result<Response, Failure> {
+    async fn begin_backup(&self, save: Save) -> Result<Response, RpcFailure> {
         let secret = save.secret.and_then(|mut it| it.secrets.pop()).map(|it| Secret(it.into()));
         let request = SaveRequest { credential: OWN, is_stale: save.is_stale, secret };
         let backup = self.backups.save(request).await?;
@@ -105,7 +106,7 @@ impl Agents {
         sender: &Sender,
         follow: Follow,
         failovers: Relayed,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, RpcFailure> {
         let changes =
             self.feeds.follow(sender, follow, failovers).await.inspect_err(|failure| {
                 debug!(node = sender.name, error = failure.text, "feed request failed");
@@ -118,7 +119,7 @@ impl Agents {
     }
 
     /// Authorizes and commits an agent's write. The response omits the rows that the agent may not read.
-    async fn write(&self, sender: &Sender, write: Write) -> Result<Response, Failure> {
+    async fn write(&self, sender: &Sender, write: Write) -> Result<Response, RpcFailure> {
         let unreadable = |error| WriteError::Unsupported(format!("write not understood: {error}"));
         let mut entry = format::decode_entry(&write.entry).map_err(unreadable)?;
         let authorized = self.decide(|view| writes::authorize(view, sender, &mut entry)).await;
@@ -171,8 +172,8 @@ impl Agents {
 
     /// Renews a session. The response has the index of the session's last change, which the agent
     /// must reach to have its row, or 0 if the session does not exist.
-    async fn renew(&self, sender: &Sender, id: &[u8]) -> Result<Response, Failure> {
-        let id = SessionId::from_slice(id).map_err(|_| Failure::too_new())?;
+    async fn renew(&self, sender: &Sender, id: &[u8]) -> Result<Response, RpcFailure> {
+        let id = SessionId::from_slice(id).map_err(|_| RpcFailure::too_new())?;
 
         let node_in =
             |view: &View| Some(view.session(Tenant::DEFAULT, id).ok()?.value?.node.clone());
@@ -192,9 +193,9 @@ impl Agents {
     }
 
     /// Executes a request of the HTTP API. The rest of a long response is paged like a backup.
-    async fn forward(&self, sender: &Sender, request: Forwarded) -> Result<Response, Failure> {
+    async fn forward(&self, sender: &Sender, request: Forwarded) -> Result<Response, RpcFailure> {
         let Some(api) = self.members.api.get() else {
-            return Err(Failure::new(Cause::Unavailable, "the server is starting"));
+            return Err(RpcFailure::new(Cause::Unavailable, "the server is starting"));
         };
 
         let id = request.id;
@@ -216,7 +217,7 @@ impl Agents {
         &self,
         sender: &Sender,
         mut operation: FederationOperation,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, RpcFailure> {
         if let FederationOperation::Relay(request) = &mut operation {
             relay::mark(&self.access.reader.view(), sender, request)?;
         }
@@ -228,7 +229,7 @@ impl Agents {
         &self,
         sender: &Sender,
         mut operation: AuthorityOperation,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, RpcFailure> {
         let mut enrolment = None;
         if let AuthorityOperation::Sign(signing) = &mut operation
             && signing.service.is_empty()
@@ -244,7 +245,7 @@ impl Agents {
                 Ok(true) => {}
                 Ok(false) => {
                     let text = "another request for this name was faster";
-                    return Err(Failure::new(Cause::Busy, text));
+                    return Err(RpcFailure::new(Cause::Busy, text));
                 }
                 // During an upgrade, the other servers cannot read enrolments yet.
                 Err(WriteError::Unsupported(_)) => {}
@@ -262,7 +263,7 @@ impl Agents {
         &self,
         sender: &Sender,
         signing: &Signing,
-    ) -> Result<Option<Change>, Failure> {
+    ) -> Result<Option<Change>, RpcFailure> {
         let change = self.decide(|view| enrolment::admit(view, sender, signing)).await?;
 
         let is_renewal =
@@ -275,7 +276,7 @@ impl Agents {
     }
 
     /// Ends the enrolment of an agent that leaves, if it has proved to be that node.
-    async fn release_name(&self, sender: &Sender) -> Result<Response, Failure> {
+    async fn release_name(&self, sender: &Sender) -> Result<Response, RpcFailure> {
         let view = self.access.reader.view();
         if sender.node(&view).is_some()
             && view.acl(Tenant::DEFAULT).enrolment(&sender.name).is_some()

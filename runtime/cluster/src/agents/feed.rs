@@ -11,7 +11,7 @@ use super::encoded::EncodedChanges;
 use super::presented::Presented;
 use super::sender::Sender;
 use super::turns::Ticket;
-use crate::protocol::agents::{Cause, Failure, Follow, MAX_SHOWN, Response, decode_interests};
+use crate::protocol::agents::{Cause, Follow, MAX_SHOWN, Response, RpcFailure, decode_interests};
 use bytes::{Buf, Bytes};
 use catalog::{Changes, Interest, Interests, KvRowKey, Position, Topic, View, Visibility};
 use consensus::Leadership;
@@ -147,7 +147,7 @@ impl Feed {
         request: &Follow,
         from: Position,
         sender: &Sender,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), RpcFailure> {
         // A feed that was just made has the sequence 0, and requests begin with 1.
         let is_delayed = request.sequence <= self.sequence;
         let lacks_first = self.sequence == 0 && !request.is_first;
@@ -166,7 +166,7 @@ impl Feed {
         let kept = if request.is_first { 0 } else { self.interests.len() };
         if kept + added.len() + request.requested.len() > MAX_INTERESTS + released.len() {
             let text = format!("the agent has more than {MAX_INTERESTS} interests");
-            return Err(Failure::new(Cause::Unavailable, text));
+            return Err(RpcFailure::new(Cause::Unavailable, text));
         }
 
         // A first request states everything, and replaces what this feed remembers.
@@ -238,7 +238,7 @@ impl Feed {
         from: Position,
         fingerprint: u64,
         sender: &Sender,
-    ) -> Result<Step, Failure> {
+    ) -> Result<Step, RpcFailure> {
         let Window { since, now: view } = self.subscription.advance();
         for rows in [&mut self.applied, &mut self.sent].into_iter().flatten() {
             rows.view.get_or_insert_with(|| Arc::clone(&since));
@@ -330,6 +330,6 @@ impl Feed {
 }
 
 /// The failure that makes an agent send a first request again.
-pub(super) fn no_feed() -> Failure {
-    Failure::new(Cause::NoFeed, "the server does not have this agent's interests")
+pub(super) fn no_feed() -> RpcFailure {
+    RpcFailure::new(Cause::NoFeed, "the server does not have this agent's interests")
 }

@@ -16,7 +16,7 @@ use super::pace::Pace;
 use super::sender::Sender;
 use super::turns::Turns;
 use crate::protocol::agents::{
-    Cause, Failure, Follow, HEARTBEAT, Relayed, Response, Server, decode_interests,
+    Cause, Follow, HEARTBEAT, Relayed, Response, RpcFailure, Server, decode_interests,
     encode_interests, millis,
 };
 use crate::protocol::conditions::follower_key;
@@ -174,7 +174,7 @@ impl Feeds {
         sender: &Sender,
         request: Follow,
         failovers: Relayed,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, RpcFailure> {
         if request.is_first && !request.is_awaited() {
             self.await_admission(sender).await?;
         }
@@ -216,7 +216,7 @@ impl Feeds {
     }
 
     /// Delays a new agent if many arrive at once, as after the failure of another server.
-    async fn await_admission(&self, sender: &Sender) -> Result<(), Failure> {
+    async fn await_admission(&self, sender: &Sender) -> Result<(), RpcFailure> {
         let Some(turn) = self.pace.turn(Instant::now()) else {
             return Err(unavailable("too many agents wait for this server"));
         };
@@ -229,7 +229,7 @@ impl Feeds {
     }
 
     /// The ID of the cluster, as agents get it. Fails until this server has the whole catalog.
-    fn cluster_id(&self) -> Result<Bytes, Failure> {
+    fn cluster_id(&self) -> Result<Bytes, RpcFailure> {
         match self.log.cluster_id() {
             Some(id) if self.reader.is_complete() => Ok(Bytes::copy_from_slice(&id.to_be_bytes())),
             _ => Err(unavailable("the server has no cluster yet")),
@@ -253,14 +253,14 @@ impl Feeds {
     }
 
     /// Responds with the next part of the last changes.
-    pub async fn next_page(&self, agent: u64) -> Result<Response, Failure> {
+    pub async fn next_page(&self, agent: u64) -> Result<Response, RpcFailure> {
         let feed = self.feed(agent)?;
         let mut feed = feed.lock().await;
         if feed.has_unsent() { Ok(feed.page()) } else { Err(no_feed()) }
     }
 
     /// The feed of an agent that has sent its first request before.
-    fn feed(&self, agent: u64) -> Result<Arc<tokio::sync::Mutex<Feed>>, Failure> {
+    fn feed(&self, agent: u64) -> Result<Arc<tokio::sync::Mutex<Feed>>, RpcFailure> {
         self.lock().get(&agent).cloned().ok_or_else(no_feed)
     }
 
@@ -269,7 +269,7 @@ impl Feeds {
         &self,
         agent: u64,
         sender: &Sender,
-    ) -> Result<Arc<tokio::sync::Mutex<Feed>>, Failure> {
+    ) -> Result<Arc<tokio::sync::Mutex<Feed>>, RpcFailure> {
         let mut feeds = self.lock();
         if let Some(feed) = feeds.get(&agent) {
             return Ok(Arc::clone(feed));
@@ -293,7 +293,7 @@ impl Feeds {
         sender: &Sender,
         request: &Follow,
         from: Position,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, RpcFailure> {
         let reader = &*self.reader;
         let limit = CATCH_UP_LIMIT.max(self.log.heartbeat() * 3);
 
@@ -323,7 +323,7 @@ impl Feeds {
     }
 
     /// Takes the changes from the history if that is enough, and otherwise collects whole interests.
-    async fn deliver(&self, mut serving: Serving<'_>) -> Result<Delivery, Failure> {
+    async fn deliver(&self, mut serving: Serving<'_>) -> Result<Delivery, RpcFailure> {
         let requested = decode_interests(&serving.request.requested)?;
         if requested.is_empty()
             && let Some(changes) = self.next_changes(&mut serving).await?
@@ -340,7 +340,7 @@ impl Feeds {
     async fn next_changes(
         &self,
         serving: &mut Serving<'_>,
-    ) -> Result<Option<EncodedChanges>, Failure> {
+    ) -> Result<Option<EncodedChanges>, RpcFailure> {
         let is_older_agent = serving.request.max_bytes.is_none();
         let is_short = is_older_agent || serving.feed.subscription.is_lazy();
         let deadline = self.on_grid(if is_short { SHORT_HEARTBEAT } else { HEARTBEAT });
@@ -425,8 +425,8 @@ impl Feeds {
     }
 }
 
-fn unavailable(text: impl Into<String>) -> Failure {
-    Failure::new(Cause::Unavailable, text)
+fn unavailable(text: impl Into<String>) -> RpcFailure {
+    RpcFailure::new(Cause::Unavailable, text)
 }
 
 /// An agent that follows this server.

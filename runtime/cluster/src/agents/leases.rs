@@ -5,7 +5,7 @@
 use super::sender::Sender;
 use super::{Agents, writes};
 use crate::leases::proposal;
-use crate::protocol::agents::{Failure, Response};
+use crate::protocol::agents::{Response, RpcFailure};
 use crate::protocol::leases::{Operation, Renewal, Report, Standby};
 use crate::writer::entry_of;
 use catalog::acl::{Access, Resource};
@@ -19,7 +19,7 @@ impl Agents {
         &self,
         sender: &Sender,
         operation: Operation,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, RpcFailure> {
         if let Operation::Renew(Renewal { owner, node, .. })
         | Operation::StandBy(Standby { owner, node, .. }) = &operation
         {

@@ -33,7 +33,7 @@ mod writes;
 use crate::backups::ServerBackups;
 use crate::members::Members;
 use crate::network::AgentHandler;
-use crate::protocol::agents::{Cause, Failure, Follow, Operation, Request, Response};
+use crate::protocol::agents::{Cause, Follow, Operation, Request, Response, RpcFailure};
 use crate::protocol::authority::Operation::Sign;
 use crate::writer::Writer;
 use bytes::Bytes;
@@ -112,7 +112,7 @@ impl Agents {
         &self,
         sender: &Sender,
         activity: Activity,
-        result: &Result<Response, Failure>,
+        result: &Result<Response, RpcFailure>,
     ) {
         // The operator who has shut an agent out expects it to be refused.
         let is_expected = || is_shut_out(&self.access.reader.view(), &sender.name);
@@ -131,17 +131,17 @@ impl Agents {
         &self,
         sender: &Sender,
         request: Request,
-    ) -> Result<Response, Failure> {
-        let operation = request.operation.ok_or_else(Failure::too_new)?;
+    ) -> Result<Response, RpcFailure> {
+        let operation = request.operation.ok_or_else(RpcFailure::too_new)?;
         let view = self.access.reader.view();
 
         // A server without the whole catalog may not know that the cluster has ACLs.
         if !self.access.reader.is_complete() {
-            return Err(Failure::new(Cause::Unavailable, "the server has no cluster yet"));
+            return Err(RpcFailure::new(Cause::Unavailable, "the server has no cluster yet"));
         }
         if !request.enforces_acls && view.acl_settings().is_some() {
             let text = "the cluster has ACLs, which this agent cannot enforce; upgrade it";
-            return Err(Failure::new(Cause::Unsupported, text));
+            return Err(RpcFailure::new(Cause::Unsupported, text));
         }
 
         // A sender that is shut out may do nothing. A sender whose certificate is missing or unusable may only request
@@ -153,7 +153,7 @@ impl Agents {
             if sender.certified().is_some() {
                 self.members.agents.refused(sender, Activity::Following, &fault);
             }
-            return Err(Failure::new(Cause::Unavailable, fault));
+            return Err(RpcFailure::new(Cause::Unavailable, fault));
         }
         // The request may wait for long, and must not keep old rows in memory.
         drop(view);
@@ -167,13 +167,13 @@ impl Agents {
     async fn decide<T>(
         &self,
         mut decision: impl FnMut(&View) -> Result<T, Denied>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, RpcFailure> {
         if let Ok(allowed) = decision(&self.access.reader.view()) {
             return Ok(allowed);
         }
 
         let view = self.access.reader.current(Consistency::Default).await;
-        let view = view.map_err(|_| Failure::new(Cause::NoLeader, ""))?;
+        let view = view.map_err(|_| RpcFailure::new(Cause::NoLeader, ""))?;
         Ok(decision(&view)?)
     }
 }

@@ -3,7 +3,7 @@
 //! The result is a `Visibility`: the filter for the rows that are sent to the agent.
 
 use super::sender::Sender;
-use crate::protocol::agents::{Cause, Failure, Follow, Relayed, Tokens};
+use crate::protocol::agents::{Cause, Follow, Relayed, RpcFailure, Tokens};
 use catalog::{Exposure, Interests, Token, View, Visibility};
 use model::Folded;
 use net::peers::Peer;
@@ -54,7 +54,7 @@ struct Baseline {
 
 impl Presented {
     /// Takes over the tokens of a request.
-    pub fn update(&mut self, request: &Follow, failovers: Relayed) -> Result<(), Failure> {
+    pub fn update(&mut self, request: &Follow, failovers: Relayed) -> Result<(), RpcFailure> {
         if request.replaces_tokens {
             self.of_clients = Vec::new();
             self.bytes = 0;
@@ -68,7 +68,7 @@ impl Presented {
             failovers.services.len(),
         ];
         if self.bytes > MAX_BYTES || counts.iter().any(|count| *count > MAX_TOKENS) {
-            return Err(Failure::new(
+            return Err(RpcFailure::new(
                 Cause::Unavailable,
                 format!(
                     "the agent has more than {MAX_TOKENS} tokens, or {MAX_BYTES} bytes of them"

@@ -1,7 +1,7 @@
 //! Marks an agent's request for another datacenter, whose servers would otherwise take it for this server's own.
 
 use super::sender::Sender;
-use crate::protocol::agents::{Cause, Failure, Operation, Relayed, Request};
+use crate::protocol::agents::{Cause, Operation, Relayed, Request, RpcFailure};
 use crate::protocol::federation::Relay;
 use catalog::{View, query};
 use model::Tenant;
@@ -9,8 +9,8 @@ use prost::Message;
 
 /// Marks the request as relayed. Also adds the tokens of the prepared queries that fail over to the target datacenter,
 /// because the agent does not know their secrets.
-pub(super) fn mark(view: &View, sender: &Sender, relay: &mut Relay) -> Result<(), Failure> {
-    let invalid = || Failure::new(Cause::Refused, "the request to pass on is invalid");
+pub(super) fn mark(view: &View, sender: &Sender, relay: &mut Relay) -> Result<(), RpcFailure> {
+    let invalid = || RpcFailure::new(Cause::Refused, "the request to pass on is invalid");
     let request = Request::decode(relay.request.clone()).map_err(|_| invalid())?;
 
     // The agent must neither set the mark itself, nor pose as another version over there.

@@ -3,7 +3,7 @@
 use super::ClientState;
 use super::link::{Answered, PAUSE};
 use crate::forward::route::TIMEOUT;
-use crate::protocol::agents::{Cause, Failure, Forwarded, Header, Operation};
+use crate::protocol::agents::{Cause, Forwarded, Header, Operation, RpcFailure};
 use bytes::Bytes;
 use catalog::Token;
 use model::Index;
@@ -74,7 +74,7 @@ impl ClientState {
 
     /// Sends a request to the server. If that server is lost, repeats the request at the next
     /// server, unless it is a write that may have been executed.
-    async fn pass_on(&self, request: Forwarded, is_read: bool) -> Result<Answered, Failure> {
+    async fn pass_on(&self, request: Forwarded, is_read: bool) -> Result<Answered, RpcFailure> {
         // The client's token is in the HTTP request, and the agent lends it none of its own.
         let request = Operation::Forward(request).authorized_by(Credential::of(&Token::default()));
         let limit = if is_read { READ_LIMIT } else { WRITE_LIMIT };
@@ -121,7 +121,7 @@ mod tests {
     struct EndlessPages;
 
     impl SimulatedNetwork for EndlessPages {
-        fn call(&self, server: &Target, _: Bytes) -> BoxFuture<'_, Result<Response, Failure>> {
+        fn call(&self, server: &Target, _: Bytes) -> BoxFuture<'_, Result<Response, RpcFailure>> {
             let bytes = Bytes::from(server.address.clone());
             let page = Response { bytes, has_more: true, ..Response::default() };
             Box::pin(std::future::ready(Ok(page)))

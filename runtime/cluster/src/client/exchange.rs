@@ -2,7 +2,7 @@
 
 use super::ClientState;
 use super::link::Link;
-use crate::protocol::agents::{Cause, Failure, Follow, Operation, Response, encode_interests};
+use crate::protocol::agents::{Cause, Follow, Operation, Response, RpcFailure, encode_interests};
 use bytes::Bytes;
 use catalog::{Changes, Interest, Interests, Replica, format};
 use net::peers::Target;
@@ -68,13 +68,13 @@ impl Feed {
         server: &Target,
         response: &mut Response,
         on_page: impl Fn(),
-    ) -> Result<Vec<u8>, Failure> {
+    ) -> Result<Vec<u8>, RpcFailure> {
         let mut bytes = Vec::from(std::mem::take(&mut response.bytes));
         let mut has_more = response.has_more;
         while has_more {
             if bytes.len() >= MAX_BYTES {
                 let text = format!("the changes have more than {MAX_BYTES} bytes");
-                return Err(Failure::new(Cause::Unsupported, text));
+                return Err(RpcFailure::new(Cause::Unsupported, text));
             }
 
             on_page();
@@ -105,11 +105,11 @@ impl ClientState {
 
 /// Decodes changes and applies them. A long list is handled on a blocking thread, so that it does
 /// not stall other tasks.
-pub(super) async fn apply<T: Send + 'static, F: Future<Output = Result<T, Failure>>>(
+pub(super) async fn apply<T: Send + 'static, F: Future<Output = Result<T, RpcFailure>>>(
     bytes: Vec<u8>,
     apply: impl FnOnce(Changes) -> F + Send + 'static,
-) -> Result<T, Failure> {
-    let unsupported = |error: &dyn ToString| Failure::new(Cause::Unsupported, error.to_string());
+) -> Result<T, RpcFailure> {
+    let unsupported = |error: &dyn ToString| RpcFailure::new(Cause::Unsupported, error.to_string());
     let is_long = bytes.len() > BLOCKING_BYTES;
     let decode =
         move || format::decode_changes(&bytes).map(apply).map_err(|error| unsupported(&error));

@@ -6,7 +6,7 @@ use super::ClientState;
 use super::tokens::Presenter;
 use crate::forward::route::TIMEOUT;
 use crate::network::Kind;
-use crate::protocol::agents::{Cause, Failure, Operation, Response, Server};
+use crate::protocol::agents::{Cause, Operation, Response, RpcFailure, Server};
 use crate::protocol::federation::{self, Relay};
 use algorithms::sync::lock;
 use bytes::Bytes;
@@ -95,7 +95,7 @@ pub(crate) trait SimulatedNetwork: Send + Sync {
         &self,
         server: &Target,
         request: Bytes,
-    ) -> rutter_core::BoxFuture<'_, Result<Response, Failure>>;
+    ) -> rutter_core::BoxFuture<'_, Result<Response, RpcFailure>>;
 }
 
 /// What the last response of a server said.
@@ -174,16 +174,16 @@ impl Round {
 }
 
 /// A failure whose cause tells whether the request may have been executed.
-fn connection_failure(error: &std::io::Error) -> Failure {
+fn connection_failure(error: &std::io::Error) -> RpcFailure {
     match error.kind() {
-        ErrorKind::Unsupported => Failure::too_new(),
-        ErrorKind::NotConnected => Failure::new(Cause::Unavailable, error.to_string()),
-        _ => Failure::new(Cause::Unknown, error.to_string()),
+        ErrorKind::Unsupported => RpcFailure::too_new(),
+        ErrorKind::NotConnected => RpcFailure::new(Cause::Unavailable, error.to_string()),
+        _ => RpcFailure::new(Cause::Unknown, error.to_string()),
     }
 }
 
-fn too_slow() -> Failure {
-    Failure::new(Cause::Unknown, "the server did not respond in time")
+fn too_slow() -> RpcFailure {
+    RpcFailure::new(Cause::Unknown, "the server did not respond in time")
 }
 
 impl Link {
@@ -303,7 +303,7 @@ impl Link {
         server: &Target,
         request: Authorized,
         limit: Duration,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, RpcFailure> {
         let is_long_poll = request.operation.is_long_poll();
         let bytes = self.encode(request);
         self.send_encoded(server, EncodedRequest { bytes, is_long_poll }, limit).await
@@ -321,7 +321,7 @@ impl Link {
         server: &Target,
         request: EncodedRequest,
         limit: Duration,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, RpcFailure> {
         let peers = match &self.route {
             Route::Direct(peers) => peers,
             #[cfg(test)]
@@ -332,7 +332,7 @@ impl Link {
             Route::Through(home, datacenter) => {
                 let Some(own_server) = home.link.server() else {
                     let text = "no server of this datacenter responds";
-                    return Err(Failure::new(Cause::Unavailable, text));
+                    return Err(RpcFailure::new(Cause::Unavailable, text));
                 };
 
                 let request = home.link.wrap_for_relay(request, datacenter, server);
@@ -348,7 +348,7 @@ impl Link {
             .map_err(|error| connection_failure(&error))?;
 
         let mut response = Response::decode(bytes)
-            .map_err(|error| Failure::new(Cause::Unknown, error.to_string()))?;
+            .map_err(|error| RpcFailure::new(Cause::Unknown, error.to_string()))?;
         match response.failure.take() {
             Some(failure) => Err(failure),
             None => Ok(response),
@@ -379,7 +379,11 @@ impl Link {
     }
 
     /// Sends a request to the server that is followed; waits for one until the deadline.
-    pub async fn call(&self, request: Authorized, deadline: Instant) -> Result<Response, Failure> {
+    pub async fn call(
+        &self,
+        request: Authorized,
+        deadline: Instant,
+    ) -> Result<Response, RpcFailure> {
         self.call_within(request, deadline, CALL_LIMIT).await
     }
 
@@ -389,7 +393,7 @@ impl Link {
         request: Authorized,
         deadline: Instant,
         limit: Duration,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, RpcFailure> {
         Ok(self.call_followed(request, deadline, limit).await?.response)
     }
 
@@ -399,22 +403,22 @@ impl Link {
         request: Authorized,
         deadline: Instant,
         limit: Duration,
-    ) -> Result<Answered, Failure> {
+    ) -> Result<Answered, RpcFailure> {
         let mut contact = self.contact.subscribe();
         if contact.borrow().server.is_none()
             && !self.rounds(Reached::Server, deadline, |_| {}).await
         {
-            return Err(Failure::new(Cause::NoLeader, ""));
+            return Err(RpcFailure::new(Cause::NoLeader, ""));
         }
         let Some(server) = self.server() else {
-            return Err(Failure::new(Cause::Unavailable, "the server was lost"));
+            return Err(RpcFailure::new(Cause::Unavailable, "the server was lost"));
         };
 
         let response = tokio::select! {
             biased;
             response = self.send(&server, request, limit) => response?,
             _ = contact.wait_for(|now| now.server.is_none()) => {
-                return Err(Failure::new(Cause::Unknown, "the server was lost"));
+                return Err(RpcFailure::new(Cause::Unknown, "the server was lost"));
             }
         };
 
@@ -426,7 +430,7 @@ impl Link {
     pub async fn call_repeatedly(
         &self,
         request: impl Fn(bool) -> Authorized,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, RpcFailure> {
         let deadline = Instant::now() + TIMEOUT;
         // Once an attempt may have been executed, no later failure may claim that nothing has changed.
         let mut uncertain = None;

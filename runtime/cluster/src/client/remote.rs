@@ -12,7 +12,7 @@ use crate::backups::restoring::Restorer;
 use crate::forward::route::TIMEOUT;
 use crate::machine::Published;
 use crate::options::DatacenterOptions;
-use crate::protocol::agents::{self as wire, Cause, Failure, Response};
+use crate::protocol::agents::{self as wire, Cause, Response, RpcFailure};
 use crate::protocol::federation::{KeyChange, Keyrings, Operation, Request};
 use crate::tags::{server_address, servers};
 use bytes::Bytes;
@@ -58,7 +58,10 @@ impl Home {
     }
 
     /// Sends a request about datacenters to the agent's server.
-    pub async fn request<T: Message + Default>(&self, operation: Operation) -> Result<T, Failure> {
+    pub async fn request<T: Message + Default>(
+        &self,
+        operation: Operation,
+    ) -> Result<T, RpcFailure> {
         decode(
             self.0.link.call(federation_request(operation).own(), Instant::now() + TIMEOUT).await?,
         )
@@ -69,8 +72,8 @@ fn federation_request(operation: Operation) -> wire::Operation {
     wire::Operation::Datacenters(Request { operation: Some(operation) })
 }
 
-fn decode<T: Message + Default>(response: Response) -> Result<T, Failure> {
-    T::decode(response.bytes).map_err(|error| Failure::new(Cause::Unknown, error.to_string()))
+fn decode<T: Message + Default>(response: Response) -> Result<T, RpcFailure> {
+    T::decode(response.bytes).map_err(|error| RpcFailure::new(Cause::Unknown, error.to_string()))
 }
 
 /// A datacenter that is followed until this is dropped.
@@ -174,13 +177,13 @@ impl Followed {
 
     /// Passes the request of a client agent on to the address `server`, which must belong to a
     /// server of this datacenter.
-    pub async fn relay(&self, server: &str, request: Bytes) -> Result<Response, Failure> {
+    pub async fn relay(&self, server: &str, request: Bytes) -> Result<Response, RpcFailure> {
         let members = Arc::clone(&self.servers.borrow());
         // A server that has failed may have left its address to a living one.
         let at_address = servers(&members).filter(|(it, tags)| server_address(it, tags) == server);
         let Some((member, tags)) = at_address.max_by_key(|(it, _)| it.status == Status::Alive)
         else {
-            return Err(Failure::new(Cause::Unavailable, "it is no server of that datacenter"));
+            return Err(RpcFailure::new(Cause::Unavailable, "it is no server of that datacenter"));
         };
 
         let target = super::servers::target(member, &tags, None);

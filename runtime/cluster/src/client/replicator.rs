@@ -11,7 +11,7 @@ use super::exchange::Feed;
 use super::follower::{Action, Demand, Effect, Follower, Input, Known, PAUSE, servers_among};
 use super::link::{Reached, Round};
 use super::transfer::Transfer;
-use crate::protocol::agents::Failure;
+use crate::protocol::agents::RpcFailure;
 use algorithms::backoff::jittered;
 use catalog::Interest;
 use gossip::Member;
@@ -58,7 +58,7 @@ pub(super) struct Replicator {
 struct Transferred {
     interest: Interest,
     /// `None` if there is no room for its rows.
-    result: Result<Option<Transfer>, Failure>,
+    result: Result<Option<Transfer>, RpcFailure>,
 }
 
 /// A random number. Each half of a UUID has a few fixed bits, which the other half covers.

@@ -6,7 +6,7 @@
 
 use super::ClientState;
 use super::exchange::{self, FETCH_LIMIT, Feed};
-use crate::protocol::agents::{Cause, Failure, Follow, Operation, encode_interests};
+use crate::protocol::agents::{Cause, Follow, Operation, RpcFailure, encode_interests};
 use bytes::Bytes;
 use catalog::{Interest, Interests, Replica};
 use model::Index;
@@ -35,7 +35,7 @@ impl Transfer {
         shared: Arc<ClientState>,
         server: Target,
         interest: Interest,
-    ) -> Result<Option<Transfer>, Failure> {
+    ) -> Result<Option<Transfer>, RpcFailure> {
         let cache = shared.cache.lock().await;
         let replica = cache.replica.clone();
         let cluster = cache.cluster.clone();
@@ -55,7 +55,7 @@ impl Transfer {
     /// Lets the copy catch up with the agent's index and interests, and then replaces the agent's
     /// rows with it. Returns the copy's feed, which the agent must use from now on. No other
     /// request for changes may run meanwhile.
-    pub async fn finish(mut self, server: &Target) -> Result<Feed, Failure> {
+    pub async fn finish(mut self, server: &Target) -> Result<Feed, RpcFailure> {
         let shared = Arc::clone(&self.shared);
         let cache = shared.cache.lock().await;
         let held = cache.replica.interests().clone();
@@ -65,7 +65,7 @@ impl Transfer {
 
         self.catch_up(server, &held, at_least).await?;
         if !is_same_cluster || self.replica.position().index < at_least {
-            return Err(Failure::new(Cause::Unavailable, "the server is behind this agent"));
+            return Err(RpcFailure::new(Cause::Unavailable, "the server is behind this agent"));
         }
 
         shared.cache.lock().await.replace(self.replica, self.interest);
@@ -80,7 +80,7 @@ impl Transfer {
         server: &Target,
         held: &Interests,
         at_least: Index,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), RpcFailure> {
         let is_needed = |it: &&Interest| held.contains(it) || **it == self.interest;
         let released: Vec<_> =
             self.replica.interests().iter().filter(|it| !is_needed(it)).cloned().collect();
@@ -118,7 +118,7 @@ impl Transfer {
         mut request: Follow,
         requested: Vec<Interest>,
         limit: Duration,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, RpcFailure> {
         let shared = Arc::clone(&self.shared);
         let is_catching_up = request.at_least > 0;
         shared.link.tokens.add_all_to(&mut request);
@@ -127,7 +127,7 @@ impl Transfer {
         let mut response =
             shared.link.send(&self.server, Operation::Follow(request).own(), limit).await?;
         if response.cluster != self.cluster {
-            return Err(Failure::new(Cause::Unavailable, "the server is of another cluster"));
+            return Err(RpcFailure::new(Cause::Unavailable, "the server is of another cluster"));
         }
         if !response.large.is_empty() {
             return Ok(false);
@@ -147,7 +147,7 @@ impl Transfer {
         let translates = self.translates;
         self.replica = exchange::apply(bytes, move |mut changes| async move {
             if !replica.accepts(&changes) {
-                return Err(Failure::new(Cause::Unsupported, "the server must send all rows"));
+                return Err(RpcFailure::new(Cause::Unsupported, "the server must send all rows"));
             }
 
             if translates {

@@ -8,7 +8,7 @@ use crate::joining::{self, SearchState, join};
 use crate::log::all;
 use crate::members::Members;
 use crate::network::Kind;
-use crate::protocol::agents::{self, Cause, Failure, Response};
+use crate::protocol::agents::{self, Cause, Response, RpcFailure};
 use crate::protocol::federation::{
     KeyChange, Keyrings, Listed, Operation, Pool, Replicated, Request,
 };
@@ -221,25 +221,25 @@ impl ServerWan {
     }
 
     /// Executes the request of an agent or of another datacenter.
-    pub async fn execute(&self, operation: Operation) -> Result<Response, Failure> {
+    pub async fn execute(&self, operation: Operation) -> Result<Response, RpcFailure> {
         let lan = || {
             self.members
                 .gossip
                 .as_ref()
-                .ok_or_else(|| Failure::new(Cause::Refused, "the server has no gossip"))
+                .ok_or_else(|| RpcFailure::new(Cause::Refused, "the server has no gossip"))
         };
 
         let bytes = match operation {
             Operation::Members(()) => self.pool().encode_to_vec(),
             Operation::Relay(relay) => {
-                let unknown = || Failure::new(Cause::Unavailable, "No path to datacenter");
+                let unknown = || RpcFailure::new(Cause::Unavailable, "No path to datacenter");
                 let datacenter = self.remotes.get(&relay.datacenter).ok_or_else(unknown)?;
                 return datacenter.relay(&relay.server, relay.request).await;
             }
             Operation::Fire(content) => {
                 lan()?
                     .fire_for_another(content)
-                    .map_err(|error| Failure::new(Cause::Refused, error.to_string()))?;
+                    .map_err(|error| RpcFailure::new(Cause::Refused, error.to_string()))?;
                 Vec::new()
             }
             Operation::Keys(request) => {
@@ -261,7 +261,7 @@ impl ServerWan {
     }
 
     /// Asks the leader for the state of ACL replication.
-    async fn replication_at_leader(&self) -> Result<Response, Failure> {
+    async fn replication_at_leader(&self) -> Result<Response, RpcFailure> {
         let address = self.access.reader.leadership().leader;
         let leader = all(&self.members.consensus.status())
             .find(|it| Some(&it.address) == address.as_ref())
@@ -277,7 +277,7 @@ impl ServerWan {
             Response::decode(timeout(LEADER_LIMIT, call).await.ok()?.ok()?).ok()
         };
 
-        let mut response = call.await.ok_or_else(|| Failure::new(Cause::NoLeader, ""))?;
+        let mut response = call.await.ok_or_else(|| RpcFailure::new(Cause::NoLeader, ""))?;
         match response.failure.take() {
             Some(failure) => Err(failure),
             None => Ok(response),
@@ -286,14 +286,14 @@ impl ServerWan {
 }
 
 /// The change of the keyring that a request asks for; `None` if it only lists the keys.
-fn decode_key_change(request: &KeyChange) -> Result<Option<gossip::KeyChange>, Failure> {
-    let key = || Key::new(&request.key).ok_or_else(Failure::too_new);
+fn decode_key_change(request: &KeyChange) -> Result<Option<gossip::KeyChange>, RpcFailure> {
+    let key = || Key::new(&request.key).ok_or_else(RpcFailure::too_new);
     match request.action {
         KeyChange::LIST => Ok(None),
         KeyChange::INSTALL => Ok(Some(gossip::KeyChange::Install(key()?))),
         KeyChange::USE => Ok(Some(gossip::KeyChange::Use(key()?))),
         KeyChange::REMOVE => Ok(Some(gossip::KeyChange::Remove(key()?))),
-        _ => Err(Failure::too_new()),
+        _ => Err(RpcFailure::too_new()),
     }
 }
 

@@ -10,7 +10,7 @@ use crate::leases::board::{Board, Moment};
 use crate::log::Log;
 use crate::machine::Published;
 use crate::network::{Handler, Kind};
-use crate::protocol::leader::{self as wire, Done, Failure};
+use crate::protocol::leader::{self as wire, Done, LeaderFailure};
 use crate::protocol::leases;
 use bytes::Bytes;
 use catalog::{Command, Entry, REQUEST_WINDOW, format};
@@ -63,7 +63,7 @@ pub(crate) struct Renewed {
 impl Leading {
     /// Gives an entry its timestamp, appends it and waits until it is applied here.
     /// Also returns the encoded entry, with which the caller can repeat it.
-    pub async fn append(&self, entry: Entry) -> (Bytes, Result<Applied, Failure>) {
+    pub async fn append(&self, entry: Entry) -> (Bytes, Result<Applied, LeaderFailure>) {
         self.stamp_and_append(entry, Stamp::Now).await
     }
 
@@ -71,7 +71,7 @@ impl Leading {
         &self,
         mut entry: Entry,
         stamp: Stamp,
-    ) -> (Bytes, Result<Applied, Failure>) {
+    ) -> (Bytes, Result<Applied, LeaderFailure>) {
         // Give the comparison of the servers' clocks a moment, since this one may be wrong.
         let clock = &self.published.clock;
         if !clock.is_known() {
@@ -104,13 +104,13 @@ impl Leading {
         let bytes = format::encode_entry(&entry);
         let priority = priority(&entry.commands);
         if let Err(why) = self.format.admit(format::format_of(&bytes)) {
-            return (bytes, Err(Failure::Unreadable(why)));
+            return (bytes, Err(LeaderFailure::Unreadable(why)));
         }
 
         // While this guard lives, the state machine can apply the entry without decoding its bytes.
         let _in_flight = self.in_flight.insert(entry, &bytes);
         let applied = self.log.propose(priority, bytes.clone()).await;
-        (bytes, applied.map_err(Failure::Log))
+        (bytes, applied.map_err(LeaderFailure::Log))
     }
 
     /// Appends an entry that may have been appended before, here or by another server.
@@ -118,8 +118,9 @@ impl Leading {
     /// An entry with `first_tried` gets a new timestamp. Any other entry keeps its timestamp,
     /// because the catalog needs one of the two to recognise a repetition whose outcome it no
     /// longer remembers.
-    pub async fn append_again(&self, entry: &[u8]) -> Result<Applied, Failure> {
-        let unreadable = |error| Failure::Unreadable(format!("write not understood: {error}"));
+    pub async fn append_again(&self, entry: &[u8]) -> Result<Applied, LeaderFailure> {
+        let unreadable =
+            |error| LeaderFailure::Unreadable(format!("write not understood: {error}"));
         let mut entry = format::decode_entry(entry).map_err(unreadable)?;
         let stamp = if entry.first_tried.is_some() { Stamp::Now } else { Stamp::Unchanged };
 
@@ -164,7 +165,7 @@ impl Leading {
     }
 
     /// Executes the request of another server; `protocol/leader` describes the messages.
-    async fn execute(&self, kind: Kind, request: Bytes) -> Result<Done, Failure> {
+    async fn execute(&self, kind: Kind, request: Bytes) -> Result<Done, LeaderFailure> {
         let body = wire::body(request, self.own)?;
         // Waiting for an election would only delay the sender, which waits for it too.
         if !self.log.leadership().borrow().is_leader {
@@ -185,14 +186,14 @@ impl Leading {
                 let operation = leases::Request::decode(body).ok().and_then(|it| it.operation);
                 let Some(operation) = operation else {
                     let problem = "this request about leases is unknown";
-                    return Err(Failure::Unreadable(problem.to_owned()));
+                    return Err(LeaderFailure::Unreadable(problem.to_owned()));
                 };
 
                 let reply = self.on_lease(operation).await.map_err(read_error)?;
                 (0, reply.encode_to_vec().into())
             }
             _ => {
-                return Err(Failure::Unreadable(format!("{kind:?} is handled elsewhere")));
+                return Err(LeaderFailure::Unreadable(format!("{kind:?} is handled elsewhere")));
             }
         };
 
@@ -232,7 +233,7 @@ pub(crate) fn priority(commands: &[Command]) -> Priority {
 }
 
 /// A failed read or renewal had no effect, so the sender may repeat it.
-fn read_error(error: ReadError) -> Failure {
+fn read_error(error: ReadError) -> LeaderFailure {
     match error {
         ReadError::Stopped => ProposeError::Stopped.into(),
         ReadError::NoLeader | ReadError::NotHeld(_) | ReadError::TooLarge(_) => {

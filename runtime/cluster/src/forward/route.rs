@@ -5,7 +5,7 @@
 
 use crate::log::Log;
 use crate::network::{Kind, Messenger};
-use crate::protocol::leader::{self as wire, Done, Failure};
+use crate::protocol::leader::{self as wire, Done, LeaderFailure};
 use algorithms::Backoff;
 use consensus::{Leadership, ProposeError, Server};
 use model::Timestamp;
@@ -86,7 +86,7 @@ impl Route {
     /// Sends a request to another server and waits for its response as long as that server leads.
     ///
     /// If the request was certainly not delivered, the error is `NoLeader`; if it may have been, `Unknown`.
-    pub async fn call(&self, to: Server, kind: Kind, body: &[u8]) -> Result<Done, Failure> {
+    pub async fn call(&self, to: Server, kind: Kind, body: &[u8]) -> Result<Done, LeaderFailure> {
         let Some(messenger) = &self.messenger else { return Err(ProposeError::NoLeader.into()) };
 
         let id = to.id;

@@ -10,7 +10,7 @@ use prost::{Message, Oneof};
 use rutter_core::{DiskSpace, LogServer, ServerHealth, ServerRef};
 use std::time::{Duration, UNIX_EPOCH};
 
-pub(crate) use super::failure::{Cause, Failure};
+pub(crate) use super::failure::{Cause, RpcFailure};
 pub(crate) use super::forwarded::{Forwarded, Header};
 pub(crate) use super::values::{Tokens, millis};
 
@@ -232,8 +232,8 @@ pub(crate) fn encode_interests<'i>(all: impl IntoIterator<Item = &'i Interest>) 
 }
 
 /// Decodes interests. An unreadable one is taken to be from a newer version.
-pub(crate) fn decode_interests(all: &[Vec<u8>]) -> Result<Vec<Interest>, Failure> {
-    all.iter().map(|bytes| format::decode_interest(bytes).ok_or_else(Failure::too_new)).collect()
+pub(crate) fn decode_interests(all: &[Vec<u8>]) -> Result<Vec<Interest>, RpcFailure> {
+    all.iter().map(|bytes| format::decode_interest(bytes).ok_or_else(RpcFailure::too_new)).collect()
 }
 
 /// A write for the server to pass to the leader.
@@ -276,7 +276,7 @@ impl From<Selected> for Option<ServerRef> {
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Response {
     #[prost(message, optional, tag = "1")]
-    pub failure: Option<Failure>,
+    pub failure: Option<RpcFailure>,
     /// The index of a write, or of the row of a session that is alive.
     #[prost(uint64, tag = "2")]
     pub index: u64,

@@ -1,6 +1,6 @@
 //! The requests of a node to the certificate authority on a server. No response contains a private key.
 
-use super::failure::{Cause, Failure};
+use super::failure::{Cause, RpcFailure};
 use catalog::format::{decode_authority_settings, encode_authority_settings};
 use model::Index;
 use model::acl::Secret;
@@ -110,19 +110,19 @@ impl Change {
     }
 }
 
-impl From<CertificateError> for Failure {
-    fn from(error: CertificateError) -> Failure {
+impl From<CertificateError> for RpcFailure {
+    fn from(error: CertificateError) -> RpcFailure {
         match error {
-            CertificateError::Disabled => Failure::new(Cause::NotFound, ""),
-            CertificateError::Refused(text) => Failure::new(Cause::Refused, text),
+            CertificateError::Disabled => RpcFailure::new(Cause::NotFound, ""),
+            CertificateError::Refused(text) => RpcFailure::new(Cause::Refused, text),
             // Not `Unavailable`, which the agent would repeat for seconds before it reports the cause.
-            CertificateError::Unavailable(text) => Failure::new(Cause::Busy, text),
+            CertificateError::Unavailable(text) => RpcFailure::new(Cause::Busy, text),
         }
     }
 }
 
-impl From<Failure> for CertificateError {
-    fn from(failure: Failure) -> CertificateError {
+impl From<RpcFailure> for CertificateError {
+    fn from(failure: RpcFailure) -> CertificateError {
         match failure.cause() {
             Cause::NotFound => CertificateError::Disabled,
             Cause::Refused => CertificateError::Refused(failure.text),

@@ -7,7 +7,7 @@ use rutter_core::{BackupError, Denied, MembershipError, ReadError, WriteError};
 
 /// Why a server did not execute a request.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Failure {
+pub(crate) struct RpcFailure {
     #[prost(enumeration = "Cause", tag = "1")]
     pub cause: i32,
     #[prost(string, tag = "2")]
@@ -44,9 +44,9 @@ pub(crate) enum Cause {
     AgentDenied = 13,
 }
 
-impl Failure {
-    pub fn new(cause: Cause, text: impl Into<String>) -> Failure {
-        Failure { cause: cause.into(), text: text.into(), ..Failure::default() }
+impl RpcFailure {
+    pub fn new(cause: Cause, text: impl Into<String>) -> RpcFailure {
+        RpcFailure { cause: cause.into(), text: text.into(), ..RpcFailure::default() }
     }
 
     /// The reason, if the server does not allow the request.
@@ -63,32 +63,32 @@ impl Failure {
         })
     }
 
-    /// Whether this is [`Failure::too_new`]. Older servers report it with the general cause `Unsupported`,
+    /// Whether this is [`RpcFailure::too_new`]. Older servers report it with the general cause `Unsupported`,
     /// so its text is a part of the protocol and must not change.
     pub fn is_too_new(&self) -> bool {
-        *self == Failure::too_new()
+        *self == RpcFailure::too_new()
     }
 
     /// The failure for a request that the server does not understand, because a newer version has sent it.
-    pub fn too_new() -> Failure {
+    pub fn too_new() -> RpcFailure {
         let text = "the server does not know this request; upgrade the servers before the agents";
-        Failure::new(Cause::Unsupported, text)
+        RpcFailure::new(Cause::Unsupported, text)
     }
 }
 
-impl From<BackupError> for Failure {
-    fn from(error: BackupError) -> Failure {
+impl From<BackupError> for RpcFailure {
+    fn from(error: BackupError) -> RpcFailure {
         match error {
-            BackupError::Read(_) => Failure::new(Cause::NoLeader, ""),
+            BackupError::Read(_) => RpcFailure::new(Cause::NoLeader, ""),
             BackupError::Write(error) => error.into(),
-            BackupError::Busy => Failure::new(Cause::Busy, ""),
-            BackupError::Refused(text) => Failure::new(Cause::Refused, text),
+            BackupError::Busy => RpcFailure::new(Cause::Busy, ""),
+            BackupError::Refused(text) => RpcFailure::new(Cause::Refused, text),
         }
     }
 }
 
-impl From<Failure> for BackupError {
-    fn from(failure: Failure) -> BackupError {
+impl From<RpcFailure> for BackupError {
+    fn from(failure: RpcFailure) -> BackupError {
         match failure.cause() {
             Cause::NoLeader | Cause::Unavailable => ReadError::NoLeader.into(),
             Cause::Busy => BackupError::Busy,
@@ -97,26 +97,27 @@ impl From<Failure> for BackupError {
     }
 }
 
-impl From<WriteError> for Failure {
-    fn from(error: WriteError) -> Failure {
-        let sized = |cause, amount, limit| Failure { amount, limit, ..Failure::new(cause, "") };
+impl From<WriteError> for RpcFailure {
+    fn from(error: WriteError) -> RpcFailure {
+        let sized =
+            |cause, amount, limit| RpcFailure { amount, limit, ..RpcFailure::new(cause, "") };
         match error {
-            WriteError::NoLeader => Failure::new(Cause::NoLeader, ""),
-            WriteError::Busy => Failure::new(Cause::Busy, ""),
+            WriteError::NoLeader => RpcFailure::new(Cause::NoLeader, ""),
+            WriteError::Busy => RpcFailure::new(Cause::Busy, ""),
             WriteError::TooLarge { size, limit } => {
                 sized(Cause::TooLarge, size as u64, limit as u64)
             }
             WriteError::DiskFull { free, reserve } => sized(Cause::DiskFull, free, reserve),
-            WriteError::Unsupported(text) => Failure::new(Cause::Unsupported, text),
+            WriteError::Unsupported(text) => RpcFailure::new(Cause::Unsupported, text),
             WriteError::Denied(denied) => (*denied).into(),
-            WriteError::Unknown(text) => Failure::new(Cause::Unknown, text),
-            WriteError::Stopped => Failure::new(Cause::Unavailable, "the server shuts down"),
+            WriteError::Unknown(text) => RpcFailure::new(Cause::Unknown, text),
+            WriteError::Stopped => RpcFailure::new(Cause::Unavailable, "the server shuts down"),
         }
     }
 }
 
-impl From<Failure> for WriteError {
-    fn from(failure: Failure) -> WriteError {
+impl From<RpcFailure> for WriteError {
+    fn from(failure: RpcFailure) -> WriteError {
         let size = |number| usize::try_from(number).unwrap_or(usize::MAX);
         match failure.cause() {
             Cause::NoLeader | Cause::Unavailable => WriteError::NoLeader,
@@ -136,19 +137,19 @@ impl From<Failure> for WriteError {
     }
 }
 
-impl From<MembershipError> for Failure {
-    fn from(error: MembershipError) -> Failure {
+impl From<MembershipError> for RpcFailure {
+    fn from(error: MembershipError) -> RpcFailure {
         match error {
-            MembershipError::NoLeader => Failure::new(Cause::NoLeader, ""),
-            MembershipError::NotFound(text) => Failure::new(Cause::NotFound, text),
-            MembershipError::Refused(text) => Failure::new(Cause::Refused, text),
-            MembershipError::Unknown(text) => Failure::new(Cause::Unknown, text),
+            MembershipError::NoLeader => RpcFailure::new(Cause::NoLeader, ""),
+            MembershipError::NotFound(text) => RpcFailure::new(Cause::NotFound, text),
+            MembershipError::Refused(text) => RpcFailure::new(Cause::Refused, text),
+            MembershipError::Unknown(text) => RpcFailure::new(Cause::Unknown, text),
         }
     }
 }
 
-impl From<Failure> for MembershipError {
-    fn from(failure: Failure) -> MembershipError {
+impl From<RpcFailure> for MembershipError {
+    fn from(failure: RpcFailure) -> MembershipError {
         match failure.cause() {
             Cause::NoLeader | Cause::Unavailable => MembershipError::NoLeader,
             Cause::NotFound => MembershipError::NotFound(failure.text),
@@ -159,8 +160,8 @@ impl From<Failure> for MembershipError {
     }
 }
 
-impl From<Denied> for Failure {
-    fn from(denied: Denied) -> Failure {
+impl From<Denied> for RpcFailure {
+    fn from(denied: Denied) -> RpcFailure {
         let (cause, details) = match &denied {
             Denied::Lacks(lack) => (Cause::Lacks, vec![lack.right().to_owned(), lack.name.clone()]),
             Denied::UnknownToken => (Cause::UnknownToken, Vec::new()),
@@ -169,7 +170,7 @@ impl From<Denied> for Failure {
             }
             Denied::Agent(_) => (Cause::AgentDenied, Vec::new()),
         };
-        Failure { details, ..Failure::new(cause, denied.to_string()) }
+        RpcFailure { details, ..RpcFailure::new(cause, denied.to_string()) }
     }
 }
 
@@ -177,8 +178,8 @@ impl From<Denied> for Failure {
 mod tests {
     use super::*;
 
-    fn sent(failure: Failure) -> Failure {
-        Failure::decode(&failure.encode_to_vec()[..]).expect("what was written is read")
+    fn sent(failure: RpcFailure) -> RpcFailure {
+        RpcFailure::decode(&failure.encode_to_vec()[..]).expect("what was written is read")
     }
 
     #[test]
@@ -218,7 +219,7 @@ mod tests {
     #[test]
     fn a_server_that_stops_is_replaced_and_an_unknown_cause_leaves_the_outcome_open() {
         assert_eq!(WriteError::from(sent(WriteError::Stopped.into())), WriteError::NoLeader);
-        let newer = Failure { cause: 99, ..Failure::new(Cause::Busy, "new") };
+        let newer = RpcFailure { cause: 99, ..RpcFailure::new(Cause::Busy, "new") };
         assert_eq!(WriteError::from(sent(newer)), WriteError::Unknown("new".into()));
     }
 }

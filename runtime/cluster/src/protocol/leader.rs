@@ -49,7 +49,7 @@ pub(crate) struct Done {
 
 /// Why a request to the leader has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Failure {
+pub(crate) enum LeaderFailure {
     /// The log's error; the server that got the request may have lost its role.
     Log(ProposeError),
     /// The receiver does not understand the request. Nothing changed.
@@ -66,10 +66,10 @@ pub(crate) fn request(to: u64, body: &[u8]) -> Bytes {
 }
 
 /// Returns the body of a request to the server with this ID.
-pub(crate) fn body(mut request: Bytes, own: u64) -> Result<Bytes, Failure> {
+pub(crate) fn body(mut request: Bytes, own: u64) -> Result<Bytes, LeaderFailure> {
     if request.first() != Some(&VERSION) || request.len() < HEAD_BYTES {
         let problem = "the leader runs another version, which does not read this request";
-        return Err(Failure::Unreadable(problem.to_owned()));
+        return Err(LeaderFailure::Unreadable(problem.to_owned()));
     }
     request.advance(1);
 
@@ -81,19 +81,19 @@ pub(crate) fn body(mut request: Bytes, own: u64) -> Result<Bytes, Failure> {
 }
 
 /// Reads the body of a renewal.
-pub(crate) fn session(body: &[u8]) -> Result<SessionId, Failure> {
-    let unreadable = |_| Failure::Unreadable("a session has an ID of 16 bytes".to_owned());
+pub(crate) fn session(body: &[u8]) -> Result<SessionId, LeaderFailure> {
+    let unreadable = |_| LeaderFailure::Unreadable("a session has an ID of 16 bytes".to_owned());
     body.try_into().map(SessionId::from_bytes).map_err(unreadable)
 }
 
-impl From<ProposeError> for Failure {
-    fn from(error: ProposeError) -> Failure {
-        Failure::Log(error)
+impl From<ProposeError> for LeaderFailure {
+    fn from(error: ProposeError) -> LeaderFailure {
+        LeaderFailure::Log(error)
     }
 }
 
 /// Encodes a response.
-pub(crate) fn response(result: &Result<Done, Failure>) -> Bytes {
+pub(crate) fn response(result: &Result<Done, LeaderFailure>) -> Bytes {
     let mut bytes = BytesMut::new();
     let mut put = |tag: u8, fields: [u64; 2]| {
         bytes.put_u8(tag);
@@ -104,7 +104,7 @@ pub(crate) fn response(result: &Result<Done, Failure>) -> Bytes {
 
     match result {
         Ok(done) => put(tag::DONE, [done.index, done.time.0]),
-        Err(Failure::Log(error)) => match error {
+        Err(LeaderFailure::Log(error)) => match error {
             ProposeError::TooLarge { bytes, limit } => {
                 put(tag::TOO_LARGE, [*bytes as u64, *limit as u64])
             }
@@ -114,19 +114,19 @@ pub(crate) fn response(result: &Result<Done, Failure>) -> Bytes {
             ProposeError::Unknown => put(tag::UNKNOWN, [0, 0]),
             ProposeError::Stopped => put(tag::STOPPED, [0, 0]),
         },
-        Err(Failure::Unreadable(_)) => put(tag::UNREADABLE, [0, 0]),
+        Err(LeaderFailure::Unreadable(_)) => put(tag::UNREADABLE, [0, 0]),
     }
 
     match result {
         Ok(done) => bytes.put_slice(&done.rest),
-        Err(Failure::Unreadable(problem)) => bytes.put_slice(problem.as_bytes()),
-        Err(Failure::Log(_)) => {}
+        Err(LeaderFailure::Unreadable(problem)) => bytes.put_slice(problem.as_bytes()),
+        Err(LeaderFailure::Log(_)) => {}
     }
     bytes.freeze()
 }
 
 /// Decodes a response. One that cannot be read leaves the outcome unknown.
-pub(crate) fn result(mut response: Bytes) -> Result<Done, Failure> {
+pub(crate) fn result(mut response: Bytes) -> Result<Done, LeaderFailure> {
     if response.len() < RESPONSE_HEAD_BYTES {
         return Err(ProposeError::Unknown.into());
     }
@@ -139,7 +139,7 @@ pub(crate) fn result(mut response: Bytes) -> Result<Done, Failure> {
     let error = match tag {
         tag::DONE => return Ok(Done { index: first, time: Timestamp(second), rest: response }),
         tag::UNREADABLE => {
-            return Err(Failure::Unreadable(String::from_utf8_lossy(&response).into_owned()));
+            return Err(LeaderFailure::Unreadable(String::from_utf8_lossy(&response).into_owned()));
         }
         tag::TOO_LARGE => ProposeError::TooLarge { bytes: size(first), limit: size(second) },
         tag::QUEUE_FULL => ProposeError::QueueFull,
@@ -149,7 +149,7 @@ pub(crate) fn result(mut response: Bytes) -> Result<Done, Failure> {
         // `tag::UNKNOWN`, or a tag of a newer version.
         _ => ProposeError::Unknown,
     };
-    Err(Failure::Log(error))
+    Err(LeaderFailure::Log(error))
 }
 
 #[cfg(test)]
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn every_response_is_read_as_it_was_sent() {
-        let log = |error| Err(Failure::Log(error));
+        let log = |error| Err(LeaderFailure::Log(error));
         for sent in [
             Ok(Done { index: 7, time: Timestamp(9), rest: Bytes::from_static(b"outcome") }),
             log(ProposeError::TooLarge { bytes: 5, limit: 4 }),
@@ -167,7 +167,7 @@ mod tests {
             log(ProposeError::NoLeader),
             log(ProposeError::Unknown),
             log(ProposeError::Stopped),
-            Err(Failure::Unreadable("too new".to_owned())),
+            Err(LeaderFailure::Unreadable("too new".to_owned())),
         ] {
             assert_eq!(result(response(&sent)), sent);
         }
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn a_response_that_cannot_be_read_leaves_the_outcome_unknown() {
-        let unknown = Err(Failure::Log(ProposeError::Unknown));
+        let unknown = Err(LeaderFailure::Log(ProposeError::Unknown));
         for bytes in [&b""[..], b"\0\0", &[99; 17]] {
             assert_eq!(result(Bytes::copy_from_slice(bytes)), unknown, "{bytes:?}");
         }
@@ -185,11 +185,11 @@ mod tests {
     fn a_request_is_read_by_its_receiver_only() {
         let sent = request(7, b"body");
         assert_eq!(body(sent.clone(), 7), Ok(Bytes::from_static(b"body")));
-        assert_eq!(body(sent.clone(), 8), Err(Failure::Log(ProposeError::NoLeader)));
+        assert_eq!(body(sent.clone(), 8), Err(LeaderFailure::Log(ProposeError::NoLeader)));
         let mut newer = sent.to_vec();
         newer[0] = VERSION + 1;
         for request in [newer, vec![VERSION], Vec::new()] {
-            assert!(matches!(body(request.into(), 7), Err(Failure::Unreadable(_))));
+            assert!(matches!(body(request.into(), 7), Err(LeaderFailure::Unreadable(_))));
         }
     }
 
@@ -197,6 +197,6 @@ mod tests {
     fn a_session_has_sixteen_bytes() {
         let id = SessionId::from_u128(7);
         assert_eq!(session(id.as_bytes()), Ok(id));
-        assert!(matches!(session(b"short"), Err(Failure::Unreadable(_))));
+        assert!(matches!(session(b"short"), Err(LeaderFailure::Unreadable(_))));
     }
 }

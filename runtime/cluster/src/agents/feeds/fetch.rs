@@ -10,7 +10,7 @@ use crate::agents::encoded::EncodedChanges;
 use crate::agents::feed::{Feed, Step};
 use crate::agents::sender::Sender;
 use crate::agents::turns::Turn;
-use crate::protocol::agents::{Failure, Follow, LARGE_BYTES};
+use crate::protocol::agents::{Follow, LARGE_BYTES, RpcFailure};
 use bytes::Bytes;
 use catalog::{Interest, Interests, Position, format};
 use std::pin::pin;
@@ -61,7 +61,7 @@ struct Fetch {
 
 impl Serving<'_> {
     /// The way from the agent's rows to the newest view.
-    pub fn step(&mut self) -> Result<Step, Failure> {
+    pub fn step(&mut self) -> Result<Step, RpcFailure> {
         self.feed.step(self.from, self.request.visibility, self.sender)
     }
 
@@ -83,7 +83,7 @@ impl Feeds {
         &self,
         mut serving: Serving<'_>,
         requested: Vec<Interest>,
-    ) -> Result<Delivery, Failure> {
+    ) -> Result<Delivery, RpcFailure> {
         let turn = match self.await_turn(&mut serving).await? {
             Awaited::Turn(turn) => turn,
             Awaited::Changes(changes) => {
@@ -138,7 +138,7 @@ impl Feeds {
     }
 
     /// Waits in the queue for fetches. Leaves it early if the agent has changes that should not wait.
-    async fn await_turn(&self, serving: &mut Serving<'_>) -> Result<Awaited, Failure> {
+    async fn await_turn(&self, serving: &mut Serving<'_>) -> Result<Awaited, RpcFailure> {
         let ticket = *serving.feed.ticket.get_or_insert_with(|| self.fetches.ticket());
         let mut turn = pin!(self.fetches.wait(ticket));
         if let Ok(turn) = timeout(LEAST_WAIT, &mut turn).await {
@@ -174,7 +174,7 @@ impl Feeds {
         &self,
         mut serving: Serving<'_>,
         mut fetch: Fetch,
-    ) -> Result<EncodedChanges, Failure> {
+    ) -> Result<EncodedChanges, RpcFailure> {
         let permit = Arc::clone(&self.large_fetches).acquire_owned().await.ok();
 
         // The wait may have been long, so take the newest view.
@@ -228,7 +228,7 @@ impl Fetch {
 
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Failure> {
+) -> Result<T, RpcFailure> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|error| unavailable(error.to_string()))
 }

@@ -4,7 +4,7 @@ use super::servers::{CLUSTER, Server};
 use crate::agents::Feeds;
 use crate::agents::sender::Sender;
 use crate::client::SimulatedNetwork;
-use crate::protocol::agents::{Cause, Failure, Operation, Relayed, Request, Response};
+use crate::protocol::agents::{Cause, Operation, Relayed, Request, Response, RpcFailure};
 use bytes::Bytes;
 use model::Timestamp;
 use net::peers::{Peer, Target};
@@ -60,7 +60,7 @@ impl Network {
 }
 
 impl SimulatedNetwork for Network {
-    fn call(&self, server: &Target, request: Bytes) -> BoxFuture<'_, Result<Response, Failure>> {
+    fn call(&self, server: &Target, request: Bytes) -> BoxFuture<'_, Result<Response, RpcFailure>> {
         let feeds = self.servers[server.node.unwrap() as usize].feeds();
         let peer = Arc::clone(&self.peer);
         let fate = self.next_fate();
@@ -89,12 +89,12 @@ impl SimulatedNetwork for Network {
             }
         });
 
-        let reset = |_| Failure::new(Cause::Unknown, "the connection was reset");
+        let reset = |_| RpcFailure::new(Cause::Unknown, "the connection was reset");
         Box::pin(async move { response.await.map_err(reset)? })
     }
 }
 
-async fn execute(feeds: &Feeds, peer: Arc<Peer>, request: Bytes) -> Result<Response, Failure> {
+async fn execute(feeds: &Feeds, peer: Arc<Peer>, request: Bytes) -> Result<Response, RpcFailure> {
     let mut request = Request::decode(request).unwrap();
     let sender = Sender::new(peer, &mut request, Some(CLUSTER), Timestamp(0));
 

@@ -10,7 +10,7 @@ use crate::client::follower::{Attempt, Exchange, Resend};
 use crate::client::link::{EncodedRequest, Round};
 use crate::client::{ClientState, cluster_id};
 use crate::protocol::agents::{
-    Cause, Failure, Follow, HEARTBEAT, LARGE_BYTES, Operation, Response, decode_interests,
+    Cause, Follow, HEARTBEAT, LARGE_BYTES, Operation, Response, RpcFailure, decode_interests,
     encode_interests,
 };
 use crate::protocol::federation::millis;
@@ -52,7 +52,7 @@ impl Replicator {
         exchange
     }
 
-    async fn try_exchange(&mut self, attempt: &Attempt) -> Result<Exchange, Failure> {
+    async fn try_exchange(&mut self, attempt: &Attempt) -> Result<Exchange, RpcFailure> {
         let Prepared { request, mut requested } = self.prepare(attempt.is_first).await;
         let mut response = match self.send(&attempt.server, request).await {
             None => return Ok(Exchange::Cancelled),
@@ -99,7 +99,7 @@ impl Replicator {
         &mut self,
         server: &Target,
         request: Follow,
-    ) -> Option<Result<Response, Failure>> {
+    ) -> Option<Result<Response, RpcFailure>> {
         let is_fetch = request.is_first || !request.requested.is_empty();
         let limit = if is_fetch { FETCH_LIMIT } else { CHANGES_LIMIT };
 
@@ -141,10 +141,10 @@ impl Replicator {
     /// Adopts the cluster ID and the clocks of a response, or fails if it comes from an unexpected cluster.
     ///
     /// The cluster is checked here because older servers do not state it when the connection is opened.
-    fn accept(&self, server: &Target, response: &Response) -> Result<(), Failure> {
+    fn accept(&self, server: &Target, response: &Response) -> Result<(), RpcFailure> {
         let cluster = cluster_id(&response.cluster);
         if server.cluster.is_some() && server.cluster != cluster {
-            return Err(Failure::new(
+            return Err(RpcFailure::new(
                 Cause::Unavailable,
                 "the address now belongs to a server of another cluster",
             ));
@@ -230,7 +230,7 @@ impl Replicator {
         bytes: Vec<u8>,
         requested: Vec<Interest>,
         response: &Response,
-    ) -> Result<Result<(), Resend>, Failure> {
+    ) -> Result<Result<(), Resend>, RpcFailure> {
         let shared = Arc::clone(&self.shared);
         let cluster = response.cluster.clone();
 

@@ -295,7 +295,7 @@ pub fn private_directory() -> Result<TempDir> {
 pub fn free_port() -> Result<u16> {
     // A port is free until its server has started, so the kernel may offer it again.
     static GIVEN: std::sync::Mutex<Vec<u16>> = std::sync::Mutex::new(Vec::new());
-    let mut given = GIVEN.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+    let mut given = GIVEN.lock().expect("nothing panics while it holds this lock");
     for _ in 0..100 {
         let tcp = TcpListener::bind("127.0.0.1:0")?;
         let port = tcp.local_addr()?.port();

@@ -27,7 +27,7 @@ const CONNECTIONS: u64 = 32;
 const RECORDS: RangeInclusive<u16> = 3..=3;
 
 /// A server and its client agent, and whether requests to them have a token.
-struct Site {
+struct Cluster {
     server: Server,
     agent: Server,
     has_tokens: bool,
@@ -81,8 +81,8 @@ pub fn protected(ports: &[String]) -> Result<Server> {
     Ok(server)
 }
 
-impl Site {
-    fn start(has_tokens: bool, questions: &Queries) -> Result<Site> {
+impl Cluster {
+    fn start(has_tokens: bool, questions: &Queries) -> Result<Cluster> {
         let gossip = free_port()?;
         let ports = ["-bind=127.0.0.1".to_owned(), format!("-serf-lan-port={gossip}")];
         let mut server = if has_tokens {
@@ -94,7 +94,7 @@ impl Site {
         load::fill_at(server.http_port, "/v1/catalog/register?token=root", SERVICES * 3, instance)?;
         dns_load::until_ready(&mut server, questions, &RECORDS)?;
 
-        Ok(Site { server, agent: start_agent(gossip)?, has_tokens })
+        Ok(Cluster { server, agent: start_agent(gossip)?, has_tokens })
     }
 
     fn port(&self, entry: Entry) -> u16 {
@@ -175,17 +175,19 @@ fn questions() -> Queries {
 /// Fills the servers, then measures them in turns.
 pub fn run() -> Result<()> {
     let questions = questions();
-    let protected = entrants::rutters(|| Site::start(true, &questions))?;
-    let open = Site::start(false, &questions)?;
+    let protected = entrants::rutters(|| Cluster::start(true, &questions))?;
+    let open = Cluster::start(false, &questions)?;
 
     for (entry, place) in [(Entry::Server, "a server"), (Entry::Agent, "an agent")] {
-        let reads = |site: &Site| Ok(site.readers(entry)?.into_side(site.clock(entry)?));
+        let reads =
+            |cluster: &Cluster| Ok(cluster.readers(entry)?.into_side(cluster.clock(entry)?));
         Contest::new(&format!("read at {place}"))
             .with_rutters(&protected, reads)?
             .with_peer("no ACLs", reads(&open)?)?
             .run()?;
 
-        let writes = |site: &Site| Ok(site.writers(entry)?.into_side(site.clock(entry)?));
+        let writes =
+            |cluster: &Cluster| Ok(cluster.writers(entry)?.into_side(cluster.clock(entry)?));
         Contest::new(&format!("registration at {place}"))
             .with_rutters(&protected, writes)?
             .with_peer("no ACLs", writes(&open)?)?
@@ -194,7 +196,7 @@ pub fn run() -> Result<()> {
 
     let side = |server| Querier::new(server, &questions, RECORDS).into_side();
     Contest::new("query")
-        .with_rutters(&protected, |site| side(&site.server))?
+        .with_rutters(&protected, |cluster| side(&cluster.server))?
         .with_peer("no ACLs", side(&open.server)?)?
         .run()
 }
@@ -204,12 +206,12 @@ pub fn train(length: Duration) -> Result<()> {
     let questions = questions();
 
     for has_tokens in [true, false] {
-        let site = Site::start(has_tokens, &questions)?;
-        Querier::new(&site.server, &questions, RECORDS).push(length)?;
+        let cluster = Cluster::start(has_tokens, &questions)?;
+        Querier::new(&cluster.server, &questions, RECORDS).push(length)?;
 
         for entry in [Entry::Server, Entry::Agent] {
-            site.readers(entry)?.push(length)?;
-            site.writers(entry)?.push(length)?;
+            cluster.readers(entry)?.push(length)?;
+            cluster.writers(entry)?.push(length)?;
         }
     }
     Ok(())

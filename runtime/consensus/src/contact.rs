@@ -15,7 +15,7 @@ const NEVER: u64 = u64::MAX;
 pub(crate) struct Contact<Rt: AsyncRuntime> {
     started: Rt::Instant,
     /// Microseconds between the start and the last message, or [`NEVER`].
-    heard_us: AtomicU64,
+    last_message_us: AtomicU64,
     /// The index that this server must apply to have all that was acknowledged before its start.
     recovery: watch::Sender<Option<u64>>,
 }
@@ -24,19 +24,19 @@ impl<Rt: AsyncRuntime> Contact<Rt> {
     pub(crate) fn new() -> Self {
         let started = Rt::Instant::now();
         let recovery = watch::Sender::new(None);
-        Contact { started, heard_us: AtomicU64::new(NEVER), recovery }
+        Contact { started, last_message_us: AtomicU64::new(NEVER), recovery }
     }
 
     /// Called for each message of the current leader, and when this server becomes the leader.
     pub(crate) fn record(&self) {
-        self.heard_us.store(self.started.elapsed().as_micros() as u64, Relaxed);
+        self.last_message_us.store(self.started.elapsed().as_micros() as u64, Relaxed);
     }
 
     /// The time since the last message; `None` without one.
     pub(crate) fn silence(&self) -> Option<Duration> {
-        let heard = self.heard_us.load(Relaxed);
-        let silence = || self.started.elapsed().saturating_sub(Duration::from_micros(heard));
-        (heard != NEVER).then(silence)
+        let last_us = self.last_message_us.load(Relaxed);
+        let silence = || self.started.elapsed().saturating_sub(Duration::from_micros(last_us));
+        (last_us != NEVER).then(silence)
     }
 
     /// The time since the last message or, without one, since the start.

@@ -186,10 +186,10 @@ impl<H: Host> Observer<H> {
         // The leader is reported only while the last contact is so recent that no other leader is likely to have been
         // elected.
         let silence = last_contact::<H>(&self.raft, &self.contact);
-        let was_heard = now.is_leader || self.contact.silence().is_some();
+        let had_contact = now.is_leader || self.contact.silence().is_some();
         let longest = self.timing.silence();
         match longest.checked_sub(silence) {
-            Some(left) if was_heard && !left.is_zero() => {
+            Some(left) if had_contact && !left.is_zero() => {
                 Observation { leadership: now, valid_for: Some(left) }
             }
             _ => {

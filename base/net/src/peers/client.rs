@@ -424,7 +424,7 @@ impl Task {
                 },
             }
             let is_patient = requests.values().all(|it| it.is_patient);
-            match link.may_rest && is_patient && link.has_heard() {
+            match link.may_rest && is_patient && link.has_received() {
                 true => link.begin_periods(REST),
                 false => link.end_rest(),
             }

@@ -87,7 +87,7 @@ impl Link {
     }
 
     /// Whether any bytes have arrived in this period.
-    pub(super) fn has_heard(&self) -> bool {
+    pub(super) fn has_received(&self) -> bool {
         self.silent_periods == 0
     }
 

@@ -167,7 +167,7 @@ struct Session {
     stream: TcpStream,
     /// How long the server may be silent.
     timeout: Duration,
-    heard: Instant,
+    last_packet_at: Instant,
     /// Whether a ping was sent since.
     is_pinged: bool,
     /// The number of the last request.
@@ -185,7 +185,7 @@ impl Session {
             let mut session = Session {
                 stream,
                 timeout: SESSION,
-                heard: Instant::now(),
+                last_packet_at: Instant::now(),
                 is_pinged: false,
                 number: 0,
                 is_changed: false,
@@ -227,7 +227,7 @@ impl Session {
     async fn message(&mut self, deadline: Instant) -> Result<Option<Vec<u8>>, SessionError> {
         loop {
             let timeout = if self.is_pinged { self.timeout * 2 / 3 } else { self.timeout / 3 };
-            let until = self.heard + timeout;
+            let until = self.last_packet_at + timeout;
             match timeout_at(deadline.min(until), self.receive()).await {
                 Ok(message) => {
                     let message = message?;
@@ -253,7 +253,7 @@ impl Session {
                     return Err(ProtocolError::Invalid.into());
                 }
                 if self.received.len() >= 4 + length {
-                    self.heard = Instant::now();
+                    self.last_packet_at = Instant::now();
                     self.is_pinged = false;
                     let message = self.received[4..4 + length].to_vec();
                     self.received.drain(..4 + length);

@@ -64,14 +64,14 @@ fn may_yield(history: &History<'_>, task: &Instance, empty: &Observation) -> boo
 
         other.host != task.host
             && lost <= empty.span.to + TRUTH_DELAY
-            && !must_have_heard(history, other, since_loss)
+            && !must_have_learned(history, other, since_loss)
     };
 
     history.observer.way.is_proxy() && has_dead_agent && history.instances().any(seems_to_remain)
 }
 
 /// Whether news about a task had a way to the client for long enough at some time in this period.
-fn must_have_heard(history: &History<'_>, task: &Instance, period: Span) -> bool {
+fn must_have_learned(history: &History<'_>, task: &Instance, period: Span) -> bool {
     // A way can only open when a trouble ends. The trouble's last moment still belongs to it.
     let ends =
         history.chronicle.troubles.iter().map(|entry| entry.span.to + Duration::from_nanos(1));

@@ -52,7 +52,7 @@ impl Federation {
         dns_load::until_ready(&mut distant, questions, &RECORDS)?;
 
         // The distant server fetches each name at its first query.
-        for question in questions.take(0, QUESTIONS as usize) {
+        for question in questions.batch(0, QUESTIONS as usize) {
             fleet::ask(&distant, question)?;
         }
         Ok(Federation { home, distant })

@@ -92,7 +92,7 @@ fn filled(questions: &Queries) -> Result<Fleet> {
     load::fill(fleet.server.http_port, SERVICES * INSTANCES, registration)?;
 
     // Each name is encoded at its first query, for which the agent also fetches it.
-    for question in questions.take(0, QUESTIONS as usize) {
+    for question in questions.batch(0, QUESTIONS as usize) {
         fleet::ask(&fleet.server, question)?;
         fleet::ask(&fleet.agents[0], question)?;
     }

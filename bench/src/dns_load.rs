@@ -68,7 +68,7 @@ impl<'a> Querier<'a> {
         while is_running || outstanding.iter().any(|&count| count > 0) {
             for (client, outstanding) in clients.iter_mut().zip(&mut outstanding) {
                 if is_running && *outstanding == 0 {
-                    *outstanding = client.send(&self.questions.take(self.next, BATCH))?;
+                    *outstanding = client.send(&self.questions.batch(self.next, BATCH))?;
                     self.next += *outstanding;
                 }
             }

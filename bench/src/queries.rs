@@ -70,7 +70,7 @@ impl Queries {
     }
 
     /// The next `count` queries, starting again at the end.
-    pub fn take(&self, from: usize, count: usize) -> Vec<&[u8]> {
+    pub fn batch(&self, from: usize, count: usize) -> Vec<&[u8]> {
         let all = self.packets.len();
         (from..from + count).map(|index| self.packets[index % all].as_slice()).collect()
     }

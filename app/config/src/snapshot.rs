@@ -54,7 +54,7 @@ pub fn read(block: Tree) -> Result<Schedule, Vec<Diagnostic>> {
                 .filter(|path| !path.is_empty())
                 .map(Into::into),
             keep: settings.whole(&KEEP).unsigned_abs() as usize,
-            path: errors.take(PATH, path.map(Into::into).ok_or("must not be empty".to_owned())),
+            path: errors.check(PATH, path.map(Into::into).ok_or("must not be empty".to_owned())),
         }
     });
     read.map(|(_, schedule)| schedule)

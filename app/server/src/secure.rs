@@ -181,7 +181,7 @@ impl Securing for Coordinator {
         })
     }
 
-    fn take<'s>(
+    fn advance<'s>(
         &'s self,
         credential: Credential,
         step: &'s str,

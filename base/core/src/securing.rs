@@ -22,7 +22,7 @@ pub trait Securing: Send + Sync {
     fn progress(&self) -> BoxFuture<'_, Result<Progress, SecuringError>>;
 
     /// Has all members take the next step. After an error some may have taken it, which cuts off none.
-    fn take<'s>(
+    fn advance<'s>(
         &'s self,
         credential: Credential,
         step: &'s str,

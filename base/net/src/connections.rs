@@ -115,7 +115,7 @@ impl Permit {
             return Err(ConnectionLimit::Client);
         }
 
-        open.by_client.take(&client, 1);
+        open.by_client.subtract(&client, 1);
         open.waiting_by_client.add(client, 1);
         open.waiting += 1;
         self.is_waiting = true;
@@ -131,9 +131,9 @@ impl Drop for Permit {
         let Some(client) = &self.client else { return };
         if self.is_waiting {
             open.waiting -= 1;
-            open.waiting_by_client.take(client, 1);
+            open.waiting_by_client.subtract(client, 1);
         } else {
-            open.by_client.take(client, 1);
+            open.by_client.subtract(client, 1);
         }
     }
 }

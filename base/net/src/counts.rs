@@ -25,7 +25,7 @@ impl<K: Hash + Eq> Counts<K> {
     }
 
     /// Decreases the counter of a key, by at most its value. Returns whether it is zero now.
-    pub fn take(&mut self, key: &K, less: usize) -> bool {
+    pub fn subtract(&mut self, key: &K, less: usize) -> bool {
         let Some(count) = self.0.get_mut(key) else { return false };
         *count -= less;
         *count == 0 && self.0.remove(key).is_some()

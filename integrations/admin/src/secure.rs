@@ -40,7 +40,7 @@ pub async fn run_step(call: Call) -> Result<Answer, Problem> {
         let why = "other datacenters are joined, and would be cut off; give all of them certificates in files, and the same key";
         return Err(Problem::invalid(why));
     }
-    securing(&call)?.take(call.credential(), &call.name()).await.map_err(problem)?;
+    securing(&call)?.advance(call.credential(), &call.name()).await.map_err(problem)?;
     Ok(Answer::empty())
 }
 

@@ -86,7 +86,7 @@ fn resolve(settings: &Settings, errors: &mut Errors) -> CloudMap {
     let mut text = |key: Key, is_valid: fn(&str) -> bool, must_be: &str| {
         let value = settings.text(&key);
         let checked = is_valid(value).then(|| value.to_owned());
-        errors.take(key, checked.ok_or_else(|| format!("{value:?} must be {must_be}")))
+        errors.check(key, checked.ok_or_else(|| format!("{value:?} must be {must_be}")))
     };
     let account = text(
         keys::ACCOUNT,
@@ -109,7 +109,7 @@ fn resolve(settings: &Settings, errors: &mut Errors) -> CloudMap {
     let api = crate::Settings {
         account,
         region,
-        signatures: errors.take(keys::SIGNATURES, mode.map(Some)).unwrap_or(Signatures::Strict),
+        signatures: errors.check(keys::SIGNATURES, mode.map(Some)).unwrap_or(Signatures::Strict),
         access_keys: access_keys(settings, given_keys, errors),
         aws_compat: settings.truth(&keys::AWS_COMPAT),
         has_modelled_statuses: status == "trait",
@@ -125,7 +125,7 @@ fn resolve(settings: &Settings, errors: &mut Errors) -> CloudMap {
         discover_rate: rate(&keys::DISCOVER_RATE),
         revision_rate: rate(&keys::REVISION_RATE),
         ec2_instances: errors
-            .take(keys::EC2_INSTANCES, each(settings.texts_by_name(&keys::EC2_INSTANCES), ipv4)),
+            .check(keys::EC2_INSTANCES, each(settings.texts_by_name(&keys::EC2_INSTANCES), ipv4)),
         consul_name,
         consul_namespace,
         consul_services: settings.texts(&keys::CONSUL_SERVICES).to_vec(),
@@ -168,7 +168,7 @@ fn access_keys(
     given: &BTreeMap<String, Vec<String>>,
     errors: &mut Errors,
 ) -> BTreeMap<String, AccessKey> {
-    let mut keys = errors.take(keys::ACCESS_KEYS, each(given, access_key));
+    let mut keys = errors.check(keys::ACCESS_KEYS, each(given, access_key));
     let assigned = settings.texts_by_name(&keys::ACL_TOKENS).iter().try_for_each(|(id, secret)| {
         let key = keys.get_mut(id).ok_or_else(|| format!("{id} is not one of access_keys"))?;
         let [secret] = &secret[..] else {
@@ -177,7 +177,7 @@ fn access_keys(
         key.acl_token = Some(catalog::Token::new(secret));
         Ok(())
     });
-    errors.take(keys::ACL_TOKENS, assigned);
+    errors.check(keys::ACL_TOKENS, assigned);
     keys
 }
 

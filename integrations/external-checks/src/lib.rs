@@ -36,7 +36,7 @@ struct ExternalChecks {
 fn read(tree: Tree, blocks: &mut http::Extensions) -> Result<(), Vec<Diagnostic>> {
     let (_, networks) =
         block::read(NAME, block::members(NAME, tree)?, KEYS, |settings, errors| {
-            errors.take(ALLOWED_NETWORKS, networks(settings.texts(&ALLOWED_NETWORKS)))
+            errors.check(ALLOWED_NETWORKS, networks(settings.texts(&ALLOWED_NETWORKS)))
         })?;
 
     blocks.insert(ExternalChecks { networks: networks.into() });

@@ -85,12 +85,12 @@ fn as_list(member: Member) -> Member {
 
 /// Validates the values. Each error belongs to a key.
 fn resolve(settings: &Settings, errors: &mut Errors) -> MesosDns {
-    let domain = errors.take(keys::DOMAIN, domain(settings.text(&keys::DOMAIN)));
+    let domain = errors.check(keys::DOMAIN, domain(settings.text(&keys::DOMAIN)));
     let resolvers = settings.texts_by_name(&keys::ZONE_RESOLVERS);
-    let zone_resolvers = errors.take(keys::ZONE_RESOLVERS, zone_resolvers(resolvers, &domain));
-    let ip_sources = errors.take(keys::IP_SOURCES, ip_sources(settings.texts(&keys::IP_SOURCES)));
+    let zone_resolvers = errors.check(keys::ZONE_RESOLVERS, zone_resolvers(resolvers, &domain));
+    let ip_sources = errors.check(keys::IP_SOURCES, ip_sources(settings.texts(&keys::IP_SOURCES)));
     let compat = Compat::parse(settings.texts(&keys::COMPAT).iter().map(String::as_str));
-    let compat = errors.take(keys::COMPAT, compat.map_err(|why| why.to_string()));
+    let compat = errors.check(keys::COMPAT, compat.map_err(|why| why.to_string()));
     let http_addresses = errors.addresses(settings, keys::HTTP_LISTENER);
     // All numbers are within the limits of their keys.
     let number = |key: &Key| u32::try_from(settings.whole(key)).unwrap_or(u32::MAX);

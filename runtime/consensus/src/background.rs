@@ -199,7 +199,7 @@ impl<H: Host> BackgroundTask<H> {
             }
             shared.space.as_ref().map_or(Ok(()), |space| space.admit_snapshot(bytes))
         };
-        let result = H::offload(move || snapshots.take(meta, content, &may_continue)).await;
+        let result = H::offload(move || snapshots.create(meta, content, &may_continue)).await;
         let bytes = match result {
             Ok(bytes) => bytes,
             Err(error) if self.shared.is_stopping() => {

@@ -341,7 +341,7 @@ fn servers_without_a_data_directory_exchange_snapshots() {
     let last_membership = StoredMembership::default();
     let meta = SnapshotMeta { last_log_id: Some(log_id(1, 5)), last_membership };
     let size = 2 * SNAPSHOT_CHUNK_BYTES as u64;
-    sender.take(meta.clone(), Box::new(Counter(size)), &|_| Ok(())).unwrap();
+    sender.create(meta.clone(), Box::new(Counter(size)), &|_| Ok(())).unwrap();
     let mut file = Vec::new();
     sender.open(&meta).unwrap().read_to_end(&mut file).unwrap();
     let mut offset = 0;

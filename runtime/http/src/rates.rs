@@ -67,7 +67,7 @@ struct Bucket {
 }
 
 impl Bucket {
-    fn take(&mut self, rate: f64, now: Instant) -> bool {
+    fn admit(&mut self, rate: f64, now: Instant) -> bool {
         let passed = self.at.replace(now).map_or(0.0, |at| (now - at).as_secs_f64());
         self.used = (self.used - passed * rate).max(0.0);
         let has_room = self.used + 1.0 <= (rate * BURST.as_secs_f64()).ceil();
@@ -112,7 +112,7 @@ impl Rates {
             ("read_rate", limits.reads, reads)
         };
         let now = Instant::now();
-        if rate.is_none_or(|rate| bucket.take(rate, now)) {
+        if rate.is_none_or(|rate| bucket.admit(rate, now)) {
             return Ok(());
         }
         self.exceeded.inc();
@@ -146,7 +146,7 @@ mod tests {
             let mut bucket = Bucket::default();
             let start = Instant::now();
             let taken = [0, 1, 600].map(|second| {
-                (0..100).filter(|_| bucket.take(rate, start + Duration::from_secs(second))).count()
+                (0..100).filter(|_| bucket.admit(rate, start + Duration::from_secs(second))).count()
             });
             assert_eq!(taken, expected, "{rate}");
         }

@@ -13,7 +13,7 @@ pub struct Errors(Vec<(Key, String)>);
 
 impl Errors {
     /// The value, or its default after an error.
-    pub fn take<T: Default>(&mut self, key: Key, read: Result<T, impl Display>) -> T {
+    pub fn check<T: Default>(&mut self, key: Key, read: Result<T, impl Display>) -> T {
         read.unwrap_or_else(|why| {
             self.0.push((key, why.to_string()));
             T::default()
@@ -24,7 +24,7 @@ impl Errors {
     pub fn addresses(&mut self, settings: &Settings, key: Key) -> Option<Vec<IpAddr>> {
         let text = Some(settings.text(&key)).filter(|text| !text.is_empty());
         let addresses = text.map(|text| ip_list("value", text)).transpose();
-        self.take(key, addresses.map_err(|why| format!("{why:#}")))
+        self.check(key, addresses.map_err(|why| format!("{why:#}")))
     }
 }
 

@@ -73,7 +73,7 @@ impl Drop for Share {
         }
         let mut in_use = self.pool.lock();
         in_use.all -= self.bytes;
-        in_use.by_client.take(&self.client, self.bytes);
+        in_use.by_client.subtract(&self.client, self.bytes);
     }
 }
 

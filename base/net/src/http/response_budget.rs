@@ -152,16 +152,16 @@ impl InUse {
     }
 
     fn free(&mut self, client: IpAddr, bytes: usize) {
-        self.by_client.take(&client, bytes);
+        self.by_client.subtract(&client, bytes);
         self.all -= bytes;
     }
 
     fn release(&mut self, client: IpAddr, id: BodyId) {
         let (_, bytes) = id;
-        if self.of_clients.take(&(client, id), 1) {
-            self.by_client.take(&client, bytes);
+        if self.of_clients.subtract(&(client, id), 1) {
+            self.by_client.subtract(&client, bytes);
         }
-        if self.bodies.take(&id, 1) {
+        if self.bodies.subtract(&id, 1) {
             self.all -= bytes;
         }
     }

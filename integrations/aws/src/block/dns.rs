@@ -46,11 +46,11 @@ pub const API_HOSTS: Key = Key::texts_or(
 /// Validates the values.
 pub fn resolve(settings: &Settings, errors: &mut Errors) -> CloudMapDns {
     let mut one = |key: Key, text: &str| {
-        errors.take(key, (!text.is_empty()).then(|| host_name(text)).transpose())
+        errors.check(key, (!text.is_empty()).then(|| host_name(text)).transpose())
     };
     let primary = one(SOA_MNAME, settings.text(&SOA_MNAME));
     let mailbox = one(SOA_RNAME, &settings.text(&SOA_RNAME).replacen('@', ".", 1));
-    let names = errors.take(NS_NAMES, name_servers(settings.texts(&NS_NAMES)));
+    let names = errors.check(NS_NAMES, name_servers(settings.texts(&NS_NAMES)));
     let api_hosts = settings.texts(&API_HOSTS).iter().map(|text| api_host(text)).collect();
     let is_open = match settings.text(&VPC_DEFAULT) {
         "all" => Ok(true),
@@ -59,10 +59,10 @@ pub fn resolve(settings: &Settings, errors: &mut Errors) -> CloudMapDns {
     };
     CloudMapDns {
         multivalue_max: u32::try_from(settings.whole(&MULTIVALUE_MAX)).unwrap_or(u32::MAX),
-        vpcs: errors.take(VPCS, networks(settings.texts_by_name(&VPCS))),
-        unmapped_vpcs_are_open: errors.take(VPC_DEFAULT, is_open),
+        vpcs: errors.check(VPCS, networks(settings.texts_by_name(&VPCS))),
+        unmapped_vpcs_are_open: errors.check(VPC_DEFAULT, is_open),
         name_servers: NameServers { names, primary, mailbox },
-        api_hosts: errors.take(API_HOSTS, api_hosts),
+        api_hosts: errors.check(API_HOSTS, api_hosts),
         ..CloudMapDns::default()
     }
 }

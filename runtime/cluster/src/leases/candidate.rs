@@ -232,7 +232,7 @@ impl Candidate {
                 Some(node) => RunsOn::Other(node.clone()),
                 None => self.denial.clone().map_or(RunsOn::Undecided, RunsOn::Barred),
             });
-            if may_take && let Some(grant) = self.take(lease.as_ref()).await {
+            if may_take && let Some(grant) = self.claim(lease.as_ref()).await {
                 return grant;
             }
 
@@ -295,7 +295,7 @@ impl Candidate {
     }
 
     /// Takes the lease; returns `None` if another node was faster or the write failed.
-    async fn take(&mut self, lease: Option<&Lease>) -> Option<Grant> {
+    async fn claim(&mut self, lease: Option<&Lease>) -> Option<Grant> {
         self.denial = None;
 
         let leases = &self.leases;

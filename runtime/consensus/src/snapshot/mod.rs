@@ -170,7 +170,7 @@ impl Snapshots {
     ///
     /// `may_continue` is called with the expected size before writing, and periodically while writing; its
     /// error aborts the snapshot.
-    pub(crate) fn take(
+    pub(crate) fn create(
         &self,
         meta: SnapshotMeta,
         snapshot: Box<dyn FsmSnapshot>,

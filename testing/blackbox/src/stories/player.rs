@@ -59,7 +59,7 @@ pub fn play(story: &Value, node: Node, replay: &mut Replay) -> Result<()> {
         *player.current.lock().expect("no query panics") = number;
         let began = start.elapsed().as_secs_f64();
         let differences =
-            player.take(step, &steps[at..]).with_context(|| format!("step {number}"))?;
+            player.play_step(step, &steps[at..]).with_context(|| format!("step {number}"))?;
         replay.times.insert(number, (began, start.elapsed().as_secs_f64()));
         replay
             .differences
@@ -73,7 +73,7 @@ pub fn play(story: &Value, node: Node, replay: &mut Replay) -> Result<()> {
 
 impl<'s> Player<'s> {
     /// Takes a step, and returns its differences.
-    fn take(&mut self, step: &'s Value, rest: &'s [Value]) -> Result<Vec<String>> {
+    fn play_step(&mut self, step: &'s Value, rest: &'s [Value]) -> Result<Vec<String>> {
         if let Some(seconds) = step["sleep"].as_f64() {
             let_pass(Duration::from_secs_f64(seconds));
         } else if step["restart"] == true {

@@ -4,18 +4,25 @@ use super::sorted::{ById, Sorted};
 use crate::keys::NodeKey;
 use imbl::{OrdMap, OrdSet};
 use model::{Instance, Row, Tenant, Text};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 /// The rows whose plain address is an IP address. Host names and tagged addresses are not indexed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ByAddress {
-    nodes: OrdMap<Address, Holders<NodeKey>>,
-    instances: OrdMap<Address, Holders<Sorted<ById>>>,
+    nodes: AddressMap<NodeKey>,
+    instances: AddressMap<Sorted<ById>>,
+}
+
+/// Each family has its own map, so that an IPv4 address does not take the memory of an IPv6 address.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct AddressMap<T: Ord> {
+    v4: OrdMap<(Tenant, Ipv4Addr), Holders<T>>,
+    v6: OrdMap<(Tenant, Ipv6Addr), Holders<T>>,
 }
 
 /// The address is parsed, because one IPv6 address has many spellings.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Address {
     tenant: Tenant,
     ip: IpAddr,
@@ -43,10 +50,10 @@ impl ByAddress {
         }
 
         if let Some(old) = old.and_then(|text| Address::parse(key.tenant, text)) {
-            remove(&mut self.nodes, old, key);
+            self.nodes.remove(old, key);
         }
         if let Some(new) = new.and_then(|text| Address::parse(key.tenant, text)) {
-            insert(&mut self.nodes, new, key.clone());
+            self.nodes.insert(new, key.clone());
         }
     }
 
@@ -64,16 +71,16 @@ impl ByAddress {
         if old_address != new_address
             && let Some((row, address)) = old.zip(old_address)
         {
-            remove(&mut self.instances, address, &Sorted::new(Arc::clone(row)));
+            self.instances.remove(address, &Sorted::new(Arc::clone(row)));
         }
         if let Some((row, address)) = new.zip(new_address) {
-            insert(&mut self.instances, address, Sorted::new(Arc::clone(row)));
+            self.instances.insert(address, Sorted::new(Arc::clone(row)));
         }
     }
 
     /// The nodes with an address, by name.
     pub fn nodes(&self, tenant: Tenant, ip: IpAddr) -> impl Iterator<Item = &NodeKey> {
-        holders(&self.nodes, Address { tenant, ip })
+        self.nodes.holders(Address { tenant, ip })
     }
 
     /// The instances with an address, by node and id.
@@ -82,30 +89,56 @@ impl ByAddress {
         tenant: Tenant,
         ip: IpAddr,
     ) -> impl Iterator<Item = &Arc<Row<Instance>>> {
-        holders(&self.instances, Address { tenant, ip }).map(Sorted::row)
+        self.instances.holders(Address { tenant, ip }).map(Sorted::row)
     }
 
     /// Whether any row has an address. It does not allocate.
     pub fn contains(&self, tenant: Tenant, ip: IpAddr) -> bool {
         let address = Address { tenant, ip };
-        self.nodes.contains_key(&address) || self.instances.contains_key(&address)
+        self.nodes.get(address).is_some() || self.instances.get(address).is_some()
     }
 }
 
-fn holders<T: Ord>(
-    index: &OrdMap<Address, Holders<T>>,
-    address: Address,
-) -> impl Iterator<Item = &T> {
-    let (one, many) = match index.get(&address) {
-        None => (None, None),
-        Some(Holders::One(one)) => (Some(one), None),
-        Some(Holders::Many(many)) => (None, Some(&**many)),
-    };
-    one.into_iter().chain(many.into_iter().flatten())
+impl<T: Ord> Default for AddressMap<T> {
+    fn default() -> AddressMap<T> {
+        AddressMap { v4: OrdMap::new(), v6: OrdMap::new() }
+    }
+}
+
+impl<T: Ord + Clone> AddressMap<T> {
+    fn get(&self, Address { tenant, ip }: Address) -> Option<&Holders<T>> {
+        match ip {
+            IpAddr::V4(ip) => self.v4.get(&(tenant, ip)),
+            IpAddr::V6(ip) => self.v6.get(&(tenant, ip)),
+        }
+    }
+
+    fn holders(&self, address: Address) -> impl Iterator<Item = &T> {
+        let (one, many) = match self.get(address) {
+            None => (None, None),
+            Some(Holders::One(one)) => (Some(one), None),
+            Some(Holders::Many(many)) => (None, Some(&**many)),
+        };
+        one.into_iter().chain(many.into_iter().flatten())
+    }
+
+    fn insert(&mut self, Address { tenant, ip }: Address, new: T) {
+        match ip {
+            IpAddr::V4(ip) => insert(&mut self.v4, (tenant, ip), new),
+            IpAddr::V6(ip) => insert(&mut self.v6, (tenant, ip), new),
+        }
+    }
+
+    fn remove(&mut self, Address { tenant, ip }: Address, old: &T) {
+        match ip {
+            IpAddr::V4(ip) => remove(&mut self.v4, (tenant, ip), old),
+            IpAddr::V6(ip) => remove(&mut self.v6, (tenant, ip), old),
+        }
+    }
 }
 
 /// Adds a holder, or replaces an equal one.
-fn insert<T: Ord + Clone>(index: &mut OrdMap<Address, Holders<T>>, address: Address, new: T) {
+fn insert<A: Ord + Clone, T: Ord + Clone>(index: &mut OrdMap<A, Holders<T>>, address: A, new: T) {
     let Some(holders) = index.get_mut(&address) else {
         index.insert(address, Holders::One(new));
         return;
@@ -121,7 +154,7 @@ fn insert<T: Ord + Clone>(index: &mut OrdMap<Address, Holders<T>>, address: Addr
 }
 
 /// Removes a holder that was inserted.
-fn remove<T: Ord + Clone>(index: &mut OrdMap<Address, Holders<T>>, address: Address, old: &T) {
+fn remove<A: Ord + Clone, T: Ord + Clone>(index: &mut OrdMap<A, Holders<T>>, address: A, old: &T) {
     let Some(Holders::Many(many)) = index.get_mut(&address) else {
         index.remove(&address);
         return;

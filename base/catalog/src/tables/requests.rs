@@ -41,6 +41,9 @@ pub const REQUESTS_KEPT: usize = 16_384;
 /// limit, a client could fill the memory with transactions that return whole trees of keys.
 pub const RESULTS_KEPT: u64 = 8 << 20;
 
+/// How many of the newest outcomes are searched for one that equals that of a batch.
+const RECENT_OUTCOMES: usize = 32;
+
 /// The outcomes "every command was applied", indexed by the number of commands. Nearly all entries share one of
 /// these: a registration has one command for its node, one for its instance and one for each check.
 static DONE: LazyLock<[Arc<Outcome>; 8]> = LazyLock::new(|| {
@@ -83,7 +86,7 @@ impl Requests {
         let outcome = match DONE.iter().find(|done| ***done == *outcome) {
             Some(done) => Arc::clone(done),
             None if weight > RESULTS_KEPT => Arc::clone(&TOO_LATE),
-            None => Arc::new(outcome.clone()),
+            None => self.share_with_recent(outcome),
         };
         self.outcomes.insert(request, (time, outcome));
         self.order.insert((time, request), ());
@@ -97,6 +100,21 @@ impl Requests {
 
         // At time zero nothing has expired, so this only enforces the limit on the number.
         self.forget(Timestamp(0));
+    }
+
+    /// A copy of an outcome. The batches of a source have hundreds of commands each, and mostly the same outcome, so
+    /// equal ones share their memory.
+    fn share_with_recent(&self, outcome: &Outcome) -> Arc<Outcome> {
+        let is_batch = matches!(outcome, Outcome::Done(replies) if replies.len() >= DONE.len());
+        if is_batch {
+            let recent = self.order.keys().rev().take(RECENT_OUTCOMES);
+            let mut recent = recent.filter_map(|(_, request)| self.outcomes.get(request));
+            if let Some((_, equal)) = recent.find(|(_, known)| **known == *outcome) {
+                return Arc::clone(equal);
+            }
+        }
+
+        Arc::new(outcome.clone())
     }
 
     /// Drops the oldest transaction results until the rest is within its limit. Their requests are still

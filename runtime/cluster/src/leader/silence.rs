@@ -21,8 +21,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// The time between two rounds.
-const PERIOD: Duration = Duration::from_secs(4);
+/// The time between two rounds. A server lists an agent for up to two heartbeats after its last request, so with
+/// [`ROUNDS`] a silent agent is found within 20 seconds.
+const PERIOD: Duration = Duration::from_secs(3);
 
 /// The delay before a new leader's first round, and before repeating a round in which a server did not respond. Both
 /// happen when a server is lost, which must not delay the detection by whole periods.

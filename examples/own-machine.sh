@@ -23,6 +23,14 @@ is_installed() {
     esac
 }
 
+# Succeeds if this example runs python3, and the installed python3 is older than 3.11.
+needs_newer_python() {
+    case ${NEEDS-} in
+    *python3=python3*) is_installed python3 && ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' ;;
+    *) return 1 ;;
+    esac
+}
+
 # Reports everything that is missing at once, and fails if anything is.
 check_needs() {
     missing='' packages=''
@@ -36,6 +44,12 @@ check_needs() {
     if [ -n "$missing" ]; then
         echo "This example needs programs that are not installed:$missing"
         echo "On Debian, install them with: sudo apt-get install$packages"
+    fi
+    if needs_newer_python; then
+        missing="$missing python3"
+        echo "This example needs Python 3.11 or newer, but $(command -v python3) is $(python3 --version 2>&1)."
+        echo "On Debian 12 or later, install it with: sudo apt-get install python3"
+        echo "If you have several versions, put the directory of a newer python3 first in your PATH."
     fi
     if [ ! -x "$RUTTER_BIN" ]; then
         echo "rutter was not found. Install its package, put it into your PATH, or set RUTTER_BIN to its absolute path."

@@ -20,7 +20,7 @@ use crate::metrics::Numbers;
 use crate::process::{Parts, Process};
 use crate::sockets::{Sockets, add_dns_tls, local_addresses, reachable};
 use crate::{identity, logs, nofile, pages, pid, sample};
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use client::signals;
 use config::{Config, Inputs, Loaded};
 use net::connections::Connections;
@@ -158,8 +158,8 @@ async fn run_until_stopped(
             }
             // The reload logs its own result.
             () = hangups.next() => drop(process.reload().await),
-            message = running.cluster.fatal() => break Err(anyhow!("{message}")),
-            message = running.agent.fatal() => break Err(anyhow!("{message}")),
+            error = running.cluster.fatal() => break Err(error.into()),
+            error = running.agent.fatal() => break Err(error.into()),
         }
     };
     process.manager.stopping();

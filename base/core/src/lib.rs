@@ -17,6 +17,7 @@ mod consumers;
 mod credential;
 mod datacenters;
 mod failover;
+mod fatal;
 mod join;
 mod key_versions;
 mod leases;
@@ -54,6 +55,7 @@ pub use datacenters::{
     CatalogAccess, DatacenterGossip, Datacenters, RemoteDatacenter, Replication, Wan, WanMember,
 };
 pub use failover::fail_over;
+pub use fatal::first_failure;
 pub use join::{Expect, Finding, Join, Lookup, LookupError};
 pub use key_versions::KeyVersions;
 pub use leases::{

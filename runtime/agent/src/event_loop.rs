@@ -16,7 +16,7 @@ mod observations;
 use crate::alias::Aliases;
 use crate::checks::{Checks, Input};
 use crate::counters::Metrics;
-use crate::handle::{Config, Definitions, MAX_QUEUED};
+use crate::handle::{Config, Definitions, FatalError, MAX_QUEUED};
 use crate::local::{Local, Operation};
 use crate::probe::Observation;
 use crate::store::{Done, Store};
@@ -167,7 +167,7 @@ pub struct EventLoop {
 #[derive(Clone, Default)]
 pub struct Outputs {
     /// The error message with which the process must exit.
-    pub fatal: watch::Sender<Option<String>>,
+    pub fatal: watch::Sender<Option<FatalError>>,
     /// What this agent tells the other members of the cluster about its registrations.
     pub standing: watch::Sender<Standing>,
 }

@@ -116,6 +116,20 @@ impl Config {
     }
 }
 
+/// Why a running agent cannot go on.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FatalError {
+    /// Its store cannot be written, for this reason, so it could not acknowledge any change.
+    #[error(
+        "the agent's store failed ({0}); acknowledged registrations are kept: check the disk of the data directory, then \
+         restart"
+    )]
+    Store(String),
+    /// Its task has panicked with this message.
+    #[error("the agent ended: {0}")]
+    Panicked(String),
+}
+
 /// Starts an agent: reads its store, then runs checks and updates the catalog until it is shut
 /// down.
 ///
@@ -171,7 +185,7 @@ fn launch(
     let work = tokio::spawn(event_loop.run(request_receiver, report_receiver, done, stop.clone()));
     let task = tokio::spawn(async move {
         if let Err(lost) = work.await {
-            died.send_replace(Some(format!("the agent ended: {lost}")));
+            died.send_replace(Some(FatalError::Panicked(lost.to_string())));
         }
     });
     let registrar = Arc::new(Handle { requests, reports, published });
@@ -183,7 +197,7 @@ pub struct Agent {
     registrar: Arc<Handle>,
     metrics: Arc<Metrics>,
     stop: CancellationToken,
-    fatal: watch::Receiver<Option<String>>,
+    fatal: watch::Receiver<Option<FatalError>>,
     standing: watch::Receiver<Standing>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
@@ -216,18 +230,9 @@ impl Agent {
         registry.register_collector(Box::new(collector));
     }
 
-    /// Completes when the agent failed permanently. The process must then exit with the returned
-    /// message.
-    pub fn fatal(&self) -> BoxFuture<'static, String> {
-        let mut fatal = self.fatal.clone();
-        Box::pin(async move {
-            let message = fatal.wait_for(Option::is_some).await.map(|message| message.clone());
-            match message {
-                Ok(message) => message.unwrap_or_default(),
-                // It was shut down in order.
-                Err(_) => std::future::pending().await,
-            }
-        })
+    /// Completes when the agent has failed permanently. The process must then exit.
+    pub fn fatal(&self) -> BoxFuture<'static, FatalError> {
+        Box::pin(rutter_core::first_failure(self.fatal.clone()))
     }
 
     /// Shuts down: cancels running probes and syncs the store.

@@ -1,4 +1,4 @@
-//! Why a node fails to start.
+//! Why a node fails to start, or cannot go on.
 
 use crate::peers_file::PeersFileError;
 use std::io;
@@ -32,5 +32,31 @@ pub enum StartError {
          -node-id. If it is the original, do that with the other one, and delete the file `clone` in the data directory \
          here"
     )]
+    Clone(String),
+}
+
+/// Why a running server or client agent cannot go on. The process must exit.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FatalError {
+    /// The log takes no more entries.
+    #[error(transparent)]
+    Log(#[from] consensus::FatalError),
+    /// The task of the leader's duties has panicked with this message. Without it, nothing would expire any more.
+    #[error("the leader's duties ended: {0}")]
+    DutiesPanicked(String),
+    /// All the attempts that `-retry-max` allows have failed.
+    #[error(
+        "no node could be joined in {attempts} attempts (-retry-max{flag_suffix}): {reason}; check -retry-join{flag_suffix}"
+    )]
+    NotJoined {
+        /// How many attempts were counted.
+        attempts: u32,
+        /// What went wrong in the last attempt.
+        reason: String,
+        /// `-wan` if the node was to join other datacenters, and otherwise empty.
+        flag_suffix: &'static str,
+    },
+    /// The named server has the same identity, and goes on in place of this one.
+    #[error("{}", StartError::Clone(.0.clone()))]
     Clone(String),
 }

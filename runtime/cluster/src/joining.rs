@@ -14,6 +14,7 @@
 //!
 //! Source: Consul, "-retry-join", "-retry-interval" and "-retry-max".
 
+use crate::error::FatalError;
 use crate::federation::order::datacenter;
 use algorithms::Backoff;
 use algorithms::backoff::Jitter;
@@ -193,7 +194,7 @@ pub(crate) fn most_common(clusters: impl Iterator<Item = u128> + Clone) -> Optio
 
 /// Joins the configured nodes after the start, until one has responded; returns an error for the operator if all
 /// attempts failed.
-pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(), String> {
+pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(), FatalError> {
     let mut attempts = 0;
     // Only one failure in each interval is counted and logged: the first from this time on.
     let mut counts_at = Instant::now();
@@ -230,10 +231,8 @@ pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(),
 
             let reason = attempt.problems.join("; ");
             if join.max_attempts > 0 && attempts >= join.max_attempts {
-                let wan = if pool == Pool::Wan { "-wan" } else { "" };
-                return Err(format!(
-                    "no node could be joined in {attempts} attempts (-retry-max{wan}): {reason}; check -retry-join{wan}"
-                ));
+                let flag_suffix = if pool == Pool::Wan { "-wan" } else { "" };
+                return Err(FatalError::NotJoined { attempts, reason, flag_suffix });
             }
             warn!(reason, retry_s = join.interval.as_secs_f64(), "no node could be joined");
         }
@@ -242,15 +241,6 @@ pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(),
     }
 
     Ok(())
-}
-
-/// Waits for a fatal error on this channel, and returns its message. Never returns if the senders end without one.
-pub(crate) async fn failure_of(mut failure: watch::Receiver<Option<String>>) -> String {
-    let failed = failure.wait_for(Option::is_some).await.map(|message| message.clone());
-    match failed {
-        Ok(message) => message.unwrap_or_default(),
-        Err(_) => std::future::pending().await,
-    }
 }
 
 /// Lists the nodes to join.

@@ -22,7 +22,7 @@ pub(crate) mod silence;
 pub(crate) mod tombstones;
 
 use crate::clock::{COMPARISON_WAIT, Clock};
-use crate::joining::failure_of;
+use crate::error::FatalError;
 use crate::leases::board::Board;
 use catalog::{Command, Watch};
 use consensus::Leadership;
@@ -61,7 +61,7 @@ const RENAMED_AT_ONCE: usize = 256;
 pub(crate) struct Duties {
     stop: watch::Sender<bool>,
     ready: watch::Receiver<bool>,
-    failure: watch::Receiver<Option<String>>,
+    failure: watch::Receiver<Option<FatalError>>,
     task: tokio::sync::Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -87,7 +87,7 @@ impl Duties {
         // A second task waits for the first, in order to report its panic.
         let task = tokio::spawn(async move {
             if let Err(error) = work.await {
-                failed.send_replace(Some(format!("the leader's duties ended: {error}")));
+                failed.send_replace(Some(FatalError::DutiesPanicked(error.to_string())));
             }
         });
 
@@ -95,8 +95,8 @@ impl Duties {
     }
 
     /// Waits until the task panics, and returns the error. Without the task nothing expires any more.
-    pub fn failure(&self) -> impl Future<Output = String> + Send + 'static {
-        failure_of(self.failure.clone())
+    pub fn failure(&self) -> impl Future<Output = FatalError> + Send + 'static {
+        rutter_core::first_failure(self.failure.clone())
     }
 
     /// Waits until this server's own rows are in the catalog.

@@ -76,7 +76,7 @@ pub use authority::AuthoritySetup;
 pub use backups::{Archive, ArchiveError, Provenance, inspect_archive};
 pub use client::{BareClient, BareMembers, BareOptions, Client, start_client};
 pub use coordinates::publish_coordinate;
-pub use error::StartError;
+pub use error::{FatalError, StartError};
 pub use leader::acl::AclSetup;
 pub use leader::members::ServerRow;
 pub use metrics::Metrics;

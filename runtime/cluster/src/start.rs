@@ -11,10 +11,9 @@ use crate::backups::ServerBackups;
 use crate::clock::Clock;
 use crate::clock::comparison::Comparison;
 use crate::clones::Clones;
-use crate::error::StartError;
+use crate::error::{FatalError, StartError};
 use crate::forward::{self, Connected};
 use crate::in_flight::InFlight;
-use crate::joining::failure_of;
 use crate::leader::damping::Damping;
 use crate::leader::member_sync::MemberSync;
 use crate::leader::{Duties, own_node, room, silence};
@@ -61,7 +60,7 @@ pub struct Cluster {
     signer: Arc<Signer>,
     backups: Arc<ServerBackups>,
     /// Receives the reason if this server must stop: it could not join the configured nodes, or it is a clone.
-    failure: watch::Receiver<Option<String>>,
+    failure: watch::Receiver<Option<FatalError>>,
     tasks: Arc<Vec<JoinHandle<()>>>,
 }
 
@@ -455,17 +454,17 @@ impl Cluster {
         Box::pin(self.duties.ready())
     }
 
-    /// Waits for an error after which the process must exit; returns its message.
-    pub fn fatal(&self) -> BoxFuture<'static, String> {
+    /// Waits for an error after which the process must exit.
+    pub fn fatal(&self) -> BoxFuture<'static, FatalError> {
         let engine = self.consensus.fatal();
         let duties = self.duties.failure();
-        let joining = failure_of(self.failure.clone());
+        let joining = rutter_core::first_failure(self.failure.clone());
 
         Box::pin(async move {
             tokio::select! {
-                message = engine => message,
-                message = duties => message,
-                message = joining => message,
+                error = engine => FatalError::Log(error),
+                error = duties => error,
+                error = joining => error,
             }
         })
     }

@@ -7,7 +7,7 @@ use crate::backups::ServerBackups;
 use crate::client::remote::Way;
 use crate::clock::Clock;
 use crate::clones::Clones;
-use crate::error::StartError;
+use crate::error::{FatalError, StartError};
 use crate::federation::Datacenters;
 use crate::federation::pool::{self, ServerWan};
 use crate::following::{follow, search};
@@ -58,7 +58,7 @@ pub(crate) struct Started {
     /// The tasks to abort at shutdown.
     pub tasks: Vec<JoinHandle<()>>,
     /// Receives the reason if this server must stop.
-    pub failure: watch::Receiver<Option<String>>,
+    pub failure: watch::Receiver<Option<FatalError>>,
 }
 
 /// A server's gossip within its datacenter, and between datacenters.
@@ -271,7 +271,7 @@ fn start_joining(
     members: &Arc<Members>,
     gossip: Gossip,
     configured: Join,
-    failed: watch::Sender<Option<String>>,
+    failed: watch::Sender<Option<FatalError>>,
 ) -> [JoinHandle<()>; 2] {
     let remembered = members.kept.members();
     let is_solitary = remembered.is_empty() && members.consensus.status().voters.len() == 1;
@@ -292,13 +292,13 @@ fn start_joining(
 async fn stop_as_clone(
     members: Arc<Members>,
     clones: Arc<Clones>,
-    failed: watch::Sender<Option<String>>,
+    failed: watch::Sender<Option<FatalError>>,
 ) {
     let original = clones.until_yielded().await;
 
     members.kept.set_original(&original);
     members.consensus.shutdown().await;
-    failed.send_replace(Some(StartError::Clone(original).to_string()));
+    failed.send_replace(Some(FatalError::Clone(original)));
 }
 
 /// Whether other servers may join this one. A data directory of an older version stays closed until its operator

@@ -22,7 +22,7 @@ use crate::background::BackgroundTask;
 use crate::batch::{Batcher, submit_batches};
 use crate::contact::Contact;
 use crate::data_directory::{IdentityFile, Lock};
-use crate::error::{ChangeError, ProposeError, ReadError, StartError};
+use crate::error::{ChangeError, FatalError, ProposeError, ReadError, StartError};
 use crate::fsm::Fsm;
 use crate::handle::{Applied, Consensus, Engine, Leadership, Server, Status};
 use crate::leadership::{Observer, caught_up, last_contact};
@@ -385,9 +385,9 @@ impl<H: Host> Engine for Running<H> {
         Box::pin(Running::hand_over(self, to))
     }
 
-    fn fatal(&self) -> BoxFuture<'static, String> {
+    fn fatal(&self) -> BoxFuture<'static, FatalError> {
         let shared = self.shared.clone();
-        Box::pin(async move { shared.wait_failed().await })
+        Box::pin(async move { FatalError(shared.wait_failed().await) })
     }
 
     fn shutdown(&self) -> BoxFuture<'_, ()> {

@@ -144,3 +144,10 @@ pub enum ChangeError {
     #[error("cannot change the servers of the cluster: {0}")]
     Refused(String),
 }
+
+/// The failure of the disk, the state machine or the engine after which the log takes no more entries.
+///
+/// The caller can only exit. The message names the cause and tells the operator what to do.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct FatalError(pub(crate) String);

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
-use crate::error::{ChangeError, ProposeError, ReadError};
+use crate::error::{ChangeError, FatalError, ProposeError, ReadError};
 use crate::queue::Priority;
 
 /// A handle to a running server. Clones refer to the same one.
@@ -50,7 +50,7 @@ pub(crate) trait Engine: Send + Sync {
     fn disk_space(&self) -> Option<(u64, u64)>;
     fn remove_server(&self, id: u64) -> BoxFuture<'_, Result<(), ChangeError>>;
     fn hand_over(&self, to: Option<u64>) -> BoxFuture<'_, Result<(), ChangeError>>;
-    fn fatal(&self) -> BoxFuture<'static, String>;
+    fn fatal(&self) -> BoxFuture<'static, FatalError>;
     fn shutdown(&self) -> BoxFuture<'_, ()>;
 }
 
@@ -298,11 +298,10 @@ impl Consensus {
         self.engine.hand_over(None)
     }
 
-    /// Completes with a message for the operator if the engine has failed. The process must then
-    /// exit.
+    /// Completes if the engine has failed. The process must then exit.
     ///
     /// Does not complete after an orderly [`shutdown`](Self::shutdown).
-    pub fn fatal(&self) -> BoxFuture<'static, String> {
+    pub fn fatal(&self) -> BoxFuture<'static, FatalError> {
         self.engine.fatal()
     }
 

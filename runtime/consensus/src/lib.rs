@@ -66,7 +66,7 @@ pub mod sim;
 mod tests;
 
 pub use data_directory::{Lock as DirectoryLock, claim, is_marked, owner};
-pub use error::{ChangeError, ProposeError, ReadError, StartError};
+pub use error::{ChangeError, FatalError, ProposeError, ReadError, StartError};
 pub use fsm::{Command, Fsm, FsmError, FsmSnapshot};
 pub use handle::{Applied, Consensus, Leadership, Progress, Server, Status};
 pub use network::Transport;

@@ -2,8 +2,8 @@
 
 use super::protection::Secrets;
 use crate::snapshots::Scheduled;
-use anyhow::{Context, anyhow};
-use cluster::{Client, ClientOptions, Cluster, Network, ServerRow};
+use anyhow::Context;
+use cluster::{Client, ClientOptions, Cluster, FatalError, Network, ServerRow};
 use config::CONSUL_VERSION;
 use config::{Config, Own};
 use net::connections::Connections;
@@ -344,8 +344,8 @@ impl Role {
         either!(self, ready())
     }
 
-    /// Waits for an error after which the process must exit; returns its message.
-    pub fn fatal(&self) -> BoxFuture<'static, String> {
+    /// Waits for an error after which the process must exit.
+    pub fn fatal(&self) -> BoxFuture<'static, FatalError> {
         either!(self, fatal())
     }
 
@@ -368,7 +368,7 @@ impl Role {
 
         tokio::select! {
             _ = async { tokio::join!(self.ready(), self.catch_up()) } => {}
-            message = self.fatal() => return Err(anyhow!("{message}")),
+            error = self.fatal() => return Err(error.into()),
             () = tokio::time::sleep(READY_LIMIT) => {
                 warn!("this server's own rows could not be written yet; serving what is there");
             }

@@ -4,7 +4,7 @@ use super::{Compaction, EventLoop, PendingResults, Reply, Storing, answer};
 use crate::checks::{Input, Kind};
 use crate::counters::count;
 use crate::discoverable::undiscoverable_names;
-use crate::handle::{Definitions, Scripts};
+use crate::handle::{Definitions, FatalError, Scripts};
 use crate::local::{Operation, Touched};
 use crate::probe;
 use crate::store::{self, Done, Loss};
@@ -156,10 +156,7 @@ impl EventLoop {
     /// Without a store, no change can be acknowledged, so the process must exit.
     fn store_broke(&mut self, why: String) {
         if self.broken.is_none() {
-            self.outputs.fatal.send_replace(Some(format!(
-                "the agent's store failed ({why}); acknowledged registrations are kept: check the \
-                disk of the data directory, then restart"
-            )));
+            self.outputs.fatal.send_replace(Some(FatalError::Store(why.clone())));
             self.broken = Some(why);
         }
     }

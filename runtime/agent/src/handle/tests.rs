@@ -36,7 +36,7 @@ async fn a_failed_store_ends_the_process_with_a_message() {
     let fatal = agent.fatal();
     let why = || "the disk is gone".to_owned();
     assert_eq!(register(&agent).await, Err(RegisterError::Unknown(why())));
-    let message = fatal.await;
+    let message = fatal.await.to_string();
     assert!(message.contains("store failed (the disk is gone)"), "{message}");
     assert_eq!(register(&agent).await, Err(RegisterError::Store(why())));
     assert!(agent.registrar().instances().is_empty());
@@ -64,7 +64,7 @@ async fn an_agent_that_panics_ends_the_process_with_a_message() {
         CatalogAccess { reader: Arc::new(Panics(Arc::clone(&catalog))), ..catalog.access() };
     let agent = launch(Config::new("n1".into()), access, Local::new("n1".into()), store, done);
     assert!(register(&agent).await.is_err());
-    let message = agent.fatal().await;
+    let message = agent.fatal().await.to_string();
     assert!(message.contains("the agent ended") && message.contains("nobody knows"), "{message}");
     agent.shutdown().await;
 }

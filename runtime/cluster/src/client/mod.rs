@@ -45,9 +45,9 @@ mod writer;
 
 use crate::authority::Local;
 use crate::backups::restoring::Restorer;
-use crate::error::StartError;
+use crate::error::{FatalError, StartError};
 use crate::federation::learning::Learning;
-use crate::joining::{Pool, failure_of, join};
+use crate::joining::{Pool, join};
 use crate::leader::own_node::{self, OwnNode};
 use crate::leases::Leases;
 use crate::local_state::LocalState;
@@ -96,7 +96,7 @@ pub struct Client {
     /// The tags of its configuration.
     tags: gossip::Tags,
     /// Why the configured nodes were not joined.
-    failure: watch::Receiver<Option<String>>,
+    failure: watch::Receiver<Option<FatalError>>,
     tasks: Arc<Vec<JoinHandle<()>>>,
     _lock: Option<Arc<DirectoryLock>>,
 }
@@ -210,7 +210,11 @@ async fn follow_own_node(
 }
 
 /// Joins the configured nodes. A failure goes to [`Client::fatal`].
-async fn join_configured(gossip: Gossip, configured: Join, failed: watch::Sender<Option<String>>) {
+async fn join_configured(
+    gossip: Gossip,
+    configured: Join,
+    failed: watch::Sender<Option<FatalError>>,
+) {
     if let Err(reason) = join(&gossip, &configured, Pool::OwnCluster).await {
         failed.send_replace(Some(reason));
     }
@@ -360,9 +364,9 @@ impl Client {
         Box::pin(self.shared.registered())
     }
 
-    /// Waits for an error after which the process must exit; returns its message.
-    pub fn fatal(&self) -> BoxFuture<'static, String> {
-        Box::pin(failure_of(self.failure.clone()))
+    /// Waits for an error after which the process must exit.
+    pub fn fatal(&self) -> BoxFuture<'static, FatalError> {
+        Box::pin(rutter_core::first_failure(self.failure.clone()))
     }
 
     /// Stops following, saves the rows, and ends gossip.

@@ -4,6 +4,7 @@
 //! A server joins the other servers of its own datacenter in the pool by itself, so one `join -wan` connects two datacenters.
 
 use super::{Datacenters, learning, order, replication, search};
+use crate::error::FatalError;
 use crate::joining::{self, SearchState, join};
 use crate::log::all;
 use crate::members::Members;
@@ -76,7 +77,7 @@ impl ServerWan {
     pub fn start(
         self: &Arc<Self>,
         configured: Join,
-        failed: watch::Sender<Option<String>>,
+        failed: watch::Sender<Option<FatalError>>,
     ) -> Vec<JoinHandle<()>> {
         let (Some(wan), Some(lan)) = (self.members.wan.clone(), self.members.gossip.clone()) else {
             return Vec::new();

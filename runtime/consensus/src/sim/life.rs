@@ -254,7 +254,7 @@ async fn one_life(
         let message = message.unwrap_or_else(|_| {
             panic!("a full disk ends the process; {why}, cut in {:?}", disk.cut_in())
         });
-        assert!(message.contains("the disk is full; free some space"), "{message}");
+        assert!(message.to_string().contains("the disk is full; free some space"), "{message}");
         tally.died_full += 1;
     }
     if disk.cut_in().is_none() {

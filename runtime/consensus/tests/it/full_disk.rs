@@ -165,7 +165,10 @@ async fn a_log_that_met_a_full_disk(reserve: u64) {
     assert_eq!(held_back.exists(), reserve > 0);
     let last = die_of_a_full_disk(&disk, &server).await;
     let message = tokio::time::timeout(Duration::from_secs(5), server.fatal()).await.unwrap();
-    assert!(message.contains("the disk is full; free some space and restart"), "{message}");
+    assert!(
+        message.to_string().contains("the disk is full; free some space and restart"),
+        "{message}"
+    );
     assert!(!held_back.exists(), "the reserve file is removed");
     server.shutdown().await;
     drop(server);

@@ -83,7 +83,7 @@ async fn killed_by(command: &'static str, message: &str) {
     let answer = server.propose(Bytes::from_static(command.as_bytes())).await;
     assert_eq!(answer.unwrap_err(), ProposeError::Unknown);
     let reported = tokio::time::timeout(Duration::from_secs(5), fatal).await.unwrap();
-    assert!(reported.starts_with(message), "{reported}");
+    assert!(reported.to_string().starts_with(message), "{reported}");
     let after = server.propose(Bytes::from_static(b"a=2")).await;
     assert_eq!(after.unwrap_err(), ProposeError::Stopped);
     assert_eq!(server.consistent().await.unwrap_err(), ReadError::Stopped);
@@ -146,6 +146,6 @@ async fn a_snapshot_that_panics_ends_the_process_with_a_message() {
         let _answer = server.propose(command).await;
     }
     let message = tokio::time::timeout(Duration::from_secs(5), fatal).await.unwrap();
-    assert!(message.starts_with("the background task failed"), "{message}");
+    assert!(message.to_string().starts_with("the background task failed"), "{message}");
     server.shutdown().await;
 }

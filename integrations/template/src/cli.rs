@@ -74,7 +74,7 @@ impl integration::Run for Template {
             return Ok(());
         }
         let client = self.client.client()?;
-        let (text, warnings) = client::run(async {
+        let rendered = client::run(async {
             let [node, datacenter] = client.identity().await.map_err(status::reason)?;
             once.render(Identity { node, datacenter }, async |need, rows| {
                 fetch(&client, need, rows).await
@@ -82,10 +82,10 @@ impl integration::Run for Template {
             .await
             .map_err(CommandFailure::from)
         })?;
-        warnings.iter().for_each(|it| output::eprint(&format!("Warning: {it}")));
+        rendered.warnings.iter().for_each(|it| output::eprint(&format!("Warning: {it}")));
         match destination {
-            None => print_exactly(&text)?,
-            Some(path) if once.install(&text)? => output::print(&format!("Wrote {path}")),
+            None => print_exactly(&rendered.text)?,
+            Some(path) if once.install(&rendered.text)? => output::print(&format!("Wrote {path}")),
             Some(path) => output::print(&format!("{path} is unchanged")),
         }
         Ok(())

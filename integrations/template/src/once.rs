@@ -1,15 +1,19 @@
 //! One rendering outside of an agent, for `rutter template`.
+//!
+//! Only rendering shows what a template reads. So it is rendered without any rows first, and again after each fetch of
+//! what it missed, until it misses nothing. The errors are the texts that the command prints.
 
 use super::error::UpdateError;
-use super::reading::{self, MAX_FETCHES, Reading};
+use super::reading::{self, MAX_FETCHES, Reading, Reads};
 use super::settings::{KEYS, Options};
-use super::source::Source;
+use super::source::{Rendered, Source};
 use super::{Identity, install};
 use catalog::Interest;
 use gocompat::hcl::quote;
 use gocompat::settings::{Form, Settings};
 use rutter_core::Diagnostic;
-use sinks::outside::{Known, Need, hosts};
+use sinks::outside::{Known, Need, Needs, hosts};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A parsed template with its settings.
@@ -18,31 +22,26 @@ pub struct Once {
     source: Source,
 }
 
-fn text(error: UpdateError) -> String {
-    let Diagnostic { cause, detail } = error.into();
-    format!("Error: {cause}: {detail}")
+/// The result of a complete rendering.
+pub struct Output {
+    /// The content for the destination.
+    pub text: Vec<u8>,
+    /// Why apps were left out of it.
+    pub warnings: Vec<String>,
 }
 
 impl Once {
     /// Loads the template of a block with these keys and values. Each value of a list is a pair of its own.
     pub fn new<'p>(pairs: impl Iterator<Item = (&'p str, &'p str)>) -> Result<Once, String> {
-        let mut block = String::new();
-        let mut variables = Vec::new();
-        for (name, value) in pairs {
-            match KEYS.iter().find(|key| key.name == name).map(|key| key.form) {
-                Some(Form::TextsOr(_)) => variables.push(quote(value)),
-                Some(Form::Truth(_)) if matches!(value, "true" | "false") => {
-                    block += &format!("{name} = {value}\n")
-                }
-                _ => block += &format!("{} = {}\n", quote(name), quote(value)),
-            }
-        }
-        block += &format!("variables = [{}]", variables.join(", "));
+        // The pairs take the way of a sink's block, so that they get the same defaults and the same validation.
+        let block = hcl_block(pairs);
         let tree = gocompat::hcl::parse(&block).map_err(|error| format!("Error: {error}"))?;
         let settings = Settings::read("Error", tree, KEYS)
             .map_err(|all| all.into_iter().map(|one| one.what).collect::<Vec<_>>().join("\n"))?;
         let options = Options::read(&settings).map_err(|what| format!("Error: {what}"))?;
-        Ok(Once { source: Source::load(&options).map_err(text)?, options: Arc::new(options) })
+
+        let source = Source::load(&options).map_err(error_message)?;
+        Ok(Once { source, options: Arc::new(options) })
     }
 
     /// The text of the template.
@@ -60,59 +59,40 @@ impl Once {
         self.source.notes()
     }
 
-    /// Renders the template, and returns its warnings too. `fetch` returns what it needs, with the given rows.
+    /// Renders the template. `fetch` requests one of its needs from an agent, with the given rows.
     pub async fn render(
         &self,
         identity: Identity,
         fetch: impl AsyncFn(&Need, &[Interest]) -> Result<Known, String>,
-    ) -> Result<(Vec<u8>, Vec<String>), String> {
+    ) -> Result<Output, String> {
         let mut reading =
             Reading::new(reading::without_rows(), &self.options, &identity, reading::now());
-        let own = Need::Rows(identity.datacenter);
+        let own_datacenter = Need::Rows(identity.datacenter);
+
         for _ in 0..MAX_FETCHES {
-            let super::source::Rendered { text: bytes, reads } = self.source.render(&reading);
+            let Rendered { text, reads } = self.source.render(&reading);
+
+            // The error of a partial rendering is ignored, because the missing rows may have caused it.
             if !reads.is_partial {
-                return Ok((
-                    bytes.map_err(text)?,
-                    reads
-                        .warnings
-                        .iter()
-                        .map(|(cause, detail)| format!("{cause}: {detail}"))
-                        .collect(),
-                ));
+                let text = text.map_err(error_message)?;
+                let warnings =
+                    reads.warnings.iter().map(|(cause, detail)| format!("{cause}: {detail}"));
+                return Ok(Output { text, warnings: warnings.collect() });
             }
-            let interests = reads.interests(&reading.view);
-            let read = Vec::from_iter(reads.rows);
-            let known = match fetch(&own, &interests).await {
-                // A token that may read many keys need not have the right to list all.
-                Err(_) if interests != read => fetch(&own, &read).await?,
-                fetched => fetched?,
+
+            let widened = reads.interests(&reading.view);
+            let exact = Vec::from_iter(reads.rows);
+            let known = match fetch(&own_datacenter, &widened).await {
+                Ok(known) => known,
+                // A token that may read many keys need not have the permission to list all.
+                Err(_) if widened != exact => fetch(&own_datacenter, &exact).await?,
+                Err(error) => return Err(error),
             };
             reading.view = known.view.unwrap_or_else(reading::without_rows);
-            let found = Arc::make_mut(&mut reading.outside);
-            let mut names = std::collections::BTreeSet::new();
-            for (need, rows) in reads.needs {
-                match need {
-                    _ if rows.is_empty() && found.contains_key(&need) => {}
-                    Need::Host(name) => drop(names.insert(name)),
-                    _ => {
-                        let interests =
-                            reading::Reads { rows, ..Default::default() }.interests(&reading.view);
-                        let known = fetch(&need, &interests)
-                            .await
-                            .unwrap_or_else(|why| Known { error: Some(why), ..Known::default() });
-                        found.insert(need, known);
-                    }
-                }
-            }
-            for (name, result) in hosts::look_up_all(names).await {
-                let known = match result {
-                    Ok(addresses) => Known { json: Some(addresses), ..Known::default() },
-                    Err(error) => Known { error: Some(error.to_string()), ..Known::default() },
-                };
-                found.insert(Need::Host(name), known);
-            }
+
+            fetch_needs(&mut reading, reads.needs, &fetch).await;
         }
+
         Err(format!("Error: the template still reads other rows after {MAX_FETCHES} requests"))
     }
 
@@ -122,6 +102,74 @@ impl Once {
         if install::is_current(&file, &self.options, bytes) {
             return Ok(false);
         }
-        install::install(&file, &self.options, bytes).map(|()| true).map_err(text)
+
+        install::install(&file, &self.options, bytes).map_err(error_message)?;
+        Ok(true)
     }
+}
+
+/// The body of a `sink "template"` block with these keys and values.
+fn hcl_block<'p>(pairs: impl Iterator<Item = (&'p str, &'p str)>) -> String {
+    let mut block = String::new();
+    let mut variables = Vec::new();
+
+    for (name, value) in pairs {
+        let form = KEYS.iter().find(|key| key.name == name).map(|key| key.form);
+        match form {
+            Some(Form::TextsOr(_)) => variables.push(quote(value)),
+            Some(Form::Truth(_)) if matches!(value, "true" | "false") => {
+                block += &format!("{name} = {value}\n");
+            }
+            // Unknown keys are passed on too, so that the reader of the block reports them.
+            _ => block += &format!("{} = {}\n", quote(name), quote(value)),
+        }
+    }
+
+    block += &format!("variables = [{}]", variables.join(", "));
+    block
+}
+
+/// Fetches what a template reads besides the rows of its own datacenter.
+///
+/// A failure is stored in place of the result, so it matters only if the next rendering still has that need.
+async fn fetch_needs(
+    reading: &mut Reading,
+    needs: Needs,
+    fetch: &impl AsyncFn(&Need, &[Interest]) -> Result<Known, String>,
+) {
+    let found = Arc::make_mut(&mut reading.outside);
+    let mut host_names = BTreeSet::new();
+
+    for (need, rows) in needs {
+        // A need with rows is fetched again, because this rendering may have read other rows than the last one.
+        if rows.is_empty() && found.contains_key(&need) {
+            continue;
+        }
+
+        // Host names are collected, so that they can be resolved concurrently.
+        if let Need::Host(name) = need {
+            host_names.insert(name);
+            continue;
+        }
+
+        let interests = Reads { rows, ..Reads::default() }.interests(&reading.view);
+        let known = match fetch(&need, &interests).await {
+            Ok(known) => known,
+            Err(why) => Known { error: Some(need.diagnostic(why)), ..Known::default() },
+        };
+        found.insert(need, known);
+    }
+
+    for (name, result) in hosts::look_up_all(host_names).await {
+        let known = match result {
+            Ok(addresses) => Known { json: Some(addresses), ..Known::default() },
+            Err(error) => Known { error: Some(error), ..Known::default() },
+        };
+        found.insert(Need::Host(name), known);
+    }
+}
+
+fn error_message(error: UpdateError) -> String {
+    let Diagnostic { cause, detail } = error.into();
+    format!("Error: {cause}: {detail}")
 }

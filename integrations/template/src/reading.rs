@@ -171,12 +171,10 @@ impl Reading {
         let mut reads = lock(&self.reads);
         match self.outside.get(&need) {
             Some(Known { error: Some(error), .. }) if is_here || matches!(need, Need::Host(_)) => {
-                reads.warnings.insert((need.cause(), error.clone()));
+                reads.warnings.insert((error.cause, error.detail.clone()));
             }
             Some(Known { error: Some(error), .. }) => {
-                reads
-                    .unavailable
-                    .get_or_insert(Diagnostic { cause: need.cause(), detail: error.clone() });
+                reads.unavailable.get_or_insert_with(|| error.clone());
             }
             _ => reads.is_partial |= !is_here,
         }

@@ -53,7 +53,7 @@ pub struct Known {
     /// Anything else, in the form of the HTTP API.
     pub json: Option<serde_json::Value>,
     /// Why the value is missing or old.
-    pub error: Option<String>,
+    pub error: Option<Diagnostic>,
 }
 
 /// Where one sink reads, and with which permissions.
@@ -77,16 +77,21 @@ pub struct Follows {
 }
 
 /// Where a task puts its results.
-struct Slot(Need, watch::Sender<Arc<Found>>);
+struct Slot {
+    need: Need,
+    found: watch::Sender<Arc<Found>>,
+}
 
 impl Need {
-    /// The cause of a diagnostic about it.
-    pub fn cause(&self) -> &'static str {
-        match self {
+    /// The diagnostic which says that this need is not met, or only by an old value.
+    pub fn diagnostic(&self, detail: String) -> Diagnostic {
+        let cause = match self {
             Need::Datacenters | Need::Rows(_) => "datacenter cannot be read",
             Need::Roots | Need::Leaf(_) => "certificate cannot be obtained",
             Need::Host(_) => hosts::CAUSE,
-        }
+        };
+
+        Diagnostic { cause, detail }
     }
 }
 
@@ -111,15 +116,15 @@ impl Outside {
     /// Each step publishes a value, and returns when there may be a newer one.
     async fn follow(self, slot: Slot, rows: BTreeSet<Interest>) {
         loop {
-            let step = match &slot.0 {
+            let step = match &slot.need {
                 Need::Datacenters => self.names(&slot).await,
                 Need::Rows(name) => self.rows(&slot, name, &rows).await,
                 Need::Roots => self.roots(&slot).await,
                 Need::Leaf(service) => self.leaf(&slot, service).await,
                 Need::Host(name) => hosts::follow(&slot, name, self.has_begun).await,
             };
-            if let Err(error) = step {
-                slot.change(|known| known.error = Some(error));
+            if let Err(detail) = step {
+                slot.fail(detail);
                 tokio::time::sleep(RETRY).await;
             }
         }
@@ -156,13 +161,19 @@ impl Slot {
         });
     }
 
+    /// Records why there is no new value. The last value stays.
+    fn fail(&self, detail: String) {
+        self.change(|known| known.error = Some(self.need.diagnostic(detail)));
+    }
+
     fn change(&self, change: impl FnOnce(&mut Known)) {
-        self.1.send_if_modified(|found| {
-            let known = Arc::make_mut(found).entry(self.0.clone()).or_default();
+        self.found.send_if_modified(|found| {
+            let known = Arc::make_mut(found).entry(self.need.clone()).or_default();
             let old = known.clone();
             change(known);
-            let rows = |it: &Known| it.view.as_ref().map(Arc::as_ptr);
-            (rows(&old), &old.json, &old.error) != (rows(known), &known.json, &known.error)
+
+            let rows = |known: &Known| known.view.as_ref().map(Arc::as_ptr);
+            rows(&old) != rows(known) || old.json != known.json || old.error != known.error
         });
     }
 }
@@ -177,14 +188,11 @@ impl Follows {
     fn add(&mut self, needs: &Needs) {
         for (need, rows) in needs {
             if self.tasks.get(need).is_none_or(|(old, _)| old != rows) {
-                let task = self
-                    .outside
-                    .clone()
-                    .follow(Slot(need.clone(), self.found.clone()), rows.clone());
-                self.tasks.insert(
-                    need.clone(),
-                    (rows.clone(), AbortOnDropHandle::new(tokio::spawn(task))),
-                );
+                let slot = Slot { need: need.clone(), found: self.found.clone() };
+                let follow = self.outside.clone().follow(slot, rows.clone());
+                let task = AbortOnDropHandle::new(tokio::spawn(follow));
+
+                self.tasks.insert(need.clone(), (rows.clone(), task));
             }
         }
     }
@@ -228,13 +236,7 @@ impl Follows {
 
     /// Why values are missing or old.
     pub fn diagnostics(&self) -> Vec<Diagnostic> {
-        let found = self.found.borrow();
-        found
-            .iter()
-            .filter_map(|(need, known)| {
-                Some(Diagnostic { cause: need.cause(), detail: known.error.clone()? })
-            })
-            .collect()
+        self.found.borrow().values().filter_map(|known| known.error.clone()).collect()
     }
 
     /// Resolves when something has changed since it was returned. Can be dropped at any time.

@@ -105,14 +105,8 @@ pub async fn with_unresolved(sections: &str) -> (String, Vec<Diagnostic>) {
         }
         text.extend([line, "\n"]);
     }
-    (
-        text,
-        unresolved
-            .into_values()
-            .filter_map(Result::err)
-            .map(|error| Diagnostic { cause: hosts::CAUSE, detail: error.to_string() })
-            .collect(),
-    )
+
+    (text, unresolved.into_values().filter_map(Result::err).collect())
 }
 
 /// Installs the sections that HAProxy accepts, and returns why others are left out.

@@ -60,7 +60,7 @@ impl Outside {
         });
         slot.change(|known| {
             known.json = Some(json);
-            known.error = error;
+            known.error = error.map(|detail| slot.need.diagnostic(detail));
         });
         tokio::time::sleep(RETRY).await;
         self.authority()?.due(&issued).await;

@@ -43,7 +43,7 @@ impl Outside {
         });
         slot.change(|known| {
             known.view = Some(view);
-            known.error = error;
+            known.error = error.map(|detail| slot.need.diagnostic(detail));
         });
         let is_same = || {
             self.datacenters

@@ -1,8 +1,8 @@
 //! The addresses of hosts. A proxy rejects its whole file for one name that does not resolve.
 
 use super::{Slot, limited};
+use rutter_core::Diagnostic;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -34,12 +34,12 @@ async fn look_up(name: &str) -> Result<serde_json::Value, String> {
     Ok(BTreeSet::from_iter(found.map(|it| it.ip().to_string())).into_iter().collect())
 }
 
-/// Looks up many names at once. Each result is a list of addresses in JSON, or an error that begins with the name.
+/// Looks up many names at once. Each result is a list of addresses in JSON, or a diagnostic that names the host.
 pub async fn look_up_all(
     names: BTreeSet<String>,
-) -> BTreeMap<String, io::Result<serde_json::Value>> {
+) -> BTreeMap<String, Result<serde_json::Value, Diagnostic>> {
     let all = JoinSet::from_iter(names.into_iter().map(|name| async move {
-        let found = look_up(&name).await.map_err(io::Error::other);
+        let found = look_up(&name).await.map_err(|detail| Diagnostic { cause: CAUSE, detail });
         (name, found)
     }));
     all.join_all().await.into_iter().collect()
@@ -50,8 +50,8 @@ pub(super) async fn follow(slot: &Slot, name: &str, is_urgent: bool) -> Result<(
     let found = match tokio::time::timeout(URGENT, &mut lookup).await {
         Ok(found) => found,
         Err(_) => {
-            if is_urgent && !slot.1.borrow().contains_key(&slot.0) {
-                slot.change(|known| known.error = Some(format!("{name}: no response yet")));
+            if is_urgent && !slot.found.borrow().contains_key(&slot.need) {
+                slot.fail(format!("{name}: no response yet"));
             }
             lookup.await
         }

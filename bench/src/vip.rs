@@ -114,15 +114,12 @@ fn registration(front: SocketAddr, slot: u64, endpoint: SocketAddr) -> String {
 }
 
 /// HAProxy in front of `endpoint`, and its address.
-fn haproxy(
-    endpoint: &Endpoint,
-    (global, defaults): peers::Haproxy,
-) -> Result<(Server, SocketAddr)> {
+fn haproxy(endpoint: &Endpoint, settings: peers::Haproxy) -> Result<(Server, SocketAddr)> {
     let directory = private_directory()?;
     let front = SocketAddr::from(([127, 9, 0, 2], free_port()?));
     let text = include_str!("../peers/haproxy-tcp.cfg")
-        .replace("{global}", global)
-        .replace("{defaults}", defaults)
+        .replace("{global}", settings.global)
+        .replace("{defaults}", settings.defaults)
         .replace("{front}", &front.to_string())
         .replace("{endpoint}", &endpoint.address.to_string());
     let file = directory.path().join("haproxy.cfg");

@@ -40,6 +40,15 @@ use serde_json::Value;
 use std::time::Duration;
 use url::Url;
 
+/// A tag by which tasks of ECS or instances of EC2 are selected.
+#[derive(Debug, Clone, Copy)]
+pub struct TagFilter<'a> {
+    /// The name of the tag.
+    pub key: &'a str,
+    /// The value that it must have.
+    pub value: &'a str,
+}
+
 const ATTEMPTS: u32 = 3;
 const FIRST_BACKOFF: Duration = Duration::from_millis(500);
 const MAX_BACKOFF: Duration = Duration::from_secs(20);

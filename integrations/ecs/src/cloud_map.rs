@@ -295,8 +295,14 @@ mod tests {
     use model::cloud_map::RecordType;
     use model::{Phase, TextMap};
 
+    /// What a source publishes: its provisioner and a single item.
+    struct SourceSet {
+        settings: CloudMap,
+        item: Item,
+    }
+
     /// A set with one instance for each `NAMESPACE/SERVICE`, which is also its origin.
-    fn set(services: &[&str], phase: Phase, origins: Option<&[&str]>) -> (CloudMap, Item) {
+    fn set(services: &[&str], phase: Phase, origins: Option<&[&str]>) -> SourceSet {
         let service = |names: &&str| {
             let (namespace, name) = names.split_once('/').unwrap();
             let named = NamedService {
@@ -317,15 +323,13 @@ mod tests {
             consul_name: "{service}".into(),
             origins: origins.map(|origins| Arc::new(origins.iter().map(Text::new).collect())),
         };
-        (settings, Item { services: services.iter().map(service).collect(), ..Item::default() })
+        let item = Item { services: services.iter().map(service).collect(), ..Item::default() };
+        SourceSet { settings, item }
     }
 
     /// Applies the changes for the set of a source; returns the services as `NAMESPACE/SERVICE`, sorted.
-    fn apply(
-        catalog: &Arc<FakeCatalog>,
-        source: &str,
-        (settings, item): &(CloudMap, Item),
-    ) -> Vec<String> {
+    fn apply(catalog: &Arc<FakeCatalog>, source: &str, set: &SourceSet) -> Vec<String> {
+        let SourceSet { settings, item } = set;
         let services = settings.join(&mut [item].into_iter());
         let owner = Owner::source("ecs", source);
         let reader = catalog.access().reader;
@@ -379,10 +383,10 @@ mod tests {
         apply(&catalog, "b", &set(&["n/foreign"], Phase::Running, None));
         let mut nodes = Vec::new();
         let used = set(&["n/used"], Phase::Staging, None);
-        used.0
+        used.settings
             .add_nodes(
                 &catalog.access().reader.view(),
-                &used.0.join(&mut [&used.1].into_iter()),
+                &used.settings.join(&mut [&used.item].into_iter()),
                 &mut nodes,
                 &mut Vec::new(),
             )

@@ -2,7 +2,7 @@
 //!
 //! Source: Consul, "Cloud auto-join".
 
-use crate::aws::{Aws, AwsError, TASKS_PER_CALL};
+use crate::aws::{Aws, AwsError, TASKS_PER_CALL, TagFilter};
 use crate::documents::{Task, last_segment};
 use crate::settings::{Access, Login};
 use integration::join::{Arguments, Provider};
@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_secs(30);
 
 struct Search<'a> {
     access: Access,
-    tag: (&'a str, &'a str),
+    tag: TagFilter<'a>,
     among: Among<'a>,
 }
 
@@ -75,10 +75,10 @@ impl Search<'_> {
         Ok(Search {
             access,
             among,
-            tag: (
-                get("tag_key").ok_or("tag_key is missing")?,
-                get("tag_value").unwrap_or_default(),
-            ),
+            tag: TagFilter {
+                key: get("tag_key").ok_or("tag_key is missing")?,
+                value: get("tag_value").unwrap_or_default(),
+            },
         })
     }
 }
@@ -96,7 +96,7 @@ async fn find(arguments: Arguments) -> Result<Vec<String>, String> {
 
 async fn tagged_tasks(
     aws: &Aws,
-    tag: (&str, &str),
+    tag: TagFilter<'_>,
     cluster: Option<&str>,
     family: Option<&str>,
 ) -> Result<Vec<String>, AwsError> {

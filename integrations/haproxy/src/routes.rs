@@ -259,10 +259,19 @@ impl Router<'_> {
                 app.id.clone(),
             )
         });
-        pairs.into_iter().filter_map(|pair| self.give(pair, &mut holders)).collect()
+        pairs
+            .into_iter()
+            .filter_map(|(plan, claims)| self.give(plan, claims, &mut holders))
+            .collect()
     }
 
-    fn give<'a>(&mut self, (plan, claims): Given<'a>, holders: &mut Holders) -> Option<Given<'a>> {
+    /// Gives an app what its plan claims. After a conflict it gets its last good plan instead, or nothing.
+    fn give<'a>(
+        &mut self,
+        plan: Plan<'a>,
+        claims: Vec<(Claim, usize)>,
+        holders: &mut Holders,
+    ) -> Option<Given<'a>> {
         let app = plan.app;
         let mut given =
             if plan.needs_port() { self.with_ports(plan, holders) } else { (plan, claims) };

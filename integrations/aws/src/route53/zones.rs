@@ -56,8 +56,8 @@ pub fn list_by_name(input: &Input) -> Output {
         return Err(invalid("The parameter hostedzoneid is allowed only together with dnsname"));
     }
     let size = input.page_size(PAGE)?;
-    let start = (names::zone_order(name.as_deref().unwrap_or_default()), id.unwrap_or_default());
-    let page = by_name(input.zones()?, start, size);
+    let order = names::zone_order(name.as_deref().unwrap_or_default());
+    let page = by_name(input.zones()?, order, id.unwrap_or_default(), size);
     let counted = counted(input, &page.items)?;
     Ok(input.respond(|out| {
         out.list("HostedZones", counted, |out, (zone, count)| describe(out, input, zone, count));
@@ -88,7 +88,7 @@ pub fn list_by_vpc(input: &Input) -> Output {
     zones.retain(|zone| {
         zone.hosted.vpcs.iter().any(|vpc| vpc.id.as_str() == id && vpc.region.as_str() == region)
     });
-    let page = by_name(zones, (order, &first), size);
+    let page = by_name(zones, order, &first, size);
     let token = |zone: Zone<'_>| {
         let order = names::zone_order(&zone.namespace.domain());
         URL_SAFE_NO_PAD.encode(format!("{order} {}", zone.hosted.id))
@@ -172,7 +172,13 @@ impl Zone<'_> {
 }
 
 /// The zones from a position on, by name and id.
-fn by_name<'v>(zones: Vec<Zone<'v>>, start: (String, &str), size: usize) -> Page<Zone<'v>> {
+fn by_name<'v>(
+    zones: Vec<Zone<'v>>,
+    start_order: String,
+    start_id: &str,
+    size: usize,
+) -> Page<Zone<'v>> {
+    let start = (start_order, start_id);
     let key =
         |zone: &Zone<'v>| (names::zone_order(&zone.namespace.domain()), zone.hosted.id.as_str());
     let mut zones: Vec<_> = zones.into_iter().filter(|zone| key(zone) >= start).collect();

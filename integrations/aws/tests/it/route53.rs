@@ -58,7 +58,8 @@ impl Api {
         &self,
         namespace: &Namespace,
         name: &str,
-        (routing, kinds): (Routing, &[RecordType]),
+        routing: Routing,
+        kinds: &[RecordType],
         health: HealthConfig,
     ) -> Service {
         let service = Service {
@@ -117,8 +118,6 @@ impl Api {
         format!("{} {code} {message}", reply.status)
     }
 }
-
-const MULTIVALUE_A: (Routing, &[RecordType]) = (Routing::Multivalue, &[RecordType::A]);
 
 #[tokio::test]
 async fn a_namespace_is_a_zone_that_is_linked_to_cloud_map() {
@@ -203,19 +202,19 @@ async fn zones_are_paged_by_id_by_name_and_by_vpc() {
 async fn each_instance_has_a_record_set_for_each_type() {
     let api = start(Settings::default());
     let zone = api.namespace(1, "t", Some("vpc-1"));
-    let weighted = |kinds: &'static [RecordType]| (Routing::Weighted, kinds);
     let web = api.service(
         &zone,
         "Web",
-        (Routing::Multivalue, &[RecordType::Srv, RecordType::A]),
+        Routing::Multivalue,
+        &[RecordType::Srv, RecordType::A],
         HealthConfig::None,
     );
     api.register(&zone, &web, "I/1", "INSTANCE_IPV4=10.0.0.1 INSTANCE_PORT=80");
     api.register(&zone, &web, "i/1", "INSTANCE_IPV4=10.0.0.2 INSTANCE_PORT=81");
-    let lb = api.service(&zone, "lb", weighted(&[RecordType::A]), HealthConfig::None);
+    let lb = api.service(&zone, "lb", Routing::Weighted, &[RecordType::A], HealthConfig::None);
     api.register(&zone, &lb, "in", "ALIAS_DNS_NAME=web.t");
     api.register(&zone, &lb, "out", "ALIAS_DNS_NAME=elb.test");
-    let db = api.service(&zone, "db", weighted(&[RecordType::Cname]), HealthConfig::None);
+    let db = api.service(&zone, "db", Routing::Weighted, &[RecordType::Cname], HealthConfig::None);
     api.register(&zone, &db, "one", "INSTANCE_CNAME=db.test");
     let id = zone_id(&zone);
     let serial = api.0.catalog.view().index().0;
@@ -292,9 +291,11 @@ async fn instances_have_health_checks_that_only_cloud_map_changes() {
     let api = start(Settings::default());
     let zone = api.namespace(1, "t.test", None);
     let probe = Probe { protocol: ProbeProtocol::Http, path: "/up".into(), failure_threshold: 3 };
-    let probed = api.service(&zone, "a", MULTIVALUE_A, HealthConfig::Probed(probe));
-    let custom = api.service(&zone, "b", MULTIVALUE_A, HealthConfig::Custom);
-    let plain = api.service(&zone, "c", MULTIVALUE_A, HealthConfig::None);
+    let probed =
+        api.service(&zone, "a", Routing::Multivalue, &[RecordType::A], HealthConfig::Probed(probe));
+    let custom =
+        api.service(&zone, "b", Routing::Multivalue, &[RecordType::A], HealthConfig::Custom);
+    let plain = api.service(&zone, "c", Routing::Multivalue, &[RecordType::A], HealthConfig::None);
     for (service, id) in [(&probed, "1"), (&probed, "2"), (&custom, "3"), (&plain, "4")] {
         api.register(&zone, service, id, &format!("INSTANCE_IPV4=10.0.0.{id} INSTANCE_PORT=80"));
     }

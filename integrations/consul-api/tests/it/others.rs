@@ -46,8 +46,11 @@ async fn a_list_of_events_waits_until_there_is_a_newer_one() {
 #[track_caller]
 fn check(
     face: &TestServer,
-    (method, path, body): (&'static str, &'static str, &'static str),
-    (status, text): (u16, &'static str),
+    method: &'static str,
+    path: &'static str,
+    body: &'static str,
+    status: u16,
+    text: &'static str,
 ) -> impl Future<Output = ()> {
     let place = std::panic::Location::caller();
     let address = face.address();
@@ -70,13 +73,13 @@ async fn unsupported_endpoints_return_an_error_or_an_empty_list() {
         assert_eq!((reply.body.as_str(), reply.index()), ("[]", 1), "{path}");
     }
     let mesh = "Connect must be enabled in order to use this endpoint";
-    check(&face, ("GET", "/v1/connect/ca/roots", ""), (500, mesh)).await;
-    check(&face, ("GET", "/v1/config/mesh", ""), (200, "[]")).await;
-    check(&face, ("GET", "/v1/config/x", ""), (500, "invalid config entry kind: x")).await;
+    check(&face, "GET", "/v1/connect/ca/roots", "", 500, mesh).await;
+    check(&face, "GET", "/v1/config/mesh", "", 200, "[]").await;
+    check(&face, "GET", "/v1/config/x", "", 500, "invalid config entry kind: x").await;
     let text = "Config entry not found for \"proxy-defaults\" / \"global\"";
-    check(&face, ("GET", "/v1/config/proxy-defaults/global", ""), (404, text)).await;
-    check(&face, ("GET", "/v1/query/x/execute", ""), (404, "Query not found")).await;
-    check(&face, ("PUT", "/v1/acl/bootstrap", ""), (401, "ACL support disabled")).await;
+    check(&face, "GET", "/v1/config/proxy-defaults/global", "", 404, text).await;
+    check(&face, "GET", "/v1/query/x/execute", "", 404, "Query not found").await;
+    check(&face, "PUT", "/v1/acl/bootstrap", "", 401, "ACL support disabled").await;
     let reply = face.ask("OPTIONS", "/v1/query/x", "", "").await;
     let allow = Some("OPTIONS,GET,PUT,DELETE");
     assert_eq!((reply.body.as_str(), reply.header("Allow")), ("{}", allow));
@@ -92,7 +95,7 @@ async fn the_operator_endpoints_describe_the_only_server() {
     let reply = face.ask("DELETE", &format!("/v1/operator/raft/peer?id={own}"), "", "").await;
     assert_eq!((reply.status, reply.body), (500, text));
     let text = "cannot find peer";
-    check(&face, ("PUT", "/v1/operator/raft/transfer-leader", ""), (500, text)).await;
+    check(&face, "PUT", "/v1/operator/raft/transfer-leader", "", 500, text).await;
     let health = face.get("/v1/operator/autopilot/health").await;
     assert!(health.body.contains(r#""LastContact":"0s""#), "{}", health.body);
     let native = r#"{"Name":"web","Port":1,"Connect":{"Native":true}}"#;
@@ -103,13 +106,13 @@ async fn the_operator_endpoints_describe_the_only_server() {
     assert!(usage.body.contains(r#""connect-native":1"#), "{}", usage.body);
     let path = "/v1/operator/autopilot/configuration";
     let text = "Error parsing autopilot config: json: unknown field \"x\"";
-    check(&face, ("PUT", path, r#"{"x":1}"#), (400, text)).await;
-    check(&face, ("PUT", path, r#"{"MaxTrailingLogs":10}"#), (200, "true")).await;
+    check(&face, "PUT", path, r#"{"x":1}"#, 400, text).await;
+    check(&face, "PUT", path, r#"{"MaxTrailingLogs":10}"#, 200, "true").await;
     let text = "Error parsing autopilot config: a duration must not be negative";
-    check(&face, ("PUT", path, r#"{"LastContactThreshold":"-1s"}"#), (400, text)).await;
+    check(&face, "PUT", path, r#"{"LastContactThreshold":"-1s"}"#, 400, text).await;
     face.catalog.set_leadership(rutter_core::Leadership::default());
     let text = "No cluster leader";
-    check(&face, ("GET", "/v1/operator/autopilot/health", ""), (500, text)).await;
+    check(&face, "GET", "/v1/operator/autopilot/health", "", 500, text).await;
 }
 
 #[tokio::test]
@@ -131,16 +134,16 @@ async fn coordinates_are_validated_and_stored_or_disabled() {
     let face = start();
     let path = "/v1/coordinate/update";
     let good = r#"{"node":"n1","Coord":{"Vec":[0,0,0,0,0,0,0,0.5],"Height":1e-5}}"#;
-    check(&face, ("PUT", path, good), (200, "")).await;
+    check(&face, "PUT", path, good, 200, "").await;
     let short = r#"{"Node":"n1","Coord":{"Vec":[1]}}"#;
-    check(&face, ("PUT", path, short), (500, "incompatible coordinate")).await;
+    check(&face, "PUT", path, short, 500, "incompatible coordinate").await;
     let wrong = "Request decode failed: json: unknown field \"X\"";
-    check(&face, ("PUT", path, r#"{"X":1}"#), (400, wrong)).await;
+    check(&face, "PUT", path, r#"{"X":1}"#, 400, wrong).await;
     face.must(path, &good.replace("n1", "unknown")).await;
     let stored = r#"[{"Node":"n1","Segment":"","Coord":{"Vec":[0,0,0,0,0,0,0,0.5],"Error":0,"Adjustment":0,"Height":0.00001}}]"#;
-    check(&face, ("GET", "/v1/coordinate/nodes", ""), (200, stored)).await;
-    check(&face, ("GET", "/v1/coordinate/node/n1?segment=", ""), (200, stored)).await;
-    check(&face, ("GET", "/v1/coordinate/node/n1?segment=a", ""), (404, "")).await;
+    check(&face, "GET", "/v1/coordinate/nodes", "", 200, stored).await;
+    check(&face, "GET", "/v1/coordinate/node/n1?segment=", "", 200, stored).await;
+    check(&face, "GET", "/v1/coordinate/node/n1?segment=a", "", 404, "").await;
     let face = start_with(Acl::Off, |context| context.settings.coordinates = false);
     for path in ["/v1/coordinate/nodes", "/v1/coordinate/datacenters", "/v1/coordinate/node/n1"] {
         let reply = face.get(path).await;
@@ -181,9 +184,9 @@ async fn blocked_paths_are_rejected_in_every_spelling() {
         let reply = face.get(path).await;
         assert_eq!(reply.said(), (403, text), "{path}");
     }
-    check(&face, ("PUT", "/v1/kv/secret", "1"), (403, text)).await;
-    check(&face, ("POST", "/v1/kv/secret", "1"), (403, text)).await;
-    check(&face, ("PUT", "/v1/kv/open", "1"), (200, "true")).await;
+    check(&face, "PUT", "/v1/kv/secret", "1", 403, text).await;
+    check(&face, "POST", "/v1/kv/secret", "1", 403, text).await;
+    check(&face, "PUT", "/v1/kv/open", "1", 200, "true").await;
 }
 
 #[tokio::test]

@@ -127,8 +127,17 @@ fn rules() -> impl Strategy<Value = String> {
 }
 
 /// What a token may see of a response.
-fn visible((reply, text): (Reply, String)) -> (u16, bool, String) {
-    (reply.status, reply.header("X-Consul-Results-Filtered-By-Acls").is_some(), text)
+#[derive(Debug, PartialEq)]
+struct Visible {
+    status: u16,
+    is_filtered: bool,
+    text: String,
+}
+
+async fn read_visible(server: &TestServer, path: &str, secret: &str) -> Visible {
+    let (reply, text) = read(server, path, secret).await;
+    let is_filtered = reply.header("X-Consul-Results-Filtered-By-Acls").is_some();
+    Visible { status: reply.status, is_filtered, text }
 }
 
 async fn compare_with_unshared(policies: Vec<String>, chunk_bytes: usize) {
@@ -152,8 +161,8 @@ async fn compare_with_unshared(policies: Vec<String>, chunk_bytes: usize) {
     for round in 1..=2 {
         for path in PATHS {
             for ((secret, unshared), rules) in secrets.iter().zip(&unshared).zip(&policies) {
-                let found = visible(read(&sharing, path, secret).await);
-                let expected = visible(read(unshared, path, secret).await);
+                let found = read_visible(&sharing, path, secret).await;
+                let expected = read_visible(unshared, path, secret).await;
                 assert_eq!(found, expected, "{path} with:\n{rules}");
             }
         }

@@ -8,7 +8,7 @@
 use super::limiter::Bucket;
 use super::responses::{self, Unavailable};
 use super::signed::{Api, Call, Protocol};
-use super::{Aws, AwsError};
+use super::{Aws, AwsError, TagFilter};
 use crate::cluster::{Descriptions, MAX_TASKS};
 use crate::documents::{self, Definition, Host, Service, Task, last_segment};
 use model::Text;
@@ -93,13 +93,14 @@ impl Aws {
         &self,
         cluster: &str,
         arns: &[Text],
-        (key, value): (&str, &str),
+        tag: TagFilter<'_>,
     ) -> Result<Vec<Task>, AwsError> {
         let response = self.send_describe_tasks(cluster, arns).await?;
         let tasks: Vec<Task> = response.member("tasks")?;
         let tags: Vec<responses::TaskTags> = response.member("tasks")?;
 
-        let tagged = tasks.into_iter().zip(tags).filter(|(_, tags)| tags.contains(key, value));
+        let tagged =
+            tasks.into_iter().zip(tags).filter(|(_, tags)| tags.contains(tag.key, tag.value));
         Ok(tagged.map(|(task, _)| task).collect())
     }
 

@@ -2,7 +2,7 @@
 
 use super::limiter::Bucket;
 use super::signed::{Api, Call, Protocol};
-use super::{Aws, AwsError, XML_LIMITS, json_object};
+use super::{Aws, AwsError, TagFilter, XML_LIMITS, json_object};
 use crate::documents::{Addresses, Target, last_segment};
 use gocompat::xml::Element;
 use model::Text;
@@ -74,11 +74,11 @@ impl Aws {
     /// The address at `path` of each running EC2 instance with a tag. Without `MaxResults`, EC2 returns all at once.
     pub async fn tagged_machines(
         &self,
-        (key, value): (&str, &str),
+        tag: TagFilter<'_>,
         path: &str,
     ) -> Result<Vec<String>, AwsError> {
         let parameters = json!({
-            "Filter.1.Name": format!("tag:{key}"), "Filter.1.Value.1": value,
+            "Filter.1.Name": format!("tag:{}", tag.key), "Filter.1.Value.1": tag.value,
             "Filter.2.Name": "instance-state-name", "Filter.2.Value.1": "running",
         });
         let root = self.describe_instances(&parameters).await?;

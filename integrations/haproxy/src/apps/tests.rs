@@ -138,7 +138,6 @@ fn operators_and_mesos_can_take_a_task_out_of_use() {
         Command::PutCheck(Box::new(drain::check(&row, "new kernel", "")))
     };
     let maintenance = |id: &str, name: &str| check("n1", id, name, Status::Critical);
-    let [ready, draining, leaving] = [Condition::Ready, Condition::Draining, Condition::Leaving];
     // The last column is the condition if another task is ready.
     for (commands, alone, beside) in [
         (vec![drained("marathon:t")], draining, draining),
@@ -153,7 +152,7 @@ fn operators_and_mesos_can_take_a_task_out_of_use() {
         assert_eq!(conditions(&found(all.clone(), &options())), [("marathon:t", alone)]);
         let second = TaskRow { node: "n2".into(), ..task("u") }.commands();
         let both = found([all, second].concat(), &options());
-        assert_eq!(conditions(&both), [("marathon:t", beside), ("marathon:u", ready)]);
+        assert_eq!(conditions(&both), [("marathon:t", beside), ("marathon:u", Condition::Ready)]);
     }
 }
 
@@ -200,17 +199,28 @@ fn the_newest_definition_of_a_task_with_traffic_counts() {
         assert_eq!(definition.checks[0].path, definition.version);
         definition.version.to_string()
     };
-    let [running, staging] = [Phase::Running, Phase::Staging];
     assert_eq!(
-        version([row("a", "2", running), row("b", "3", staging), row("c", "1", running)]),
+        version([
+            row("a", "2", Phase::Running),
+            row("b", "3", Phase::Staging),
+            row("c", "1", Phase::Running)
+        ]),
         "2"
     );
     assert_eq!(
-        version([row("a", "2", staging), row("b", "3", staging), row("c", "1", staging)]),
+        version([
+            row("a", "2", Phase::Staging),
+            row("b", "3", Phase::Staging),
+            row("c", "1", Phase::Staging)
+        ]),
         "3"
     );
     assert_eq!(
-        version([row("a", "2", running), row("b", "3", running), row("c", "1", running)]),
+        version([
+            row("a", "2", Phase::Running),
+            row("b", "3", Phase::Running),
+            row("c", "1", Phase::Running)
+        ]),
         "3"
     );
 }

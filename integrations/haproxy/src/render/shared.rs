@@ -22,6 +22,15 @@ pub struct SharedFrontends<'a> {
     apps: Vec<(String, String)>,
 }
 
+/// The address on which a frontend listens.
+#[derive(Clone, Copy)]
+struct Bind<'a> {
+    /// The address in the built-in template of the frontend's head.
+    built_in: &'static str,
+    /// The address that replaces it, unless the operator has replaced the whole template.
+    configured: &'a str,
+}
+
 impl<'a> SharedFrontends<'a> {
     /// Without rules.
     pub fn new(options: &'a Options, templates: &'a Templates) -> SharedFrontends<'a> {
@@ -63,7 +72,7 @@ impl<'a> SharedFrontends<'a> {
     pub fn finish(mut self) -> (Vec<String>, Vec<Map>) {
         let options = self.options;
         let rules = self.ports.iter().map(|(_, rules)| &rules.app);
-        let bind = ("*:9091", options.appid_bind.as_str());
+        let bind = Bind { built_in: "*:9091", configured: &options.appid_bind };
         let apps =
             self.frontend("HTTP_FRONTEND_APPID_HEAD", bind, rules, "MAP_HTTP_FRONTEND_APPID_ACL");
         // The sort is stable: ports of one weight stay sorted by app.
@@ -71,7 +80,7 @@ impl<'a> SharedFrontends<'a> {
         let mut texts = Vec::new();
         if options.bind_http_https {
             let rules = self.ports.iter().map(|(_, rules)| &rules.http);
-            let bind = ("*:80", options.http_bind.as_str());
+            let bind = Bind { built_in: "*:80", configured: &options.http_bind };
             texts.push(self.frontend("HTTP_FRONTEND_HEAD", bind, rules, "MAP_HTTP_FRONTEND_ACL"));
         }
         texts.push(apps);
@@ -81,7 +90,7 @@ impl<'a> SharedFrontends<'a> {
             let rules = self.ports.iter().flat_map(|(_, rules)| &rules.https);
             texts.push(self.frontend(
                 "HTTPS_FRONTEND_HEAD",
-                ("*:443", &options.https_bind),
+                Bind { built_in: "*:443", configured: &options.https_bind },
                 rules,
                 "MAP_HTTPS_FRONTEND_ACL",
             ));
@@ -94,7 +103,7 @@ impl<'a> SharedFrontends<'a> {
     fn frontend<'r>(
         &self,
         head: &'static str,
-        bind: (&str, &str),
+        bind: Bind<'_>,
         rules: impl Iterator<Item = &'r Rules> + Clone,
         map: &'static str,
     ) -> String {
@@ -103,7 +112,7 @@ impl<'a> SharedFrontends<'a> {
         values.set(Placeholder::SslCerts, Value::Text(&certificates));
         let mut text = write(self.templates, head, &values);
         if self.templates.replacement(head).is_none() {
-            text = text.replacen(bind.0, bind.1, 1);
+            text = text.replacen(bind.built_in, bind.configured, 1);
         }
         push_rules(&mut text, rules);
         let is_mapped = |(_, rules): &(_, PortRules)| match head {

@@ -75,7 +75,8 @@ fn check(setting: &Value, compat: Compat) {
     let live = Live::over(&world.config, &world.table).expect("a domain");
     let listed = live.records(&world.catalog.access().reader.view(), "mesos").expect("a zone");
     let listed: BTreeSet<Line> = listed.iter().map(line).collect();
-    let [missing, surplus] = [&expected - &listed, &listed - &expected];
+    let missing = &expected - &listed;
+    let surplus = &listed - &expected;
     assert!(missing.is_empty() && surplus.is_empty(), "missing {missing:#?}, surplus {surplus:#?}");
     let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
     // Mesos-DNS lists names that it cannot find, because it compares them in lower case.

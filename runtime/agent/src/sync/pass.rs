@@ -189,12 +189,14 @@ async fn with_tokens(
 }
 
 /// Makes this pass treat a registration as removed.
-fn leave_out(local: &mut Local, scope: &mut Scope, (operation, error): LeftOut) {
+fn leave_out(local: &mut Local, scope: &mut Scope, left_out: LeftOut) {
     // A check is gone already if its instance was left out.
-    let Ok(touched) = local.apply(operation) else { return };
-    let [service, check] =
-        [&touched.instances, &touched.checks].map(|ids| ids.first().map(Folded::as_str));
-    warn!(service, check, %error, "not registered because of its token, retrying later");
+    let Ok(touched) = local.apply(left_out.removal) else { return };
+
+    let service = touched.instances.first().map(Folded::as_str);
+    let check = touched.checks.first().map(Folded::as_str);
+    warn!(service, check, error = %left_out.why, "not registered because of its token, retrying later");
+
     scope.instances.extend(touched.instances);
     scope.checks.extend(touched.checks);
 }

@@ -25,8 +25,13 @@ pub struct Tokens<'t> {
     pub of_files: &'t Secret,
 }
 
-/// A registration that is left out: the operation that removes it, and why.
-pub type LeftOut = (Operation, Denied);
+/// A registration that its token does not allow.
+pub struct LeftOut {
+    /// The operation that removes the registration.
+    pub removal: Operation,
+    /// Why the token does not allow it.
+    pub why: Denied,
+}
 
 /// The rows that stay in the catalog although their token no longer exists, by case-folded ID.
 #[derive(Debug, Default)]
@@ -43,13 +48,13 @@ impl Frozen {
         view: &View,
         node: &NodeKey,
         owner: &Owner,
-        (operation, why): &LeftOut,
+        candidate: &LeftOut,
     ) -> Held<bool> {
-        if *why != Denied::UnknownToken {
+        if candidate.why != Denied::UnknownToken {
             return Ok(false);
         }
 
-        let (row_owner, ids, id) = match operation {
+        let (row_owner, ids, id) = match &candidate.removal {
             Operation::Deregister(id) => (
                 view.instance(&node.instance(id))?.map(|row| &row.owner),
                 &mut self.instances,
@@ -164,7 +169,9 @@ impl<'t> Tokens<'t> {
                     permissions.require_for_instance(new)
                 })
             });
-            found.extend(denied.flatten().map(|why| (Operation::Deregister(new.id.clone()), why)));
+            if let Some(why) = denied.flatten() {
+                found.push(LeftOut { removal: Operation::Deregister(new.id.clone()), why });
+            }
         }
         for id in &checks {
             let Some((new, (is_defined, token))) =
@@ -183,9 +190,9 @@ impl<'t> Tokens<'t> {
                     })
                 })
             });
-            found.extend(
-                denied.flatten().map(|why| (Operation::DeregisterCheck(new.id.clone()), why)),
-            );
+            if let Some(why) = denied.flatten() {
+                found.push(LeftOut { removal: Operation::DeregisterCheck(new.id.clone()), why });
+            }
         }
         Ok(found)
     }

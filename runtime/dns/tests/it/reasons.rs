@@ -5,7 +5,7 @@
 
 mod additional;
 
-use self::additional::{lacks_addresses, lacks_texts, share_addresses};
+use self::additional::{AdditionalLimits, lacks_addresses, lacks_texts, share_addresses};
 use crate::why::{Random, STATUSES, details, undo};
 use catalog::Command;
 use catalog::why::{Causes, sentence};
@@ -292,17 +292,19 @@ impl Fixture {
             || self.has_more_records(&aliases, query.qtype)
             || self.lacks_servers(query, answer)
             || query.qtype == "SRV"
-                && (lacks_addresses(answer, &all, self.most(query)) || lacks_texts(answer, &all))
+                && (lacks_addresses(answer, &all, self.additional_limits(query))
+                    || lacks_texts(answer, &all))
             || query.name.contains(".node.")
                 && ["A", "AAAA"].contains(&query.qtype)
                 && records(answer, "additional") != records(&all, "additional")
     }
 
-    /// The most additional records of one owner, and of one target.
-    fn most(&self, query: &Query) -> (usize, usize) {
+    fn additional_limits(&self, query: &Query) -> AdditionalLimits {
         let limit = self.world.config.a_record_limit;
-        let most = if limit == 0 { usize::MAX } else { limit };
-        (most, if query.edns.is_some() { usize::MAX } else { 5 })
+        AdditionalLimits {
+            per_owner: if limit == 0 { usize::MAX } else { limit },
+            per_target: if query.edns.is_some() { usize::MAX } else { 5 },
+        }
     }
 
     /// Whether one of these names, or a target of theirs, has several CNAMEs to select from.

@@ -4,9 +4,17 @@ use super::{records, targets};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
+/// The most additional records that a response may have.
+#[derive(Clone, Copy)]
+pub(super) struct AdditionalLimits {
+    pub per_owner: usize,
+    /// This includes the records to which the target's CNAMEs lead.
+    pub per_target: usize,
+}
+
 /// Whether an address of a target, or a CNAME that leads to one, is missing. A target that several SRV records
 /// have may have all its addresses by chance, although each time only some of them were written.
-pub(super) fn lacks_addresses(answer: &Value, all: &Value, (most, of_all): (usize, usize)) -> bool {
+pub(super) fn lacks_addresses(answer: &Value, all: &Value, limits: AdditionalLimits) -> bool {
     let beside = records(answer, "additional");
     let there = records(all, "additional");
     targets(answer, "answer").into_iter().any(|target| {
@@ -15,7 +23,7 @@ pub(super) fn lacks_addresses(answer: &Value, all: &Value, (most, of_all): (usiz
         let mut needed = Vec::new();
         while let Some(end) = ends.pop() {
             let of_it: Vec<_> = there.iter().filter(|(owner, ..)| *owner == end).collect();
-            if of_it.iter().filter(|(_, rtype, _)| rtype != "txt").count() > most {
+            if of_it.iter().filter(|(_, rtype, _)| rtype != "txt").count() > limits.per_owner {
                 return true;
             }
             if seen.insert(end) {
@@ -23,7 +31,8 @@ pub(super) fn lacks_addresses(answer: &Value, all: &Value, (most, of_all): (usiz
                 needed.extend(of_it);
             }
         }
-        needed.len() > of_all || needed.into_iter().any(|record| !beside.contains(record))
+        needed.len() > limits.per_target
+            || needed.into_iter().any(|record| !beside.contains(record))
     })
 }
 

@@ -43,6 +43,7 @@ pub mod steering;
 mod tables;
 pub mod timeline;
 mod transaction;
+pub mod unconfirmed;
 mod view;
 pub mod vip;
 mod watch;

@@ -1,6 +1,7 @@
 //! The endpoints that the instances of a service bring to virtual IPs and to service ports.
 
 use crate::table::Finding;
+use catalog::unconfirmed::is_unconfirmed;
 use catalog::why::{is_agent_down, is_maintenance};
 use catalog::{Health, Offer, View, drain};
 use model::vip::{Declaration, Host, Key, MAPPED_FROM, Port};
@@ -156,7 +157,8 @@ fn judge(view: &View, tenant: Tenant, instance: &Instance) -> Option<(Standing, 
     });
 
     // A task outlives the agent of its host, so the check of that agent does not count for its health.
-    let only_yields = |check: &Check| instance.is_task() && is_agent_down(check);
+    let only_yields =
+        |check: &Check| instance.is_task() && (is_agent_down(check) || is_unconfirmed(check));
     let checks = || view.checks_for(tenant, instance);
     let health = Health::worst(checks().filter(|check| !only_yields(check)));
     let has_lost_agent = checks().any(|check| only_yields(check));

@@ -20,6 +20,7 @@ pub(crate) mod servers;
 pub(crate) mod sessions;
 pub(crate) mod silence;
 pub(crate) mod tombstones;
+mod unconfirmed;
 
 use crate::clock::{COMPARISON_WAIT, Clock};
 use crate::error::FatalError;
@@ -40,6 +41,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 use tracing::{info, warn};
+use unconfirmed::DoubtedNodes;
 
 /// How long after a rejected or failed write a duty tries again.
 const RETRY: Duration = Duration::from_secs(1);
@@ -53,6 +55,9 @@ const EXPIRED_AT_ONCE: usize = 256;
 
 /// The maximum number of instances that one entry deregisters.
 const OVERDUE_AT_ONCE: usize = 256;
+
+/// The maximum number of checks that one entry changes.
+const CHECKS_AT_ONCE: usize = 256;
 
 /// The maximum number of commands in one entry that removes rows of a former node name.
 const RENAMED_AT_ONCE: usize = 256;
@@ -80,8 +85,16 @@ impl Duties {
         let (ready_now, ready) = watch::channel(false);
         let (failed, failure) = watch::channel(None);
 
-        let runner =
-            Runner { access, sessions, board, member_sync, clock, damping, ready: ready_now };
+        let runner = Runner {
+            access,
+            sessions,
+            board,
+            member_sync,
+            clock,
+            damping,
+            doubted: DoubtedNodes::default(),
+            ready: ready_now,
+        };
         let work = tokio::spawn(runner.run(leadership, stopped));
 
         // A second task waits for the first, in order to report its panic.
@@ -125,6 +138,7 @@ struct Runner {
     member_sync: MemberSync,
     clock: Arc<Clock>,
     damping: Damping,
+    doubted: DoubtedNodes,
     ready: watch::Sender<bool>,
 }
 

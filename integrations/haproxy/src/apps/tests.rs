@@ -140,13 +140,27 @@ fn operators_and_mesos_can_take_a_task_out_of_use() {
     let maintenance = |id: &str, name: &str| check("n1", id, name, Status::Critical);
     // The last column is the condition if another task is ready.
     for (commands, alone, beside) in [
-        (vec![drained("marathon:t")], draining, draining),
-        (vec![other(Phase::Running), drained("mesos:t")], draining, draining),
-        (vec![other(Phase::Draining)], ready, draining),
-        (vec![other(Phase::Killing)], leaving, leaving),
-        (vec![other(Phase::Unhealthy)], ready, ready),
-        (vec![maintenance("marathon:t", "_service_maintenance:marathon:t")], leaving, leaving),
-        (vec![maintenance("", "_node_maintenance")], leaving, leaving),
+        (vec![drained("marathon:t")], Condition::Draining, Condition::Draining),
+        (vec![other(Phase::Running), drained("mesos:t")], Condition::Draining, Condition::Draining),
+        (vec![other(Phase::Draining)], Condition::Ready, Condition::Draining),
+        (
+            vec![check("n1", "", "serfHealth", Status::Critical)],
+            Condition::Ready,
+            Condition::Draining,
+        ),
+        (
+            vec![check("n1", "marathon:t", "marathon:t:machine-gone", Status::Critical)],
+            Condition::Ready,
+            Condition::Draining,
+        ),
+        (vec![other(Phase::Killing)], Condition::Leaving, Condition::Leaving),
+        (vec![other(Phase::Unhealthy)], Condition::Ready, Condition::Ready),
+        (
+            vec![maintenance("marathon:t", "_service_maintenance:marathon:t")],
+            Condition::Leaving,
+            Condition::Leaving,
+        ),
+        (vec![maintenance("", "_node_maintenance")], Condition::Leaving, Condition::Leaving),
     ] {
         let all = [task("t").commands(), commands.clone()].concat();
         assert_eq!(conditions(&found(all.clone(), &options())), [("marathon:t", alone)]);

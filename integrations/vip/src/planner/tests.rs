@@ -4,8 +4,7 @@ use super::*;
 use crate::settings::tests::read;
 use catalog::{Acl, Command, drain};
 use doubles::FakeCatalog;
-use model::Node;
-use model::{Instance, Weights};
+use model::{Check, Instance, Mesos, Node, Status, Weights};
 use rutter_core::CatalogReader;
 use std::time::Duration;
 
@@ -95,6 +94,29 @@ fn high_weights_are_scaled_and_none_becomes_zero() {
         rig.put(instance);
     }
     assert_eq!(rig.targets(), [(100, false), (50, false), (1, false)]);
+}
+
+#[test]
+fn a_task_is_a_last_resort_while_its_agent_is_down_and_until_its_source_confirms_it() {
+    let critical = |instance: &str, id: &str| Check {
+        node: "n1".into(),
+        id: id.into(),
+        instance: instance.into(),
+        status: Status::Critical,
+        ..Check::default()
+    };
+
+    for check in [critical("", "serfHealth"), critical("web", "web:agent-returned")] {
+        let mut rig = rig("");
+        let mut task = instance("n1", "web", "web:80");
+        task.mesos = Some(Arc::new(Mesos::Task(Box::default())));
+        rig.put(task);
+        rig.catalog.write(vec![Command::PutCheck(Box::new(check))]);
+        assert_eq!(rig.targets(), [(1, false)]);
+
+        rig.put(instance("n2", "web", "web:80"));
+        assert_eq!(rig.targets(), [(0, false), (1, false)]);
+    }
 }
 
 #[test]

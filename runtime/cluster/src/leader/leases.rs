@@ -2,7 +2,7 @@
 //! source, such as an orchestrator. If a source has not been read for its `stale_after`, its rows
 //! are marked as stale.
 
-use super::Runner;
+use super::{CHECKS_AT_ONCE, Runner};
 use crate::leases::PERIOD;
 use crate::leases::board::{Ages, Expired};
 use catalog::Command;
@@ -15,16 +15,13 @@ use tracing::{info, warn};
 /// become stale later, when the second source does.
 const RECHECK: Duration = Duration::from_secs(10);
 
-/// The most checks that one entry changes.
-const CHANGED_AT_ONCE: usize = 256;
-
 impl Runner {
-    /// Runs both duties for ever. They are separate, so that many rows that age do not delay a takeover.
+    /// Runs the duties for leases and sources for ever. They are separate, so that many rows that age do not delay a takeover.
     pub(super) async fn follow_leases(&self) {
         // Forget any request that arrived after this server's previous term as leader had ended.
         self.board.clear();
 
-        tokio::join!(self.expire_leases(), self.age_rows());
+        tokio::join!(self.expire_leases(), self.age_rows(), self.release_confirmed());
     }
 
     async fn expire_leases(&self) {
@@ -78,7 +75,7 @@ impl Runner {
                 continue;
             }
 
-            for batch in commands.chunks(CHANGED_AT_ONCE) {
+            for batch in commands.chunks(CHECKS_AT_ONCE) {
                 self.write(batch.to_vec()).await?;
             }
 

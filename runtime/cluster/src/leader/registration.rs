@@ -7,8 +7,9 @@ use super::member_sync::{Agent, SyncState, fail};
 use super::members::{ServerRow, agent_rows, has_predecessor};
 use super::own_node::{self, OwnNode};
 use super::renamed::FormerName;
-use super::{RENAMED_AT_ONCE, Runner};
+use super::{CHECKS_AT_ONCE, RENAMED_AT_ONCE, Runner};
 use catalog::acl::Change;
+use catalog::unconfirmed::Doubt;
 use catalog::{Command, View};
 use futures_util::future::join_all;
 use model::acl::Kind;
@@ -28,24 +29,24 @@ impl Runner {
         // The view of a server is complete, so these lookups cannot fail.
         let expected = self.member_sync.expected(&view, state, Instant::now()).unwrap_or_default();
 
-        // Nothing is renamed here. The constant only limits the number of commands in one entry.
-        for names in expected.failed.chunks(RENAMED_AT_ONCE) {
+        for names in expected.failed.chunks(CHECKS_AT_ONCE) {
             self.write(names.iter().map(fail).collect()).await?;
             for node in names {
                 info!(%node, "member unreachable, its services are critical");
             }
         }
 
+        // A member whose rows are refused, for example on a full disk, must not hold up the others.
+        let mut done = Ok(());
+
         for server in &expected.alive {
-            self.register(server).await?;
+            done = done.and(self.register(server).await);
         }
 
         for name in expected.gone {
-            self.remove(name).await?;
+            done = done.and(self.remove(name, Doubt::MachineGone).await);
         }
 
-        // An agent whose rows are refused must not keep the others out.
-        let mut done = Ok(());
         for agents in expected.agents.chunks(AGENTS_AT_ONCE) {
             let registered = join_all(agents.iter().map(|agent| self.register_agent(agent))).await;
             done = registered.into_iter().fold(done, Result::and);
@@ -57,14 +58,18 @@ impl Runner {
     /// Registers a client agent under its present name, and removes the rows under its former name.
     async fn register_agent(&self, Agent { node, former, liveness }: &Agent) -> Result<(), ()> {
         if let Some(former) = former {
-            self.remove(former.clone()).await?;
+            self.remove(former.clone(), Doubt::AgentReturned).await?;
             info!(node = %node.name, %former, "node renamed");
         }
 
         if has_predecessor(node, &self.access.reader.view()) == Ok(true) {
             self.free_name(&node.name).await?;
-            self.remove(node.name.clone()).await?;
+            self.remove(node.name.clone(), Doubt::MachineGone).await?;
             info!(node = %node.name, "a new machine has the name of a former one, and starts without its instances");
+        }
+
+        if liveness.is_some() {
+            self.doubt_instances_on(&node.name, Doubt::AgentReturned).await?;
         }
 
         let view = self.access.reader.view();
@@ -104,12 +109,16 @@ impl Runner {
             // Another machine had this name. Its instances are removed, but its sessions must survive, as when a backup
             // is restored onto new servers.
             self.remove_instances(&FormerName(server.node.name.clone()), &view).await?;
+            self.doubt_instances_on(&server.node.name, Doubt::MachineGone).await?;
+        } else {
+            self.doubt_instances_on(&server.node.name, Doubt::AgentReturned).await?;
         }
 
         let is_former = |node: &_| self.member_sync.is_former_name(server, node);
         let former = FormerName::all(&view, is_former).unwrap_or_default();
         let mut commands = Vec::new();
         for name in &former {
+            self.doubt_instances_on(name.as_name(), Doubt::AgentReturned).await?;
             self.remove_registrations(name, &view).await?;
             commands.extend(name.own_rows());
             commands.extend(name.node(Some(server), &view).unwrap_or_default());
@@ -136,7 +145,10 @@ impl Runner {
     }
 
     /// Removes a node that has left, with everything that its agent registered.
-    async fn remove(&self, node: NodeName) -> Result<(), ()> {
+    async fn remove(&self, node: NodeName, doubt: Doubt) -> Result<(), ()> {
+        // The instances of sources stay on the node, and its liveness check will no longer withhold them.
+        self.doubt_instances_on(&node, doubt).await?;
+
         let name = FormerName(node);
         let view = self.access.reader.view();
         self.remove_registrations(&name, &view).await?;

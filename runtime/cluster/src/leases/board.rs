@@ -28,6 +28,9 @@ const OFFER_VALIDITY: Duration = Duration::from_secs(5);
 /// The shortest time between two trials for one lease. The system that fails must not be read by all nodes at once.
 const TRIAL_SPACING: Duration = Duration::from_secs(2);
 
+/// After this time without a renewal, the holder's last report no longer counts as the truth.
+const SILENCE: Duration = Duration::from_secs(3);
+
 /// The time on both clocks of the leader.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Moment {
@@ -62,7 +65,7 @@ pub(super) struct Entry {
 pub(super) struct Term {
     index: Index,
     /// When the last renewal arrived, or the leader first saw the term.
-    pub renewed: Instant,
+    renewed: Instant,
     pub status: JobStatus,
     /// Whether its vacancy is being written. It cannot be renewed then.
     has_expired: bool,
@@ -75,6 +78,15 @@ pub(super) struct Term {
 struct Offer {
     node: String,
     made: Instant,
+}
+
+/// How much of a source is being read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reading {
+    Nothing,
+    /// Some part fails, such as one cluster of ECS. The leader does not know which instances belong to it.
+    Part,
+    Whole,
 }
 
 /// A lease whose holder has stopped renewing it.
@@ -162,6 +174,23 @@ impl Board {
         ages
     }
 
+    /// How much of a source its holder is reading and has written to the catalog.
+    ///
+    /// A source whose lease has no tenure counts as read, because its holder reports nothing that anyone could wait for.
+    pub fn reading(&self, view: &View, source: &Owner, now: Instant) -> Reading {
+        let entries = self.entries(view, now);
+        let Some(Entry { term, .. }) = entries.get(source) else { return Reading::Whole };
+
+        let is_vacant = view.lease(Tenant::DEFAULT, source).is_some_and(Lease::is_vacant);
+        if is_vacant || term.is_silent(now) || !term.status.confirms_rows {
+            Reading::Nothing
+        } else if term.status.is_failing {
+            Reading::Part
+        } else {
+            Reading::Whole
+        }
+    }
+
     /// Forgets everything, when this server begins or ceases to lead.
     pub fn clear(&self) {
         lock(&self.0).clear();
@@ -203,6 +232,11 @@ impl Term {
             failing_since: None,
             offer: None,
         }
+    }
+
+    /// Whether the holder's last report is too old to count as the truth.
+    pub fn is_silent(&self, now: Instant) -> bool {
+        now > self.renewed + SILENCE
     }
 }
 

@@ -9,9 +9,6 @@ use rutter_core::{HolderState, LeaseReport, sink_of};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// After this time without a renewal, the holder's last report is no longer shown as the truth.
-const SILENCE: Duration = Duration::from_secs(3);
-
 /// A report for each lease that matters, and for each source whose own node is down.
 pub(super) fn all(view: &View, entries: &BTreeMap<Owner, Entry>, now: Moment) -> Vec<LeaseReport> {
     let leases = view.leases(Tenant::DEFAULT);
@@ -32,7 +29,7 @@ fn of_lease(
 ) -> Option<LeaseReport> {
     let state = match entry {
         _ if lease.is_vacant() => HolderState::Vacant,
-        Some(entry) if now.instant > entry.term.renewed + SILENCE => HolderState::Silent,
+        Some(entry) if entry.term.is_silent(now.instant) => HolderState::Silent,
         Some(entry) => HolderState::Working(entry.term.status.clone()),
         None if lease.holder.as_ref().is_some_and(|holder| is_alive(view, holder)) => {
             HolderState::Unreported

@@ -224,11 +224,22 @@ pub(crate) fn priority(commands: &[Command]) -> Priority {
 
     if commands.iter().all(is_urgent) {
         Priority::Urgent
-    } else if commands.iter().all(Command::may_use_reserve) {
+    } else if only_withdraws(commands) {
         // These writes keep their place in the queue, but are accepted even if the disk is nearly full.
         Priority::Withdrawal
     } else {
         Priority::Usual
+    }
+}
+
+/// Whether these commands take things out of use and add nothing.
+fn only_withdraws(commands: &[Command]) -> bool {
+    match commands {
+        // The leader writes the node of a member that has left once more, in order to own it and so be allowed to remove it.
+        [before @ .., Command::PutNode(node), Command::RemoveNode(name)] if node.name == *name => {
+            before.iter().all(Command::may_use_reserve)
+        }
+        _ => commands.iter().all(Command::may_use_reserve),
     }
 }
 

@@ -276,6 +276,10 @@ fn results_of_checks_and_ends_of_sessions_are_urgent() {
     let removal = || Command::RemoveInstance("n".into(), "web".into());
     assert_eq!(priority(&[check(), removal()]), Priority::Withdrawal);
     assert_eq!(priority(&[node("n"), removal()]), Priority::Usual);
+
+    let removal_of = |name: &str| Command::RemoveNode(name.into());
+    assert_eq!(priority(&[removal(), node("n"), removal_of("n")]), Priority::Withdrawal);
+    assert_eq!(priority(&[removal(), node("n"), removal_of("m")]), Priority::Usual);
 }
 
 #[tokio::test]

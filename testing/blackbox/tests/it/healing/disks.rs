@@ -102,11 +102,26 @@ fn a_server_accepts_withdrawals_within_its_reserve() -> Result<()> {
     let server = server_on(&disk).start()?;
     let agent = Launch::client_of(&server, "c1").start()?;
     (0..3).try_for_each(|number| register_web(&agent, number))?;
-    serves(&server, 3)?;
+    let leaving =
+        [Launch::client_of(&server, "c2").start()?, Launch::client_of(&server, "c3").start()?];
+    for (number, agent) in (3..).zip(&leaving) {
+        register_web(agent, number)?;
+    }
+    serves(&server, 5)?;
 
     disk.fill(RESERVE / 2)?;
     eventually("the refusal", || {
         contains(&agent.client().put("/v1/kv/key", "1")?.text(), &["disk"])
+    })?;
+
+    for agent in leaving {
+        agent.stop()?;
+    }
+    serves(&server, 3)?;
+    eventually("the removal of their nodes", || {
+        let nodes = server.client().get_json("/v1/catalog/nodes")?;
+        ensure!(nodes.as_array().is_some_and(|nodes| nodes.len() == 2), "{nodes}");
+        Ok(())
     })?;
 
     withdraw(&agent, 0)?;

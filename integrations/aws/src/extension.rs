@@ -6,8 +6,9 @@ use crate::probes::CloudMapHealth;
 use crate::{CloudMapDns, Settings, SharedSettings};
 use arc_swap::ArcSwap;
 use integration::{Block, Extension, Integration, Parts, Port, Setup};
+use rutter_core::{CatalogReader, TokenInUse};
 use rutter_http::dialect::Dialect;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// What it adds to the program.
 pub static INTEGRATION: Integration = Integration {
@@ -33,13 +34,35 @@ struct Aws {
     api: Option<SharedSettings>,
     /// The settings with which the names are served now.
     names: ArcSwap<Option<CloudMapDns>>,
+    /// Set at the start.
+    reader: OnceLock<Arc<dyn CatalogReader>>,
+}
+
+impl Aws {
+    /// Names the tokens of the access keys, so that an operator is warned before one of them expires.
+    fn name_tokens(&self) {
+        let (Some(api), Some(reader)) = (&self.api, self.reader.get()) else { return };
+
+        let mut in_use = Vec::new();
+        for (id, key) in &api.load().access_keys {
+            if let Some(token) = &key.acl_token {
+                in_use.push(TokenInUse::new(token.clone(), format!("the access key {id}")));
+            }
+        }
+
+        reader.configure_tokens(BLOCK, in_use);
+    }
 }
 
 /// A development agent serves the APIs on its HTTP port also without the block.
 fn new(setup: &Setup) -> Box<dyn Extension> {
     let block = setup.blocks.get().cloned().or_else(|| setup.dev.then(CloudMap::default));
     let api = block.map(|block| api_settings(&block, setup).shared());
-    Box::new(Aws { api, names: ArcSwap::from_pointee(desired(setup, None)) })
+    Box::new(Aws {
+        api,
+        names: ArcSwap::from_pointee(desired(setup, None)),
+        reader: OnceLock::new(),
+    })
 }
 
 fn api_settings(block: &CloudMap, setup: &Setup) -> Settings {
@@ -72,6 +95,9 @@ impl Extension for Aws {
 
     /// Any server may become the leader, so each is ready to probe the instances, also without the block.
     fn start(&self, setup: &Setup, parts: Parts) -> Option<rutter_core::BoxFuture<'static, ()>> {
+        self.reader.get_or_init(|| Arc::clone(&parts.access.reader));
+        self.name_tokens();
+
         let checks = agent::Config { passes_redirects: true, ..parts.agent.clone() };
         let prober = Arc::new(setup.server.then(|| agent::start_prober(&checks))?);
         let interval = setup.blocks.get::<CloudMap>().cloned().unwrap_or_default().probe_interval;
@@ -84,6 +110,7 @@ impl Extension for Aws {
         if let Some((api, block)) = self.api.as_ref().zip(setup.blocks.get()) {
             api.store(Arc::new(api_settings(block, setup)));
         }
+        self.name_tokens();
     }
 }
 

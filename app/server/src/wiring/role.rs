@@ -10,7 +10,7 @@ use net::connections::Connections;
 use prometheus_client::registry::Registry;
 use rutter_core::{
     AgentTokens, BoxFuture, CatalogAccess, CatalogReader, Membership, Projection, Surroundings,
-    TokenUse,
+    TokenInUse, TokenUse,
 };
 use rutter_http::Identity;
 use std::net::{SocketAddr, TcpListener};
@@ -310,7 +310,15 @@ impl Role {
         own: &Own,
         registry: &mut Registry,
     ) -> Option<AbortOnDropHandle<()>> {
-        let scheduled = Scheduled::new(own.snapshot.clone()?, config.node.name.as_str(), registry);
+        let schedule = own.snapshot.clone()?;
+
+        // A server saves its backups without a token.
+        if self.client().is_some() {
+            let token = TokenInUse::new(schedule.token.clone(), "scheduled snapshots");
+            self.access().reader.configure_tokens("snapshot", vec![token]);
+        }
+
+        let scheduled = Scheduled::new(schedule, config.node.name.as_str(), registry);
         let this = self.clone();
         let run = async move { scheduled.run(this.backups(), this.ready()).await };
         Some(AbortOnDropHandle::new(tokio::spawn(run)))

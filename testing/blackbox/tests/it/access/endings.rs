@@ -104,3 +104,26 @@ fn a_dns_token_is_reported_before_it_expires_and_dns_fails_openly_without_it() -
     finding.ends_by("put a valid token into the configuration", || use_new_token("third"))?;
     answers(&agent, "NOERROR")
 }
+
+#[test]
+fn the_tokens_of_access_keys_and_of_scheduled_snapshots_are_reported_before_they_expire()
+-> Result<()> {
+    let (server, root) = strict_server()?;
+    let own = root.issue("own", OF_NODE)?;
+    let expiring = root.issue_with("expiring", OF_WEB, json!({ "ExpirationTTL": "30m" }))?;
+
+    let launch = agent_of(&server, "c1", "").args(&["-config-file=agent.json"]);
+    let configuration = json!({
+        "acl": { "tokens": { "agent": own.secret } },
+        "cloud_map": { "port": 0, "access_keys": { "AKID": "secret" }, "acl_tokens": { "AKID": expiring.secret } },
+        "snapshot": { "interval": "1h", "path": launch.dir().join("backups"), "token": expiring.secret },
+    });
+    std::fs::write(launch.dir().join("agent.json"), configuration.to_string())?;
+    let _agent = launch.listen()?;
+
+    for purpose in ["the access key AKID", "scheduled snapshots"] {
+        // The test above follows the remedy of this kind.
+        let _reported = Finding::wait_for(&root.cli(), "token-expires", &["c1", purpose])?;
+    }
+    Ok(())
+}

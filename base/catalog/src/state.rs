@@ -57,6 +57,8 @@ pub struct State {
     pub(crate) task_ends: OrdMap<InstanceKey, Owner>,
     pub(crate) steering: OrdMap<ServiceKey, Arc<Row<crate::steering::Steering>>>,
     pub(crate) guests: OrdMap<InstanceKey, Arc<crate::Guest>>,
+    /// The id of each guest and of each of its checks, with the key of that guest.
+    pub(crate) guest_ids: OrdSet<(Folded, InstanceKey)>,
     pub(crate) kv: OrdMap<KvRowKey, Arc<Row<KvEntry>>>,
     pub(crate) tombstones: OrdMap<KvRowKey, Tombstone>,
     pub(crate) folders: Folders,

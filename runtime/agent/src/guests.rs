@@ -118,9 +118,10 @@ impl Guests {
             }
         };
 
+        let (GuestId::Instance(text) | GuestId::Check(text)) = id;
         let view = self.access.reader.view();
         let mut found = view
-            .guests()
+            .guests_with_id(text)
             .filter(|guest| has_id(guest) && !guest.is_released && !self.is_host_of(guest));
         let first = found.next()?;
 

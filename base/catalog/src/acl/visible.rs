@@ -53,10 +53,16 @@ impl View {
             });
         }
         // No such reader uses these.
-        (state.sessions, state.queries, state.config_entries, state.cloud_map) = Default::default();
-        (state.acl, state.leases, state.task_ends) = Default::default();
+        state.sessions.clear();
+        state.queries.clear();
+        state.config_entries.clear();
+        state.cloud_map = Default::default();
+        state.acl = Default::default();
+        state.leases.clear();
+        state.task_ends.clear();
         state.steering.clear();
         state.guests.clear();
+        state.guest_ids.clear();
         state.history = History { dropped: state.index, ..History::default() };
         self.replaced_by(state)
     }

@@ -3,11 +3,12 @@
 //! The host stores and checks a guest like any of its instances. This table has a copy of the registration, so that
 //! the other servers can pass heartbeats to the host, and can take its place. Decision 0057.
 
-use super::rows::{Needed, Rows, Visible, stored_in};
+use super::rows::{Needed, Rows, Visible, replace, stored_in};
 use crate::keys::{InstanceKey, NodeKey};
 use crate::state::{State, Tx};
 use crate::{Interest, Reply, View, Watch};
-use model::{Check, CheckId, Index, Instance, InstanceId, NodeName, Status, Tenant, Text};
+use model::{Check, CheckId, Folded, Index, Instance, InstanceId, NodeName, Status, Tenant, Text};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The most guests of a cluster. A further instance is known only to the server at which it has registered.
@@ -58,7 +59,7 @@ pub enum GuestChange {
 pub(crate) struct Guests;
 
 impl Rows for Guests {
-    stored_in!(plain guests: InstanceKey => Arc<Guest>);
+    stored_in!(guests: InstanceKey => Arc<Guest>);
     const COUNTED: Option<&'static str> = Some("guests");
     const INTEREST: fn(Tenant) -> Interest = |_| Interest::Everything;
     // The definition of a check can contain a password, so only servers have these rows.
@@ -67,13 +68,51 @@ impl Rows for Guests {
     const VISIBLE_UNFILTERED: Visible<Self> = |_, _, _| false;
     const IN_HISTORY: bool = false;
     // The rows describe the stores of the running servers, which a restore does not change.
-    const KEEP: fn(&State, &mut State, u32) = |running, to, _| to.guests = running.guests.clone();
+    const KEEP: fn(&State, &mut State, u32) = |running, to, _| {
+        to.guests = running.guests.clone();
+        to.guest_ids = running.guest_ids.clone();
+    };
+
+    fn put(state: &mut State, key: &InstanceKey, row: Option<Arc<Guest>>) {
+        let new_ids = row.as_deref().map(Guest::ids).unwrap_or_default();
+        let old = replace(&mut state.guests, key, row);
+        let old_ids = old.as_deref().map(Guest::ids).unwrap_or_default();
+
+        for id in old_ids.difference(&new_ids) {
+            state.guest_ids.remove(&(id.clone(), key.clone()));
+        }
+        for id in new_ids.difference(&old_ids) {
+            state.guest_ids.insert((id.clone(), key.clone()));
+        }
+    }
+}
+
+impl Guest {
+    /// The ids by which requests name it: its own, and those of its checks.
+    fn ids(&self) -> BTreeSet<Folded> {
+        let of_checks = self.checks.iter().map(|check| check.id.fold());
+
+        of_checks.chain([self.instance.id.fold()]).collect()
+    }
 }
 
 impl View {
     /// On a server: all guests, by host and id.
     pub fn guests(&self) -> impl Iterator<Item = &Arc<Guest>> {
         self.state().guests.values()
+    }
+
+    /// On a server: the guests of any host that have this id, or a check with this id.
+    pub fn guests_with_id(&self, id: &str) -> impl Iterator<Item = &Arc<Guest>> {
+        let state = self.state();
+        let id = Folded::new(id);
+        let first =
+            InstanceKey { tenant: Tenant::DEFAULT, node: Folded::new(""), id: Folded::new("") };
+
+        let entries = state.guest_ids.range((id.clone(), first)..);
+        entries
+            .take_while(move |(other, _)| *other == id)
+            .filter_map(|(_, key)| state.guests.get(key))
     }
 
     /// On a server: the guest with this host and id.
@@ -127,6 +166,31 @@ mod tests {
     use super::*;
     use crate::Command;
     use crate::tables::rig::{Rig, put_instance, put_node};
+
+    #[test]
+    fn a_guest_is_found_by_the_ids_that_it_has_now() {
+        let host = |node: &str, check: &str| {
+            let instance = Instance { node: node.into(), id: "A".into(), ..Instance::default() };
+            let checks = vec![Check { id: check.into(), ..Check::default() }];
+            let guest = Guest { instance, checks, ..Guest::default() };
+            Command::Guest(node.into(), "A".into(), GuestChange::Host(Box::new(guest)))
+        };
+        let hosts = |rig: &Rig, id| {
+            Vec::from_iter(rig.view.guests_with_id(id).map(|guest| guest.instance.node.to_string()))
+        };
+
+        let mut rig = Rig::new();
+        rig.does(host("s1", "first"));
+        rig.does(host("s2", "first"));
+        rig.does(host("s2", "second"));
+        assert_eq!(hosts(&rig, "a"), ["s1", "s2"]);
+        assert_eq!(hosts(&rig, "FIRST"), ["s1"]);
+        assert_eq!(hosts(&rig, "second"), ["s2"]);
+
+        rig.does(Command::Guest("s1".into(), "A".into(), GuestChange::Forget));
+        assert_eq!(hosts(&rig, "a"), ["s2"]);
+        assert_eq!(rig.view.state().guest_ids.len(), 2);
+    }
 
     #[test]
     fn a_guest_is_released_once_and_its_former_host_cannot_revive_it() {

@@ -34,8 +34,10 @@ impl State {
         }
     }
 
-    /// Lets the first instance of a service in its zone share with other services of the same node. Those of an
-    /// orchestrator mostly have the same few zones, ports and keys of metadata.
+    /// Lets the first instance of a service in its zone share with other services. Those of an orchestrator mostly
+    /// have the same few zones, ports and keys of metadata.
+    ///
+    /// The search begins on the instance's own node. If that node has few instances, it goes on to the following nodes.
     fn share_with_neighbours(&self, tenant: Tenant, instance: &mut Instance) {
         let node = instance.node.clone();
         let neighbours = self.instances.from(tenant, SortKey([node.as_str(), "", ""]));

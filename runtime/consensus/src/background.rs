@@ -27,6 +27,14 @@ const SYNC_MARK_EVERY: Duration = Duration::from_secs(1);
 /// The delay after a failed snapshot.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 
+/// After a snapshot, the next one waits this many times as long as that one took. The time of a snapshot grows with the
+/// state, so a large state would otherwise be written for most of the time while writes keep coming.
+const REST: u32 = 4;
+/// The rest ends early when this many snapshots are overdue, so that the log on disk and its index in memory stay bounded.
+const MAX_OVERDUE: u64 = 4;
+/// A snapshot that takes less time than this costs too little to be worth a longer log.
+const NEGLIGIBLE: Duration = Duration::from_millis(250);
+
 /// The state of the background task.
 pub(crate) struct BackgroundTask<H: Host> {
     pub raft: Node<H>,
@@ -54,6 +62,10 @@ struct Plan {
     synced_at: Option<Duration>,
     /// When to retry a failed snapshot.
     retry_at: Option<Duration>,
+    /// When the last snapshot began.
+    snapshot_began: Duration,
+    /// When the rest after the last snapshot ends.
+    rests_until: Option<Duration>,
 }
 
 impl Plan {
@@ -64,8 +76,33 @@ impl Plan {
     /// The time until the next scheduled work.
     fn next(&self, now: Duration) -> Option<Duration> {
         let sync = self.unsynced.then(|| self.synced_at.unwrap_or(now) + SYNC_MARK_EVERY);
-        let first = sync.into_iter().chain(self.retry_at).min()?;
+        let first = sync.into_iter().chain(self.retry_at).chain(self.rests_until).min()?;
         Some(first.saturating_sub(now))
+    }
+
+    /// Whether a snapshot begins now. `intervals` says how often the log has grown by the size that makes one due.
+    fn begins_snapshot(&mut self, intervals: u64, now: Duration) -> bool {
+        self.rests_until.take_if(|end| *end <= now);
+
+        let needed = if self.rests_until.is_some() { MAX_OVERDUE } else { 1 };
+        if intervals < needed || self.retry_at.is_some_and(|at| now < at) {
+            return false;
+        }
+
+        self.retry_at = None;
+        self.rests_until = None;
+        self.snapshot_began = now;
+        true
+    }
+
+    fn on_snapshot_end(&mut self, has_succeeded: bool, now: Duration) {
+        let took = now.saturating_sub(self.snapshot_began);
+
+        if !has_succeeded {
+            self.retry_at = Some(now + RETRY_AFTER);
+        } else if took >= NEGLIGIBLE {
+            self.rests_until = Some(now + took * REST);
+        }
     }
 }
 
@@ -77,15 +114,14 @@ impl<H: Host> BackgroundTask<H> {
         let mut snapshot: Option<BoxFuture<'_, bool>> = None;
         loop {
             let now = started.elapsed();
-            if snapshot.is_none() && plan.retry_at.is_none_or(|at| at <= now) && self.is_due() {
-                plan.retry_at = None;
+            if snapshot.is_none() && plan.begins_snapshot(self.intervals(), now) {
                 snapshot = Some(Box::pin(self.take_snapshot()));
             }
             match self.wait(&mut snapshot, plan.next(now)).await {
                 Event::Stop => break,
                 Event::SnapshotEnded(succeeded) => {
                     snapshot = None;
-                    plan.retry_at = (!succeeded).then(|| started.elapsed() + RETRY_AFTER);
+                    plan.on_snapshot_end(succeeded, started.elapsed());
                     continue;
                 }
                 Event::Woken => {}
@@ -163,8 +199,9 @@ impl<H: Host> BackgroundTask<H> {
         }
     }
 
-    fn is_due(&self) -> bool {
-        self.shared.since_snapshot.load(Relaxed) >= self.shared.snapshot_due.load(Relaxed)
+    /// How often the log has grown by the size that makes a snapshot due, since the last one.
+    fn intervals(&self) -> u64 {
+        self.shared.since_snapshot.load(Relaxed) / self.shared.snapshot_due.load(Relaxed).max(1)
     }
 
     /// Waits until an entry is synced; returns false if the server stops.
@@ -226,5 +263,29 @@ impl<H: Host> BackgroundTask<H> {
             debug!(%error, "the engine stopped during a snapshot");
         }
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_snapshot_is_followed_by_a_rest_unless_the_log_grows_too_long() {
+        // Each row has the milliseconds that the last snapshot took, those since its end, and the intervals since then.
+        for (took, since, intervals, begins) in [
+            (1000, 3999, 3, false),
+            (1000, 4000, 1, true),
+            (1000, 4000, 0, false),
+            (1000, 0, 4, true),
+            (100, 0, 1, true),
+        ] {
+            let mut plan = Plan::default();
+            assert!(plan.begins_snapshot(1, Duration::ZERO));
+            plan.on_snapshot_end(true, Duration::from_millis(took));
+
+            let now = Duration::from_millis(took + since);
+            assert_eq!(plan.begins_snapshot(intervals, now), begins, "{took} {since} {intervals}");
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Host names outside our zones that instances and nodes have as their addresses.
 
 use super::message::{Age, Query, Response};
-use super::{Recursion, Route, Routes};
+use super::{Reason, Recursion, Route, Routes};
 use dnswire::{Name, rcode, rtype};
 use domain::base::Message;
 use domain::base::name::ToName;
@@ -119,7 +119,7 @@ impl Recursion {
         let mut resolution = Resolution::default();
         for &rtype in types {
             let query = Query::own(name, rtype);
-            let Ok((response, age)) = self.obtain(route.clone(), &query, client).await else {
+            let Ok((response, age)) = self.obtain_whole(&route, query, client).await else {
                 break;
             };
             let Some(records) = read(&response, rtype, age) else { break };
@@ -130,6 +130,23 @@ impl Recursion {
             }
         }
         resolution
+    }
+
+    /// Repeats a query over TCP if its response is truncated. The client cannot do that for us, and would take a
+    /// truncated response for a host without addresses.
+    async fn obtain_whole(
+        self: &Arc<Self>,
+        route: &Route,
+        mut query: Query,
+        client: IpAddr,
+    ) -> Result<(Arc<Response>, Age), Reason> {
+        let (response, age) = self.obtain(route.clone(), &query, client).await?;
+        if !response.is_truncated() {
+            return Ok((response, age));
+        }
+
+        query.udp_size = None;
+        self.obtain(route.clone(), &query, client).await
     }
 }
 

@@ -60,6 +60,7 @@ pub(super) struct Key {
 }
 
 const RD: u8 = 0x01;
+const TC: u8 = 0x02;
 const AD_CD: u8 = 0x30;
 
 /// A query for recursors.
@@ -253,7 +254,7 @@ impl Response {
                 negative = Some(minimum.min(record.ttl));
             }
         }
-        let is_truncated = message[2] & 0x02 != 0;
+        let is_truncated = message[2] & TC != 0;
         let is_negative = message[3] & 0xF == rcode::NXDOMAIN || answers == 0;
         let seconds = match (negative, shortest) {
             _ if is_truncated => None,
@@ -272,6 +273,11 @@ impl Response {
 
     pub fn rcode(&self) -> u8 {
         self.message[3] & 0xF
+    }
+
+    /// Whether the recursor has left records out, and so wants the query again over TCP.
+    pub fn is_truncated(&self) -> bool {
+        self.message[2] & TC != 0
     }
 
     /// The message as it was received.

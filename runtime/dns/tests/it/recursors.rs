@@ -462,3 +462,18 @@ fn host_names_of_instances_are_resolved() {
         ],
     );
 }
+
+#[test]
+fn a_host_name_whose_response_is_truncated_is_resolved_over_tcp() {
+    let upstream = Upstream::new(|query, is_tcp| {
+        let mut response = respond(query, 0, if is_tcp { &[("192.0.2.1", 60)] } else { &[] });
+        response[2] |= if is_tcp { 0 } else { 2 };
+        vec![response]
+    });
+    let running = serve_with(config(&[&upstream]));
+    running.world.lines("hosted h n1:1 address=db.test");
+
+    let response = running.udp(&query("hosted.service.consul", "A")).expect("a response");
+
+    assert_eq!(response["answer"][1]["rdata"], "192.0.2.1", "{response}");
+}

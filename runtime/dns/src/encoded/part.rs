@@ -88,6 +88,11 @@ impl EncodedView {
         }
     }
 
+    /// Whether adding a part would drop another one to make room.
+    pub fn would_evict(&self, part: &Part) -> bool {
+        matches!(part, Part::Query(query) if self.queries_of(&query.service).len() == MAX_QUERIES_PER_SERVICE)
+    }
+
     /// Whether the table should keep a part.
     ///
     /// It keeps nothing for names that do not exist, because clients can invent any number of them. A client agent that

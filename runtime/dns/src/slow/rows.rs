@@ -63,7 +63,14 @@ impl Cost {
             matches!(part, Part::Node(node) if !encoded.permissions.node_read(node.as_str()));
         let is_large = is_hidden || part.is_large(view);
 
-        if is_large && !encoded.has(part) { Cost::Build } else { Cost::Small }
+        if !is_large || encoded.has(part) {
+            Cost::Small
+        } else if encoded.would_evict(part) {
+            // Clients of a template can use more names in turn than are kept, so that each of their queries is a miss.
+            Cost::Execution
+        } else {
+            Cost::Build
+        }
     }
 
     fn of_query(table: &Table, view: &View, request: &QueryRequest) -> Held<Cost> {

@@ -105,6 +105,8 @@ enum Missing {
 struct Obtained {
     /// Whether the recursors have no response.
     is_local: bool,
+    /// Whether the queried address may have a name in the catalog, which this agent could not find out.
+    lacks_address: bool,
     hosts: Hosts,
     random: Option<u64>,
     /// The datacenter of the name, if it is another one.
@@ -213,7 +215,7 @@ impl Slow {
                 Ok(answered) => return Some(answered),
                 Err(Missing::Response) => {
                     drop(permit.take());
-                    let answered = self.forward(channel, packet, question, ip).await;
+                    let answered = self.forward(channel, packet, question, ip, &obtained).await;
                     if answered.is_some() {
                         return answered;
                     }
@@ -238,7 +240,7 @@ impl Slow {
                     row_rounds += 1;
                     obtained.random = Some(random);
                     for part in parts {
-                        rows = Some(self.add_part(obtained.datacenter.as_ref(), rows, part).await?);
+                        rows = Some(self.add_part(&mut obtained, rows, part).await?);
                     }
                 }
                 Err(Missing::Query(request)) if row_rounds < ROW_ROUNDS => {

@@ -1,6 +1,6 @@
 //! Has recursors answer a name that is in none of our zones, as far as this node knows them.
 
-use super::{Answered, Slow};
+use super::{Answered, Obtained, Slow};
 use crate::answer::{Channel, Reply, Why};
 use crate::recurse::{self, Forwarded, Forwarding, Unanswered};
 use crate::zone::ZoneMatch;
@@ -14,6 +14,9 @@ const PROVISIONAL_TTL: u32 = 1;
 const UNKNOWN_ZONES: &str =
     "the recursor denies the name, but this agent does not know its own zones yet";
 
+const UNKNOWN_ADDRESS: &str =
+    "the recursor denies the name, but this agent cannot look the address up in the catalog";
+
 impl Slow {
     /// The response of the recursors; `None` if we must answer ourselves.
     pub(super) async fn forward(
@@ -22,6 +25,7 @@ impl Slow {
         packet: &[u8],
         question: &Question<'_>,
         client: IpAddr,
+        obtained: &Obtained,
     ) -> Answered {
         let options = Arc::clone(&self.settings.load());
         if recurse::probe_number(&question.name).is_some_and(|it| options.routes.came_back(it)) {
@@ -31,14 +35,19 @@ impl Slow {
 
         let is_reverse =
             matches!(self.table.load().zones.find(&question.name), ZoneMatch::Reverse { .. });
-        let may_be_ours = !is_reverse && !self.table.knows_zones(self.own.is_complete());
+        let may_be_ours = if is_reverse {
+            obtained.lacks_address || !self.own.is_complete()
+        } else {
+            !self.table.knows_zones(self.own.is_complete())
+        };
         let max_ttl = may_be_ours.then_some(PROVISIONAL_TTL);
         let forwarding = Forwarding { channel, packet, question, client, max_ttl };
 
         match self.recursion.forward(route, forwarding).await? {
             // A resolver would keep the denial for an hour or a day.
             Ok(Forwarded { rcode: rcode::NXDOMAIN, .. }) if may_be_ours => {
-                Some(recurse::failure(question, rcode::SERVFAIL, UNKNOWN_ZONES))
+                let reason = if is_reverse { UNKNOWN_ADDRESS } else { UNKNOWN_ZONES };
+                Some(recurse::failure(question, rcode::SERVFAIL, reason))
             }
             Ok(Forwarded { message, is_truncated, rcode }) => {
                 let reply = Reply {
@@ -51,7 +60,7 @@ impl Slow {
                 Some((reply, message))
             }
             // The resolver has delegated these addresses to us, so nobody else has a name for this one.
-            Err(Unanswered { is_loop: true, .. }) if is_reverse => None,
+            Err(Unanswered { is_loop: true, .. }) if is_reverse && !may_be_ours => None,
             Err(Unanswered { reason, .. }) => {
                 Some(recurse::failure(question, rcode::SERVFAIL, &reason))
             }

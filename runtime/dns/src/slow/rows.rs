@@ -6,7 +6,7 @@
 //! The slow path runs on the threads that also replicate the log. So work that grows with the catalog runs on another
 //! thread, and needs a permit.
 
-use super::Slow;
+use super::{Obtained, Slow};
 use crate::encoded::{EncodedView, Part, QueryRequest};
 use crate::other::Other;
 use crate::table::Table;
@@ -147,11 +147,11 @@ impl Slow {
     /// Returns `None` if the part cannot be obtained in time.
     pub(super) async fn add_part(
         &self,
-        datacenter: Option<&Other>,
+        obtained: &mut Obtained,
         rows: Option<EncodedView>,
         part: Part,
     ) -> Option<EncodedView> {
-        let (table, reader) = self.table_and_reader(datacenter);
+        let (table, reader) = self.table_and_reader(obtained.datacenter.as_ref());
         let attempt = |view: Arc<View>| {
             let cost = Cost::of_part(table, &view, &part);
             let table = Arc::clone(table);
@@ -167,7 +167,10 @@ impl Slow {
             (Some(with_part), _) => rows.adopt(&part, &with_part),
             // Most reverse lookups are for addresses outside the catalog. The recursors can answer them even while no
             // server is reachable.
-            (None, Part::Address(ip)) if self.settings.load().recurses => rows.ignore_address(*ip),
+            (None, Part::Address(ip)) if self.settings.load().recurses => {
+                rows.ignore_address(*ip);
+                obtained.lacks_address = true;
+            }
             (None, _) => return None,
         }
         Some(rows)

@@ -344,6 +344,27 @@ impl CatalogReader for Stuck {
 }
 
 #[test]
+fn an_address_that_cannot_be_looked_up_in_the_catalog_is_not_denied() {
+    use harness::dns::recursor::{self, Upstream, respond};
+
+    const NXDOMAIN: u8 = 3;
+    let upstream = Upstream::new(|query, _| vec![respond(query, NXDOMAIN, &[])]);
+    let limits = Limits { hold: Duration::from_millis(50), ..Limits::default() };
+    let config = Config { limits, ..recursor::config(&[&upstream]) };
+
+    let catalog = FakeCatalog::new(catalog::Acl::Off);
+    let world = World { table: dns::table(&config), catalog, config };
+    world.catalog.hold_nothing();
+    let stuck = Arc::new(Stuck(Arc::clone(&world.catalog)));
+    let running = serve(world, stuck);
+
+    let answer = running.udp(&query("1.0.0.10.in-addr.arpa", "PTR")).expect("an answer");
+
+    assert_eq!(answer["rcode"], "SERVFAIL");
+    assert_eq!(upstream.names(), ["1.0.0.10.in-addr.arpa."]);
+}
+
+#[test]
 fn a_query_that_takes_too_long_fails_and_the_slow_path_is_bounded() {
     let catalog = FakeCatalog::new(catalog::Acl::Off);
     let limits =

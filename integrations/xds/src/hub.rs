@@ -40,6 +40,9 @@ const MAX_WARNINGS: usize = 5;
 /// Why a client that is not refused gets no endpoints.
 const DENIED: &str = "its token needs service:read and node:read";
 
+/// Why a client was sent to other nodes.
+const DISMISSED: &str = "it was sent away while this node had no leader";
+
 /// The state that all streams share: the encoded resources, the list of clients, and the metrics.
 pub struct Hub {
     pub topics: Topics,
@@ -144,7 +147,14 @@ impl Hub {
 
     /// Closes all connections. `age` is the time since the last contact with a leader.
     fn dismiss_all(&self, age: Duration) {
-        let streams = lock(&self.clients).len();
+        let clients = Vec::from_iter(lock(&self.clients).values().cloned());
+
+        // A client that finds no other node goes on calling the endpoints that it has.
+        for client in &clients {
+            self.refusals.add(client, &lock(&client.state), DISMISSED, Instant::now());
+        }
+
+        let streams = clients.len();
         if streams > 0 {
             self.count_refusals("stale", streams as u64);
             warn!(
@@ -160,6 +170,7 @@ impl Hub {
     pub fn admits(&self, client: IpAddr) -> bool {
         let is_admitted = lock(&self.gate).admits(client, Instant::now());
         if !is_admitted {
+            self.refusals.on_refused_connection(client);
             debug!(%client, "xds connection is refused, because this node has no leader");
         }
         is_admitted

@@ -11,7 +11,7 @@ use crate::topics::Topic;
 use algorithms::sync::lock;
 use model::Text;
 use model::acl::SecretDigest;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -37,6 +37,8 @@ struct Remembered {
     clients: HashMap<Identity, Refused>,
     /// An upper bound of the number of names of all clients. [`Refusals::expire`] makes it exact.
     names: usize,
+    /// The addresses whose connections were refused since the last call of [`Refusals::expire`].
+    turned_away: HashSet<IpAddr>,
 }
 
 /// What stays the same when a client connects again. Several programs of a machine often have the same id.
@@ -99,7 +101,7 @@ impl Refusals {
         cause: &str,
         now: Instant,
     ) -> bool {
-        let Remembered { clients, names } = &mut *lock(&self.0);
+        let Remembered { clients, names, .. } = &mut *lock(&self.0);
         let identity = Identity::of(client, state);
         let is_new = !clients.contains_key(&identity);
         if is_new && clients.len() >= MAX_CLIENTS {
@@ -173,9 +175,26 @@ impl Refusals {
         }
     }
 
+    /// Notes a connection that was closed before its client could introduce itself. It counts as an attempt of every
+    /// refused client at that address.
+    pub(super) fn on_refused_connection(&self, address: IpAddr) {
+        let turned_away = &mut lock(&self.0).turned_away;
+
+        if turned_away.len() < MAX_CLIENTS {
+            turned_away.insert(address);
+        }
+    }
+
     /// Forgets the clients that have stopped connecting.
     pub(super) fn expire(&self, now: Instant) {
-        let Remembered { clients, names } = &mut *lock(&self.0);
+        let Remembered { clients, names, turned_away } = &mut *lock(&self.0);
+
+        for refused in clients.values_mut() {
+            if turned_away.contains(&refused.address.ip()) {
+                refused.last_refusal = now;
+            }
+        }
+        turned_away.clear();
 
         clients.retain(|_, it| {
             let refused_for = it.last_refusal - it.first_refusal;
@@ -189,5 +208,37 @@ impl Refusals {
         for refused in lock(&self.0).clients.values() {
             refused.names.values().for_each(|name| visit(refused, name));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_is_remembered_as_long_as_its_connections_are_refused() {
+        let start = Instant::now();
+        let address: SocketAddr = "10.0.0.1:4000".parse().unwrap();
+        let identity = Identity { address: address.ip(), id: Text::EMPTY, token: None };
+        let refused = Refused {
+            address,
+            id: Text::EMPTY,
+            cause: String::new(),
+            names: BTreeMap::new(),
+            first_refusal: start,
+            last_refusal: start,
+        };
+        let refusals = Refusals::default();
+        lock(&refusals.0).clients.insert(identity, refused);
+
+        let is_remembered_after = |seconds| {
+            refusals.expire(start + Duration::from_secs(seconds));
+            !lock(&refusals.0).clients.is_empty()
+        };
+
+        refusals.on_refused_connection(address.ip());
+        assert!(is_remembered_after(9));
+        assert!(is_remembered_after(27));
+        assert!(!is_remembered_after(28));
     }
 }

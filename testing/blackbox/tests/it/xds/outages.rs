@@ -25,6 +25,8 @@ fn an_agent_without_a_leader_sends_nothing_older_and_then_sends_its_clients_else
         Launch::client().args(&[XDS, "-node=a1", "-join", &server.gossip.to_string()]).start()?;
     let mut connected = open(&agent, "connected", &["web"])?;
     gets(&mut connected, "web: 10.0.0.1:80")?;
+    let why = || Cli::of(agent.http).run(&["why", "-stale", "web"]);
+    eventually("the rows for `why`", || contains(&why()?.out, &["connected"]))?;
     server.kill()?;
 
     let mut ahead = Stream::open(agent.address_of("xds")?, "ahead", &[])?;
@@ -38,6 +40,7 @@ fn an_agent_without_a_leader_sends_nothing_older_and_then_sends_its_clients_else
 
     agent.process.wait_for_output(&["xds clients are sent to other nodes"])?;
     connected.end()?;
+    contains(&why()?.out, &["connected", "it was sent away"])?;
     eventually("the last known endpoints", || {
         let mut returned = open(&agent, "returned", &["web"])?;
         ensure!(returned.endpoints()? == "web: 10.0.0.1:80");

@@ -140,19 +140,25 @@ impl<'v> Resolved<'v> {
 
     /// The datacenters of its failover in their order, as positions in `others`, which has the nearest first.
     pub fn failover(&self, others: &[&str]) -> Vec<usize> {
-        let Failover { nearest, datacenters, targets } = &self.service.failover;
-        let listed =
-            datacenters.iter().flatten().chain(targets.iter().flatten().map(|to| &to.datacenter));
-        let listed = listed
+        let nearest = self.service.failover.nearest;
+        let listed = self
+            .listed_datacenters()
             .filter_map(|name| others.iter().position(|other| name.eq_ignore_ascii_case(other)));
         let mut order: Vec<usize> =
-            (0..others.len()).take(usize::try_from(*nearest).unwrap_or(usize::MAX)).collect();
+            (0..others.len()).take(usize::try_from(nearest).unwrap_or(usize::MAX)).collect();
         for other in listed {
             if !order.contains(&other) {
                 order.push(other);
             }
         }
         order
+    }
+
+    /// The datacenters that the failover names, in their order.
+    pub fn listed_datacenters(&self) -> impl Iterator<Item = &Text> {
+        let Failover { datacenters, targets, .. } = &self.service.failover;
+
+        datacenters.iter().flatten().chain(targets.iter().flatten().map(|to| &to.datacenter))
     }
 
     /// The same query for the view of another datacenter, whose coordinates say nothing about the caller.

@@ -53,6 +53,8 @@ pub struct Origin {
     pub sources: Vec<Source>,
     /// Whether it also depends on which datacenters respond, for which there is no event.
     pub fails_over: bool,
+    /// The datacenters of the failover that were passed over because this node cannot read them.
+    pub unread: Vec<Text>,
     /// Whether it has endpoints.
     pub has_endpoints: bool,
     /// Whether it has none because the client's token may not read them.

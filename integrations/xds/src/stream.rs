@@ -320,6 +320,14 @@ impl Stream {
             self.version.raise(Some(datacenter), floor.max(*made_at));
         }
 
+        // The client may have got its endpoints from that datacenter before it connected, and then they are better than none.
+        if !resource.origin.has_endpoints && slot.may_be_held && slot.sent.is_none() {
+            let has_used = |name: &&Text| self.floor.of(Some(name)) > Index(0);
+            if let Some(name) = resource.origin.unread.iter().find(has_used) {
+                return Err(Lack::Other(format!("there is no path to the datacenter {name}")));
+            }
+        }
+
         if resource.origin.is_denied && !self.was_denied {
             self.was_denied = true;
             self.hub.on_denial(self.client.address, &slot.name);

@@ -6,7 +6,7 @@ use crate::resources::{Origin, Source};
 use crate::target::{Selector, Target};
 use catalog::acl::{Access, Resource};
 use catalog::query::{self, Resolved};
-use catalog::{Authorizer, Interest, NodeKey, ServiceKey, Watch};
+use catalog::{Authorizer, Interest, NodeKey, NotHeld, ServiceKey, Watch};
 use dns::{Endpoint, Undecided, ZoneName};
 use model::{Index, Tenant, Text};
 use rutter_core::{CatalogReader, Following};
@@ -175,7 +175,10 @@ impl Topics {
         Ok(())
     }
 
-    /// Tries the datacenters of a query's failover as DNS does, and passes over those that do not respond.
+    /// Tries the datacenters of a query's failover in the order that DNS uses.
+    ///
+    /// A datacenter whose servers do not respond comes last, with its last known instances. These may well still run,
+    /// while a client without any endpoints fails all its calls.
     fn fail_over(
         &self,
         query: &Resolved<'_>,
@@ -191,36 +194,70 @@ impl Topics {
         // A datacenter of the failover may also be one that has not joined yet.
         found.origin.fails_over = query.service.failover != model::Failover::default();
 
+        let mut candidates = Vec::new();
         for position in query.failover(&names) {
             let datacenter = (names[position] != own).then(|| Text::from(names[position]));
             let Ok(reader) = self.catalogs.reader(datacenter.as_deref()) else { continue };
-            found.watch(datacenter.as_ref(), watches_of(query));
-            if reader.following() == Following::Lost {
-                continue;
-            }
 
-            // A token that this datacenter does not know finds nothing there, and is no reason to end the stream.
-            let mut token = self.catalogs.token(caller);
-            token.present_at(reader.now());
-            reader.present(&token);
+            let is_lost = reader.following() == Following::Lost;
+            candidates.push(Candidate { datacenter, reader, is_lost });
+        }
+        // The sort is stable, so the order of the failover holds within both groups.
+        candidates.sort_by_key(|candidate| candidate.is_lost);
 
-            let view = reader.view();
-            let endpoints = self.dns.endpoints_of_query(
-                &view,
-                datacenter.as_deref(),
-                &query.elsewhere(&view),
-                &token,
-            );
-            found.endpoints = endpoints.map_err(|it| Lack::Rows(Arc::clone(&reader), it.0))?;
-            found.others.push((reader, view.index()));
+        let is_unknown = |name: &&Text| !names.iter().any(|known| name.eq_ignore_ascii_case(known));
+        let unknown = query.listed_datacenters().filter(is_unknown);
+        found.origin.unread = unknown.map(|name| name.to_ascii_lowercase().into()).collect();
 
+        for candidate in candidates {
+            self.try_datacenter(candidate, query, caller, found)?;
             if !found.endpoints.is_empty() {
-                found.origin.remote = datacenter.map(|name| (name, view.index()));
                 break;
             }
         }
         Ok(())
     }
+
+    /// Adds the result of a query in one datacenter of its failover to `found`.
+    fn try_datacenter(
+        &self,
+        candidate: Candidate,
+        query: &Resolved<'_>,
+        caller: &Caller,
+        found: &mut Found,
+    ) -> Result<(), Lack> {
+        let Candidate { datacenter, reader, is_lost } = candidate;
+        found.watch(datacenter.as_ref(), watches_of(query));
+
+        // A token that this datacenter does not know finds nothing there, and is no reason to end the stream.
+        let mut token = self.catalogs.token(caller);
+        token.present_at(reader.now());
+        reader.present(&token);
+
+        let view = reader.view();
+        let there = query.elsewhere(&view);
+        match self.dns.endpoints_of_query(&view, datacenter.as_deref(), &there, &token) {
+            Ok(endpoints) => found.endpoints = endpoints,
+            // Nobody could send these rows, so there is no point in waiting for them.
+            Err(_) if is_lost => found.origin.unread.extend(datacenter.clone()),
+            Err(NotHeld(rows)) => return Err(Lack::Rows(reader, rows)),
+        }
+
+        if !found.endpoints.is_empty() {
+            found.origin.remote = datacenter.map(|name| (name, view.index()));
+        }
+        found.others.push((reader, view.index()));
+        Ok(())
+    }
+}
+
+/// A datacenter of a query's failover.
+struct Candidate {
+    /// `None` for the local datacenter.
+    datacenter: Option<Text>,
+    reader: Arc<dyn CatalogReader>,
+    /// Whether none of its servers responds.
+    is_lost: bool,
 }
 
 /// What the result of a query depends on, apart from the query itself.

@@ -45,6 +45,47 @@ fn a_prepared_query_is_followed_into_another_datacenter_and_back() -> Result<()>
 }
 
 #[test]
+#[ignore = "full tier: slow"]
+fn a_failover_datacenter_that_cannot_be_read_empties_no_client() -> Result<()> {
+    let server = Launch::durable().args(&[XDS, "-serf-wan-port=0"]).start()?;
+    let wan = server.address_of("wan")?.to_string();
+    let far = Launch::durable()
+        .args(&["-datacenter=dc2", "-serf-wan-port=0", "-retry-join-wan", &wan])
+        .start()?;
+    register(&far, "web", 7, json!({}))?;
+    eventually("dc2", || server.client().get_json("/v1/catalog/nodes?dc=dc2"))?;
+
+    for (name, datacenter) in [("shop", "dc2"), ("cart", "dc2"), ("till", "dc9")] {
+        let service = json!({ "Service": "web", "Failover": { "Datacenters": [datacenter] } });
+        let query = json!({ "Name": name, "Service": service }).to_string();
+        server
+            .client()
+            .send_with("POST", "/v1/query", &[], query.as_bytes())?
+            .expect_status(200)?;
+    }
+
+    // This client has got its endpoints from a node that knows dc9.
+    let mut returning = Stream::open(server.address_of("xds")?, "returning", &[])?;
+    returning.version = "1;dc9=5".to_owned();
+    returning.follow(&["till.query.consul"])?;
+
+    let mut before = open(&server, "before", &["shop.query.consul"])?;
+    gets(&mut before, "shop.query.consul: 10.0.0.7:80")?;
+
+    far.kill()?;
+    eventually("the loss of dc2", || {
+        server.client().get("/v1/catalog/nodes?dc=dc2")?.expect_status(500)
+    })?;
+
+    // Nothing is cached for another name, so this shows what a look-up finds now.
+    let mut after = open(&server, "after", &["cart.query.consul"])?;
+    gets(&mut after, "cart.query.consul: 10.0.0.7:80")?;
+
+    ensure!(returning.end()? == Code::Unavailable);
+    Ok(())
+}
+
+#[test]
 fn a_name_of_cloud_map_is_followed_from_before_its_namespace_exists() -> Result<()> {
     let server = Launch::durable().args(&["-hcl=cloud_map { port = 0 }"]).start()?;
     let agent = Launch::client()

@@ -147,7 +147,7 @@ impl<'c> Namespace<'c> {
     }
 
     fn ready_endpoints(&self, name: &str) -> usize {
-        let own = self.slices.of(name).filter(|slice| self.template.marks.have_names_on(*slice));
+        let own = self.slices.of(name).filter(|slice| self.template.marks.are_on(*slice));
         let conditions =
             own.flat_map(|slice| &slice.endpoints).flat_map(|endpoint| &endpoint.conditions);
 
@@ -305,8 +305,7 @@ impl<'c> Namespace<'c> {
         // somebody has edited one of the two.
         let own = self.slices.of(name).filter(|slice| {
             let manager = slice.labels().get(MANAGER_LABEL);
-            self.template.marks.have_names_on(*slice)
-                || manager.is_some_and(|manager| manager == MANAGER)
+            self.template.marks.are_on(*slice) || manager.is_some_and(|manager| manager == MANAGER)
         });
         let plan = self.template.slices(&service, export, own.cloned().collect());
 
@@ -321,7 +320,7 @@ impl<'c> Namespace<'c> {
     }
 
     async fn delete_slices(&mut self, name: &str) -> Result<(), ApiError> {
-        let own = self.slices.of(name).filter(|slice| self.template.marks.have_names_on(*slice));
+        let own = self.slices.of(name).filter(|slice| self.template.marks.are_on(*slice));
 
         for slice in Vec::from_iter(own.cloned()) {
             self.slices.delete(&slice).await?;

@@ -66,16 +66,19 @@ impl Marks {
         ])
     }
 
-    /// Whether an object's labels name this sink and its datacenter, regardless of which rutter cluster wrote it.
-    pub fn have_names_on(&self, object: &impl ResourceExt) -> bool {
-        let labels = object.labels();
+    /// Whether an object's labels name this sink, and either its datacenter or its rutter cluster.
+    ///
+    /// The datacenter alone matches the objects of older versions and of a predecessor. The cluster alone matches an
+    /// object whose datacenter somebody has edited. Two datacenters are two clusters, so they never match each other.
+    pub fn are_on(&self, object: &impl ResourceExt) -> bool {
+        let has = |label: &str, value: &String| object.labels().get(label) == Some(value);
 
-        labels.get(SINK_LABEL) == Some(&self.sink)
-            && labels.get(DATACENTER_LABEL) == Some(&self.datacenter)
+        has(SINK_LABEL, &self.sink)
+            && (has(DATACENTER_LABEL, &self.datacenter) || has(CLUSTER_LABEL, &self.cluster))
     }
 
     pub fn author(&self, service: &Service) -> Author {
-        if !self.have_names_on(service) {
+        if !self.are_on(service) {
             return if crate::is_of_consul_k8s(service) {
                 Author::ConsulK8s
             } else {
@@ -131,5 +134,46 @@ fn label_value(name: &str) -> String {
         name.to_owned()
     } else {
         format!("{:016x}", algorithms::hash::fnv1(name.as_bytes()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    fn author(labels: &Value, spec: &Value) -> Author {
+        let service = json!({ "metadata": { "labels": labels }, "spec": spec });
+
+        Marks::new("out", "dc1", 1).author(&serde_json::from_value(service).unwrap())
+    }
+
+    #[test]
+    #[ignore = "full tier: the client of Kubernetes"]
+    fn the_datacenter_or_the_cluster_identifies_the_sink() {
+        for (sink, datacenter, cluster, expected) in [
+            ("out", "dc1", 1, Author::ThisSink),
+            ("out", "edited", 1, Author::ThisSink),
+            ("out", "dc1", 2, Author::OtherCluster(Claim::NotMade)),
+            ("out", "dc2", 2, Author::Stranger),
+            ("other", "dc1", 1, Author::Stranger),
+        ] {
+            let labels = json!(Marks::new(sink, datacenter, cluster).labels());
+
+            assert_eq!(author(&labels, &json!({})), expected, "{labels}");
+        }
+
+        let of_older_version = json!({ "rutter/sink": "out", "rutter/datacenter": "dc2" });
+        assert_eq!(author(&of_older_version, &json!({})), Author::Stranger);
+    }
+
+    #[test]
+    #[ignore = "full tier: the client of Kubernetes"]
+    fn an_ordinary_service_with_the_label_of_consul_k8s_is_a_strangers() {
+        let labels = json!({ "consul": "true" });
+        let alias = json!({ "type": "ExternalName", "externalName": "db.service.consul" });
+
+        assert_eq!(author(&labels, &json!({ "type": "ClusterIP" })), Author::Stranger);
+        assert_eq!(author(&labels, &alias), Author::ConsulK8s);
     }
 }

@@ -114,6 +114,7 @@ fn services_follow_the_catalog_without_a_loop_and_foreign_objects_stay() -> Resu
         "{now}"
     );
     serves(&server, "web", "10.1.0.1:8080 127.0.0.1:80 fd00::2:81")?;
+    a_partial_loss_is_not_held(&cluster, &server)?;
 
     (1..=150).try_for_each(|it| register(&server, "many", &format!("10.3.0.{it}"), 80))?;
     converge(&server)?;
@@ -133,7 +134,7 @@ fn services_follow_the_catalog_without_a_loop_and_foreign_objects_stay() -> Resu
     );
 
     server.client().deregister_from_catalog(r#"{"Node":"m1"}"#)?;
-    reports(&server, "sinks", &["endpoints are held", "Service many"])?;
+    reports(&server, "sinks", &["endpoints are held", "Service many: many instances"])?;
     ensure!(versions(&cluster)? == after);
     Cli::of(server.http).output(&["converge", "-timeout=2m"])?;
     ensure!(
@@ -142,6 +143,21 @@ fn services_follow_the_catalog_without_a_loop_and_foreign_objects_stay() -> Resu
         versions(&cluster)?
     );
     Ok(())
+}
+
+/// The service `web` loses twelve of its thirteen endpoints at once (decision 0054).
+fn a_partial_loss_is_not_held(cluster: &ControlPlane, server: &Server) -> Result<()> {
+    for number in 1..=12 {
+        let address = format!("10.4.0.{number}");
+        let instance = json!({ "ID": address, "Service": "web", "Address": address, "Port": 80 });
+        server.client().register_on_node("m2", "10.2.0.2", &instance)?;
+    }
+    converge(server)?;
+
+    // A hold would last longer than this timeout.
+    server.client().deregister_from_catalog(r#"{"Node":"m2"}"#)?;
+    Cli::of(server.http).output(&["converge", "-timeout=25s"])?;
+    has(cluster, "web", "fd00::2:81")
 }
 
 #[test]
@@ -226,6 +242,16 @@ fn a_service_keeps_its_address_and_port_over_edits_absence_and_a_new_cluster() -
     ] {
         cluster.patch(&web, &json!({ "spec": edit }))?;
         eventually("the repair", is_original)?;
+    }
+
+    for value in [Value::Null, json!("other")] {
+        cluster
+            .patch(&web, &json!({ "metadata": { "labels": { "rutter/datacenter": value } } }))?;
+        eventually("the repair of the label", || {
+            ensure!(cluster.get(&web)?["metadata"]["labels"]["rutter/datacenter"] == "dc1");
+            Ok(())
+        })?;
+        has(&cluster, "web", "10.2.0.1:80")?;
     }
 
     deregister(&first, "web-10.2.0.1")?;

@@ -14,6 +14,7 @@
 //!
 //! Decision 0026.
 
+use crate::acl::Stored;
 use crate::acl::templates::built_in_policies;
 use crate::format::{Contents, SnapshotError, read_renumbered, read_snapshot};
 use crate::state::{State, TableIndexes};
@@ -22,7 +23,7 @@ use crate::tables::history::History;
 use crate::{Rejection, View};
 use bytes::{Buf, Bytes};
 use flate2::bufread::DeflateDecoder;
-use model::acl::{Kind, Settings};
+use model::acl::{Kind, Object, Settings};
 use model::{Index, Owner, Tenant, Timestamp};
 use std::io::{self, BufRead, BufReader, Read};
 use std::sync::Arc;
@@ -162,13 +163,14 @@ impl View {
         self.state().restores.origin
     }
 
-    /// A kind of data that clients have written and that no agent or source would write again; `None` in a new cluster.
+    /// A kind of data that clients have written and that no server, agent or source would write again; `None` in a new cluster.
     pub fn data_of_clients(&self) -> Option<&'static str> {
         let state = self.state();
         let api = Owner::http();
         let is_registered = || state.instances.iter().any(|(_, row)| row.owner == api);
         let has_namespace = || state.cloud_map.namespaces.values().any(|it| !it.owner.is_source());
-        let policies = state.acl.of_kind(Tenant::DEFAULT, Kind::Policy).count();
+        let policies = state.acl.of_kind(Tenant::DEFAULT, Kind::Policy);
+        let policies = policies.filter(|row| !is_of_initial_token(row)).count();
         [
             (policies > built_in_policies().len(), "policies"),
             (!state.kv.is_empty(), "keys"),
@@ -183,6 +185,13 @@ impl View {
         .into_iter()
         .find_map(|(exists, kind)| exists.then_some(kind))
     }
+}
+
+/// Whether the servers have written a policy for `acl.initial_token`. They write it again after a restore.
+fn is_of_initial_token(row: &Stored) -> bool {
+    let Object::Policy(policy) = &row.claim else { return false };
+
+    row.owner == Owner::leader() && policy.name.as_str().starts_with("initial-")
 }
 
 impl State {

@@ -4,6 +4,8 @@ use crate::bytes::{load, save, table};
 use crate::golden::{check_bytes, of_format};
 use crate::logs::log;
 use crate::samples;
+use catalog::acl::Change;
+use catalog::acl::templates::built_in_policies;
 use catalog::format::{
     decode_entry, decode_outcome, encode_entry, encode_outcome, format_of, inspect_snapshot,
 };
@@ -13,8 +15,9 @@ use catalog::{
 };
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
+use model::acl::{Object, Policy};
 use model::authority::{Authority, Root};
-use model::{Index, KvKey, Tenant, Timestamp};
+use model::{Index, KvKey, Owner, Tenant, Timestamp};
 use std::io::Write;
 use uuid::Uuid;
 
@@ -224,5 +227,22 @@ fn the_entry_decides_which_roots_a_cluster_has_after_a_restore() {
 
         // The root of the new cluster must leave the list in time.
         assert_eq!(roots[0].listed_until.is_some(), expected == "nab");
+    }
+}
+
+#[test]
+fn a_cluster_with_only_the_policies_of_initial_tokens_is_new() {
+    for (name, owner, expected) in [
+        ("initial-dns", Owner::leader(), None),
+        ("initial-dns", Owner::http(), Some("policies")),
+        ("dns", Owner::leader(), Some("policies")),
+    ] {
+        let policy = Policy { id: Uuid::from_u128(77), name: name.into(), ..Policy::default() };
+        let changes = built_in_policies().into_iter().chain([policy]).map(|policy| {
+            let change = Change::Create(Object::Policy(policy), None);
+            Entry { owner: owner.clone(), ..entry(Command::Acl(Box::new(change))) }
+        });
+
+        assert_eq!(run(&View::default(), changes).0.data_of_clients(), expected, "{name}");
     }
 }

@@ -102,6 +102,18 @@ impl Application {
         node.until(name, |node| Exported::read(node, name))
     }
 
+    /// The ID of the root that signs the certificates of agents with `auto_encrypt`.
+    fn active_root(&self, node: &mut Node) -> Result<String> {
+        node.until("the active root", |_| {
+            let response = self.request_with(&self.token, "connect/ca/roots", &[])?;
+            let roots: Value = serde_json::from_str(&response)?;
+
+            let id = text(&roots["ActiveRootID"]);
+            ensure!(!id.is_empty(), "{roots}");
+            Ok(id.to_owned())
+        })
+    }
+
     /// Waits until the Service `db` leads to the machine, and checks that it is still the same object.
     fn reaches(&self, node: &mut Node, database: &Exported) -> Result<()> {
         let now = Exported::read(node, "db")?;
@@ -153,6 +165,7 @@ fn a_release_keeps_cluster_ips_through_a_lost_volume_an_upgrade_and_a_restore() 
             every_pod_is_scraped(node, &application)?;
             only_permitted_names_are_registered(node)?;
 
+            let root = application.active_root(node)?;
             let backup = replace_a_server(node)?;
             application.reaches(node, &database)?;
 
@@ -160,7 +173,7 @@ fn a_release_keeps_cluster_ips_through_a_lost_volume_an_upgrade_and_a_restore() 
             application.reaches(node, &database)?;
 
             dns_outlives_the_leader_and_an_agent(node)?;
-            restore_onto_new_volumes(node, &application, &backup)?;
+            restore_onto_new_volumes(node, &application, &backup, &root)?;
             application.reaches(node, &database)?;
 
             node.cluster.kubectl("delete secret -n rutter rutter-secrets")?;
@@ -336,16 +349,37 @@ fn dns_outlives_the_leader_and_an_agent(node: &mut Node) -> Result<()> {
     fails_with(node.probe(&agents[0], "readinessProbe"), "has not received the catalog")
 }
 
-fn restore_onto_new_volumes(node: &mut Node, application: &Application, file: &str) -> Result<()> {
+fn restore_onto_new_volumes(
+    node: &mut Node,
+    application: &Application,
+    file: &str,
+    old_root: &str,
+) -> Result<()> {
     SERVERS.iter().try_for_each(|name| node.lose_volume(name))?;
     node.roll_out()?;
 
-    // This Service shows that the sink has worked on the new catalog, which lacks the database.
-    application.export(node, "cache")?;
+    // The sink has worked on the new catalog, which lacks the database. A write would make the restore need `-force`.
+    node.until("the sink to wait for a restore", |node| {
+        let mut reports = String::new();
+        for server in SERVERS {
+            let target = format!("::{}:8501", node.address(server)?);
+            let flags = ["--connect-to", &target];
+            reports += &application.request_with(&application.token, "rutter/sinks", &flags)?;
+        }
+        contains(&reports, &["restore a backup"])
+    })?;
     fails_with(node.exec(SERVERS[0], "rutter kv get -stale colour"), "No key exists")?;
+    ensure!(application.active_root(node)? != old_root, "the new cluster has the old root");
 
-    let restore = format!("rutter snapshot restore -force {file}");
+    let restore = format!("rutter snapshot restore -secret-file=/etc/rutter/backup/secret {file}");
     node.until("the restore", |node| node.exec(SERVERS[0], &restore))?;
+    node.until("the old root", |_| {
+        contains(
+            &application.request_with(&application.token, "connect/ca/roots", &[])?,
+            &[old_root],
+        )
+    })?;
+    ensure!(application.active_root(node)? == old_root, "the old root is not the active one");
     node.until("the key", |node| node.exec(SERVERS[2], "rutter kv get colour"))?;
 
     // The source, the sink and both agents follow the restored catalog.

@@ -16,9 +16,9 @@ use nix::unistd::Pid;
 use std::ffi::OsStr;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::net::unix::pipe;
 use tokio::process::{Child, Command};
@@ -36,6 +36,9 @@ const END_LIMIT: Duration = guard::SWEEP_LIMIT.saturating_mul(2);
 
 /// The longest message of a guard.
 const MAX_MESSAGE: usize = 64;
+
+/// The most bytes that are read of each output of an [`Unguarded`] program.
+const MAX_OUTPUT: u64 = 1 << 20;
 
 /// A running program with its guard. Dropped, it ends.
 pub struct Guarded {
@@ -142,23 +145,56 @@ impl Group {
     }
 }
 
-/// A program without a guard, whose outputs the caller keeps apart. Its group is killed if it is dropped while it runs.
+/// A program without a guard, whose two outputs are kept apart. Its group is killed if it is dropped while it runs.
 pub struct Unguarded(Group);
 
 impl Unguarded {
-    /// Starts it.
+    /// Starts a program with an empty standard input, and a pipe for each output.
     pub fn start(command: &mut Command) -> io::Result<Unguarded> {
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+
         Group::start(command).map(Unguarded)
     }
 
-    /// Its process.
-    pub fn child(&mut self) -> &mut Child {
-        &mut self.0.0
+    /// Waits for the program's end, without a time limit. Each output is closed after its first MiB.
+    pub async fn output(mut self) -> io::Result<Output> {
+        let child = &mut self.0.0;
+        let (stdout, stderr) =
+            tokio::try_join!(read_limited(child.stdout.take()), read_limited(child.stderr.take()))?;
+
+        // This comes last, because the group can no longer be killed once its leader was waited for.
+        let status = child.wait().await?;
+
+        Ok(Output { status, stdout, stderr })
     }
 }
 
 impl Drop for Unguarded {
     fn drop(&mut self) {
         self.0.kill();
+    }
+}
+
+async fn read_limited(output: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    output.expect("both outputs are pipes").take(MAX_OUTPUT).read_to_end(&mut bytes).await?;
+
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_outputs_of_a_program_are_kept_apart_and_limited() {
+        let mut command = Command::new("sh");
+        command.args(["-c", "echo why >&2; head -c 2000000 /dev/zero 2> /dev/null; exit 3"]);
+
+        let output = Unguarded::start(&mut command).unwrap().output().await.unwrap();
+
+        assert_eq!(output.status.code(), Some(3));
+        assert_eq!(output.stdout.len() as u64, MAX_OUTPUT);
+        assert_eq!(output.stderr, b"why\n");
     }
 }

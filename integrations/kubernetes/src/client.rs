@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `kubeconfig` | reads the configuration as kubectl does |
 //! | `plugin` | runs a plug-in for credentials, and keeps its result |
+//! | `provider` | gets the token of an `auth-provider` |
 //! | `cluster` | sends the requests of all sources and sinks of one cluster |
 //! | `failure` | turns errors into text without secrets |
 
@@ -11,6 +12,7 @@ mod cluster;
 mod failure;
 mod kubeconfig;
 mod plugin;
+mod provider;
 #[cfg(test)]
 mod tests;
 

@@ -7,13 +7,9 @@
 use crate::ConfigError;
 use rutter_core::{Finding, Lookup, LookupError};
 use std::collections::BTreeMap;
-use std::process::Stdio;
 use std::sync::Arc;
-use tokio::io::{AsyncRead, AsyncReadExt};
 
-/// The most bytes that are read of each output of a program.
-const MAX_OUTPUT: u64 = 1 << 20;
-/// The most characters of its error output that are shown.
+/// The most characters of a program's error output that are shown.
 const MAX_SHOWN: usize = 400;
 
 /// The keys of an entry that are not empty.
@@ -131,23 +127,19 @@ fn of_program(command: &str) -> Result<Lookup, String> {
 /// The words that a program prints.
 async fn run(words: &[String]) -> anyhow::Result<Vec<String>> {
     let mut command = tokio::process::Command::new(&words[0]);
-    command.args(&words[1..]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut program = os::child::Unguarded::start(&mut command)?;
-    let child = program.child();
-    let (printed, errors) = tokio::try_join!(read(child.stdout.take()), read(child.stderr.take()))?;
-    let status = child.wait().await?;
+    command.args(&words[1..]);
+    let output = os::child::Unguarded::start(&mut command)?.output().await?;
+
+    let errors = String::from_utf8_lossy(&output.stderr);
     anyhow::ensure!(
-        status.success(),
-        "{status}: {}",
+        output.status.success(),
+        "{}: {}",
+        output.status,
         String::from_iter(errors.trim().chars().take(MAX_SHOWN))
     );
-    Ok(printed.split_whitespace().map(|it| it.trim_matches('"').to_owned()).collect())
-}
 
-async fn read(output: Option<impl AsyncRead + Unpin>) -> std::io::Result<String> {
-    let mut bytes = Vec::new();
-    output.expect("it is piped").take(MAX_OUTPUT).read_to_end(&mut bytes).await?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    let printed = String::from_utf8_lossy(&output.stdout);
+    Ok(printed.split_whitespace().map(|it| it.trim_matches('"').to_owned()).collect())
 }
 
 #[cfg(test)]

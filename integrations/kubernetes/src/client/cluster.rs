@@ -4,11 +4,13 @@
 
 use super::failure::{ApiError, MAX_RETRY_AFTER};
 use super::plugin::{PluginRun, RUN_LIMIT};
+use super::provider;
 use crate::connection::Connection;
 use algorithms::sync::lock;
 use http::header::{AUTHORIZATION, RETRY_AFTER};
 use http::{HeaderValue, Request, Response, StatusCode};
 use kube::client::{Body, ClientBuilder};
+use kube::config::ExecConfig;
 use kube::{Client, Config};
 use serde_json::json;
 use std::sync::Arc;
@@ -17,7 +19,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
 use tower::BoxError;
 use tower::util::MapRequestLayer;
-use tracing::debug;
+use tracing::{debug, warn};
 
 /// How long it may take to open a connection.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
@@ -25,6 +27,10 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 /// A new handle reuses the shared client if that is at most this old. The readers of all namespaces tend to fail and
 /// reconnect together, and one new client is enough for all of them.
 const FRESH: Duration = Duration::from_millis(400);
+
+/// A request waits at most this long for the end of a pause. It is below the time limits of all callers, which would
+/// otherwise report that the API server does not respond.
+const MAX_SILENT_WAIT: Duration = Duration::from_secs(3);
 
 /// Beyond this number of clusters, those without a handle are forgotten.
 const MAX_REMEMBERED: usize = 256;
@@ -44,6 +50,7 @@ struct State {
     plugin: Option<PluginRun>,
     /// No request is sent before this time.
     paused_until: Instant,
+    has_warned_of_clear_text: bool,
 }
 
 impl Cluster {
@@ -59,7 +66,13 @@ impl Cluster {
         }
 
         let now = Instant::now();
-        let state = State { client: None, connected: now, plugin: None, paused_until: now };
+        let state = State {
+            client: None,
+            connected: now,
+            plugin: None,
+            paused_until: now,
+            has_warned_of_clear_text: false,
+        };
         let cluster = Arc::new(Cluster {
             connection: connection.clone(),
             state: Arc::new(Mutex::new(state)),
@@ -78,10 +91,15 @@ impl Cluster {
         Ok(Client::new(service, shared.default_namespace()))
     }
 
-    /// Sends a request after any pause has ended, and records a new pause or a refusal of the credentials.
+    /// Sends a request, and records a new pause or a refusal of the credentials. It waits for the end of a short pause,
+    /// and fails at once during a long one.
     async fn send(self: Arc<Self>, request: Request<Body>) -> Result<Response<Body>, BoxError> {
         let paused_until = self.state.lock().await.paused_until;
-        if Instant::now() < paused_until {
+        let remaining = paused_until.saturating_duration_since(Instant::now());
+        if remaining > MAX_SILENT_WAIT {
+            return Err(ApiError::paused(remaining).into());
+        }
+        if !remaining.is_zero() {
             sleep_until(paused_until).await;
         }
 
@@ -128,19 +146,31 @@ impl State {
     async fn connect(&mut self, connection: Connection) -> Result<Client, ApiError> {
         let mut config = blocking(move || connection.config()).await?;
 
-        // As in kubectl, credentials in the file come before those of a plug-in.
+        // If a program for credentials fails, requests must report that instead of using the old credentials.
+        if config.auth_info.auth_provider.is_some() {
+            self.client = None;
+            provider::resolve(&mut config.auth_info).await?;
+        }
+
+        // As in kubectl, a token or password in the file comes before a plug-in.
         let user = &mut config.auth_info;
         let has_credentials =
             user.token.is_some() || user.token_file.is_some() || user.password.is_some();
-        let last_run = self.plugin.take();
-        if let Some(plugin) = user.exec.take()
-            && !has_credentials
-        {
-            // If the plug-in fails, requests must report that instead of using the old credentials.
-            self.client = None;
+        match user.exec.take() {
+            Some(plugin) if !has_credentials => {
+                self.client = None;
+                self.apply_plugin(&plugin, &mut config).await?;
+            }
+            _ => self.plugin = None,
+        }
 
-            let run = PluginRun::renew(last_run, &plugin).await;
-            self.plugin.insert(run).apply_to(user)?;
+        // kubectl sends no credentials over plain HTTP. Released versions of rutter do, and a proxy may need them.
+        if !self.has_warned_of_clear_text && exposes_credentials(&config) {
+            self.has_warned_of_clear_text = true;
+            warn!(
+                host = config.cluster_url.host(),
+                "credentials for Kubernetes are sent in clear text; use https:// or remove them"
+            );
         }
 
         let client = blocking(move || build(config)).await?;
@@ -149,6 +179,43 @@ impl State {
 
         Ok(client)
     }
+
+    /// Adds the credentials of a plug-in to the configuration.
+    ///
+    /// kubectl skips the plug-in of a user with a client certificate. Released versions of rutter run it, and its token
+    /// may be the only credential that works. So it runs, but such a user does not depend on its success.
+    async fn apply_plugin(
+        &mut self,
+        plugin: &ExecConfig,
+        config: &mut Config,
+    ) -> Result<(), ApiError> {
+        let user = &mut config.auth_info;
+        let has_certificate =
+            user.client_certificate.is_some() || user.client_certificate_data.is_some();
+
+        let renewed = PluginRun::renew(self.plugin.take(), plugin).await;
+        let run = self.plugin.insert(renewed);
+
+        match run.apply_to(user) {
+            Err(failure) if has_certificate => {
+                debug!(%failure, "client certificate is used without the plug-in");
+                run.postpone_retry();
+                Ok(())
+            }
+            applied => applied,
+        }
+    }
+}
+
+/// Whether requests carry a token or a password without TLS.
+pub(super) fn exposes_credentials(config: &Config) -> bool {
+    let user = &config.auth_info;
+    let has_secret = user.token.is_some()
+        || user.token_file.is_some()
+        || user.password.is_some()
+        || user.auth_provider.is_some();
+
+    has_secret && config.cluster_url.scheme_str() == Some("http")
 }
 
 /// Runs a step that reads files, or runs the command of an `auth-provider`.
@@ -185,8 +252,7 @@ fn build(mut config: Config) -> Result<Client, ApiError> {
     // We set the header ourselves. `kube` would cache a token file for a minute, and panics at a token that is not a
     // valid header value.
     let user = json!(config.auth_info);
-    let provider = &user["auth-provider"]["config"];
-    let token = user["token"].as_str().or(provider["id-token"].as_str());
+    let token = user["token"].as_str();
     let file = config.auth_info.token_file.take();
     let mut header = match (&file, token) {
         (Some(path), _) => bearer_in_file(path)?,

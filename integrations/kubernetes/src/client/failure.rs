@@ -32,6 +32,20 @@ impl ApiError {
         ApiError::new(format!("no response within {} s", limit.as_secs()))
     }
 
+    /// The error for a call that is not sent, because the API server has asked for a pause.
+    pub(super) fn paused(remaining: Duration) -> ApiError {
+        let text = format!(
+            "status 429: the API server has asked for a pause, which ends in {} s",
+            remaining.as_secs()
+        );
+
+        ApiError {
+            status: Some(StatusCode::TOO_MANY_REQUESTS.as_u16()),
+            retry_after: remaining,
+            ..ApiError::new(text)
+        }
+    }
+
     /// Whether the API server has responded with this status.
     pub fn has_status(&self, status: StatusCode) -> bool {
         self.status == Some(status.as_u16())

@@ -10,9 +10,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use kube::config::{AuthInfo, ExecConfig};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::process::Stdio;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 use tokio::time::{Instant, timeout};
 use tracing::debug;
@@ -26,8 +24,8 @@ const MIN_PAUSE: Duration = Duration::from_secs(5);
 /// A credential is replaced this long before it expires, so that it does not expire while a request is in flight.
 const MARGIN: Duration = Duration::from_secs(2);
 
-/// The most bytes that are read of each output.
-const MAX_OUTPUT: u64 = 1 << 20;
+/// How long a failed plug-in is left alone while a client certificate works in its place.
+const FALLBACK_PAUSE: Duration = Duration::from_secs(300);
 
 /// The last run of a plug-in.
 pub struct PluginRun {
@@ -93,6 +91,11 @@ impl PluginRun {
         }
     }
 
+    /// Delays the next run after a failure that requests do not suffer from. A refusal ends the delay.
+    pub fn postpone_retry(&mut self) {
+        self.expires = Some(self.ended + FALLBACK_PAUSE);
+    }
+
     /// Gives a user the credentials, as if the kubeconfig had them.
     pub fn apply_to(&self, user: &mut AuthInfo) -> Result<(), ApiError> {
         let credential = self.result.clone()?;
@@ -110,6 +113,14 @@ impl PluginRun {
 }
 
 impl Credential {
+    /// Whether it has a token, or a certificate with its key.
+    fn is_complete(&self) -> bool {
+        let is_given = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
+
+        is_given(&self.token)
+            || (is_given(&self.client_certificate_data) && is_given(&self.client_key_data))
+    }
+
     fn lifetime(&self) -> Option<Duration> {
         let left = self.expiration_timestamp?.duration_since(jiff::Timestamp::now());
 
@@ -120,28 +131,35 @@ impl Credential {
 async fn run(plugin: &ExecConfig) -> Result<Credential, ApiError> {
     let program = plugin.command.as_deref().ok_or_else(|| ApiError::new("it has no command"))?;
 
-    let mut running =
-        os::child::Unguarded::start(&mut command(program, plugin)).map_err(|error| {
-            let hint = plugin.install_hint.as_deref().unwrap_or("install it where rutter runs");
-            ApiError::new(format!("{program} cannot be started: {error}; {hint}"))
-        })?;
-
-    let child = running.child();
-    let ended =
-        tokio::try_join!(read(child.stdout.take()), read(child.stderr.take()), child.wait());
-    let (output, errors, status) = ended.map_err(|error| ApiError::of(&error))?;
-    if !status.success() {
-        return Err(ApiError::new(format!(
-            "{status}: {}",
-            String::from_utf8_lossy(&errors).trim()
-        )));
-    }
+    let hint = plugin.install_hint.as_deref();
+    let printed = standard_output(program, command(program, plugin), hint).await?;
 
     // The parser's error would quote the output, which has the secret.
-    match serde_saphyr::from_slice::<Output>(&output) {
-        Ok(output) => Ok(output.status),
+    match serde_saphyr::from_slice::<Output>(&printed) {
+        Ok(output) if output.status.is_complete() => Ok(output.status),
+        Ok(_) => Err(ApiError::new("its output has neither a token nor a certificate with a key")),
         Err(_) => Err(ApiError::new("its output is no ExecCredential with a valid status")),
     }
+}
+
+/// Runs a program that prints credentials. If it fails, the error quotes only its error output.
+pub async fn standard_output(
+    program: &str,
+    mut command: Command,
+    install_hint: Option<&str>,
+) -> Result<Vec<u8>, ApiError> {
+    let running = os::child::Unguarded::start(&mut command).map_err(|error| {
+        let hint = install_hint.unwrap_or("install it where rutter runs");
+        ApiError::new(format!("{program} cannot be started: {error}; {hint}"))
+    })?;
+
+    let output = running.output().await.map_err(|error| ApiError::of(&error))?;
+    if !output.status.success() {
+        let errors = String::from_utf8_lossy(&output.stderr);
+        return Err(ApiError::new(format!("{}: {}", output.status, errors.trim())));
+    }
+
+    Ok(output.stdout)
 }
 
 fn command(program: &str, plugin: &ExecConfig) -> Command {
@@ -159,17 +177,7 @@ fn command(program: &str, plugin: &ExecConfig) -> Command {
     command
         .args(plugin.args.iter().flatten())
         .envs(variables.filter_map(|variable| variable.get("name").zip(variable.get("value"))))
-        .env("KUBERNETES_EXEC_INFO", request.to_string())
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
+        .env("KUBERNETES_EXEC_INFO", request.to_string());
 
     command
-}
-
-async fn read(pipe: Option<impl AsyncRead + Unpin>) -> std::io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    pipe.expect("both outputs are pipes").take(MAX_OUTPUT).read_to_end(&mut bytes).await?;
-
-    Ok(bytes)
 }

@@ -159,6 +159,7 @@ fn unusual_kubeconfigs_work_or_get_their_cause() -> Result<()> {
             "users:\n- { name: unused, user: { auth-provider: { name: gcp, config: null } } }\n",
         ),
         clean.replace("client-key:", "token: '', client-certificate-data: '', client-key:"),
+        clean.replace("client-key:", "exec: { command: no-such-plug-in }, client-key:"),
         with_user(&format!("\n    token: |\n      {token}")),
     ];
     let failing = [

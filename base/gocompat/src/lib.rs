@@ -8,6 +8,7 @@
 //! parameter: an expression is parsed, compiled for the fields of a type of row, and evaluated for each row;
 //! `http/src/consul/filter.rs` has the tables of fields.
 
+pub mod api_errors;
 pub mod base64;
 pub mod duration;
 pub mod filter;

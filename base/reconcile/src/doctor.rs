@@ -4,6 +4,7 @@
 //! are in the HTTP API, which has both.
 
 mod merges;
+pub mod outputs;
 mod symptoms;
 
 pub use merges::{can_merge, merges};
@@ -18,9 +19,6 @@ use std::net::IpAddr;
 
 /// How long a new check may be without a result, besides its interval. Agents delay the first run at random.
 const FIRST_RESULT_MS: u64 = 60_000;
-
-/// The output of a TTL check whose last report had none, or that never had a report.
-const EXPIRED: &str = "TTL expired";
 
 /// Something that is wrong, or may be.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -245,7 +243,8 @@ fn checks(
                 format!("check {id:?} has had no result since it was registered, and is critical");
             Finding::new("check", text, "see that its agent runs it, or that its program reports")
                 .note_if(is_new(view, check, now))
-        } else if is_critical && check.output == EXPIRED {
+        } else if is_critical && check.output == outputs::TTL_EXPIRED {
+            // The comparison is exact on purpose: a longer output quotes a report, so the check has had one.
             if never_reported.is_none() {
                 never_reported = Some(always_critical(view, tenant)?);
             }

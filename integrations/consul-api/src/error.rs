@@ -3,7 +3,7 @@
 //! Clients match on these texts, so they are exactly Consul's where they are known.
 
 use catalog::Rejection;
-use gocompat::quote;
+use gocompat::{api_errors, quote};
 use http::StatusCode;
 use http::header::{HeaderValue, RETRY_AFTER};
 use net::http::BodyError;
@@ -75,7 +75,7 @@ fn status_and_text(problem: &Problem) -> (StatusCode, String) {
         Problem::Write(error @ WriteError::Busy) => {
             (StatusCode::SERVICE_UNAVAILABLE, error.to_string())
         }
-        Problem::NoPathToDatacenter => (FAILED, "No path to datacenter".to_owned()),
+        Problem::NoPathToDatacenter => (FAILED, api_errors::NO_PATH_TO_DATACENTER.to_owned()),
         Problem::Body(error) => body_error(error),
         Problem::Read(ReadError::NoLeader) | Problem::Write(WriteError::NoLeader) => {
             (FAILED, "No cluster leader".to_owned())
@@ -108,7 +108,7 @@ fn unverified(why: Unverified) -> (&'static str, &'static str) {
             "the token was never created, was deleted or has expired; send the SecretID of a token, not its AccessorID",
         ),
         Unverified::NotBootstrapped => (
-            "ACL system must be bootstrapped before making any requests that require authorization: ACL not found",
+            api_errors::NOT_BOOTSTRAPPED,
             "no token exists yet; run `rutter acl bootstrap` without one",
         ),
         Unverified::NoLeader => (
@@ -135,7 +135,8 @@ fn denied(right: &str, name: &str, denial: Option<&Denial>) -> String {
     };
     let reason = denial.and_then(|denial| denial.reason.as_deref());
     let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
-    format!("Permission denied: {token} lacks permission '{right}'{on}{reason}{hint}")
+    let permission = api_errors::quote_permission(right);
+    format!("Permission denied: {token} lacks permission {permission}{on}{reason}{hint}")
 }
 
 /// Formats several errors as Go's libraries do.

@@ -8,6 +8,7 @@
 
 use crate::time::Moment;
 use model::{Check, CheckDefinition, Folded, Status};
+use reconcile::doctor::outputs::TTL_EXPIRED;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -431,9 +432,9 @@ impl Watched {
     /// The output of a TTL check that expired.
     fn expired_text(&self) -> String {
         if self.reported.is_empty() {
-            return "TTL expired".to_owned();
+            return TTL_EXPIRED.to_owned();
         }
-        format!("TTL expired (last output before timeout follows): {}", self.reported)
+        format!("{TTL_EXPIRED} (last output before timeout follows): {}", self.reported)
     }
 }
 

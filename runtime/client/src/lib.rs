@@ -21,6 +21,7 @@ pub mod status;
 mod tls;
 mod transport;
 
+use gocompat::api_errors;
 pub use query::{Query, path};
 pub use response::Response;
 use response::ResponseStream;
@@ -433,10 +434,16 @@ impl ClientError {
         let ClientError::ErrorStatus { code, body } = self else { return None };
 
         match code {
-            403 if body.contains("'agent:read'") => Some(KnownCause::LacksAgentRead),
-            403 if body.contains("must be bootstrapped") => Some(KnownCause::NotBootstrapped),
-            _ if body.contains("No path to datacenter") => Some(KnownCause::NoPathToDatacenter),
-            403 if body.contains("'service:read'") => Some(KnownCause::LacksServiceRead),
+            403 if api_errors::lacks_permission(body, "agent:read") => {
+                Some(KnownCause::LacksAgentRead)
+            }
+            403 if api_errors::is_not_bootstrapped(body) => Some(KnownCause::NotBootstrapped),
+            _ if body.contains(api_errors::NO_PATH_TO_DATACENTER) => {
+                Some(KnownCause::NoPathToDatacenter)
+            }
+            403 if api_errors::lacks_permission(body, "service:read") => {
+                Some(KnownCause::LacksServiceRead)
+            }
             _ => None,
         }
     }

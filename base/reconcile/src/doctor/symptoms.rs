@@ -3,6 +3,7 @@
 //! The catalog has neither the definition of an agent's check nor a typed error. But the outputs are Go's texts, which
 //! clients rely on, so they are as stable as a field.
 
+use super::outputs;
 use model::{Check, Status};
 
 /// Why a probe fails.
@@ -23,8 +24,8 @@ pub enum Symptom {
 }
 
 const PHRASES: &[(&str, Symptom)] = &[
-    ("unsupported protocol scheme", Symptom::MalformedTarget),
-    ("no Host in request URL", Symptom::MalformedTarget),
+    (outputs::UNSUPPORTED_SCHEME, Symptom::MalformedTarget),
+    (outputs::NO_HOST, Symptom::MalformedTarget),
     ("missing port in address", Symptom::MalformedTarget),
     ("too many colons in address", Symptom::MalformedTarget),
     ("invalid port", Symptom::MalformedTarget),
@@ -45,10 +46,10 @@ impl Symptom {
         }
 
         // The body of the response follows, in which the program may report errors of its own.
-        if check.output.starts_with("HTTP ") {
+        if check.output.starts_with(outputs::RESPONSE_PREFIX) {
             return Some(Symptom::ErrorStatus);
         }
-        if check.output.starts_with("parse ") {
+        if check.output.starts_with(outputs::PARSE_ERROR_PREFIX) {
             return Some(Symptom::MalformedTarget);
         }
 

@@ -100,10 +100,13 @@ fn an_expired_check_is_reported_only_if_it_never_had_a_report() {
         rig.does(Command::PutCheck(Box::new(check_of(id, status, output))));
     };
     put("silent", "critical", "");
-    put("silent", "critical", EXPIRED);
+    put("silent", "critical", outputs::TTL_EXPIRED);
     put("ended", "critical", "");
     put("ended", "passing", "");
-    put("ended", "critical", EXPIRED);
+    put("ended", "critical", outputs::TTL_EXPIRED);
+    put("failing", "critical", "");
+    put("failing", "critical", "disk full");
+    put("failing", "critical", "TTL expired (last output before timeout follows): disk full");
     assert_eq!(found(&rig), ["Problem check"]);
 }
 

@@ -1,6 +1,7 @@
 //! Policies, roles and global tokens are changed in the primary datacenter, from which the others copy them.
 
 use catalog::Watch;
+use gocompat::api_errors::NO_PATH_TO_DATACENTER;
 use model::Tenant;
 use model::acl::{Key, Kind, Object};
 use rutter_http::call::Call;
@@ -21,7 +22,7 @@ pub async fn go(call: &mut Call) -> Result<(), Problem> {
     }
     call.move_to(&primary).await.map_err(|problem| match problem {
         Problem::NoPathToDatacenter => Problem::Invalid(format!(
-            "No path to datacenter: this is changed in the primary datacenter {primary}, which is not joined; nothing was changed"
+            "{NO_PATH_TO_DATACENTER}: this is changed in the primary datacenter {primary}, which is not joined; nothing was changed"
         )),
         other => other,
     })

@@ -18,6 +18,7 @@ use http::StatusCode;
 use http_body_util::BodyExt;
 use model::{CheckDefinition, Status};
 use net::redirect::MAX_REDIRECTS;
+use reconcile::doctor::outputs::RESPONSE_PREFIX;
 use request::{Request, operation, redacted};
 use rutter_core::BoxFuture;
 use std::sync::Arc;
@@ -100,7 +101,7 @@ async fn observe(
         _ => Status::Critical,
     };
     let output = format!(
-        "HTTP {} {}: {} Output: {}",
+        "{RESPONSE_PREFIX}{} {}: {} Output: {}",
         method(definition),
         definition.http,
         response.status_line(),

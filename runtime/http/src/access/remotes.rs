@@ -2,6 +2,7 @@
 
 use crate::call::Call;
 use crate::problem::Problem;
+use gocompat::api_errors::NO_PATH_TO_DATACENTER;
 use rutter_core::{Consistency, Following, RemoteDatacenter};
 use std::sync::Arc;
 
@@ -48,7 +49,7 @@ impl Call {
         }
         let name = &remote.name;
         Err(Problem::Invalid(format!(
-            "No path to datacenter: no server of {name} responds, and nothing was changed there; ?stale reads what is last known"
+            "{NO_PATH_TO_DATACENTER}: no server of {name} responds, and nothing was changed there; ?stale reads what is last known"
         )))
     }
 

@@ -13,6 +13,7 @@ use http::header::{
 use http::{Method, StatusCode, response};
 use model::CheckDefinition;
 use net::redirect;
+use reconcile::doctor::outputs::{NO_HOST, PARSE_ERROR_PREFIX, UNSUPPORTED_SCHEME};
 use url::Url;
 
 /// Headers that a definition cannot set.
@@ -152,11 +153,11 @@ fn parse(text: &str, operation: String) -> Result<Url, String> {
     let failed = |why: &str| format!("{operation} {}: {why}", gocompat::quote(text));
     let url = Url::parse(text).map_err(|error| match error {
         url::ParseError::RelativeUrlWithoutBase if text.starts_with(':') => {
-            format!("parse {}: missing protocol scheme", gocompat::quote(text))
+            format!("{PARSE_ERROR_PREFIX}{}: missing protocol scheme", gocompat::quote(text))
         }
-        url::ParseError::RelativeUrlWithoutBase => failed("unsupported protocol scheme \"\""),
-        url::ParseError::EmptyHost => failed("http: no Host in request URL"),
-        error => format!("parse {}: {error}", gocompat::quote(text)),
+        url::ParseError::RelativeUrlWithoutBase => failed(&format!("{UNSUPPORTED_SCHEME} \"\"")),
+        url::ParseError::EmptyHost => failed(&format!("http: {NO_HOST}")),
+        error => format!("{PARSE_ERROR_PREFIX}{}: {error}", gocompat::quote(text)),
     })?;
     require_http(&url).map_err(|why| failed(&why))?;
     Ok(url)
@@ -165,7 +166,7 @@ fn parse(text: &str, operation: String) -> Result<Url, String> {
 fn require_http(url: &Url) -> Result<(), String> {
     match url.scheme() {
         "http" | "https" => Ok(()),
-        other => Err(format!("unsupported protocol scheme {}", gocompat::quote(other))),
+        other => Err(format!("{UNSUPPORTED_SCHEME} {}", gocompat::quote(other))),
     }
 }
 

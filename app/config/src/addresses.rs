@@ -110,11 +110,18 @@ pub(super) fn given(text: &Option<String>) -> Option<&str> {
     text.as_deref().filter(|text| !text.trim().is_empty())
 }
 
+/// The setting from which the addresses for HTTPS come is not valid. The message names the setting.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidHttpsAddresses(String);
+
 /// The addresses for HTTPS. Earlier versions accepted any value, so it is not read while the port is off.
-pub(super) fn https_addresses(raw: &Raw) -> anyhow::Result<Vec<IpAddr>> {
+pub(super) fn https_addresses(raw: &Raw) -> Result<Vec<IpAddr>, InvalidHttpsAddresses> {
     let is_on = raw.ports.https.is_some_and(|port| port >= 0);
-    match given(&raw.addresses.https) {
+    let addresses = match given(&raw.addresses.https) {
         Some(own) if is_on => ip_list("addresses.https", own),
         _ => for_clients(raw),
-    }
+    };
+
+    addresses.map_err(|error| InvalidHttpsAddresses(format!("{error:#}")))
 }

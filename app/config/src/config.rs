@@ -1,5 +1,6 @@
 //! The resolved settings of an agent: defaults are filled in, and all texts are parsed.
 
+use crate::addresses::InvalidHttpsAddresses;
 use crate::http_api::HttpConfig;
 use crate::log::LogTo;
 use crate::members::Members;
@@ -49,7 +50,7 @@ pub struct Config {
     /// The addresses for HTTP.
     pub http: Vec<IpAddr>,
     /// The addresses for HTTPS, or what is wrong with them.
-    pub https: Result<Vec<IpAddr>, String>,
+    pub https: Result<Vec<IpAddr>, InvalidHttpsAddresses>,
     /// The addresses for DNS.
     pub dns_addresses: Vec<IpAddr>,
     /// The data directory; `None` keeps all data in memory.

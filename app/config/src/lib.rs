@@ -48,6 +48,7 @@ mod wan;
 pub mod watches;
 
 pub use acl::AccessControl;
+pub use addresses::InvalidHttpsAddresses;
 pub use blocks::Own;
 pub use config::Config;
 pub use format::{Format, UnknownFormat};

@@ -108,7 +108,7 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
         connect: crate::connect::Connect::by_default(dev),
         tls: crate::tls::TlsConfig::default(),
         secured: crate::steps::Steps::default(),
-        https: crate::addresses::https_addresses(&raw).map_err(|error| format!("{error:#}")),
+        https: crate::addresses::https_addresses(&raw),
         warnings: warnings(&raw, &name, dev),
         errors: members::errors(&raw, &members),
         telemetry: Default::default(),

@@ -37,14 +37,13 @@ impl Sockets {
     /// Binds all addresses of the configuration.
     pub fn bind(config: &Config) -> anyhow::Result<Sockets> {
         let http = listen(&config.http, config.ports.http).context("HTTP (-http-port, -client)")?;
-        let https = config
-            .ports
-            .https
-            .map(|_| config.https.clone())
-            .transpose()
-            .map_err(anyhow::Error::msg)?;
-        let https = listen(&https.unwrap_or_default(), config.ports.https)
-            .context("HTTPS (-https-port, -client)")?;
+        let https_addresses = match config.ports.https {
+            Some(_) => config.https.clone()?,
+            // Invalid addresses must not stop an agent that does not use them.
+            None => Vec::new(),
+        };
+        let https =
+            listen(&https_addresses, config.ports.https).context("HTTPS (-https-port, -client)")?;
         let dns_tls = listen(&config.dns_addresses, config.ports.dns_tls)
             .context("DNS over TLS (ports.dns_tls)")?;
         let dns = dns::bind(&addresses(&config.dns_addresses, config.ports.dns), &config.dns)

@@ -95,7 +95,7 @@ impl Hosts {
     }
 
     /// Notes the result of a lookup; returns whether the addresses changed.
-    pub fn found(
+    pub(crate) fn found(
         &mut self,
         name: &Text,
         result: Result<Vec<IpAddr>, String>,

@@ -188,7 +188,7 @@ impl Explainer<'_, '_> {
         let mut explained = 0;
         let seen = offers.into_iter().filter(|offer| may_read(input, offer));
         let judged = seen.map(|offer| JudgedInstance {
-            dns: dns_outcomes.as_mut().map(|outcomes| outcomes.take(&offer)),
+            dns: dns_outcomes.as_mut().map(|outcomes| outcomes.remove(&offer)),
             http: http.as_ref().map(|judge| {
                 let mut causes = judge.causes(offer.instance);
                 causes.settle(&mut explained);

@@ -21,6 +21,6 @@ pub enum NoticeKind {
     /// It advertises a loopback address to another machine.
     Loopback,
     /// It was rejected, because [`MEMBERS_MAX`](crate::MEMBERS_MAX) members are alive. It is the latest such node; its name
-    /// is empty if only news about it has arrived.
+    /// is empty if only changes about it have arrived.
     NoRoom,
 }

@@ -76,13 +76,13 @@ pub struct Timing {
     pub probe_period: Duration,
     /// How long a probe waits for the response before other members probe too; less than `probe_period`.
     pub probe_timeout: Duration,
-    /// How often news is sent to other members.
+    /// How often changes are sent to other members.
     pub gossip_period: Duration,
-    /// How many members get the news each time.
+    /// How many members get the changes each time.
     pub gossip_members: usize,
     /// How many probe periods a suspected member has to respond, in a datacenter of up to 10 nodes; more with more.
     pub suspicion_multiplier: u32,
-    /// How often a node repeats news, in a datacenter of up to 9 nodes; more with more.
+    /// How often a node repeats a change, in a datacenter of up to 9 nodes; more with more.
     pub retransmit_multiplier: u32,
     /// How often the full state is exchanged with a member.
     pub exchange_period: Duration,

@@ -11,7 +11,7 @@
 //! | `suspicion`, `health` | Lifeguard: a slow node gives others more time, and needs agreement |
 //! | `clock` | time in which this process did not run does not count |
 //! | `names` | the decision between two nodes of the same name |
-//! | `events` | events, repeated like other news and part of the full state |
+//! | `events` | events, repeated like other changes and part of the full state |
 //! | `probes` | network coordinates, from the delays of probes |
 //! | `fallback` | the probe over TCP |
 //! | `window` | datagrams that were received before are dropped |
@@ -265,7 +265,7 @@ impl Protocol {
         result.map(|()| Acknowledgement::of(datagram.payload, coordinate))
     }
 
-    /// Sends foca's message, if any, with the first records and as much news as fits.
+    /// Sends foca's message, if any, with the first records and as many changes as fit.
     fn send(&mut self, to: Identity, payload: &[u8], records: Vec<Vec<u8>>) {
         let datagram = self.datagram(to, payload, records);
         self.outputs.extend(datagram.map(|datagram| Output::Send { to: to.address, datagram }));
@@ -305,7 +305,7 @@ impl Protocol {
         Datagram { sender, number: self.number, records, payload }.encode()
     }
 
-    /// How often news is sent before all have it with high probability (memberlist's `retransmitLimit`).
+    /// How often a change is sent before all have it with high probability (memberlist's `retransmitLimit`).
     fn repetitions(&self) -> u32 {
         repetitions(&self.timing, self.peers.living() + 1)
     }

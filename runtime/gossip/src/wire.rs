@@ -51,7 +51,7 @@ pub(crate) struct Datagram<'a> {
     pub(crate) sender: Identity,
     /// Rises with each datagram of this sender.
     pub(crate) number: u64,
-    /// News about members.
+    /// Changes about members.
     pub(crate) records: Vec<&'a [u8]>,
     /// The message for foca; may be empty.
     pub(crate) payload: &'a [u8],

@@ -19,10 +19,10 @@ use tokio::sync::Notify;
 /// | `/slow` | echoes; notifies `began` before it reads the body |
 /// | `/large`, `/shared` | a large body; on `/shared` always the same one |
 /// | `/pieces` | a large body in chunks |
-/// | `/news` | waits until `news` is notified, and counts in `polls` how often it is polled |
+/// | `/news` | waits until `changed` is notified, and counts in `polls` how often it is polled |
 struct Echo {
     ending: CancellationToken,
-    news: Arc<Notify>,
+    changed: Arc<Notify>,
     keep: usize,
     blocked: Arc<AtomicUsize>,
     began: Arc<Notify>,
@@ -55,7 +55,7 @@ impl Service for Echo {
         let keep = self.keep;
         let blocked = Arc::clone(&self.blocked);
         let began = Arc::clone(&self.began);
-        let news = Arc::clone(&self.news);
+        let changed = Arc::clone(&self.changed);
         let large = self.large.clone();
         let polls = Arc::clone(&self.polls);
         Box::pin(async move {
@@ -63,7 +63,7 @@ impl Service for Echo {
                 blocked.fetch_add(1, Ordering::SeqCst);
                 let _guard = Blocked(blocked);
                 if request.head.uri.query() == Some("now") {
-                    return news_of(&request.head.uri);
+                    return text_with_uri(&request.head.uri);
                 }
                 request.waits();
                 began.notify_one();
@@ -73,10 +73,10 @@ impl Service for Echo {
                 });
                 tokio::select! {
                     () = looked => {}
-                    () = news.notified() => {}
+                    () = changed.notified() => {}
                     () = ending.cancelled() => {}
                 }
-                return news_of(&request.head.uri);
+                return text_with_uri(&request.head.uri);
             }
             if request.head.uri.path() == "/wait" {
                 blocked.fetch_add(1, Ordering::SeqCst);
@@ -115,12 +115,12 @@ impl Service for Echo {
 }
 
 /// A text with the URL, in chunks if the query string has `pieces`.
-fn news_of(uri: &http::Uri) -> Response {
-    let news = format!("news of {uri}");
+fn text_with_uri(uri: &http::Uri) -> Response {
+    let body = format!("news of {uri}");
     match uri.query().is_some_and(|query| query.contains("pieces")) {
-        false => text(200, news.into()),
+        false => text(200, body.into()),
         true => {
-            let words = news.split_inclusive(' ').map(|word| word.to_owned().into());
+            let words = body.split_inclusive(' ').map(|word| word.to_owned().into());
             Response::new(Body::chunks(Chunks { left: words.collect(), made: Arc::default() }))
         }
     }
@@ -153,7 +153,7 @@ struct Running {
     traffic: Traffic,
     blocked: Arc<AtomicUsize>,
     began: Arc<Notify>,
-    news: Arc<Notify>,
+    changed: Arc<Notify>,
     polls: Arc<AtomicUsize>,
 }
 
@@ -165,12 +165,12 @@ fn start_with(limits: Limits, keep: usize, tls: Option<crate::tls::Tls>) -> Runn
     let listener = crate::listen(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let blocked = Arc::default();
     let began = Arc::default();
-    let news = Arc::<Notify>::default();
+    let changed = Arc::<Notify>::default();
     let ending = CancellationToken::new();
     let polls = Arc::default();
     let echo = Echo {
         ending: ending.clone(),
-        news: Arc::clone(&news),
+        changed: Arc::clone(&changed),
         keep,
         blocked: Arc::clone(&blocked),
         began: Arc::clone(&began),
@@ -180,7 +180,7 @@ fn start_with(limits: Limits, keep: usize, tls: Option<crate::tls::Tls>) -> Runn
     };
     let traffic = Traffic::default();
     let server = serve(vec![(listener, Arc::new(echo))], limits, traffic.clone(), ending).unwrap();
-    Running { server, traffic, blocked, began, news, polls }
+    Running { server, traffic, blocked, began, changed, polls }
 }
 
 async fn connect(running: &Running) -> TcpStream {
@@ -225,7 +225,7 @@ async fn quotes_are_accepted_in_a_query_and_stay_in_a_body() {
     let running = start(Limits::default(), 100);
     let line = "GET /news?pieces&a=\"<b>\" HTTP/1.0\r\n\r\n";
 
-    running.news.notify_one();
+    running.changed.notify_one();
     let answer = send(&mut connect(&running).await, line).await;
     assert!(answer.ends_with("news of /news?pieces&a=%22%3Cb%3E%22"), "{answer}");
 
@@ -484,7 +484,7 @@ async fn a_waiting_request_is_not_polled_while_nothing_happens() {
     tokio::time::resume();
     let polls = running.polls.load(Ordering::SeqCst);
     assert!((1..10).contains(&polls), "{polls}");
-    running.news.notify_one();
+    running.changed.notify_one();
     assert!(send(&mut client, "").await.ends_with("news of /news"));
 }
 
@@ -618,7 +618,7 @@ async fn a_waiting_request_gets_a_response_in_its_own_format() {
         let sending = send(&mut client, request);
         let notifying = async {
             blocked(&running, 1).await;
-            running.news.notify_one();
+            running.changed.notify_one();
         };
         let (answer, ()) = tokio::join!(sending, notifying);
         assert!(answer.starts_with(status) && answer.ends_with(end), "{request}: {answer}");
@@ -626,14 +626,14 @@ async fn a_waiting_request_gets_a_response_in_its_own_format() {
     }
 }
 
-/// The responses to these bytes. Notifies `news` whenever a request waits for it.
+/// The responses to these bytes. Notifies `changed` whenever a request waits for it.
 async fn conversation(requests: &str) -> Vec<String> {
     let running = start(Limits::default(), 100);
     let mut client = connect(&running).await;
     let notifying = async {
         loop {
             running.began.notified().await;
-            running.news.notify_one();
+            running.changed.notify_one();
         }
     };
     let received = tokio::select! {
@@ -672,13 +672,13 @@ async fn a_request_that_waited_gets_the_same_response_as_one_that_did_not() {
 async fn requests_behind_a_waiting_one_are_answered_after_it() {
     let running = start(Limits::default(), 100);
     let mut client = connect(&running).await;
-    let news = "GET /news HTTP/1.1\r\n\r\n";
+    let waiting = "GET /news HTTP/1.1\r\n\r\n";
     let early = put("1234").replace("Connection: close\r\n", "");
-    client.write_all(format!("{news}{early}{news}").as_bytes()).await.unwrap();
+    client.write_all(format!("{waiting}{early}{waiting}").as_bytes()).await.unwrap();
     let notifying = async {
         for _ in 0..2 {
             running.began.notified().await;
-            running.news.notify_one();
+            running.changed.notify_one();
         }
     };
     let late = put("5678");
@@ -704,7 +704,7 @@ async fn many_requests_behind_two_waiting_ones_are_all_answered() {
     let notifying = async {
         for _ in 0..2 {
             running.began.notified().await;
-            running.news.notify_one();
+            running.changed.notify_one();
         }
     };
     let reading = async {

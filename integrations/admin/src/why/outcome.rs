@@ -136,7 +136,7 @@ impl DnsOutcomes {
     }
 
     /// Removes and returns the outcome of an instance. An instance that is not in the response is not served.
-    pub fn take(&mut self, offer: &Offer<'_>) -> Outcome {
+    pub fn remove(&mut self, offer: &Offer<'_>) -> Outcome {
         let row = offer.instance;
         if let Some(causes) = self.instances.remove(&(row.node.fold(), row.id.fold())) {
             return Outcome::Causes(causes);

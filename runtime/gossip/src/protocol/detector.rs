@@ -67,7 +67,7 @@ impl Protocol {
         *dst == self.identity() || is_earlier && *message != Message::TurnUndead
     }
 
-    /// A member that was cut off has declared all others failed, and that is the first news it sends. They get the time to
+    /// A member that was cut off has declared all others failed, and that is the first change it sends. They get the time to
     /// refute it, as with any suspicion.
     fn doubt_failures(&self, sender: Identity, claims: &mut [Claim]) {
         let has_returned = |it: &Peer| it.has_failed() || self.clock.now() < it.absence().doubted;
@@ -120,7 +120,7 @@ impl Protocol {
     /// Takes back the failure of this run of a member, which is final for foca unless it forgets the member.
     pub(super) fn revive(&mut self, claim: Claim) {
         self.remove_from_foca(claim.run);
-        // As news, it replaces the failure that foca has yet to send.
+        // As a change, it replaces the failure that foca has yet to send.
         self.submit(claim, true);
         self.read_back(claim.run.id);
         self.follow_foca();
@@ -293,7 +293,7 @@ pub(super) fn configuration(timing: &Timing, members: usize) -> foca::Config {
         notify_down_members: true,
         periodic_announce: None,
         periodic_announce_to_down_members: None,
-        // `Protocol::gossip` does it, when there is news.
+        // `Protocol::gossip` does it, when there are changes.
         periodic_gossip: None,
     }
 }

@@ -114,7 +114,7 @@ impl Protocol {
         std::mem::take(&mut self.events.inbox).into()
     }
 
-    /// Learns an event of another node. News is repeated to others; what an exchange of the state has is not.
+    /// Learns an event of another node. A gossiped event is repeated to others; one from an exchange of the state is not.
     pub(super) fn learn_event(&mut self, event: Event, age: Duration, should_broadcast: bool) {
         let events = &mut self.events;
         let now = self.clock.last_real();

@@ -34,7 +34,7 @@ pub(crate) struct Merge<'a> {
     admitted_by: u64,
     is_alone: bool,
     is_sender_alone: bool,
-    /// Whether this node knew far fewer members, so that what it learns is news to no other.
+    /// Whether this node knew far fewer members, so that what it learns is new to no other.
     was_behind: bool,
     /// If the state is an excerpt, how many living members the sender knows.
     excerpt_of: Option<usize>,

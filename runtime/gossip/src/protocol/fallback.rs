@@ -1,7 +1,7 @@
 //! The probe over TCP, for a member that does not respond over UDP in time.
 //!
 //! It is the same datagram, sent through a connection at the time of the indirect probe. So its acknowledgement prevents
-//! the suspicion, and news travels both ways with it. A member that responds only there is probed over UDP a few more
+//! the suspicion, and changes travel both ways with it. A member that responds only there is probed over UDP a few more
 //! times, and then reported.
 //!
 //! Source: memberlist, `probeNode`, the fallback to TCP.

@@ -1,4 +1,4 @@
-//! News about members: who publishes what, who is alive, who is suspected, who has left.
+//! Changes about members: who publishes what, who is alive, who is suspected, who has left.
 
 use super::members::Report;
 use super::timers::Timer;
@@ -7,10 +7,10 @@ use crate::wire::{Claim, Identity, Profile, Record};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long news about a node is kept that no member has confirmed to exist.
+/// How long changes are kept about a node that no member has confirmed to exist.
 const UNCONFIRMED_TIME: Duration = Duration::from_secs(60);
 
-/// For how many periods of gossip a member that has returned from a failure may still repeat news from that time.
+/// For how many periods of gossip a member that has returned from a failure may still repeat changes from that time.
 const RETURN_PERIODS: u32 = 100;
 
 /// In a large datacenter, for how many periods before its time limit all nodes notify a suspected member.
@@ -90,7 +90,7 @@ impl Protocol {
             return;
         }
         let joined = if peer.is_up() && known.is_none() { peer.run() } else { None };
-        // Each restart makes a new version. Thousands of them would displace other news for minutes.
+        // Each restart makes a new version. Thousands of them would displace other changes for minutes.
         let is_repeated = is_large && known.is_some_and(|known| known.has_content_of(&profile));
         if should_broadcast && !is_repeated {
             self.queue.push(Topic::Profile(id), Record::Profile(profile.clone()).encode());
@@ -132,7 +132,7 @@ impl Protocol {
             self.queue.push(Topic::Departure(id), record.encode());
         }
         match run {
-            // Others conclude the same from the departure; foca's news alone would mean a failure.
+            // Others conclude the same from the departure; foca's update alone would mean a failure.
             Some(run) if was_up => self.apply(Claim::down(run), false),
             Some(run) => self.outputs.extend(self.report(run, Report::Left)),
             None => {}
@@ -259,10 +259,10 @@ impl Protocol {
         }
     }
 
-    /// Each node that notifies this one of a suspicion gets a response, so no refutation has to outrun other news.
+    /// Each node that notifies this one of a suspicion gets a response, so no refutation has to outrun other changes.
     fn send_own_claim(&mut self, to: Identity) {
         let member = Claim::alive(self.identity(), self.incarnation);
-        // Without other news: two nodes that suspect each other would respond to each other's responses.
+        // Without other changes: two nodes that suspect each other would respond to each other's responses.
         let records = [Record::Receiver(to.id), Record::Member { member, down_s: 0 }];
         let datagram = self.numbered(&[], &records.map(|record| record.encode()));
         self.outputs.push(Output::Send { to: to.address, datagram });

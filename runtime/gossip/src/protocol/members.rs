@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The generation and the version of a member that is only known from the last run. All news about it is newer.
+/// The generation and the version of a member that is only known from the last run. Every change about it is newer.
 pub(super) const RECALLED: u64 = 0;
 
 /// For how long after the last node without room the limit is reported. Such a node tries again every 30 s by default.
@@ -88,7 +88,7 @@ impl Protocol {
         names.iter().filter_map(|name| Some(self.listed(name)?.member())).collect()
     }
 
-    /// Shows a member of the last run as failed, until there is news about it. Other nodes do not learn this.
+    /// Shows a member of the last run as failed, until a change about it arrives. Other nodes do not learn this.
     pub(crate) fn recall(&mut self, Member { name, id, address, tags, .. }: Member) {
         if self.peer(id).is_none_or(|peer| peer.run().is_some()) {
             return;

@@ -20,7 +20,7 @@ pub(super) struct Peer {
     is_ipv4: bool,
     port: u16,
     incarnation: u16,
-    /// `None` while only other news about it has arrived.
+    /// `None` while only other changes about it have arrived.
     state: Option<State>,
     changed_ns: u64,
     pub(super) profile: Option<Arc<Profile>>,

@@ -59,7 +59,7 @@ impl Protocol {
             }
             Message::Ack(_) => {
                 let own = self.vivaldi.as_ref().map(|it| Record::Coordinate(it.own).encode());
-                // News about members may have filled the datagram.
+                // Changes about members may have filled the datagram.
                 let fits =
                     |own: &Vec<u8>| payload.len() + SUSPICION_LENGTH + 2 + own.len() <= BODY_MAX;
                 records.extend(own.filter(fits));

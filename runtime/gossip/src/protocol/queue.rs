@@ -1,4 +1,4 @@
-//! News that is still to be repeated to other members, in the free room of datagrams.
+//! Changes that are still to be repeated to other members, in the free room of datagrams.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -30,13 +30,13 @@ const CATCH_UP_TIME: Duration = Duration::from_secs(8);
 /// The same as [`MEMBER_PAUSE`] for an exchange because a profile is missing.
 const NAMELESS_PAUSE: Duration = Duration::from_millis(4);
 
-/// With so many claims, foca leaves little room in its datagrams, and other news gets its own.
+/// With so many claims, foca leaves little room in its datagrams, and other changes get their own.
 const CROWDING_CLAIMS: usize = 24;
 
 /// How many members are queried for their profiles at a time.
 const QUERIED_MAX: usize = 32;
 
-/// How soon after news about members it is checked whether profiles are missing or names clash, and how often while they
+/// How soon after a change about members it is checked whether profiles are missing or names clash, and how often while they
 /// do.
 const CARE_PERIOD: Duration = Duration::from_secs(1);
 
@@ -47,7 +47,7 @@ const RETURN_PERIOD: Duration = Duration::from_secs(1);
 pub(super) enum Timer {
     /// foca's own.
     Foca(foca::Timer<Identity>),
-    /// Send news.
+    /// Send changes.
     Gossip,
     /// Exchange the full state with any member.
     Exchange,
@@ -79,7 +79,7 @@ pub(super) struct Timers {
     is_gossiping: bool,
     /// The key of [`Timer::Care`], if it is set.
     care: Option<(Time, u64)>,
-    /// Whether there was news about members for which [`Timer::Care`] is not set yet.
+    /// Whether there were changes about members for which [`Timer::Care`] is not set yet.
     pub(super) needs_care: bool,
 }
 
@@ -197,7 +197,7 @@ impl Protocol {
         }
     }
 
-    /// Follows foca, and sets the timers that are needed only while there are other nodes, or news for them.
+    /// Follows foca, and sets the timers that are needed only while there are other nodes, or changes for them.
     pub(super) fn settle(&mut self) {
         self.follow_foca();
         let has_broadcasts =
@@ -215,7 +215,7 @@ impl Protocol {
         self.foca.updates_backlog() > 0 && !self.is_leaving
     }
 
-    /// Sends news to a few members: foca's, with ours in the free room, or only ours.
+    /// Sends changes to a few members: foca's, with ours in the free room, or only ours.
     fn gossip(&mut self) {
         self.timers.is_gossiping = false;
         if self.has_claims() {
@@ -276,7 +276,7 @@ impl Protocol {
         }
     }
 
-    /// Requests the profiles of members of which only the address is known: the news about them was lost.
+    /// Requests the profiles of members of which only the address is known: the changes about them were lost.
     ///
     /// Earlier versions do not respond to that, and thousands may be missing. So the state is exchanged too, but the larger it
     /// is, the later and the more rarely.

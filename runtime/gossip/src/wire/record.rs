@@ -1,4 +1,4 @@
-//! News about members. A datagram has those that fit; an exchange of the state has them all.
+//! Changes about members. A datagram has those that fit; an exchange of the state has them all.
 
 use super::reader::{Malformed, WireReader};
 use super::{Claim, Profile, put_block, put_text};
@@ -7,7 +7,7 @@ use crate::member::check_name;
 use crate::vivaldi::Coordinate;
 use std::time::Duration;
 
-/// News about a member.
+/// A change about a member.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Record {
     /// What a node publishes about itself.

@@ -122,7 +122,7 @@ async fn a_body_that_the_service_ignores_is_received_without_a_reset() {
 
     // The body is sent only after the service has answered.
     running.began.notified().await;
-    running.news.notify_one();
+    running.changed.notify_one();
     wait_for_blocked(&running, 0).await;
 
     // A reset would arrive before the response to a later request on the same connection.
@@ -144,7 +144,7 @@ async fn bodies_of_every_form_arrive_whole() {
 
     let in_chunks = client.get("/news?pieces").await;
     running.began.notified().await;
-    running.news.notify_one();
+    running.changed.notify_one();
     assert_eq!(read(in_chunks).await.unwrap().body(), b"news of /news?pieces");
 
     let head = client.send(request(Method::HEAD, "/news?now"), Bytes::new()).await;
@@ -179,7 +179,7 @@ async fn one_connection_holds_many_waiting_requests_and_leaves_room_for_others()
     assert_eq!(other.echo("heartbeat").await.body(), b"heartbeat");
     assert_eq!(read(other.get("/news").await).await.unwrap().status(), 429);
 
-    running.news.notify_waiters();
+    running.changed.notify_waiters();
     for pending in waiting {
         assert_eq!(read(pending).await.unwrap().body(), b"news of /news");
     }

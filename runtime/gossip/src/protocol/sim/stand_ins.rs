@@ -207,7 +207,7 @@ impl World {
         self.send(index, to.address, bytes);
     }
 
-    /// A datagram with a message and news.
+    /// A datagram with a message and changes.
     fn stand_in_datagram(
         &mut self,
         index: usize,

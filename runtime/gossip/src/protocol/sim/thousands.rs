@@ -162,7 +162,7 @@ fn check(members: usize, nodes: usize) {
     );
 
     assert_eq!(false_ones, 0);
-    // The shortest time of a suspicion, and the time for the first probe and for the news.
+    // The shortest time of a suspicion, and the time for the first probe and for the change to spread.
     let suspicion = 4.0 * (members as f64).log10();
     assert!(first.0 >= suspicion && last.1 <= suspicion + 15.0, "{first:?} {last:?}");
     assert!(quiet.0 < 500 && failing.0 < 22_000, "{quiet:?} {failing:?}");

@@ -11,7 +11,7 @@ use std::net::TcpListener;
 fn register(at: &Node, id: &str, address: &str) -> Result<()> {
     let service = json!({ "Name": id, "Address": address, "Port": 80, "Check": { "TTL": "10m" } });
 
-    at.http().put_ok("/v1/agent/service/register", service.to_string()).map(drop)
+    at.http().register_service(service)
 }
 
 fn put(at: &Node, path: &str) -> Result<u16> {

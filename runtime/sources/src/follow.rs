@@ -32,6 +32,7 @@ use rutter_core::{
     Prober, Published, ReadError, Reconciler, Set, WriteError, evaluate,
 };
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -80,19 +81,19 @@ pub struct SetWriter {
     places: Option<Places>,
     /// The instances that stay in the catalog although the source does not list them.
     kept: BTreeSet<InstanceId>,
-    /// The number of reads at the last full pass, and from when a read causes the next one.
-    compared: (u64, Instant),
+    last_comparison: Comparison,
     /// Whether the last full pass needed nothing that a pass of changes lacks, and left nothing undone; true before the first.
     is_simple: bool,
     review: Option<review::Review>,
     /// `None` if a review must compare all items.
     baseline: Option<review::Baseline>,
-    /// When the next full pass is due in any case, and the wait after one that fails.
+    /// When the next full pass is due, even if the source reads nothing.
     due: Instant,
+    /// The wait after a full pass that fails or finds rows of other owners in its way.
     retry: Backoff,
     /// The definitions of the checks that the prober was given last.
     probed: Option<Vec<Check>>,
-    /// Those of them that it does not run.
+    /// Why the prober does not run some of those checks.
     not_run: Vec<Diagnostic>,
     /// Keeps instances in the catalog if many disappear at once.
     guard: Guard,
@@ -104,6 +105,24 @@ pub struct SetWriter {
 struct Matched {
     set: Arc<Set>,
     tables: TableIndexes,
+}
+
+/// The last full pass or review, which decides when a read of the source causes the next one.
+struct Comparison {
+    /// How many times the source had been read by then.
+    reads: u64,
+    /// Until then, further reads cause no comparison, so that a source that polls often cannot keep the writer busy.
+    rest_until: Instant,
+}
+
+/// What a pass leaves for the loop to do.
+enum AfterPass {
+    /// The diagnostics are as before. Collecting them from the whole set would only cost time.
+    Wait,
+    /// The diagnostics may have changed.
+    LogDiagnostics,
+    /// The source has withdrawn, and its instances are removed.
+    Stop,
 }
 
 /// Why a pass failed. It is repeated.
@@ -144,7 +163,7 @@ impl SetWriter {
             ids: ids::Counts::default(),
             places: None,
             kept: BTreeSet::new(),
-            compared: (0, Instant::now()),
+            last_comparison: Comparison { reads: 0, rest_until: Instant::now() },
             is_simple: true,
             review: None,
             baseline: None,
@@ -167,33 +186,23 @@ impl SetWriter {
         let mut handover = Handover::default();
         let mut checked = self.prober.changed();
         let mut restores = rutter_core::Restores::of(&self.access.reader);
+
         loop {
             let published = self.published.borrow_and_update().clone();
-            let mut has_changes = true;
-            if let Some(set) = &published.set {
-                let set = handover.filter(set, published.reads, Instant::now());
-                let earlier = self.applied.take();
-                let is_quick = match &earlier {
-                    Some(earlier) => self.quick_pass(earlier, &set, published.reads).await,
-                    None => false,
-                };
-                if is_quick {
-                    has_changes = published.failure.is_some()
-                        || earlier.is_some_and(|it| diagnostics::differ(&it, &set));
-                    self.applied = Some(set);
-                } else if self.full_pass(set, published.reads).await.is_break() {
-                    return;
-                }
+
+            match self.apply_published(&published, &mut handover).await {
+                AfterPass::Wait => {}
+                AfterPass::LogDiagnostics => self.log(&published, &mut logged),
+                AfterPass::Stop => return,
             }
-            if has_changes {
-                self.log(&published, &mut logged);
-            }
-            let step = self.review.as_ref().map(|it| it.due);
-            let due = handover.due().into_iter().chain(step).fold(self.due, Instant::min);
+
+            // Forgetting the applied set makes the next pass a full one.
+            let due = self.next_wake_up(&handover);
             tokio::select! {
                 // A source that ended has published its last set, which stays.
                 Ok(()) = self.published.changed() => {}
                 () = &mut checked => {
+                    // A new result of a probe is in neither the set nor the catalog, so an earlier match proves nothing.
                     checked = self.prober.changed();
                     self.matched = None;
                     self.applied = None;
@@ -204,18 +213,51 @@ impl SetWriter {
         }
     }
 
+    /// Writes the published set to the catalog: with a quick pass if that is enough, otherwise with a full one.
+    async fn apply_published(
+        &mut self,
+        published: &Published,
+        handover: &mut Handover,
+    ) -> AfterPass {
+        // A source that has no set yet may still have a failure to report.
+        let Some(set) = &published.set else { return AfterPass::LogDiagnostics };
+        let set = handover.filter(set, published.reads, Instant::now());
+
+        if let Some(earlier) = self.applied.take()
+            && self.quick_pass(&earlier, &set, published.reads).await
+        {
+            let must_log = published.failure.is_some() || diagnostics::differ(&earlier, &set);
+            self.applied = Some(set);
+            return if must_log { AfterPass::LogDiagnostics } else { AfterPass::Wait };
+        }
+
+        match self.full_pass(set, published.reads).await {
+            ControlFlow::Continue(()) => AfterPass::LogDiagnostics,
+            ControlFlow::Break(()) => AfterPass::Stop,
+        }
+    }
+
+    /// The earliest of the next full pass, the next step of a review, and the end of a handover's delay.
+    fn next_wake_up(&self, handover: &Handover) -> Instant {
+        let review_step = self.review.as_ref().map(|review| review.due);
+        [handover.due(), review_step].into_iter().flatten().fold(self.due, Instant::min)
+    }
+
     /// Writes the changes since the `earlier` set, and reviews the others if that is due. Returns false if a full pass must follow.
     async fn quick_pass(&mut self, earlier: &Set, set: &Arc<Set>, reads: u64) -> bool {
         let now = Instant::now();
         let view = self.access.reader.view();
-        if self.due <= now || reads != self.compared.0 && self.compared.1 <= now {
+        if self.is_comparison_due(reads, now) {
             if !self.can_review(&view) {
                 return false;
             }
             self.begin_review(&view, set, reads);
         }
+
+        // The view would keep the rows alive that the pass replaces.
         drop(view);
 
+        // An error is not lost: the full pass that follows tries again, and reports its own failure.
         if !self.pass_changes(earlier, set).await.unwrap_or(false) {
             return false;
         }
@@ -227,6 +269,13 @@ impl SetWriter {
         }
 
         self.continue_review(set)
+    }
+
+    /// Whether the whole set must be compared with the catalog, by a full pass or a review.
+    fn is_comparison_due(&self, reads: u64, now: Instant) -> bool {
+        let has_new_read = reads != self.last_comparison.reads;
+        let has_rested = self.last_comparison.rest_until <= now;
+        self.due <= now || (has_new_read && has_rested)
     }
 
     /// Writes what the source has besides nodes, instances and checks. Returns what the catalog has refused.
@@ -273,6 +322,7 @@ impl SetWriter {
 
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(Failure::Random)?;
+
         let reader = &*self.access.reader;
         let changes =
             |view: &View| provisioner.prepare(view, &self.owner, services, coverage, random);
@@ -298,6 +348,7 @@ impl SetWriter {
         if let Some(other) = holder.filter(|holder| holder.fold() != self.this.name.fold()) {
             return Err(Failure::RunsOn(other.clone()));
         }
+
         let actor = self.owner.as_str().into();
         Ok(Reconciler {
             owner: self.owner.clone(),
@@ -339,8 +390,10 @@ impl SetWriter {
         if !keeps_others {
             self.listed = ids::Keys::default();
         }
-        let instances = desired.nodes.iter().flat_map(|node| &node.instances);
-        instances.for_each(|it| self.listed.insert((it.node.fold(), it.id.fold())));
+
+        for instance in desired.nodes.iter().flat_map(|node| &node.instances) {
+            self.listed.insert((instance.node.fold(), instance.id.fold()));
+        }
     }
 
     fn log_sync(&self, commands: usize, began: Instant) {
@@ -353,8 +406,9 @@ impl SetWriter {
     /// Logs the diagnostics that are new since the last call.
     fn log(&self, published: &Published, logged: &mut LoggedDiagnostics) {
         let progress = self.progress.borrow();
-        let wrong = published.set.as_deref().map(Set::diagnostics).unwrap_or_default();
-        let all = published.failure.iter().chain(&wrong).chain(&progress.diagnostics);
+        let of_set = published.set.as_deref().map(Set::diagnostics).unwrap_or_default();
+        let all = published.failure.iter().chain(&of_set).chain(&progress.diagnostics);
+
         let (new, is_over) = logged.update(all);
         for Diagnostic { cause, detail } in new {
             warn!(source = %self.owner, cause, detail, "source has a complaint");

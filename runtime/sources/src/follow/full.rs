@@ -5,8 +5,8 @@
 
 use super::diagnostics::{self, diagnostics, subject};
 use super::{
-    FULL_PASS, Failure, HOLD_LIMIT, Matched, Progress, SetWriter, ids, join_services, removed_id,
-    removed_instances,
+    Comparison, FULL_PASS, Failure, HOLD_LIMIT, Matched, Progress, SetWriter, ids, join_services,
+    removed_id, removed_instances,
 };
 use crate::place::Places;
 use crate::tokens;
@@ -83,7 +83,7 @@ impl SetWriter {
             }
         };
 
-        self.compared = (reads, began + began.elapsed() * REST);
+        self.last_comparison = Comparison { reads, rest_until: began + began.elapsed() * REST };
         self.due = Instant::now() + if is_settled { FULL_PASS } else { self.retry.step() };
         if is_settled {
             self.retry.reset();

@@ -20,11 +20,19 @@ type Service = (Text, Text);
 /// The delays of one source.
 #[derive(Default)]
 pub struct Handover {
-    /// The last published set, with the number of reads.
-    last: (Arc<Set>, u64),
+    last: Publication,
+    /// The sums over the last published set. A service that counts nothing has no entry.
     counts: HashMap<Service, Count>,
     /// By the key of the item.
     delayed: BTreeMap<Text, Delayed>,
+}
+
+/// A set as the source published it, without delays.
+#[derive(Default)]
+struct Publication {
+    set: Arc<Set>,
+    /// How many times the source had been read. A poll raises this number, and an event does not.
+    reads: u64,
 }
 
 /// The instances of a service that are in use, and those that may be soon.
@@ -32,6 +40,21 @@ pub struct Handover {
 struct Count {
     serving: isize,
     waiting: isize,
+}
+
+/// The earlier version of an item that has changed or was removed.
+struct Replaced<'s> {
+    key: &'s Text,
+    item: &'s Item,
+    /// What each of its instances counted.
+    counts: Vec<(Service, Count)>,
+}
+
+/// A replaced item that stays in the set if its service turns out to have no other instance in use.
+struct Candidate<'s> {
+    key: &'s Text,
+    item: &'s Item,
+    service: Service,
 }
 
 struct Delayed {
@@ -44,52 +67,80 @@ struct Delayed {
 impl Handover {
     /// The published set without the changes that are delayed.
     pub fn filter(&mut self, set: &Arc<Set>, reads: u64, now: Instant) -> Arc<Set> {
-        let (last, last_reads) = std::mem::replace(&mut self.last, (Arc::clone(set), reads));
-        let changes = Vec::from_iter(set.changes(&last));
-        let olds = changes.iter().filter_map(|&(key, old, _)| Some((key, old?, old?.whole())));
-        let olds = Vec::from_iter(
-            olds.map(|(key, old, whole)| (key, old, Vec::from_iter(counts(&whole)))),
-        );
+        let last = std::mem::replace(&mut self.last, Publication { set: Arc::clone(set), reads });
+
+        let mut replaced = Vec::new();
+        let mut added: Vec<&Item> = Vec::new();
+        for (key, old, new) in set.changes(&last.set) {
+            if let Some(item) = old {
+                let counts = instance_counts(&item.whole()).collect();
+                replaced.push(Replaced { key, item, counts });
+            }
+            added.extend(new);
+        }
+
+        // A poll already has the readiness for which a delay would wait, so only events are delayed. The candidates are
+        // chosen before the counts change, because the successor must have been waiting before the event.
+        let is_event = reads == last.reads;
         let mut candidates = Vec::new();
-        for (key, old, counts) in olds.iter().take_while(|_| reads == last_reads) {
-            let mut served = counts.iter().filter(|(_, count)| count.serving > 0);
-            candidates.extend(
-                served
-                    .find(|(service, _)| self.counts.get(service).is_some_and(|it| it.waiting > 0))
-                    .map(|(service, _)| (*key, *old, service.clone())),
-            );
+        if is_event {
+            candidates.extend(replaced.iter().filter_map(|old| self.candidate(old)));
         }
-        self.add(olds.into_iter().flat_map(|(.., counts)| counts), -1);
-        for new in changes.iter().filter_map(|&(.., new)| new) {
-            self.add(counts(&new.whole()), 1);
+
+        for old in replaced {
+            self.add(old.counts.into_iter(), -1);
         }
-        let is_empty =
-            |service: &Service| self.counts.get(service).is_some_and(|it| it.serving == 0);
-        for (key, old, service) in candidates.into_iter().filter(|(.., service)| is_empty(service))
-        {
-            self.delayed
-                .insert(key.clone(), Delayed { item: old.clone(), service, until: now + DELAY });
+        for new in added {
+            self.add(instance_counts(&new.whole()), 1);
         }
-        self.delayed.retain(|_, it| now < it.until && is_empty(&it.service));
+
+        self.update_delays(candidates, now);
+
         let mut filtered = Arc::clone(set);
-        self.delayed
-            .iter()
-            .for_each(|(key, it)| Arc::make_mut(&mut filtered).put(key, it.item.clone()));
+        for (key, delayed) in &self.delayed {
+            Arc::make_mut(&mut filtered).put(key, delayed.item.clone());
+        }
         filtered
     }
 
     /// When the next delay ends.
     pub fn due(&self) -> Option<Instant> {
-        self.delayed.values().map(|it| it.until).min()
+        self.delayed.values().map(|delayed| delayed.until).min()
     }
 
+    /// `None` unless the item served a service in which an instance waits.
+    fn candidate<'s>(&self, old: &Replaced<'s>) -> Option<Candidate<'s>> {
+        let has_waiting =
+            |service: &Service| self.counts.get(service).is_some_and(|sum| sum.waiting > 0);
+        let (service, _) =
+            old.counts.iter().find(|(service, count)| count.serving > 0 && has_waiting(service))?;
+
+        Some(Candidate { key: old.key, item: old.item, service: service.clone() })
+    }
+
+    /// Delays the candidates whose service would be empty, and ends the delays that have expired or are no longer needed.
+    fn update_delays(&mut self, candidates: Vec<Candidate<'_>>, now: Instant) {
+        // A service without an entry has no waiting instance either, so a delay would not help it.
+        let only_waits =
+            |service: &Service| self.counts.get(service).is_some_and(|sum| sum.serving == 0);
+
+        for Candidate { key, item, service } in candidates {
+            if only_waits(&service) {
+                let delayed = Delayed { item: item.clone(), service, until: now + DELAY };
+                self.delayed.insert(key.clone(), delayed);
+            }
+        }
+
+        self.delayed.retain(|_, delayed| now < delayed.until && only_waits(&delayed.service));
+    }
+
+    /// Adds counts to the sums of their services, or subtracts them if `sign` is -1.
     fn add(&mut self, counts: impl Iterator<Item = (Service, Count)>, sign: isize) {
-        for (service, Count { serving, waiting }) in counts {
+        for (service, count) in counts {
             let sum = self.counts.entry(service.clone()).or_default();
-            *sum = Count {
-                serving: sum.serving + sign * serving,
-                waiting: sum.waiting + sign * waiting,
-            };
+            sum.serving += sign * count.serving;
+            sum.waiting += sign * count.waiting;
+
             if *sum == Count::default() {
                 self.counts.remove(&service);
             }
@@ -97,21 +148,33 @@ impl Handover {
     }
 }
 
-/// What each instance of a whole item counts. The checks that are run here have no result in it.
-fn counts(item: &Item) -> impl Iterator<Item = (Service, Count)> {
-    let count = |phase, fails: bool| match phase {
-        Phase::Killing | Phase::Unreachable => Count::default(),
-        Phase::Running | Phase::Draining if !fails => Count { serving: 1, waiting: 0 },
-        _ => Count { serving: 0, waiting: 1 },
-    };
-    let plain = item.instances.iter().map(|it| &it.registration).map(move |it| {
-        let fails = it
-            .checks
-            .iter()
-            .any(|check| check.definition.is_none() && check.status == Status::Critical);
-        ((Text::EMPTY, it.instance.service.text().clone()), count(it.instance.phase, fails))
+impl Count {
+    /// What a single instance counts.
+    fn of(phase: Phase, is_failing: bool) -> Count {
+        match phase {
+            Phase::Killing | Phase::Unreachable => Count::default(),
+            Phase::Running | Phase::Draining if !is_failing => Count { serving: 1, waiting: 0 },
+            _ => Count { serving: 0, waiting: 1 },
+        }
+    }
+}
+
+/// What each instance of a whole item counts.
+fn instance_counts(item: &Item) -> impl Iterator<Item = (Service, Count)> {
+    let plain = item.instances.iter().map(|listed| {
+        let instance = &listed.registration.instance;
+        let service = (Text::EMPTY, instance.service.text().clone());
+
+        // A check with a definition is run here, so the item does not have its result.
+        let mut reported = listed.registration.checks.iter().filter(|it| it.definition.is_none());
+        let is_failing = reported.any(|check| check.status == Status::Critical);
+
+        (service, Count::of(instance.phase, is_failing))
     });
-    plain.chain(item.services.iter().flat_map(move |of| {
-        of.instances.iter().map(move |it| (of.service.key(), count(it.phase, false)))
-    }))
+
+    let in_namespaces = item.services.iter().flat_map(|of| {
+        of.instances.iter().map(move |it| (of.service.key(), Count::of(it.phase, false)))
+    });
+
+    plain.chain(in_namespaces)
 }

@@ -6,7 +6,7 @@
 //! Running every recipe would cost more than all changes between two reviews. So a review skips the recipes whose
 //! service has not changed in the catalog since the [`Baseline`].
 
-use super::{FULL_PASS, Matched, SetWriter, diagnostics};
+use super::{Comparison, FULL_PASS, Matched, SetWriter, diagnostics};
 use crate::place::Places;
 use catalog::{Holdings, ServiceKey, View};
 use model::{Index, Tenant, Text};
@@ -68,7 +68,7 @@ impl SetWriter {
     /// Begins a review, unless one is in progress or nothing has changed since the last comparison.
     pub(super) fn begin_review(&mut self, view: &View, set: &Arc<Set>, reads: u64) {
         let now = Instant::now();
-        self.compared = (reads, now + FULL_PASS);
+        self.last_comparison = Comparison { reads, rest_until: now + FULL_PASS };
         self.due = now + FULL_PASS;
         if self.review.is_some() || self.is_matched(view, set) {
             return;

@@ -69,10 +69,31 @@ fn lay(program: &Path, components: &Components, source: &Path) -> Result<()> {
     shell::copy(program, &built.join("rutter"))
 }
 
-/// Copies the examples into `destination`, and the documents to which they link.
+/// The examples, the manual, and the files with which its guides install rutter in Kubernetes.
+const DOCUMENT_DIRECTORIES: [&str; 4] =
+    ["examples", "docs", "packaging/helm", "packaging/kubernetes"];
+
+/// The pages outside these directories to which the manual links.
+const LINKED_PAGES: [&str; 6] = [
+    "README.md",
+    "ARCHITECTURE.md",
+    "CONTRIBUTING.md",
+    "SECURITY.md",
+    "bench/RESULTS.md",
+    "bench/FURTHER.md",
+];
+
+/// Copies the examples and the manual into `destination`, with the files to which they refer.
 pub fn copy_examples_and_docs(destination: &Path) -> Result<()> {
-    copy_tree(Path::new("examples"), &destination.join("examples"))?;
-    copy_tree(Path::new("docs"), &destination.join("docs"))
+    for directory in DOCUMENT_DIRECTORIES {
+        copy_tree(Path::new(directory), &destination.join(directory))?;
+    }
+
+    shell::make_directory(&destination.join("bench"))?;
+    for page in LINKED_PAGES {
+        shell::copy(Path::new(page), &destination.join(page))?;
+    }
+    Ok(())
 }
 
 /// Copies a directory without Python's caches. A link becomes a file, since its target may be elsewhere in the checkout.

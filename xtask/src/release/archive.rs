@@ -11,8 +11,7 @@ use crate::components::{self, Components};
 use crate::{package, shell};
 
 /// The files of the checkout that an archive has unchanged.
-const FILES: [&str; 4] =
-    ["LICENSE-APACHE", "LICENSE-MIT", "README.md", "packaging/debian/rutter.hcl"];
+const FILES: [&str; 3] = ["LICENSE-APACHE", "LICENSE-MIT", "packaging/debian/rutter.hcl"];
 
 /// The members have the same owner, modes and order for each user who packs them.
 const NORMALISED: [&str; 5] =

@@ -30,12 +30,17 @@ fn an_archive_has_the_program_its_unit_and_the_licences_of_its_components() -> R
     let name = format!("rutter-{version}-linux-{architecture}");
     let list = format!("rutter-{version}-components.tsv");
     ensure!(sh("sha256sum --check SHA256SUMS")? == format!("{list}: OK\n{name}.tar.gz: OK\n"));
-    let members = sh("tar -xvzf *.tar.gz | grep -v -e /examples/. -e /docs/.")?
+    let members = sh("tar -xvzf *.tar.gz | grep -v -e /examples/. -e /docs/. -e /packaging/.")?
         .replace(&format!("{name}/"), "");
-    let expected = "\nLICENSE-APACHE\nLICENSE-MIT\nREADME.md\nTHIRD-PARTY-LICENSES.txt\ndocs/\nexamples/\nrutter\nrutter.hcl\nrutter.service\n";
+    let expected = "\nARCHITECTURE.md\nCONTRIBUTING.md\nLICENSE-APACHE\nLICENSE-MIT\nREADME.md\nSECURITY.md\nTHIRD-PARTY-LICENSES.txt\n\
+        bench/\nbench/FURTHER.md\nbench/RESULTS.md\ndocs/\nexamples/\npackaging/\nrutter\nrutter.hcl\nrutter.service\n";
     ensure!(members == expected, "{members}");
     sh(&format!("cd {name}; cmp rutter \"$1\"; ./rutter validate rutter.hcl"))?;
     sh(&format!("grep -q '^ExecStart=/usr/local/bin/rutter agent' {name}/rutter.service"))?;
+
+    for directory in ["docs", "packaging/helm", "packaging/kubernetes"] {
+        sh(&format!(r#"diff -r "$0/{directory}" {name}/{directory}"#))?;
+    }
 
     // On a bare machine, an example finds the program of its archive and asks for the rest.
     sh(&format!(r#"diff -r -x __pycache__ "$0/examples" {name}/examples"#))?;

@@ -4,7 +4,7 @@ use super::*;
 use crate::settings::tests::read;
 use catalog::{Acl, Command, drain};
 use doubles::FakeCatalog;
-use model::{Check, Instance, Mesos, Node, Status, Weights};
+use model::{Check, Instance, Mesos, MesosTask, Node, PortScope, Status, TaskPort, Weights};
 use rutter_core::CatalogReader;
 use std::time::Duration;
 
@@ -44,6 +44,28 @@ fn instance(node: &str, service: &str, label: &str) -> Instance {
         meta,
         ..Instance::default()
     }
+}
+
+/// A task of Mesos whose port has a virtual IP.
+fn task(node: &str) -> Instance {
+    let port = TaskPort {
+        number: 31000,
+        protocol: "tcp".into(),
+        scope: PortScope::Host,
+        labels: [(Text::new("VIP_0"), Text::new("/web:80"))].into_iter().collect(),
+        ..TaskPort::default()
+    };
+    let task =
+        MesosTask { framework: "marathon".into(), ports: vec![port], ..MesosTask::default() };
+
+    let mut instance = Instance {
+        node: node.into(),
+        id: "web".into(),
+        service: "web".into(),
+        ..Instance::default()
+    };
+    instance.mesos = Some(Arc::new(Mesos::Task(Box::new(task))));
+    instance
 }
 
 impl Rig {
@@ -108,13 +130,11 @@ fn a_task_is_a_last_resort_while_its_agent_is_down_and_until_its_source_confirms
 
     for check in [critical("", "serfHealth"), critical("web", "web:agent-returned")] {
         let mut rig = rig("");
-        let mut task = instance("n1", "web", "web:80");
-        task.mesos = Some(Arc::new(Mesos::Task(Box::default())));
-        rig.put(task);
+        rig.put(task("n1"));
         rig.catalog.write(vec![Command::PutCheck(Box::new(check))]);
         assert_eq!(rig.targets(), [(1, false)]);
 
-        rig.put(instance("n2", "web", "web:80"));
+        rig.put(task("n2"));
         assert_eq!(rig.targets(), [(0, false), (1, false)]);
     }
 }

@@ -3,6 +3,7 @@
 //! A view is an immutable snapshot of a catalog. A token and the rows are always read from the same view, because a
 //! client agent holds only the rows that the tokens in that view may read.
 
+use crate::topics::Turn;
 use catalog::{Authorizer, Interest, NotHeld, Token, View};
 use model::Text;
 use rutter_core::{CatalogReader, Datacenters, LeaderContact, TokenUse};
@@ -27,6 +28,8 @@ pub struct Caller {
     pub address: IpAddr,
     /// Whether the client is gRPC for Java, which needs a special listener while a service has no instances.
     pub is_java: bool,
+    /// Set while its stream has the turn to encode large resources.
+    pub turn: Option<Turn>,
 }
 
 /// The newest view of a catalog, as a caller sees it.
@@ -50,6 +53,8 @@ pub enum Lack {
     Behind(Arc<dyn CatalogReader>, Option<Text>),
     /// The table of DNS does not have the rows of this name yet.
     Unencoded(dns::ZoneName),
+    /// The resource is large, and another stream is encoding a large one.
+    Turn,
     /// Nothing can be done but wait.
     Other(String),
 }
@@ -65,6 +70,7 @@ impl Lack {
             Lack::Behind(..) => {
                 "the client has newer endpoints than this node, which has no leader"
             }
+            Lack::Turn => "this agent is encoding other resources",
             Lack::Other(text) => text,
         }
     }

@@ -191,7 +191,8 @@ impl Hub {
             )));
         }
 
-        let caller = Caller { token, zone: Text::EMPTY, address: address.ip(), is_java: false };
+        let caller =
+            Caller { token, zone: Text::EMPTY, address: address.ip(), is_java: false, turn: None };
         let state = ClientState {
             id: Text::EMPTY,
             caller,

@@ -46,6 +46,8 @@ pub struct Stream {
     /// The deadline for the first request, and after that the next periodic look-up.
     timer: Pin<Box<Sleep>>,
     waiting: Option<Box<Waiting>>,
+    /// Whether a resource is due that the stream may encode only when it has the turn.
+    needs_turn: bool,
     /// The version that the client got from earlier streams. It is sent nothing older, unless a leader confirms that
     /// this node's catalog is current.
     floor: Version,
@@ -78,6 +80,7 @@ impl Stream {
             watching: None,
             timer: Box::pin(sleep(TIMEOUT)),
             waiting: None,
+            needs_turn: false,
             floor: Version::default(),
             version: Version::default(),
             has_rejected: false,
@@ -89,7 +92,8 @@ impl Stream {
     pub async fn next(&mut self) -> Result<Outgoing, Status> {
         loop {
             if self.has_begun
-                && let Some(outgoing) = self.advance().map_err(|status| self.refused(status))?
+                && let Some(outgoing) =
+                    self.advance_in_turn().await.map_err(|it| self.refused(it))?
             {
                 self.hub.responses.inc();
                 return Ok(outgoing);
@@ -214,6 +218,23 @@ impl Stream {
         Ok(())
     }
 
+    /// Like [`Stream::advance`], but waits for the stream's turn if a large resource needs that.
+    async fn advance_in_turn(&mut self) -> Result<Option<Outgoing>, Status> {
+        self.needs_turn = false;
+        let outgoing = self.advance()?;
+        if outgoing.is_some() || !self.needs_turn {
+            return Ok(outgoing);
+        }
+
+        // Boxed, because few streams ever wait here, and all of them would carry the room for it.
+        let turn = Box::pin(self.hub.topics.lane.turn()).await;
+        lock(&self.client.state).caller.turn = Some(turn);
+        let outgoing = self.advance();
+        lock(&self.client.state).caller.turn = None;
+
+        outgoing
+    }
+
     /// The next response, if one is due. Begins to fetch what is lacking.
     fn advance(&mut self) -> Result<Option<Outgoing>, Status> {
         let client = Arc::clone(&self.client);
@@ -283,6 +304,7 @@ impl Stream {
                 let is_harmless = has_responded && kind.is_whole() && slot.may_be_omitted();
                 match self.resource(kind, slot, caller) {
                     Ok(resource) => return Some(resource),
+                    Err(Lack::Turn) => self.needs_turn = true,
                     Err(lack) if is_harmless => lacks.add(lack),
                     Err(lack) => lacks.add_fatal(lack),
                 }

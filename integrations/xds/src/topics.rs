@@ -2,7 +2,10 @@
 
 mod all_clusters;
 mod assignments;
+mod lane;
 mod lookup;
+
+pub use lane::Turn;
 
 use crate::catalogs::{Caller, CallerView, Catalogs, Lack};
 use crate::resources::{
@@ -14,6 +17,7 @@ use algorithms::sync::lock;
 use all_clusters::AllClusters;
 use assignments::Assignments;
 use catalog::Watch;
+use lane::Lane;
 use model::{Tenant, Text};
 use prometheus_client::metrics::counter::Counter;
 use std::collections::HashMap;
@@ -37,6 +41,7 @@ pub struct Preference {
 pub struct Topics {
     pub catalogs: Catalogs,
     pub dns: dns::Live,
+    pub lane: Lane,
     preference: Mutex<Option<Preference>>,
     /// Counts the reloads, after which all is encoded again.
     generation: AtomicU64,
@@ -76,6 +81,7 @@ impl Topics {
         Topics {
             catalogs,
             dns,
+            lane: Lane::default(),
             preference: Mutex::new(preference),
             generation: AtomicU64::new(0),
             by_name: Mutex::default(),

@@ -147,7 +147,7 @@ async fn fetch(lack: Lack, hub: Arc<Hub>, pause: Duration) -> Fetched {
         }
         Lack::Rows(reader, rows) => reader.hold(rows, TIMEOUT).await.ok().map(|_| Fetched::Perhaps),
         Lack::Unencoded(name) => encode(&hub, name).await.then_some(Fetched::Perhaps),
-        Lack::Other(_) => None,
+        Lack::Turn | Lack::Other(_) => None,
     };
 
     if fetched.is_none() {

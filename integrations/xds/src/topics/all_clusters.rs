@@ -25,6 +25,8 @@ pub(super) struct AllClusters {
     /// The last view for which they were right.
     view: Option<Arc<View>>,
     generation: u64,
+    /// Counts how often the encodings became outdated.
+    epoch: u64,
     variants: HashMap<Fingerprint, Arc<Resource>>,
 }
 
@@ -51,6 +53,7 @@ impl Topics {
 
         if !all.holds_for(&seen.view, generation) {
             all.variants.clear();
+            all.epoch += 1;
         }
         all.view = Some(Arc::clone(&seen.view));
         all.generation = generation;
@@ -60,17 +63,28 @@ impl Topics {
             return Ok(Arc::clone(known));
         }
 
-        let resource = Arc::new(self.encode_all_clusters(&seen)?);
-        self.encodings.inc();
-        all.variants.insert(fingerprint, Arc::clone(&resource));
-        Ok(resource)
+        // Other streams would block their threads while they wait for the lock.
+        let epoch = all.epoch;
+        drop(all);
+        self.lane.run(caller.turn.as_ref(), || {
+            let resource = Arc::new(self.encode_all_clusters(&seen)?);
+            self.encodings.inc();
+
+            // Another stream may have found a newer view with other names meanwhile.
+            let mut all = lock(&self.all_clusters);
+            if all.epoch == epoch {
+                all.variants.insert(fingerprint, Arc::clone(&resource));
+            }
+            Ok(resource)
+        })
     }
 
     /// Drops the cached clusters once no stream uses them, so that their view does not keep old rows in memory.
     pub fn forget_unused_clusters(&self) {
         let mut all = lock(&self.all_clusters);
         if all.variants.values().all(|resource| Arc::strong_count(resource) == 1) {
-            *all = AllClusters::default();
+            all.variants.clear();
+            all.view = None;
         }
     }
 

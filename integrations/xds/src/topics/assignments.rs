@@ -26,7 +26,7 @@ pub(super) struct Assignments {
 }
 
 /// The state from which the cached encodings were made. They are dropped when it changes.
-#[derive(Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 struct Stamp {
     /// The last change of the rows, or a later index.
     changed: Index,
@@ -61,6 +61,18 @@ impl Variant {
     }
 }
 
+impl Assignments {
+    /// Caches an encoding, unless the cache has moved on to a newer state meanwhile. Returns its resource.
+    fn keep(&mut self, stamp: Stamp, audience: Audience, variant: Variant) -> Arc<Resource> {
+        let resource = Arc::clone(&variant.resource);
+        if self.stamp == stamp {
+            self.variants.insert(audience, variant);
+        }
+
+        resource
+    }
+}
+
 impl Topics {
     /// The endpoints of a name.
     pub(super) fn assignment(&self, topic: &Topic, caller: &Caller) -> Result<Arc<Resource>, Lack> {
@@ -86,16 +98,27 @@ impl Topics {
             return Ok(Arc::clone(&known.resource));
         }
 
-        let mut found = self.look_up(&topic.target, &subject, &seen, caller)?;
-        let others = std::mem::take(&mut found.others);
-        let resource = Arc::new(encode(&topic.name, found, near));
-        self.encodings.inc();
+        let make_variant = || {
+            let mut found = self.look_up(&topic.target, &subject, &seen, caller)?;
+            let others = std::mem::take(&mut found.others);
+            let resource = Arc::new(encode(&topic.name, found, near));
+            self.encodings.inc();
 
-        let is_service = matches!(subject, Subject::Service { .. });
-        let expires = (!is_service).then(|| Instant::now() + SHORT_LIFE);
-        let variant = Variant { resource: Arc::clone(&resource), others, expires };
-        assignments.variants.insert(audience, variant);
-        Ok(resource)
+            let is_service = matches!(subject, Subject::Service { .. });
+            let expires = (!is_service).then(|| Instant::now() + SHORT_LIFE);
+            Ok(Variant { resource, others, expires })
+        };
+
+        if !subject.may_be_large() {
+            return Ok(assignments.keep(stamp, audience, make_variant()?));
+        }
+
+        // Other streams would block their threads while they wait for the lock.
+        drop(assignments);
+        self.lane.run(caller.turn.as_ref(), || {
+            let variant = make_variant()?;
+            Ok(lock(&topic.assignments).keep(stamp, audience, variant))
+        })
     }
 
     /// The zone that a client prefers for a name. Zones of other datacenters are not near, whatever they are called.

@@ -1,6 +1,7 @@
 //! Finds the endpoints of a target, with the code of DNS, and notes what they depend on.
 
 use super::Topics;
+use super::lane::MAX_SMALL;
 use crate::catalogs::{Caller, CallerView, Lack};
 use crate::resources::{Origin, Source};
 use crate::target::{Selector, Target};
@@ -20,12 +21,25 @@ pub(super) enum Subject<'t> {
         service: &'t ServiceKey,
         tag: &'t str,
         changed: Index,
+        instances: u64,
     },
     Query(&'t str),
     Node(&'t NodeKey),
     Address(IpAddr),
     /// A name of Cloud Map, of Mesos, or of a virtual IP.
     Zone(ZoneName),
+}
+
+impl Subject<'_> {
+    /// Whether its look-up may take longer than a fraction of a millisecond.
+    pub fn may_be_large(&self) -> bool {
+        match self {
+            Subject::Service { instances, .. } => *instances > MAX_SMALL,
+            // Only the look-up itself finds out how many instances these read.
+            Subject::Query(_) | Subject::Zone(_) => true,
+            Subject::Node(_) | Subject::Address(_) => false,
+        }
+    }
 }
 
 /// The result of a look-up.
@@ -57,7 +71,8 @@ impl Topics {
 
         Ok(match &target.selector {
             Selector::Service { service, tag } => {
-                Subject::Service { service, tag, changed: mark(service)?.health }
+                let mark = mark(service)?;
+                Subject::Service { service, tag, changed: mark.health, instances: mark.count }
             }
             Selector::Query(name) => Subject::Query(name),
             Selector::Node(node) => Subject::Node(node),
@@ -70,7 +85,12 @@ impl Topics {
                 };
                 match in_zone {
                     Some(name) => Subject::Zone(name),
-                    None => Subject::Service { service, tag: "", changed: mark.health },
+                    None => Subject::Service {
+                        service,
+                        tag: "",
+                        changed: mark.health,
+                        instances: mark.count,
+                    },
                 }
             }
         })

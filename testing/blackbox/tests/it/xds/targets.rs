@@ -44,6 +44,30 @@ fn a_prepared_query_is_followed_into_another_datacenter_and_back() -> Result<()>
     gets(&mut stream, "shop.query.consul: 10.0.0.1:80")
 }
 
+/// Each client's stream wakes at the same moment, and most of them have to wait for their turn to encode.
+#[test]
+fn all_clients_of_a_large_service_get_each_change() -> Result<()> {
+    const INSTANCES: u8 = 140;
+
+    let server = Launch::dev().args(&[XDS]).start()?;
+    for number in 1..=INSTANCES {
+        register(&server, "web", number, json!({ "Tags": ["a", "b"] }))?;
+    }
+
+    // Each name is encoded on its own, and two clients share each encoding.
+    let names = ["web", "a.web.service.consul", "b.web.service.consul"].repeat(2);
+    let streams = names.iter().map(|name| open(&server, "client", &[name]));
+    let mut streams = streams.collect::<Result<Vec<_>>>()?;
+
+    for count in INSTANCES..INSTANCES + 5 {
+        for stream in &mut streams {
+            assert_eq!(stream.endpoints()?.matches(":80").count(), usize::from(count));
+        }
+        register(&server, "web", count + 1, json!({ "Tags": ["a", "b"] }))?;
+    }
+    Ok(())
+}
+
 #[test]
 #[ignore = "full tier: slow"]
 fn a_failover_datacenter_that_cannot_be_read_empties_no_client() -> Result<()> {

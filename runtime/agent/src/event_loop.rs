@@ -143,6 +143,7 @@ pub struct EventLoop {
     storing: VecDeque<Storing>,
     /// Whether the store is to be compacted.
     compaction: Compaction,
+    defined: Defined,
     /// Callers that wait until their change is visible in the catalog, oldest first.
     waiting: VecDeque<Waiting>,
     /// Callers that wait for a new result of a check.
@@ -202,6 +203,18 @@ enum Compaction {
     Running,
 }
 
+/// Whether the definitions in the state are those that the files have now.
+///
+/// The store has the definitions of the last run, and the files may have changed since. Writing those to the catalog would
+/// bring back a service that the operator has removed, so no pass begins until the definitions are current.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Defined {
+    InLastRun,
+    /// The changes from the files wait for the store.
+    Storing,
+    Current,
+}
+
 impl EventLoop {
     /// Starts with the state that was read from the store.
     pub fn new(
@@ -214,6 +227,8 @@ impl EventLoop {
         outputs: Outputs,
     ) -> EventLoop {
         let now = Moment::default();
+        let defined = if local.has_definitions() { Defined::InLastRun } else { Defined::Current };
+
         let mut event_loop = EventLoop {
             syncer: Syncer::new(now, config.full_sync_interval),
             checks: Checks::new(now, config.most_probes),
@@ -231,6 +246,7 @@ impl EventLoop {
             last_ticket: 0,
             storing: VecDeque::new(),
             compaction: Compaction::No,
+            defined,
             waiting: VecDeque::new(),
             result_waiters: Vec::new(),
             reported: BTreeSet::new(),
@@ -321,8 +337,9 @@ impl EventLoop {
 
     /// When the earliest timer expires.
     fn next_due(&self) -> Moment {
+        let pass = if self.defined == Defined::Current { self.syncer.next_due() } else { None };
         let timers = [
-            self.syncer.next_due(),
+            pass,
             self.aliases.next_due(),
             self.waiting.front().map(|waiting| waiting.until),
             self.report_due,
@@ -343,7 +360,13 @@ impl EventLoop {
             self.store.compact(&self.local.operations());
         }
 
-        if let Some(pass) = self.syncer.begin(self.now()) {
+        if self.defined == Defined::Storing && self.storing.is_empty() {
+            self.defined = Defined::Current;
+        }
+
+        if self.defined == Defined::Current
+            && let Some(pass) = self.syncer.begin(self.now())
+        {
             let access = self.access.clone();
             let local = self.local.clone();
             let token_for_files = self.config.tokens.get(rutter_core::TokenUse::Registration);
@@ -360,8 +383,14 @@ impl EventLoop {
                 self.observe(id, status, output, reply);
             }
             Request::FreshResult { id, reply } => self.request_result(id.fold(), reply),
-            // The receiver is gone only if the process is shutting down.
-            Request::ApplyFiles { files, reply } => drop(reply.send(self.apply_files(&files))),
+            Request::ApplyFiles { files, reply } => {
+                if self.defined == Defined::InLastRun {
+                    self.defined = Defined::Storing;
+                }
+
+                // The receiver is gone only if the process is shutting down.
+                let _ = reply.send(self.apply_files(&files));
+            }
         }
     }
 

@@ -133,6 +133,8 @@ pub enum FatalError {
 /// Starts an agent: reads its store, then runs checks and updates the catalog until it is shut
 /// down.
 ///
+/// If the store has definitions from files, the catalog is updated only after the first [`Files::follow`].
+///
 /// Opens `DATA/agent/`; the caller must hold the lock of the data directory. Must be called within
 /// a runtime.
 pub fn start(

@@ -29,7 +29,7 @@ pub fn explanation(chronicle: &Chronicle, finding: &Finding) -> Option<&'static 
 }
 
 pub static ALL: &[KnownFailure] = &[
-    // An agent's disk is the only record of what was deregistered there.
+    // An agent's disk is the only record of what was deregistered through its API.
     KnownFailure {
         name: "forgotten-deregistration",
         cause: "an agent whose disk was rolled back registers an instance again that still passes its check",

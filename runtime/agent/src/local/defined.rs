@@ -10,6 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 impl Local {
+    /// Whether any instance or check comes from the files.
+    pub fn has_definitions(&self) -> bool {
+        !self.defined.is_empty() || self.checks.values().any(|held| held.defined)
+    }
+
     /// The operations that change the state to match these definitions; empty if it already does.
     ///
     /// Definitions come before removals, so that a check that moves to another instance is not

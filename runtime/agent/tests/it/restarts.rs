@@ -1,7 +1,8 @@
 //! Tests that acknowledged registrations survive a restart.
 
 use crate::world::{World, catalog, ttl};
-use model::{Author, Check, CheckDetails, Status};
+use agent::Definitions;
+use model::{Author, Check, CheckDetails, Instance, Registration, Status};
 use std::fs;
 use std::time::{Duration, Instant};
 
@@ -186,4 +187,26 @@ async fn an_agent_stops_immediately_and_rejects_later_requests() {
     tokio::time::timeout(limit, world.agent.shutdown()).await.expect("it stops in time");
     let late = world.register("late", vec![]).await.unwrap_err();
     assert!(late.to_string().contains("shutting down"), "{late}");
+}
+
+#[tokio::test]
+async fn a_service_that_the_files_no_longer_define_never_returns_to_the_catalog() {
+    let defining = |id: &str| {
+        let instance = Instance { id: id.into(), service: id.into(), ..Instance::default() };
+        let services = vec![Registration { instance, ..Registration::default() }];
+        Definitions { services, ..Definitions::default() }
+    };
+
+    let directory = tempfile::tempdir().unwrap();
+    let world = World::on(directory.path(), catalog()).await;
+    world.agent.files().follow(defining("old")).await.unwrap();
+    world.agent.shutdown().await;
+
+    // The node has left, so the catalog has none of its instances. A registration waits for a pass, if one may run.
+    let world = World::on(directory.path(), catalog()).await;
+    world.register("other", vec![]).await.unwrap();
+    assert_eq!(world.rows(), [""; 0]);
+
+    world.agent.files().follow(defining("new")).await.unwrap();
+    world.becomes(&["agent/n1 new", "agent/n1 other"]).await;
 }

@@ -1,5 +1,6 @@
 //! A finding together with its day, and the questions by which a known failure recognises it.
 
+use crate::cast::Service;
 use crate::chronicle::{Chronicle, Observer, Span, Trouble, Way};
 use crate::judge::{Finding, RECOVERY, Rule, Subject};
 
@@ -35,7 +36,8 @@ impl Case<'_> {
             return false;
         };
 
-        service.orchestrators().is_empty()
+        // The files that define the other services are not on that disk.
+        *service == Service::Search
             && instance.host.is_some_and(|host| self.follows(Trouble::RolledBack(host)))
     }
 

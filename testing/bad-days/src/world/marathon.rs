@@ -186,7 +186,6 @@ impl Apps {
     fn record_tasks(&self, service: Service) {
         let diary = self.0.diary;
         let tasks = self.tasks(service);
-        let endpoint_of = |task: &Running| SocketAddr::new(task.address, task.ports[0]);
 
         for task in &tasks {
             let endpoint = endpoint_of(task);
@@ -217,9 +216,21 @@ impl Apps {
 
     /// The task whose id is in this page.
     pub(super) fn author_of(&self, page: &str) -> Option<SocketAddr> {
-        let endpoints = self.endpoints();
-        page.split_whitespace().find_map(|word| endpoints.get(word).copied())
+        let recorded = page.split_whitespace().find_map(|word| self.endpoints().get(word).copied());
+
+        // The tasks are polled, so a proxy can use a new task before it is recorded.
+        recorded.or_else(|| {
+            let mut running =
+                Service::OF_MARATHON.into_iter().flat_map(|service| self.tasks(service));
+            let author =
+                running.find(|task| page.split_whitespace().any(|word| word == task.id))?;
+            Some(endpoint_of(&author))
+        })
     }
+}
+
+fn endpoint_of(task: &Running) -> SocketAddr {
+    SocketAddr::new(task.address, task.ports[0])
 }
 
 fn wiki() -> Value {

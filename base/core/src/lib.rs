@@ -86,7 +86,7 @@ pub use registrar::{ExistingChecks, GuestId, RegisterError, Registrar};
 pub use securing::{Progress, Securing, SecuringError};
 pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;
-pub use sink::{Applied, AtEdge, Page, Sink, SinkAccess, SinkReport, Sinks};
+pub use sink::{Applied, AtEdge, Page, ProxyToken, Sink, SinkAccess, SinkReport, Sinks};
 pub use source::{
     CachedInstances, CloudMapInstance, ConsulName, Coverage, Diagnostic, Earlier, Ends, EventError,
     Inbox, Item, JoinedService, Listed, NamedService, Part, PartReport, Provisioner, Published,

@@ -4,7 +4,7 @@
 //! compare the view with what it has applied, not with the previous view.
 
 use crate::{BoxFuture, Diagnostic, Job, Position};
-use catalog::{InstanceKey, View, Watch};
+use catalog::{InstanceKey, Token, View, Watch};
 use model::Index;
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -74,6 +74,11 @@ pub trait SinkAccess: Any + Send + Sync {
     /// The number of connections that the outside has open to an instance; `None` if it does not use the instance.
     fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>>;
 
+    /// Whether clients reach services through the sink's target, so that they miss each service that the sink cannot read.
+    fn is_proxy(&self) -> bool {
+        false
+    }
+
     /// What the outside itself says of these instances of the own datacenter, or of the named one. Blocks for a second at most.
     fn explain(
         &self,
@@ -131,6 +136,14 @@ pub struct SinkReport {
     pub diagnostics: Vec<Diagnostic>,
 }
 
+/// A sink that [is a proxy](SinkAccess::is_proxy), and the token with which it reads the catalog at the moment.
+pub struct ProxyToken {
+    /// The sink's name as `KIND/NAME`.
+    pub sink: String,
+    /// The token of the sink's block, or else the agent's default token.
+    pub token: Token,
+}
+
 /// The sinks of this process.
 pub trait Sinks: Send + Sync {
     /// The state of each sink, by kind and name.
@@ -138,6 +151,9 @@ pub trait Sinks: Send + Sync {
 
     /// How far each sink has applied the catalog, with its name as `KIND/NAME`.
     fn positions(&self) -> Vec<(String, Arc<Position>)>;
+
+    /// The tokens of the sinks that are proxies.
+    fn proxy_tokens(&self) -> Vec<ProxyToken>;
 
     /// The running sink with this kind and name.
     fn find(&self, kind: &str, name: &str) -> Option<Arc<dyn SinkAccess>>;

@@ -109,7 +109,9 @@ impl Explainer<'_, '_> {
             self.missing(&mut answer, query, &key, dns_absence)?;
         }
         (answer.unsynced, answer.more_unsynced) = self.unsynced(&key);
-        answer.denied = denied::of(input, &key)?;
+        let denials = denied::of(input, &key)?;
+        answer.denied = denials.protocols;
+        answer.denied_to_proxies = denials.proxies;
         answer.warnings = warnings::of(input, &query.service, &judged);
         if !input.view.is_past() {
             (answer.clients, answer.more_clients) =

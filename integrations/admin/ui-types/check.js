@@ -2,8 +2,8 @@
 //
 //     ROOT_TOKEN=SECRET node check.js HOST:PORT
 //
-// The agent must be new, deny by default, and have a sink and a failing source. Every declared field must occur in some
-// response: otherwise an optional field could be renamed unnoticed.
+// The agent must be new, deny by default, and have a failing source and a proxy without a token. Every declared field must
+// occur in some response: otherwise an optional field could be renamed unnoticed.
 "use strict";
 
 const assert = require("assert");

@@ -276,6 +276,7 @@ declare namespace Api {
     Registered?: Trace;
     Checks?: CheckState[];
     Denied?: Denied[];
+    DeniedToProxies?: DeniedToProxy[];
     Warnings?: string[];
     Doors: Protocol[];
     Instances: ExplainedInstance[];
@@ -290,6 +291,12 @@ declare namespace Api {
 
   interface Denied {
     Protocol: string;
+    Right: string;
+    Reason: string;
+  }
+
+  interface DeniedToProxy {
+    Sink: string;
     Right: string;
     Reason: string;
   }

@@ -365,6 +365,16 @@ components:
               Protocol: { type: string }
               Right: { type: string }
               Reason: { type: string, description: "The deciding rule, if you may read ACLs." }
+        DeniedToProxies:
+          description: The permissions that the token of a sink for HAProxy or virtual IPs lacks at this agent.
+          type: array
+          items:
+            type: object
+            required: [Sink, Right, Reason]
+            properties:
+              Sink: { type: string, description: The sink as `KIND/NAME`. }
+              Right: { type: string }
+              Reason: { type: string, description: "The deciding rule, if you may read ACLs." }
         Warnings:
           type: array
           items: { type: string }

@@ -294,6 +294,10 @@ impl Access {
 }
 
 impl SinkAccess for Access {
+    fn is_proxy(&self) -> bool {
+        true
+    }
+
     fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>> {
         Box::pin(async move {
             let (planned, fronts) = self.fronts().await?;

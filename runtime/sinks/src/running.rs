@@ -16,7 +16,8 @@ use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
 use rutter_core::{
     Applied, BoxFuture, Candidacy, CatalogReader, Consistency, Diagnostic, LoggedDiagnostics,
-    Position, RunsOn, Sink, SinkAccess, SinkReport, Sinks, Sources, Subscription, TokenInUse,
+    Position, ProxyToken, RunsOn, Sink, SinkAccess, SinkReport, Sinks, Sources, Subscription,
+    TokenInUse,
 };
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
@@ -233,6 +234,18 @@ impl Sinks for Running {
     fn positions(&self) -> Vec<(String, Arc<Position>)> {
         let followed = lock(&self.followed);
         followed.iter().map(|sink| (label(&sink.configured), Arc::clone(&sink.position))).collect()
+    }
+
+    fn proxy_tokens(&self) -> Vec<ProxyToken> {
+        let followed = lock(&self.followed);
+        let proxies = followed.iter().filter(|sink| sink.access.is_proxy());
+
+        proxies
+            .map(|proxy| ProxyToken {
+                sink: label(&proxy.configured),
+                token: self.tools.tokens.of_sink(&proxy.configured.settings).token(),
+            })
+            .collect()
     }
 }
 

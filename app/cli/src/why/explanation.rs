@@ -49,6 +49,17 @@ fn count(value: &Value, key: &str) -> usize {
     value[key].as_u64().and_then(|count| usize::try_from(count).ok()).unwrap_or(0)
 }
 
+/// Writes which permission a token lacks, and the deciding rule if the response has it.
+fn lacking_permission(f: &mut Formatter<'_>, whose: &str, denied: &Value) -> fmt::Result {
+    write!(f, "  withheld: {whose} lacks {}", text(denied, "Right"))?;
+
+    let reason = text(denied, "Reason");
+    if !reason.is_empty() {
+        write!(f, ": {reason}")?;
+    }
+    writeln!(f)
+}
+
 impl Display for Explanation<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         self.head(f)?;
@@ -57,9 +68,10 @@ impl Display for Explanation<'_> {
         }
         for denied in list(self.response, "Denied") {
             let whose = if denied["Protocol"] == "dns" { "the token of DNS" } else { "this token" };
-            let reason = Some(text(denied, "Reason")).filter(|reason| !reason.is_empty());
-            let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
-            writeln!(f, "  withheld: {whose} lacks {}{reason}", text(denied, "Right"))?;
+            lacking_permission(f, whose, denied)?;
+        }
+        for denied in list(self.response, "DeniedToProxies") {
+            lacking_permission(f, &format!("the token of {}", text(denied, "Sink")), denied)?;
         }
         for warning in list(self.response, "Warnings") {
             writeln!(f, "  warning: {}", escaped(warning.as_str().unwrap_or_default()))?;

@@ -34,6 +34,9 @@ function notices(why) {
     (why.Denied ?? []).map((it) =>
       notice("warning", `The token of ${it.Protocol.toUpperCase()} lacks ${short(it.Right)}. ${it.Reason}`),
     ),
+    (why.DeniedToProxies ?? []).map((it) =>
+      notice("warning", `The token of ${short(it.Sink)} lacks ${short(it.Right)}. ${it.Reason}`),
+    ),
     (why.Warnings ?? []).map((/** @type {string} */ it) => notice("warning", it)),
   ];
 }

@@ -1,4 +1,5 @@
-//! The permissions whose lack withholds instances of a service: from the caller over HTTP, and from everybody over DNS.
+//! The permissions whose lack withholds instances of a service: from the caller over HTTP, from everybody over DNS, and from
+//! the clients of this agent's proxies.
 
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Held, ServiceKey};
@@ -7,53 +8,110 @@ use rutter_http::read::ReadInput;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// The most permissions that are listed for one protocol.
+/// The most permissions that are listed for one token.
 const MOST: usize = 10;
 
-/// A right that a token lacks.
-#[derive(Serialize, PartialEq, Eq, PartialOrd, Ord)]
+/// What the tokens between a service and its clients lack.
+#[derive(Default)]
+pub struct Denials {
+    pub protocols: Vec<DeniedShape>,
+    pub proxies: Vec<DeniedToProxyShape>,
+}
+
+/// A permission that the token of a protocol lacks.
+#[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DeniedShape {
     /// `dns` or `http`.
     protocol: &'static str,
+    #[serde(flatten)]
+    lack: Lack,
+}
+
+/// A permission that the token of a proxy lacks.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct DeniedToProxyShape {
+    /// `KIND/NAME`.
+    sink: String,
+    #[serde(flatten)]
+    lack: Lack,
+}
+
+#[derive(Serialize, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(rename_all = "PascalCase")]
+struct Lack {
     /// `service:read` or `node:read`.
     right: String,
     /// The deciding rule; empty unless the caller may read ACLs.
     reason: String,
 }
 
-/// The permissions that are lacking for a service which the caller may read. Without the right to read ACLs, it does not
-/// learn of nodes that are hidden from it.
-pub fn of(input: &ReadInput, key: &ServiceKey) -> Held<Vec<DeniedShape>> {
-    if !input.auth.is_enforced() {
-        return Ok(Vec::new());
+/// What a token must be able to read to see all instances of a service.
+struct Needs<'a> {
+    service: &'a str,
+    nodes: BTreeSet<&'a str>,
+    /// Whether the caller may learn which rule denies a permission.
+    shows_rules: bool,
+}
+
+impl Needs<'_> {
+    fn unmet_by(&self, permissions: &Authorizer) -> Vec<Lack> {
+        let nodes = self.nodes.iter().map(|node| (Resource::Node, *node));
+
+        let mut lacks = BTreeSet::new();
+        for (resource, name) in nodes.chain([(Resource::Service, self.service)]) {
+            if permissions.allows(resource, name, Access::Read) {
+                continue;
+            }
+
+            let reason = if self.shows_rules {
+                permissions.reason(resource, name, Access::Read)
+            } else {
+                String::new()
+            };
+            lacks.insert(Lack { right: format!("{}:read", resource.as_str()), reason });
+        }
+
+        lacks.into_iter().take(MOST).collect()
     }
-    let Some(caller) = input.call.caller.as_deref() else { return Ok(Vec::new()) };
+}
+
+/// The permissions that are lacking for a service which the caller may read. Without the right to read ACLs, the caller does
+/// not learn of nodes that are hidden from it.
+pub fn of(input: &ReadInput, key: &ServiceKey) -> Held<Denials> {
+    let mut denials = Denials::default();
+    if !input.auth.is_enforced() {
+        return Ok(denials);
+    }
+    let Some(caller) = input.call.caller.as_deref() else { return Ok(denials) };
 
     let may_inspect = caller.may_inspect(input.view);
     let offers = input.view.service(key)?;
     let nodes = offers.iter().map(|offer| offer.node.name.as_str());
-    let nodes = nodes.filter(|node| may_inspect || input.auth.node_read(node));
-    let needed: BTreeSet<_> = nodes
-        .map(|node| (Resource::Node, node))
-        .chain([(Resource::Service, key.service.as_str())])
-        .collect();
-    let lacking = |protocol, permissions: &Authorizer| {
-        let denied = needed
-            .iter()
-            .filter(|(resource, name)| !permissions.allows(*resource, name, Access::Read));
-        let shapes = denied.map(|(resource, name)| DeniedShape {
-            protocol,
-            right: format!("{}:read", resource.as_str()),
-            reason: if may_inspect {
-                permissions.reason(*resource, name, Access::Read)
-            } else {
-                String::new()
-            },
-        });
-        shapes.collect::<BTreeSet<_>>().into_iter().take(MOST)
+    let needs = Needs {
+        service: key.service.as_str(),
+        nodes: nodes.filter(|node| may_inspect || input.auth.node_read(node)).collect(),
+        shows_rules: may_inspect,
     };
-    let of_dns =
-        input.view.authorizer(&input.call.context.settings.access.tokens.get(TokenUse::Dns));
-    Ok(lacking("dns", &of_dns).chain(lacking("http", input.auth)).collect())
+
+    let context = &input.call.context;
+    let of_dns = input.view.authorizer(&context.settings.access.tokens.get(TokenUse::Dns));
+    for (protocol, permissions) in [("dns", &of_dns), ("http", input.auth)] {
+        let lacks = needs.unmet_by(permissions).into_iter();
+        denials.protocols.extend(lacks.map(|lack| DeniedShape { protocol, lack }));
+    }
+
+    // Nobody knows which proxies ran in the past, or with which tokens.
+    if !input.view.is_past()
+        && let Some(sinks) = &context.sinks
+    {
+        for proxy in sinks.proxy_tokens() {
+            for lack in needs.unmet_by(&input.view.authorizer(&proxy.token)) {
+                denials.proxies.push(DeniedToProxyShape { sink: proxy.sink.clone(), lack });
+            }
+        }
+    }
+
+    Ok(denials)
 }

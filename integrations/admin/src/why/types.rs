@@ -68,6 +68,9 @@ pub struct Explanation {
     /// The permissions that tokens lack for its instances.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub denied: Vec<super::denied::DeniedShape>,
+    /// The permissions that this agent's proxies lack for its instances.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub denied_to_proxies: Vec<super::denied::DeniedToProxyShape>,
     /// What is wrong with the names and addresses that sources have given to its instances.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

@@ -81,6 +81,10 @@ impl Access {
 }
 
 impl SinkAccess for Access {
+    fn is_proxy(&self) -> bool {
+        true
+    }
+
     fn explain(
         &self,
         instances: &BTreeSet<InstanceKey>,

@@ -361,6 +361,12 @@ fn the_responses_have_the_types_that_the_page_declares() -> Result<()> {
         sink "template" "empty" {{
           source = "{directory}/template"
           destination = "{directory}/rendered"
+        }}
+        sink "haproxy" "blind" {{
+          groups = ["external"]
+          config = "{directory}/haproxy.cfg"
+          run_dir = "{directory}/run"
+          start = false
         }}"#
     )))?;
 

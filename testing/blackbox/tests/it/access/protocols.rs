@@ -4,8 +4,9 @@ use super::{Caller, ROOT, finds, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::aws::{self, ACCESS_KEY, Clients, CloudMap, SECRET};
 use blackbox::cluster::eventually;
+use blackbox::commands::Cli;
 use blackbox::edge::{CONFIG, Edge, TOOLS};
-use blackbox::expect::resolves;
+use blackbox::expect::{contains, resolves};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use serde_json::json;
@@ -84,6 +85,11 @@ fn a_template_shows_what_its_token_may_read_and_stays_when_that_is_deleted() -> 
     has_diagnostic(&root, "token does not exist")?;
     let token = root.issue_with("sink", &finds("web"), json!({ "SecretID": LATER }))?;
     comes_to(&file, |text| text == "web ")?;
+
+    // Most templates are meant to read only a few services, so `why` does not report them.
+    let explained = root.get("/v1/rutter/why/db")?.expect_status(200)?.text();
+    ensure!(!explained.contains("DeniedToProxies"), "{explained}");
+
     root.change(&token, &finds("db"))?;
     comes_to(&file, |text| text == "db ")?;
     root.change(&token, "")?;
@@ -110,6 +116,13 @@ fn haproxy_routes_only_what_the_default_token_may_read() -> Result<()> {
         let books = root.issue("books", &finds("books"))?;
         root.assign("default", &shop)?;
         comes_to(Path::new(CONFIG), |text| text.contains("shop") && !text.contains("books"))?;
+
+        let operator = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", ROOT);
+        let hidden = operator.output(&["why", "books"])?;
+        contains(&hidden, &["withheld: the token of haproxy/edge lacks service:read: no rule"])?;
+        let routed = operator.output(&["why", "shop"])?;
+        ensure!(!routed.contains("the token of haproxy/edge"), "{routed}");
+
         root.assign("default", &books)?;
         comes_to(Path::new(CONFIG), |text| text.contains("books") && !text.contains("shop"))?;
         server.stop()

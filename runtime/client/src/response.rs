@@ -113,6 +113,11 @@ impl Response {
         header.and_then(|text| text.parse().ok()).unwrap_or(0)
     }
 
+    /// Whether the agent says that the token's permissions, or its own settings, may hide some results.
+    pub fn may_hide_results(&self) -> bool {
+        self.headers.contains_key(crate::HIDDEN)
+    }
+
     /// The error for a response that is not a success.
     pub fn status_error(&self) -> ClientError {
         let body = String::from_utf8_lossy(self.body.trim_ascii()).into_owned();

@@ -40,12 +40,20 @@ pub struct Find {
     connection: ConnectionFlags,
 }
 
+/// The last response of the agent.
+struct Found {
+    instances: Vec<Value>,
+    /// Whether the token may not read the service, or some nodes.
+    may_hide_instances: bool,
+}
+
 impl Find {
     /// Prints the instances, or fails if there is none.
     pub async fn run(self) -> Outcome {
         let name = &self.name;
         let found = self.wait_for_instances(&self.connection.client()?).await;
-        let instances = found.map_err(|error| format!("Error finding {name}: {error}"))?;
+        let Found { instances, may_hide_instances } =
+            found.map_err(|error| format!("Error finding {name}: {error}"))?;
 
         match self.format {
             Format::Json => output::print_json(&json!(instances), "    ")?,
@@ -60,13 +68,15 @@ impl Find {
         }
 
         if instances.is_empty() {
-            let text = format!("{name} has no healthy instance; `rutter why` shows the cause");
+            let which = if may_hide_instances { " that this token may read" } else { "" };
+            let text =
+                format!("{name} has no healthy instance{which}; `rutter why` shows the cause");
             return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
         }
         Ok(())
     }
 
-    async fn wait_for_instances(&self, client: &Client) -> Result<Vec<Value>, ClientError> {
+    async fn wait_for_instances(&self, client: &Client) -> Result<Found, ClientError> {
         let ends = Instant::now() + self.wait.unwrap_or_default();
         let path = path("/v1/health/service/", &self.name);
         let query =
@@ -86,7 +96,10 @@ impl Find {
                     let instances: Vec<Value> =
                         items(&response.json()?).iter().filter_map(healthy_instance).collect();
                     if !instances.is_empty() || !has_time {
-                        return Ok(instances);
+                        return Ok(Found {
+                            instances,
+                            may_hide_instances: response.may_hide_results(),
+                        });
                     }
                     index = response.index();
                 }

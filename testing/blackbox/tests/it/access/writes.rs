@@ -85,6 +85,22 @@ fn lists_of_keys_need_the_right_to_list_where_that_is_enabled() -> Result<()> {
 }
 
 #[test]
+fn find_does_not_call_a_service_unhealthy_that_the_token_may_not_read() -> Result<()> {
+    let server = start(&protected(Launch::dev(), ""))?;
+    let root = Caller::new(&server, ROOT);
+    root.register("m1", "db", "10.0.0.1")?;
+    let app = root.issue("app", &finds("web"))?;
+    let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", &app.secret);
+
+    let hidden = cli.run(&["services", "find", "db"])?;
+    ensure!(hidden.err.contains("no healthy instance that this token may read;"), "{hidden:?}");
+
+    let absent = cli.run(&["services", "find", "web"])?;
+    ensure!(absent.err.contains("no healthy instance;"), "{absent:?}");
+    Ok(())
+}
+
+#[test]
 fn the_deciding_rule_is_named_only_to_those_who_may_read_acls() -> Result<()> {
     let server = start(&protected(Launch::dev(), ""))?;
     let root = Caller::new(&server, ROOT);

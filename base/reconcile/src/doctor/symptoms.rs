@@ -65,7 +65,9 @@ impl Symptom {
             Symptom::MalformedTarget => {
                 "register the check again, with a URL like http://HOST:PORT/PATH or an address like HOST:PORT"
             }
-            Symptom::Refused => "start the program, or correct the check's address",
+            Symptom::Refused => {
+                "start the program, make it listen on the address that is checked, or correct that address"
+            }
             Symptom::UnknownHost => "make the check's host name resolve on its agent",
             Symptom::Certificate => "replace the certificate, or correct the check's TLS settings",
             Symptom::Silent => "see whether the program hangs, or a firewall drops the probe",

@@ -184,7 +184,10 @@ impl IdentityFile {
         let raised = Identity { format: format.max(held.format), ..*held };
         self.replace(&mut held, raised)?;
         self.format.store(raised.format, Relaxed);
-        info!(format, "the data directory has a new format, which older programs do not read");
+
+        if self.disk.is_some() {
+            info!(format, "the data directory has a new format, which older programs do not read");
+        }
         Ok(())
     }
 

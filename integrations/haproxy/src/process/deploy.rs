@@ -21,7 +21,7 @@ use rutter_core::Diagnostic;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
-use tracing::warn;
+use tracing::{info, warn};
 
 impl Inner {
     /// Blocks until HAProxy has loaded the newest configuration.
@@ -57,6 +57,9 @@ impl Inner {
         let is_needed = self.start && (had_it || file::is_ours(&text));
         (is_needed && running::find(&self.launch.config).is_none()).then(|| {
             self.restore_run_directory().map_err(|diagnostic| diagnostic.detail)?;
+
+            let file = self.launch.config.display();
+            info!(%file, "HAProxy does not run, and is started with its last file");
             self.launch.start(None)
         })
     }

@@ -152,7 +152,7 @@ fn follow_the_guide(machines: &mut Machines) -> Result<()> {
 fn check_the_result(machines: &mut Machines) -> Result<()> {
     for machine in machines.values_mut() {
         ensure!(machine.home.join("data/node-id").metadata()?.uid() != 0, "root runs the agent");
-        contains(&machine.run("grep CapEff /proc/$!/status")?, &["0000000000000000"])?;
+        contains(&machine.run("grep CapEff /proc/$pid/status")?, &["0000000000000000"])?;
         contains(&machine.run("CONSUL_HTTP_TOKEN= rutter kv get mode")?, &["403"])?;
         contains(&machine.logs(), &["Gossip: true", "TLS-Outgoing: true"])?;
     }
@@ -161,9 +161,13 @@ fn check_the_result(machines: &mut Machines) -> Result<()> {
     contains(&server.run("curl -sS http://10.0.0.2:8500/")?, &["(status 7)"])?;
     contains(&server.run("rutter operator agents")?, &["Require tokens: true"])?;
     contains(&server.run("rutter snapshot inspect $(ls backups/s1-* | head -1)")?, &["Index"])?;
-    eventually("the agent's new port at a server", || {
-        contains(&server.run("rutter why -as=http web")?, &["10.0.0.4:8081"])
+    eventually("only the real program at a server", || {
+        let found = server.run("rutter services find web")?;
+        let is_example = found.contains(":808");
+        ensure!(found.starts_with("10.0.0.4:") && !is_example, "{found}");
+        Ok(())
     })?;
+    contains(&server.run("curl -sS http://10.0.0.4:10000/config/a1.hcl")?, &["File not found"])?;
     eventually("the key of the restored root", || {
         let metrics = "curl -sS -H \"X-Consul-Token: $metrics\" http://127.0.0.1:8500/metrics";
         contains(&server.run(metrics)?, &["rutter_ca_root_key_missing 0"])
@@ -173,6 +177,7 @@ fn check_the_result(machines: &mut Machines) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn the_production_guide_leads_to_a_protected_cluster_and_restores_it() -> Result<()> {
+    require(&["haproxy", "/usr/bin/python3"]);
     require(&["curl", "dig", "ip", "make", "nsenter", "setpriv", "tar", "timeout", "unshare"]);
     let network = Network::new()?;
     let homes = TempDir::with_prefix("rutter-production-")?;

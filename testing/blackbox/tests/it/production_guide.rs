@@ -167,6 +167,7 @@ fn check_the_result(machines: &mut Machines) -> Result<()> {
         ensure!(found.starts_with("10.0.0.4:") && !is_example, "{found}");
         Ok(())
     })?;
+    contains(&server.run("rutter why -as=dns web")?, &["serves 1 of 1"])?;
     contains(&server.run("curl -sS http://10.0.0.4:10000/config/a1.hcl")?, &["File not found"])?;
     eventually("the key of the restored root", || {
         let metrics = "curl -sS -H \"X-Consul-Token: $metrics\" http://127.0.0.1:8500/metrics";

@@ -163,12 +163,16 @@ fn check_the_result(machines: &mut Machines) -> Result<()> {
     contains(&server.run("rutter snapshot inspect $(ls backups/s1-* | head -1)")?, &["Index"])?;
     eventually("only the real program at a server", || {
         let found = server.run("rutter services find web")?;
+        // The guide's example service has the port 8080, and 8081 after the restore.
         let is_example = found.contains(":808");
         ensure!(found.starts_with("10.0.0.4:") && !is_example, "{found}");
         Ok(())
     })?;
     contains(&server.run("rutter why -as=dns web")?, &["serves 1 of 1"])?;
+
+    // The guide's web server must not publish the directory with the agent's tokens.
     contains(&server.run("curl -sS http://10.0.0.4:10000/config/a1.hcl")?, &["File not found"])?;
+
     eventually("the key of the restored root", || {
         let metrics = "curl -sS -H \"X-Consul-Token: $metrics\" http://127.0.0.1:8500/metrics";
         contains(&server.run(metrics)?, &["rutter_ca_root_key_missing 0"])

@@ -4,9 +4,10 @@
 # The directories of cargo from rustup and of Go from go.dev, which are not in `PATH` directly after the installation.
 export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/local/go/bin
 
-.PHONY: dev program test test-full check fix docs fuzz fuzzer budgets growth bench soak dist package release release-amd64 release-arm64 image ci scheduled cargo tools
+.PHONY: dev program test test-full check fix docs fuzz fuzzer budgets growth bench soak dist package release release-amd64 release-arm64 image ci scheduled cargo xtask tools
 
 TARGET = $(shell PATH="$(PATH)" cargo metadata --format-version=1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
+XTASK = "$(TARGET)/debug/xtask"
 
 dev: program
 	@exec "$(TARGET)/debug/rutter" dev
@@ -16,35 +17,35 @@ program: cargo
 	@cargo build-as-tested --no-default-features $(if $(SHARE_FULL_BUILD),--config=.config/full-tier.toml)
 
 # `make test CRATE=dns` runs the tests of one crate.
-test: cargo
-	@cargo xtask test $(CRATE)
+test: xtask
+	@$(XTASK) test $(CRATE)
 
 # The tests that `make test` leaves out. Lists what it will install, and prompts unless `CI` is set.
-test-full: cargo
-	@cargo xtask test --full $(CRATE)
+test-full: xtask
+	@$(XTASK) test --full $(CRATE)
 
 # `check` and `fix` install their linters: shellcheck as a Debian package, the others into `target`.
-check fix bench soak dist: cargo
-	@cargo xtask $@
+check fix bench soak dist: xtask
+	@$(XTASK) $@
 
 # Builds the manual as a book and checks its links; installs mdBook and lychee into `target`.
-docs: cargo
-	@cargo xtask docs
+docs: xtask
+	@$(XTASK) docs
 
 # `make fuzz SEED=1` uses the same random numbers each time; `DURATION=5` runs each target for 5 seconds instead of 20.
 # With `UNOPTIMISED=1` the build is shorter, and fewer inputs are tried.
-fuzz: cargo
+fuzz: xtask
 	@.ci/need c++=g++
-	@cargo xtask fuzz $(if $(UNOPTIMISED),--unoptimised) $(if $(SEED),--seed $(SEED)) $(if $(DURATION),--seconds $(DURATION))
+	@$(XTASK) fuzz $(if $(UNOPTIMISED),--unoptimised) $(if $(SEED),--seed $(SEED)) $(if $(DURATION),--seconds $(DURATION))
 
 # Only builds what `make fuzz` runs.
-fuzzer: cargo
+fuzzer: xtask
 	@.ci/need c++=g++
-	@cargo xtask fuzz $(if $(UNOPTIMISED),--unoptimised) --build
+	@$(XTASK) fuzz $(if $(UNOPTIMISED),--unoptimised) --build
 
-budgets: cargo
+budgets: xtask
 	@.ci/need valgrind=valgrind
-	@cargo xtask budgets
+	@$(XTASK) budgets
 
 # Measures every route and kind of DNS name in two catalogs, and fails if a cost grows faster than its response.
 growth: cargo
@@ -52,27 +53,27 @@ growth: cargo
 	@cargo test --package=rutter-bundle --package=rutter --test=it growth:: -- --ignored
 
 # `make package BINARY=FILE` packages a program that is built already.
-package: cargo
+package: xtask
 	@.ci/need dh=debhelper dpkg-buildpackage=dpkg-dev
-	@cargo xtask package $(if $(BINARY),--binary "$(BINARY)")
+	@$(XTASK) package $(if $(BINARY),--binary "$(BINARY)")
 
 # `make release BINARY=FILE` only packs a program that is built already into an archive, and needs no root.
 # `PROFILE=dev` tries all steps without optimising; `OUTPUT=DIRECTORY` writes there instead of target/release-files.
-release: cargo
+release: xtask
 	@$(if $(BINARY),,.ci/need dh=debhelper dpkg-buildpackage=dpkg-dev)
-	@cargo xtask release $(if $(BINARY),--binary "$(BINARY)") $(RELEASE_FLAGS)
+	@$(XTASK) release $(if $(BINARY),--binary "$(BINARY)") $(RELEASE_FLAGS)
 
 # The same for one architecture. The files of the other one stay.
-release-amd64 release-arm64: release-%: cargo
+release-amd64 release-arm64: release-%: xtask
 	@.ci/need dh=debhelper dpkg-buildpackage=dpkg-dev
-	@cargo xtask release --architecture $* $(RELEASE_FLAGS)
+	@$(XTASK) release --architecture $* $(RELEASE_FLAGS)
 
 RELEASE_FLAGS = $(if $(PROFILE),--profile "$(PROFILE)") $(if $(OUTPUT),--output "$(OUTPUT)")
 
 # The last stage of the Dockerfile, with the program of `make dist` instead of that of its first stage.
 # `make image IMAGE=NAME` names the container image; `BINARY=FILE` takes a program that is built already.
-image: $(if $(BINARY),,cargo)
-	@$(if $(BINARY),,cargo xtask dist)
+image: $(if $(BINARY),,xtask)
+	@$(if $(BINARY),,$(XTASK) dist)
 	@packaging/image/root "$(or $(BINARY),$(TARGET)/dist/rutter)"
 	sed -n '/^FROM scratch/,$$ { s/--from=build [^ ]*/./; p; }' Dockerfile | \
 	  docker build --tag "$(or $(IMAGE),rutter)" --file - target/image
@@ -83,6 +84,11 @@ ci:
 # The checks that need builds of their own or take minutes, and that a workflow therefore runs once a day. Run them yourself after a change
 # to a hot path or a parser.
 scheduled: budgets growth fuzz
+
+# Selecting the workspace lets this program share its libraries with `make dev`. `cargo xtask` selects only its own package,
+# and therefore builds these libraries again with fewer features.
+xtask: cargo
+	@cargo build --quiet --workspace --no-default-features --bin=xtask
 
 # Without cargo and a C compiler nothing can be built: print how to install them, and stop.
 cargo:
@@ -96,6 +102,6 @@ cargo:
 	  exit 1; }
 
 # What `.ci/run` needs before it runs steps side by side: two installations cannot run at the same time.
-tools: cargo
-	@cargo xtask install
+tools: xtask
+	@$(XTASK) install
 	@.ci/need shellcheck=shellcheck

@@ -17,7 +17,7 @@ pub(super) mod types;
 mod warnings;
 
 use super::response::of_view;
-use catalog::why::{Causes, Judge, nearest};
+use catalog::why::{Causes, Judge, Terms, nearest};
 use catalog::{Interest, NodeKey, Offer, ServiceKey, Watch};
 use consul_api::catalog::{datacenter, may_read};
 use consul_api::params;
@@ -179,10 +179,12 @@ impl Explainer<'_, '_> {
             None => input.view.service(key)?,
         };
         let preferred_zone = dns.as_ref().and_then(|(_, answer)| preferred_zone(answer.as_ref()));
-        let mut dns_outcomes = dns
-            .as_mut()
-            .map(|(_, answer)| DnsOutcomes::of(answer.as_mut(), self.default_name(query)));
-        let tags = query.tag.iter().map(|tag| Folded::new(tag)).collect();
+        let tags: Vec<Folded> = query.tag.iter().map(|tag| Folded::new(tag)).collect();
+        let mut dns_outcomes = dns.as_mut().map(|(_, answer)| {
+            let terms = Terms { tags: tags.clone(), ..Terms::dns(self.options.passing) };
+            let judge = Judge::new(terms, input.view, tenant);
+            DnsOutcomes::of(answer.as_mut(), self.default_name(query), judge)
+        });
         let http = self
             .options
             .includes(Protocol::Http)

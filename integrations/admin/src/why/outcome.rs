@@ -5,7 +5,7 @@
 
 use super::types::{CauseShape, InstanceShape, NOT_IN_DNS, Verdict};
 use catalog::Offer;
-use catalog::why::{Causes, MAX_EXPLAINED};
+use catalog::why::{Causes, Judge, MAX_EXPLAINED};
 use model::{Folded, Text};
 use rutter_core::Absence;
 use rutter_core::NameAnswer;
@@ -38,6 +38,8 @@ pub enum Outcome {
     Causes(Causes),
     /// It is withheld for a reason that does not depend on the instance.
     External(CauseShape),
+    /// This agent's DNS may not read it. The causes are those for which the DNS of any agent withholds it.
+    Unseen(Causes),
 }
 
 impl Outcome {
@@ -50,8 +52,24 @@ impl Outcome {
         match self {
             Outcome::Causes(causes) => Verdict::new(input, protocol, offer, &causes),
             Outcome::External(cause) => Verdict::out(protocol, cause),
+            // Clients show the output and the remedy only of the first cause, so the instance's own causes come first.
+            Outcome::Unseen(causes) => {
+                Verdict::new(input, protocol, offer, &causes).also_withheld_by(unseen(&causes))
+            }
         }
     }
+}
+
+/// The cause for an instance that this agent's DNS may not read.
+fn unseen(other_causes: &Causes) -> CauseShape {
+    let text = if other_causes.is_empty() {
+        "this agent's DNS has no right to read it; other agents may serve it"
+    } else {
+        "this agent's DNS has no right to read it"
+    };
+    let remedy = "query an agent whose DNS token may read its service and its node, or set acl.tokens.dns here";
+
+    CauseShape::plain("unseen", text, remedy)
 }
 
 impl JudgedInstance<'_> {
@@ -116,23 +134,31 @@ pub fn preferred_zone(answer: Option<&NameAnswer>) -> Option<Text> {
 }
 
 /// The outcomes of instances in DNS.
-pub struct DnsOutcomes {
+pub struct DnsOutcomes<'v> {
     /// Why the DNS response is empty; the outer `None` if the name is not possible in DNS.
     absence: Option<Option<Absence>>,
     instances: BTreeMap<(Folded, Folded), Causes>,
     /// The default DNS name of the service.
     default_name: Option<String>,
+    /// Judges the instances that DNS may not read, and therefore cannot explain.
+    judge: Judge<'v>,
+    /// How many of these instances have causes so far.
+    explained: usize,
 }
 
-impl DnsOutcomes {
+impl<'v> DnsOutcomes<'v> {
     /// Takes the instances from a DNS response.
-    pub fn of(answer: Option<&mut NameAnswer>, default_name: Option<String>) -> DnsOutcomes {
+    pub fn of(
+        answer: Option<&mut NameAnswer>,
+        default_name: Option<String>,
+        judge: Judge<'v>,
+    ) -> DnsOutcomes<'v> {
         let absence = answer.as_ref().map(|answer| answer.absence);
         let listed = answer.map(|answer| std::mem::take(&mut answer.instances));
         let listed = listed.into_iter().flatten();
         let instances =
             listed.map(|(node, id, causes)| ((node.fold(), id.fold()), causes)).collect();
-        DnsOutcomes { absence, instances, default_name }
+        DnsOutcomes { absence, instances, default_name, judge, explained: 0 }
     }
 
     /// Removes and returns the outcome of an instance. An instance that is not in the response is not served.
@@ -141,19 +167,17 @@ impl DnsOutcomes {
         if let Some(causes) = self.instances.remove(&(row.node.fold(), row.id.fold())) {
             return Outcome::Causes(causes);
         }
-        Outcome::External(match self.absence {
+
+        match self.absence {
             None => {
                 let remedy = "register it under a name of at most 63 bytes without a dot";
-                CauseShape::plain("name", NOT_IN_DNS, remedy)
+                Outcome::External(CauseShape::plain("name", NOT_IN_DNS, remedy))
             }
             // The instance is registered, so DNS can deny its service only because it may not read that.
             Some(None | Some(Absence::NoSuchService)) => {
-                let remedy = "query an agent whose DNS token may read its service and its node, or set acl.tokens.dns here";
-                CauseShape::plain(
-                    "unseen",
-                    "this agent's DNS has no right to read it; other agents may serve it",
-                    remedy,
-                )
+                let mut causes = self.judge.causes(row);
+                causes.settle(&mut self.explained);
+                Outcome::Unseen(causes)
             }
             Some(Some(absence)) => {
                 let default_name = self.default_name.as_ref();
@@ -162,8 +186,8 @@ impl DnsOutcomes {
                     Absence::UnknownToken => "set acl.tokens.dns to a valid token".to_owned(),
                     _ => default_name.map_or_else(String::new, |name| format!("query {name}")),
                 };
-                CauseShape::plain(absence.name(), absence.text(), remedy)
+                Outcome::External(CauseShape::plain(absence.name(), absence.text(), remedy))
             }
-        })
+        }
     }
 }

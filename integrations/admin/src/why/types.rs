@@ -394,6 +394,13 @@ impl Verdict {
     pub fn out(protocol: &'static str, cause: CauseShape) -> Verdict {
         Verdict { protocol, served: false, causes: vec![cause], more_causes: 0 }
     }
+
+    /// Adds a cause after the others.
+    pub fn also_withheld_by(mut self, cause: CauseShape) -> Verdict {
+        self.served = false;
+        self.causes.push(cause);
+        self
+    }
 }
 
 /// A reason why an instance is withheld.

@@ -552,6 +552,37 @@ async fn an_instance_missing_in_the_dns_response_is_not_served() {
 }
 
 #[tokio::test]
+async fn an_instance_that_dns_may_not_read_keeps_its_own_causes() {
+    for (status, parameters, expected) in [
+        ("passing", "", &["unseen"][..]),
+        ("warning", "", &["unseen"]),
+        ("warning", "?passing", &["check_warning", "unseen"]),
+        ("critical", "", &["check", "unseen"]),
+        ("passing", "?tag=blue", &["tag", "unseen"]),
+    ] {
+        let face =
+            start_with(Acl::Off, |context| context.names = Some(Arc::new(FixedNames::default())));
+        let registration = json!({
+            "Node": "n7", "Address": "10.0.0.7", "Service": {"Service": "web"},
+            "Check": {"CheckID": "disk", "Name": "disk", "ServiceID": "web", "Status": status, "Output": "99 % full"},
+        });
+        face.must("/v1/catalog/register", &registration.to_string()).await;
+
+        let explanation = face.get(&format!("/v1/rutter/why/web{parameters}")).await.json();
+        let dns = &explanation["Instances"][0]["Verdicts"][0];
+        let causes = dns["Causes"].as_array().expect("causes");
+        let names: Vec<_> = causes.iter().filter_map(|cause| cause["Name"].as_str()).collect();
+
+        assert_eq!(names, expected, "{explanation}");
+        assert_eq!(dns["Served"], false, "{explanation}");
+        let has_output = causes[0]["Output"] == "99 % full";
+        assert_eq!(has_output, names[0].starts_with("check"), "{explanation}");
+        let suggests_other_agents = dns.to_string().contains("other agents may serve it");
+        assert_eq!(suggests_other_agents, names == ["unseen"], "{explanation}");
+    }
+}
+
+#[tokio::test]
 async fn invalid_parameters_are_rejected() {
     let face = start();
     for (path, expected) in [

@@ -1,6 +1,6 @@
 //! A withdrawn instance never comes back for a client that saw it go, except after a restore or a recovery.
 
-use super::{Finding, History, RECOVERY, Rule, TRUTH_DELAY};
+use super::{Finding, History, RECOVERY, Rule, TRUTH_DELAY, reach};
 use crate::chronicle::{Chronicle, Instance, Span, Trouble};
 
 /// One finding for each instance that came back.
@@ -22,6 +22,14 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
         None => instance.end_announced.unwrap_or(ended),
     };
 
+    // An agent that restarts is told of the end at once, while its node may still count as failed. A client of that agent
+    // gets its first answer only then.
+    let may_still_be_registered = |span: Span| {
+        let is_in_doubt =
+            || reach::was_in_doubt(history.chronicle, instance, history.observer, span);
+        span.to < announced || (span.to < announced + TRUTH_DELAY && is_in_doubt())
+    };
+
     let mut was_served = false;
     let mut last_absent = None;
     let mut was_absent_while_registered = false;
@@ -35,7 +43,7 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
             if was_served && observation.span.from > ended {
                 last_absent = Some(observation.span.from);
             }
-            was_absent_while_registered |= was_served && observation.span.to < announced;
+            was_absent_while_registered |= was_served && may_still_be_registered(observation.span);
             continue;
         }
 

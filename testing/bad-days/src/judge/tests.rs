@@ -217,6 +217,19 @@ fn an_instance_is_withdrawn_only_when_its_agent_can_be_told() {
 }
 
 #[test]
+fn the_first_answer_after_a_restart_may_lack_an_instance_whose_node_counts_as_failed() {
+    let back_at = |second, restarted| {
+        let mut day = Day::of(Service::Search).with(Trouble::Down(restarted), 5..30);
+        day.0.instances[1].end_announced = Some(Duration::from_secs(30));
+        day.failing(5..30).serving(second..second + 1, &[STEADY, ENDING])
+    };
+
+    back_at(31, Node::A1).breaks(&[]);
+    back_at(32, Node::A1).breaks(&[Rule::NothingReturns]);
+    back_at(31, Node::A2).breaks(&[Rule::EndedInstancesLeave, Rule::NothingReturns]);
+}
+
+#[test]
 fn all_clients_get_the_truth_after_the_time_for_recovery() {
     let day = || Day::of(Service::Cart).with_mishap(5..40);
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Finding, History, RECOVERY, Rule, TROUBLED_BOUND, TRUTH_DELAY, reach};
+use super::{CALM_BOUND, Finding, History, RECOVERY, Rule, TROUBLED_BOUND, TRUTH_DELAY, reach};
 use crate::chronicle::{Instance, Observation, Span, Trouble};
 
 /// One finding for each series of wrongly empty answers.
@@ -46,7 +46,27 @@ fn owed_instance<'h>(history: &'h History<'_>, empty: &Observation) -> Option<&'
         instance.is_healthy_throughout(since)
             && !reach::was_in_doubt(history.chronicle, instance, history.observer, life)
             && !may_yield(history, instance, empty)
+            && !may_be_rewound(history, instance, empty)
     })
+}
+
+/// Whether a proxy may have a dead instance from the backup in place of this one, which is newer than the backup.
+///
+/// A restore brings back the old rows until their owners register again. Other clients then name the dead instance, which
+/// is not an empty answer. Through a proxy, the same rows look like one.
+fn may_be_rewound(history: &History<'_>, instance: &Instance, empty: &Observation) -> bool {
+    let mut troubles = history.chronicle.troubles_during(Span::before(empty.span.to, CALM_BOUND));
+    let follows_a_rewind = troubles.any(|trouble| trouble == Trouble::Rewind);
+
+    // The operator saves the backup just before the watch begins.
+    let backup = history.chronicle.watched.from;
+    let is_in_backup = |it: &Instance| it.ready.is_some_and(|ready| ready <= backup);
+    let has_ended = |it: &Instance| it.ended.is_some_and(|ended| ended <= empty.span.to);
+
+    history.observer.way.is_proxy()
+        && follows_a_rewind
+        && !is_in_backup(instance)
+        && history.instances().any(|other| is_in_backup(other) && has_ended(other))
 }
 
 /// Whether a proxy may still prefer another task to this one.

@@ -150,6 +150,24 @@ fn a_proxy_that_is_cut_off_may_prefer_a_lost_task_only_if_it_could_not_hear_of_t
 }
 
 #[test]
+fn a_proxy_may_use_a_dead_instance_of_the_backup_shortly_after_a_restore() {
+    let empty_at = |second, steady_since| {
+        let mut day = Day::of(Service::Shop).with(Trouble::Rewind, 20..21);
+        day.0.instances[0].ready = Some(Duration::from_secs(steady_since));
+        day.serving(second..second + 1, &[])
+    };
+
+    empty_at(22, 1).by(Way::VirtualIp).breaks(&[]);
+
+    // The source has had time to register its instances again.
+    empty_at(32, 1).by(Way::VirtualIp).breaks(&[Rule::NeverEmpty]);
+    // The backup contains the healthy instance too.
+    empty_at(22, 0).by(Way::VirtualIp).breaks(&[Rule::NeverEmpty]);
+    // DNS would name the dead instance.
+    empty_at(22, 1).by(Way::ConsulDns).breaks(&[Rule::NeverEmpty]);
+}
+
+#[test]
 fn an_instance_may_be_withheld_while_nobody_can_vouch_for_it() {
     let empty = |service, trouble| Day::of(service).with(trouble, 15..25).serving(20..30, &[]);
 

@@ -52,11 +52,10 @@ fn owed_instance<'h>(history: &'h History<'_>, empty: &Observation) -> Option<&'
 
 /// Whether a proxy may have a dead instance from the backup in place of this one, which is newer than the backup.
 ///
-/// A restore brings back the old rows until their owners register again. Other clients then name the dead instance, which
-/// is not an empty answer. Through a proxy, the same rows look like one.
+/// A restore brings back the old rows until their owners register again. DNS and HTTP then name the dead instance, so
+/// their answers are not empty. A proxy's sample has only the instances that respond, and is therefore empty.
 fn may_be_rewound(history: &History<'_>, instance: &Instance, empty: &Observation) -> bool {
-    let mut troubles = history.chronicle.troubles_during(Span::before(empty.span.to, CALM_BOUND));
-    let follows_a_rewind = troubles.any(|trouble| trouble == Trouble::Rewind);
+    let answered = Span { from: empty.span.to, to: empty.span.to };
 
     // The operator saves the backup just before the watch begins.
     let backup = history.chronicle.watched.from;
@@ -64,7 +63,7 @@ fn may_be_rewound(history: &History<'_>, instance: &Instance, empty: &Observatio
     let has_ended = |it: &Instance| it.ended.is_some_and(|ended| ended <= empty.span.to);
 
     history.observer.way.is_proxy()
-        && follows_a_rewind
+        && reach::follows_a_rewind(history.chronicle, answered, CALM_BOUND)
         && !is_in_backup(instance)
         && history.instances().any(|other| is_in_backup(other) && has_ended(other))
 }

@@ -108,3 +108,9 @@ pub(super) fn was_in_doubt(
     let mut troubles = chronicle.troubles.iter();
     troubles.any(|entry| entry.span.extended(RECOVERY).overlaps(span) && casts_doubt(entry.trouble))
 }
+
+/// Whether a restore or a recovery took the catalog back during this period, or at most `within` before it.
+pub(super) fn follows_a_rewind(chronicle: &Chronicle, span: Span, within: Duration) -> bool {
+    let mut rewinds = chronicle.troubles.iter().filter(|entry| entry.trouble == Trouble::Rewind);
+    rewinds.any(|rewind| rewind.span.extended(within).overlaps(span))
+}

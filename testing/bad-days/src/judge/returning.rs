@@ -1,7 +1,7 @@
 //! A withdrawn instance never comes back for a client that saw it go, except after a restore or a recovery.
 
 use super::{Finding, History, RECOVERY, Rule, TRUTH_DELAY, reach};
-use crate::chronicle::{Chronicle, Instance, Span, Trouble};
+use crate::chronicle::{Instance, Span};
 
 /// One finding for each instance that came back.
 pub(super) fn findings(history: &History<'_>) -> Vec<Finding> {
@@ -57,16 +57,11 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
         }
 
         let gap = Span { from: absent, to: observation.span.to };
-        if !follows_a_rewind(history.chronicle, gap) {
+        if !reach::follows_a_rewind(history.chronicle, gap, RECOVERY) {
             let detail = format!("{} had ended at {ended:.1?}", instance.endpoint);
             return Some(history.finding(Rule::NothingReturns, gap.to, Some(instance), detail));
         }
     }
 
     None
-}
-
-fn follows_a_rewind(chronicle: &Chronicle, gap: Span) -> bool {
-    let mut rewinds = chronicle.troubles.iter().filter(|entry| entry.trouble == Trouble::Rewind);
-    rewinds.any(|rewind| rewind.span.extended(RECOVERY).overlaps(gap))
 }

@@ -70,6 +70,9 @@ pub struct Instance {
     /// Whether it runs under `rutter run`, which has another token than its service.
     #[serde(default)]
     pub is_wrapped: bool,
+    /// Whether it goes on responding to requests after its end, so that a proxy which still uses it can be noticed.
+    #[serde(default)]
+    pub responds_after_its_end: bool,
 }
 
 impl Instance {
@@ -84,6 +87,7 @@ impl Instance {
             ended: None,
             end_announced: None,
             is_wrapped: false,
+            responds_after_its_end: false,
         }
     }
 
@@ -125,8 +129,10 @@ pub enum Trouble {
     SiteDnsDown,
     DnsTokenDeleted,
     ServiceTokenDeleted(Service),
-    /// A restore or a recovery takes the catalog back to an earlier state.
-    Rewind,
+    /// A backup replaces the catalog.
+    Restore,
+    /// One server becomes the whole cluster, and what it has not stored is lost.
+    Recovery,
 }
 
 impl Trouble {
@@ -145,8 +151,14 @@ impl Trouble {
             | Trouble::SiteDnsDown
             | Trouble::DnsTokenDeleted
             | Trouble::ServiceTokenDeleted(_)
-            | Trouble::Rewind => None,
+            | Trouble::Restore
+            | Trouble::Recovery => None,
         }
+    }
+
+    /// Whether it takes the catalog back to an earlier state.
+    pub fn is_rewind(self) -> bool {
+        matches!(self, Trouble::Restore | Trouble::Recovery)
     }
 
     /// Whether it keeps this node from exchanging changes with the cluster.

@@ -34,7 +34,7 @@ fn keyword(trouble: Trouble) -> Option<&'static str> {
         Trouble::DnsTokenDeleted | Trouble::ServiceTokenDeleted(_) => Some("token"),
         // Another server can take over, and open connections need no DNS. So these can be harmless.
         Trouble::CutFromOrchestrators(_) | Trouble::SiteDnsDown => None,
-        Trouble::Left(_) | Trouble::RolledBack(_) | Trouble::Rewind => None,
+        Trouble::Left(_) | Trouble::RolledBack(_) | Trouble::Restore | Trouble::Recovery => None,
     }
 }
 
@@ -90,7 +90,7 @@ fn is_blurred(chronicle: &Chronicle, entry: &TroubleSpan) -> bool {
     others.any(|other| {
         let is_same_node =
             entry.trouble.node().is_some_and(|node| other.trouble.node() == Some(node));
-        let can_undo_it = is_same_node || other.trouble == Trouble::Rewind;
+        let can_undo_it = is_same_node || other.trouble.is_rewind();
         can_undo_it && other.span.overlaps(entry.span)
     })
 }

@@ -46,7 +46,7 @@ fn owed_instance<'h>(history: &'h History<'_>, empty: &Observation) -> Option<&'
         instance.is_healthy_throughout(since)
             && !reach::was_in_doubt(history.chronicle, instance, history.observer, life)
             && !may_yield(history, instance, empty)
-            && !may_be_rewound(history, instance, empty)
+            && !may_be_restored_over(history, instance, empty)
     })
 }
 
@@ -54,18 +54,21 @@ fn owed_instance<'h>(history: &'h History<'_>, empty: &Observation) -> Option<&'
 ///
 /// A restore brings back the old rows until their owners register again. DNS and HTTP then name the dead instance, so
 /// their answers are not empty. A proxy's sample has only the instances that respond, and is therefore empty.
-fn may_be_rewound(history: &History<'_>, instance: &Instance, empty: &Observation) -> bool {
-    let answered = Span { from: empty.span.to, to: empty.span.to };
+fn may_be_restored_over(history: &History<'_>, instance: &Instance, empty: &Observation) -> bool {
+    let mut troubles = history.chronicle.troubles_during(Span::before(empty.span.to, CALM_BOUND));
+    let follows_a_restore = troubles.any(|trouble| trouble == Trouble::Restore);
 
     // The operator saves the backup just before the watch begins.
     let backup = history.chronicle.watched.from;
     let is_in_backup = |it: &Instance| it.ready.is_some_and(|ready| ready <= backup);
-    let has_ended = |it: &Instance| it.ended.is_some_and(|ended| ended <= empty.span.to);
+    let is_dead = |it: &Instance| {
+        !it.responds_after_its_end && it.ended.is_some_and(|ended| ended <= empty.span.to)
+    };
 
     history.observer.way.is_proxy()
-        && reach::follows_a_rewind(history.chronicle, answered, CALM_BOUND)
+        && follows_a_restore
         && !is_in_backup(instance)
-        && history.instances().any(|other| is_in_backup(other) && has_ended(other))
+        && history.instances().any(|other| is_in_backup(other) && is_dead(other))
 }
 
 /// Whether a proxy may still prefer another task to this one.

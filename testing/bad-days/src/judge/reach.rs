@@ -70,7 +70,7 @@ impl Situation {
 
     fn can_relay(&self, instance: &Instance, observer: Observer) -> bool {
         self.has_majority()
-            && !self.has(Trouble::Rewind)
+            && !self.0.iter().any(|trouble| trouble.is_rewind())
             && self.can_learn_about(instance)
             && self.can_tell(observer)
     }
@@ -107,10 +107,4 @@ pub(super) fn was_in_doubt(
 
     let mut troubles = chronicle.troubles.iter();
     troubles.any(|entry| entry.span.extended(RECOVERY).overlaps(span) && casts_doubt(entry.trouble))
-}
-
-/// Whether a restore or a recovery took the catalog back during this period, or at most `within` before it.
-pub(super) fn follows_a_rewind(chronicle: &Chronicle, span: Span, within: Duration) -> bool {
-    let mut rewinds = chronicle.troubles.iter().filter(|entry| entry.trouble == Trouble::Rewind);
-    rewinds.any(|rewind| rewind.span.extended(within).overlaps(span))
 }

@@ -1,7 +1,9 @@
 //! A withdrawn instance never comes back for a client that saw it go, except after a restore or a recovery.
 
-use super::{Finding, History, RECOVERY, Rule, TRUTH_DELAY, reach};
-use crate::chronicle::{Instance, Span};
+use std::time::Duration;
+
+use super::{CALM_BOUND, Finding, History, RECOVERY, Rule, TRUTH_DELAY};
+use crate::chronicle::{Instance, Span, Trouble};
 
 /// One finding for each instance that came back.
 pub(super) fn findings(history: &History<'_>) -> Vec<Finding> {
@@ -24,11 +26,8 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
 
     // An agent that restarts is told of the end at once, while its node may still count as failed. A client of that agent
     // gets its first answer only then.
-    let may_still_be_registered = |span: Span| {
-        let is_in_doubt =
-            || reach::was_in_doubt(history.chronicle, instance, history.observer, span);
-        span.to < announced || (span.to < announced + TRUTH_DELAY && is_in_doubt())
-    };
+    let was_told_at_a_restart = has_just_started(history, instance, announced);
+    let registered_until = if was_told_at_a_restart { announced + TRUTH_DELAY } else { announced };
 
     let mut was_served = false;
     let mut last_absent = None;
@@ -43,7 +42,7 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
             if was_served && observation.span.from > ended {
                 last_absent = Some(observation.span.from);
             }
-            was_absent_while_registered |= was_served && may_still_be_registered(observation.span);
+            was_absent_while_registered |= was_served && observation.span.to < registered_until;
             continue;
         }
 
@@ -56,12 +55,21 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
             continue;
         }
 
-        let gap = Span { from: absent, to: observation.span.to };
-        if !reach::follows_a_rewind(history.chronicle, gap, RECOVERY) {
+        let returned = observation.span.to;
+        let recently = Span { from: absent.saturating_sub(RECOVERY), to: returned };
+        if !history.chronicle.troubles_during(recently).any(Trouble::is_rewind) {
             let detail = format!("{} had ended at {ended:.1?}", instance.endpoint);
-            return Some(history.finding(Rule::NothingReturns, gap.to, Some(instance), detail));
+            return Some(history.finding(Rule::NothingReturns, returned, Some(instance), detail));
         }
     }
 
     None
+}
+
+/// Whether the agent on the machine of this instance did not run shortly before this time.
+fn has_just_started(history: &History<'_>, instance: &Instance, time: Duration) -> bool {
+    let Some(host) = instance.host else { return false };
+    let mut troubles = history.chronicle.troubles_during(Span::before(time, CALM_BOUND));
+
+    troubles.any(|trouble| trouble == Trouble::Down(host) || trouble == Trouble::Left(host))
 }

@@ -152,7 +152,7 @@ fn a_proxy_that_is_cut_off_may_prefer_a_lost_task_only_if_it_could_not_hear_of_t
 #[test]
 fn a_proxy_may_use_a_dead_instance_of_the_backup_shortly_after_a_restore() {
     let empty_at = |second, steady_since| {
-        let mut day = Day::of(Service::Shop).with(Trouble::Rewind, 20..21);
+        let mut day = Day::of(Service::Shop).with(Trouble::Restore, 20..21);
         day.0.instances[0].ready = Some(Duration::from_secs(steady_since));
         day.serving(second..second + 1, &[])
     };
@@ -165,6 +165,16 @@ fn a_proxy_may_use_a_dead_instance_of_the_backup_shortly_after_a_restore() {
     empty_at(22, 0).by(Way::VirtualIp).breaks(&[Rule::NeverEmpty]);
     // DNS would name the dead instance.
     empty_at(22, 1).by(Way::ConsulDns).breaks(&[Rule::NeverEmpty]);
+
+    // A recovery does not use the backup.
+    let mut recovered = empty_at(22, 1).by(Way::VirtualIp);
+    recovered.0.troubles[0].trouble = Trouble::Recovery;
+    recovered.breaks(&[Rule::NeverEmpty]);
+
+    // The instance of the backup would have responded.
+    let mut responding = empty_at(22, 1).by(Way::VirtualIp);
+    responding.0.instances[1].responds_after_its_end = true;
+    responding.breaks(&[Rule::NeverEmpty]);
 }
 
 #[test]
@@ -216,7 +226,8 @@ fn a_withdrawn_instance_comes_back_only_after_a_restore() {
     let day = || Day::of(Service::Shop).with_mishap(5..40).serving(15..16, &[STEADY, ENDING]);
 
     day().breaks(&[Rule::NothingReturns]);
-    day().with(Trouble::Rewind, 13..14).breaks(&[]);
+    day().with(Trouble::Restore, 13..14).breaks(&[]);
+    day().with(Trouble::Recovery, 13..14).breaks(&[]);
 
     // An error is no sign that the instance has gone.
     day().failing(ENDED..15).breaks(&[]);
@@ -236,15 +247,18 @@ fn an_instance_is_withdrawn_only_when_its_agent_can_be_told() {
 
 #[test]
 fn the_first_answer_after_a_restart_may_lack_an_instance_whose_node_counts_as_failed() {
-    let back_at = |second, restarted| {
-        let mut day = Day::of(Service::Search).with(Trouble::Down(restarted), 5..30);
+    let back_at = |second, trouble| {
+        let mut day = Day::of(Service::Search).with(trouble, 5..30);
         day.0.instances[1].end_announced = Some(Duration::from_secs(30));
         day.failing(5..30).serving(second..second + 1, &[STEADY, ENDING])
     };
 
-    back_at(31, Node::A1).breaks(&[]);
-    back_at(32, Node::A1).breaks(&[Rule::NothingReturns]);
-    back_at(31, Node::A2).breaks(&[Rule::EndedInstancesLeave, Rule::NothingReturns]);
+    back_at(31, Trouble::Down(Node::A1)).breaks(&[]);
+    back_at(32, Trouble::Down(Node::A1)).breaks(&[Rule::NothingReturns]);
+    back_at(31, Trouble::Down(Node::A2)).breaks(&[Rule::EndedInstancesLeave, Rule::NothingReturns]);
+
+    // The node was in doubt, but its agent has not restarted.
+    back_at(31, Trouble::CutFromServers(Node::A1)).breaks(&[Rule::NothingReturns]);
 }
 
 #[test]

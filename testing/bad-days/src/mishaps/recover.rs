@@ -62,7 +62,7 @@ fn recover_from(scene: &mut Scene, survivor: Node) -> Result<()> {
 
     let_pass(scene.dice.seconds(5..10));
 
-    let rewind = scene.begin(Trouble::Rewind);
+    let rewind = scene.begin(Trouble::Recovery);
     let trouble = scene.begin(Trouble::Down(survivor));
     let outage = site.machine(survivor).end(Signal::SIGTERM)?;
 

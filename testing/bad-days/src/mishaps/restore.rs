@@ -15,7 +15,7 @@ fn befall(scene: &mut Scene) -> Result<()> {
     // The backup must be old enough to differ from the catalog.
     let_pass(scene.dice.seconds(5..15));
 
-    let _trouble = scene.begin(Trouble::Rewind);
+    let _trouble = scene.begin(Trouble::Restore);
     site.persist("the restore", |server| {
         match site.rutter(server, &["snapshot", "restore", &backup]) {
             // After a recovery, the backup is of another cluster.

@@ -164,7 +164,11 @@ impl Fleet {
         };
 
         let ready = Some(self.0.diary.now());
-        let truth = Instance { ready, ..Instance::new(service, endpoint, member.host) };
+        let truth = Instance {
+            ready,
+            responds_after_its_end: true,
+            ..Instance::new(service, endpoint, member.host)
+        };
         self.0.diary.chronicle().instances.push(truth);
 
         let mut state = self.state();
@@ -197,5 +201,11 @@ impl Fleet {
         }
 
         self.state().servers.retain(|server| server.addr.ip() != node.address());
+
+        for truth in &mut self.0.diary.chronicle().instances {
+            if truth.service == self.0.service && truth.host == Some(node) {
+                truth.responds_after_its_end = false;
+            }
+        }
     }
 }

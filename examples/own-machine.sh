@@ -31,6 +31,16 @@ needs_newer_python() {
     esac
 }
 
+# Prints how to install a Python module if python3 is from pyenv, conda or a virtual environment, because such a
+# program does not see Debian's packages.
+advise_on_module() {
+    python=$(command -v python3) || return 0
+    case $python in
+    /usr/bin/python3 | /bin/python3) ;;
+    *) echo "Debian's package may not reach your $python. Install the module with: python3 -m pip install $1" ;;
+    esac
+}
+
 # Reports everything that is missing at once, and fails if anything is.
 check_needs() {
     missing='' packages=''
@@ -45,6 +55,9 @@ check_needs() {
         echo "This example needs programs that are not installed:$missing"
         echo "On Debian, install them with: sudo apt-get install$packages"
     fi
+    for name in $missing; do
+        case $name in python:*) advise_on_module "${name#python:}" ;; esac
+    done
     if needs_newer_python; then
         missing="$missing python3"
         echo "This example needs Python 3.11 or newer, but $(command -v python3) is $(python3 --version 2>&1)."

@@ -48,6 +48,11 @@ fn an_archive_has_the_program_its_unit_and_the_licences_of_its_components() -> R
     let advice = sh(&format!("! env -i PATH=$PWD/bare {name}/examples/edge/play 2>&1"))?;
     ensure!(advice.contains("apt-get install") && !advice.contains("not found"), "{advice}");
 
+    // A Python outside /usr/bin does not see Debian's packages. This one can import nothing.
+    sh("ln -s /bin/false bare/python3")?;
+    let advice = sh(&format!("! env -i PATH=$PWD/bare {name}/examples/mesos/play 2>&1"))?;
+    ensure!(advice.contains("python3 -m pip install redis"), "{advice}");
+
     let list = std::fs::read_to_string(directory.path().join(list))?;
     let licence = |name| list.lines().find_map(|it| it.strip_prefix(name)?.split('\t').nth(1));
     ensure!(licence("foca\t") == Some("MPL-2.0") && licence("aws-config\t").is_some(), "{list}");

@@ -18,12 +18,18 @@ use crate::tools::NEXTEST;
 use results::Results;
 
 /// The crates whose tests run the built program.
-const BLACKBOX: &str = "blackbox";
-const BAD_DAYS: &str = "bad-days";
+const BLACK_BOXES: [&str; 3] = ["bad-days", "blackbox", "xds-client"];
 
 /// The crates of the quick tier, built as `make dev` builds them.
-const QUICK: &[&str] =
-    &["--workspace", "--exclude=bench", "--exclude=budgets", "--exclude=fuzz", "--exclude=judges"];
+const QUICK: &[&str] = &[
+    "--workspace",
+    "--exclude=bad-days",
+    "--exclude=bench",
+    "--exclude=budgets",
+    "--exclude=fuzz",
+    "--exclude=judges",
+    "--exclude=xds-client",
+];
 
 /// Makes cargo optimise the crates in which the full tier spends its time.
 pub const OPTIMISED: &str = "--config=.config/full-tier.toml";
@@ -88,7 +94,7 @@ impl Suite {
     fn build(&self) -> Result<()> {
         match self.krate.as_deref() {
             None => shell::run(cargo(&["build", "--bin=rutter"]).args(self.selection())),
-            Some(BLACKBOX | BAD_DAYS) => {
+            Some(krate) if BLACK_BOXES.contains(&krate) => {
                 shell::run(cargo(&["build-as-tested"]).args(self.variant()))
             }
             Some(_) => Ok(()),

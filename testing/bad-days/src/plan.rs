@@ -166,6 +166,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: bad days"]
     fn sixty_days_have_three_hundred_pairs_and_the_next_run_has_the_rest() {
         for seed in 0..3 {
             let mut covered = pairs_of(Planner::new(seed, Pairs::default()).take(60));
@@ -177,6 +178,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: bad days"]
     fn a_cluster_without_protection_loses_no_token() {
         let plans = Planner::new(1, Pairs::default()).take(100);
         let open: Vec<Plan> = plans.filter(|plan| plan.protection() == Protection::None).collect();
@@ -186,6 +188,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: bad days"]
     fn only_complete_mishaps_that_met_are_a_pair() {
         let episode = |mishap: &str, from, to, is_complete| Episode {
             mishap: mishap.to_owned(),

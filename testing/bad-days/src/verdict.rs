@@ -166,6 +166,7 @@ mod tests {
     use crate::chronicle::{HealthReport, Span};
 
     #[test]
+    #[ignore = "full tier: bad days"]
     fn a_starved_day_blames_the_product_for_nothing() {
         let alarm = |second| HealthReport {
             server: Node::S1,

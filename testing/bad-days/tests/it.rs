@@ -77,6 +77,7 @@ fn two_bad_days_show_no_new_failure_and_the_judge_can_fail() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn an_unknown_mishap_is_refused_with_the_list_of_all() -> Result<()> {
     let run = bad_days(&[SEED, "--mishaps=cut,flood"])?;
 

@@ -41,4 +41,3 @@ mod trio;
 pub mod wait;
 pub mod web;
 pub mod wrk;
-pub mod xds;

@@ -12,7 +12,8 @@ const FULL_TIER: &str = "#[ignore = \"full tier: ";
 const GROWTH: &str = "#[ignore = \"takes minutes; `make growth` runs it\"]";
 
 /// The crates that the quick tier does not build.
-const NOT_BUILT: [&str; 3] = ["bench/", "fuzz/", "testing/judges/"];
+const NOT_BUILT: [&str; 5] =
+    ["bench/", "fuzz/", "testing/bad-days/", "testing/judges/", "testing/xds-client/"];
 
 /// An ignored test has a reason, and a test that the quick tier does not build is in the full one.
 pub(super) fn each_test_has_a_tier(checkout: &Checkout) -> Vec<Diagnostic> {

@@ -110,12 +110,14 @@ impl Day {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn a_day_with_true_answers_breaks_no_rule() {
     Day::of(Service::Billing).breaks(&[]);
     Day::of(Service::Shop).with(Trouble::Down(Node::S2), 5..40).breaks(&[]);
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn a_healthy_service_must_not_be_empty_but_may_fail() {
     let day = || Day::of(Service::Billing).with_mishap(5..40);
 
@@ -125,6 +127,7 @@ fn a_healthy_service_must_not_be_empty_but_may_fail() {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn a_proxy_returns_to_the_task_of_a_dead_agent_once_it_has_heard_that_no_other_is_left() {
     let empty_during = |seconds| {
         let mut day = Day::of(Service::Shop).by(Way::HaProxy).with(Trouble::Down(Node::A1), 5..50);
@@ -138,6 +141,7 @@ fn a_proxy_returns_to_the_task_of_a_dead_agent_once_it_has_heard_that_no_other_i
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn a_proxy_that_is_cut_off_may_prefer_a_lost_task_only_if_it_could_not_hear_of_the_loss() {
     let cut_during = |seconds| {
         let mut day = Day::of(Service::Shop).by(Way::HaProxy).with(Trouble::Down(Node::A1), 5..60);
@@ -150,6 +154,7 @@ fn a_proxy_that_is_cut_off_may_prefer_a_lost_task_only_if_it_could_not_hear_of_t
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn a_proxy_may_use_a_dead_instance_of_the_backup_shortly_after_a_restore() {
     let empty_at = |second, steady_since| {
         let mut day = Day::of(Service::Shop).with(Trouble::Restore, 20..21);
@@ -178,6 +183,7 @@ fn a_proxy_may_use_a_dead_instance_of_the_backup_shortly_after_a_restore() {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn an_instance_may_be_withheld_while_nobody_can_vouch_for_it() {
     let empty = |service, trouble| Day::of(service).with(trouble, 15..25).serving(20..30, &[]);
 
@@ -193,6 +199,7 @@ fn an_instance_may_be_withheld_while_nobody_can_vouch_for_it() {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn an_ended_instance_must_leave_within_its_bound() {
     let served_until = |second| Day::of(Service::Shop).serving(0..second, &[STEADY, ENDING]);
 
@@ -204,6 +211,7 @@ fn an_ended_instance_must_leave_within_its_bound() {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn an_ended_instance_may_stay_while_the_news_has_no_way() {
     let check = |troubles: &[Trouble], expected: &[Rule]| {
         let day = Day::of(Service::Shop).serving(0..45, &[STEADY, ENDING]);
@@ -222,6 +230,7 @@ fn an_ended_instance_may_stay_while_the_news_has_no_way() {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn a_withdrawn_instance_comes_back_only_after_a_restore() {
     let day = || Day::of(Service::Shop).with_mishap(5..40).serving(15..16, &[STEADY, ENDING]);
 
@@ -234,6 +243,7 @@ fn a_withdrawn_instance_comes_back_only_after_a_restore() {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn an_instance_is_withdrawn_only_when_its_agent_can_be_told() {
     let back_at = |second| {
         let mut day = Day::of(Service::Search).with(Trouble::Down(Node::A1), 5..30);
@@ -246,6 +256,7 @@ fn an_instance_is_withdrawn_only_when_its_agent_can_be_told() {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn the_first_answer_after_a_restart_may_lack_an_instance_whose_node_counts_as_failed() {
     let back_at = |second, trouble| {
         let mut day = Day::of(Service::Search).with(trouble, 5..30);
@@ -262,6 +273,7 @@ fn the_first_answer_after_a_restart_may_lack_an_instance_whose_node_counts_as_fa
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn all_clients_get_the_truth_after_the_time_for_recovery() {
     let day = || Day::of(Service::Cart).with_mishap(5..40);
 
@@ -270,6 +282,7 @@ fn all_clients_get_the_truth_after_the_time_for_recovery() {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn a_client_may_hear_of_an_end_just_before_the_chronicle_does() {
     let differs_at = |second: u64| {
         let day = Day::of(Service::Shop).serving(0..END, &[STEADY]);
@@ -281,6 +294,7 @@ fn a_client_may_hear_of_an_end_just_before_the_chronicle_does() {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn a_client_that_gets_no_answer_any_more_is_noticed() {
     let mut day = Day::of(Service::Cart).reporting(0..END, "no leader");
     day.0.observations.truncate(50);
@@ -289,6 +303,7 @@ fn a_client_that_gets_no_answer_any_more_is_noticed() {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn a_lasting_trouble_must_be_named() {
     let down = |seconds| Day::of(Service::Cart).with_unreported(Trouble::Down(Node::A2), seconds);
 
@@ -299,6 +314,7 @@ fn a_lasting_trouble_must_be_named() {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn a_deleted_token_must_be_named_only_if_a_connected_agent_uses_it() {
     let deleted = Trouble::ServiceTokenDeleted(Service::Billing);
     let day = || Day::of(Service::Billing).with_unreported(deleted, 5..40);
@@ -316,11 +332,13 @@ fn a_deleted_token_must_be_named_only_if_a_connected_agent_uses_it() {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn lasting_wrong_answers_must_be_reported() {
     Day::of(Service::Cart).failing(20..80).breaks(&[Rule::AllAgree, Rule::TroubleIsReported]);
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn the_report_is_silent_when_all_is_well() {
     let day = || Day::of(Service::Cart).with_mishap(5..40);
 
@@ -332,6 +350,7 @@ fn the_report_is_silent_when_all_is_well() {
 }
 
 #[test]
+#[ignore = "full tier: bad days"]
 fn the_time_to_report_a_trouble_begins_when_the_majority_is_back() {
     let unreported_until = |end| {
         Day::of(Service::Billing)

@@ -5,7 +5,6 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use blackbox::xds::socket;
 use envoy_types::pb::envoy::config::core::v3::Node as ClientNode;
 use envoy_types::pb::envoy::config::endpoint::v3::ClusterLoadAssignment;
 use envoy_types::pb::envoy::service::discovery::v3::DiscoveryRequest;
@@ -13,6 +12,7 @@ use envoy_types::pb::envoy::service::discovery::v3::aggregated_discovery_service
 use prost::{Message, Name};
 use tokio::sync::mpsc::unbounded_channel;
 use tonic::transport::Endpoint;
+use xds_client::socket;
 
 use super::Endpoints;
 use super::held::Held;

@@ -129,5 +129,4 @@ mod why;
 mod wildcard;
 mod without_agent;
 mod wrapper;
-mod xds;
 mod zookeeper;

@@ -8,10 +8,7 @@ use blackbox::http::Http;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use blackbox::tools::run;
-use blackbox::xds::{Stream, socket};
-use envoy_types::pb::envoy::config::endpoint::v3::ClusterLoadAssignment;
 use fakes::http::Reply;
-use std::collections::BTreeMap;
 
 fn rutter(cli: &Cli, line: &str) -> Result<String> {
     cli.output(&Vec::from_iter(line.split(' ')))
@@ -112,6 +109,7 @@ fn has_a_tenth_of_canaries(way: &str, answers: &str) -> Result<()> {
     Ok(())
 }
 
+/// The crate `xds-client` tests the same weights in xDS.
 #[test]
 #[ignore = "full tier: other programs"]
 fn weights_of_1_and_9_give_that_share_through_each_way_out() -> Result<()> {
@@ -121,8 +119,7 @@ fn weights_of_1_and_9_give_that_share_through_each_way_out() -> Result<()> {
         let blocks = format!(
             r#"sink "haproxy" "edge" {{ groups = ["external"] config = "{home}/haproxy.cfg" run_dir = "{home}/run" }}
                sink "vip" "tcp" {{ range = "127.1.0.0/16" service_ports = true service_port_address = "127.0.0.6" }}
-               sink "template" "nginx" {{ source = "builtin:nginx-services" destination = "{home}/nginx.conf" }}
-               xds {{ port = 0 }}"#
+               sink "template" "nginx" {{ source = "builtin:nginx-services" destination = "{home}/nginx.conf" }}"#
         );
         let server = launch.hcl(&blocks).start()?;
         let cli = Cli::of(server.http);
@@ -171,23 +168,6 @@ fn weights_of_1_and_9_give_that_share_through_each_way_out() -> Result<()> {
         )?;
 
         let nginx = std::fs::read_to_string(format!("{home}/nginx.conf"))?;
-        contains(&nginx, &["127.0.0.3:8000 weight=1;", "127.0.0.4:8000 weight=9;"])?;
-
-        let weights = xds_weights(Stream::open(server.address_of("xds")?, "client", &[])?)?;
-        ensure!(weights["127.0.0.3:8000"] == 1 && weights["127.0.0.4:8000"] == 9, "{weights:?}");
-        Ok(())
+        contains(&nginx, &["127.0.0.3:8000 weight=1;", "127.0.0.4:8000 weight=9;"])
     })
-}
-
-/// The weight of each endpoint's locality, by which gRPC chooses.
-fn xds_weights(mut stream: Stream) -> Result<BTreeMap<String, u32>> {
-    stream.follow(&["web"])?;
-
-    let localities = stream
-        .receive::<ClusterLoadAssignment>()?
-        .into_iter()
-        .flat_map(|assignment| assignment.endpoints);
-    Ok(localities
-        .map(|it| (socket(&it.lb_endpoints[0]), it.load_balancing_weight.unwrap_or_default().value))
-        .collect())
 }

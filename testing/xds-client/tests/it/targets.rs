@@ -12,6 +12,7 @@ fn cloud_map(server: &Server, operation: &str, body: &Value) -> Result<Value> {
 }
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn a_prepared_query_is_followed_into_another_datacenter_and_back() -> Result<()> {
     let server = Launch::durable().args(&[XDS, "-serf-wan-port=0"]).start()?;
     let wan = server.address_of("wan")?.to_string();
@@ -46,6 +47,7 @@ fn a_prepared_query_is_followed_into_another_datacenter_and_back() -> Result<()>
 
 /// Each client's stream wakes at the same moment, and most of them have to wait for their turn to encode.
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn all_clients_of_a_large_service_get_each_change() -> Result<()> {
     const INSTANCES: u8 = 140;
 
@@ -110,6 +112,7 @@ fn a_failover_datacenter_that_cannot_be_read_empties_no_client() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn a_name_of_cloud_map_is_followed_from_before_its_namespace_exists() -> Result<()> {
     let server = Launch::durable().args(&["-hcl=cloud_map { port = 0 }"]).start()?;
     let agent = Launch::client()
@@ -153,6 +156,7 @@ fn a_name_of_cloud_map_is_followed_from_before_its_namespace_exists() -> Result<
 }
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn a_node_or_an_address_has_the_port_in_the_name() -> Result<()> {
     let server = Launch::dev().args(&[XDS]).start()?;
     register(&server, "web", 1, json!({}))?;
@@ -168,6 +172,7 @@ fn a_node_or_an_address_has_the_port_in_the_name() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn no_name_of_a_service_stops_envoy_and_an_instance_encodes_no_cluster() -> Result<()> {
     let server = Launch::dev().args(&[XDS]).start()?;
     let long = "x".repeat(1100);

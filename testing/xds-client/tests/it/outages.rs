@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn a_version_from_another_history_is_served_once_the_leader_has_confirmed_the_catalog() -> Result<()>
 {
     let server = Launch::dev().args(&[XDS]).start()?;
@@ -49,6 +50,7 @@ fn an_agent_without_a_leader_sends_nothing_older_and_then_sends_its_clients_else
 }
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn a_drain_waits_for_a_refused_client_and_one_without_permission_is_named() -> Result<()> {
     let server = Launch::dev().args(&[ACL, XDS]).listen()?;
     let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", "root");

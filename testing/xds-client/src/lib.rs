@@ -1,9 +1,12 @@
 //! A client of xDS that does only what a test says, also what no real client would.
+//!
+//! It is a crate of its own because Envoy's generated code takes a minute to compile, which only the full tier spends.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, bail};
+use blackbox::wait::SOON;
 use envoy_types::pb::envoy::config::cluster::v3::Cluster;
 use envoy_types::pb::envoy::config::core::v3::{
     Node, address::Address, socket_address::PortSpecifier,
@@ -19,8 +22,6 @@ use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tonic::transport::Channel;
 use tonic::{Code, Streaming};
-
-use crate::wait::SOON;
 
 /// One stream on a connection of its own.
 pub struct Stream {

@@ -3,13 +3,13 @@
 mod clients;
 mod outages;
 mod targets;
+mod weights;
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::server::{Launch, Server};
-use blackbox::xds::Stream;
 use envoy_types::pb::envoy::config::cluster::v3::Cluster;
 use envoy_types::pb::envoy::config::core::v3::Locality;
 use envoy_types::pb::envoy::config::endpoint::v3::ClusterLoadAssignment;
@@ -17,6 +17,7 @@ use envoy_types::pb::envoy::config::listener::v3::Listener;
 use envoy_types::pb::google::protobuf::{Struct, Value as Field, value::Kind};
 use serde_json::{Value, json};
 use tonic::Code;
+use xds_client::Stream;
 
 const XDS: &str = "-hcl=xds { port = 0 }";
 const ACL: &str = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" agent = "root" } }"#;
@@ -77,6 +78,7 @@ fn gets(stream: &mut Stream, expected: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn a_name_has_the_instances_of_dns_and_only_a_change_of_them_is_sent() -> Result<()> {
     let server = Launch::dev().args(&[XDS]).start()?;
     let ports =
@@ -130,6 +132,7 @@ fn a_name_has_the_instances_of_dns_and_only_a_change_of_them_is_sent() -> Result
 }
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn envoy_gets_a_cluster_for_each_service_and_no_listener() -> Result<()> {
     let server = Launch::dev().args(&[XDS]).start()?;
     let mut envoy = Stream::open(server.address_of("xds")?, "envoy", &[])?;
@@ -160,6 +163,7 @@ fn envoy_gets_a_cluster_for_each_service_and_no_listener() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn a_client_that_rejects_or_is_silent_delays_nobody_and_is_named() -> Result<()> {
     let server = Launch::dev().args(&[XDS]).start()?;
     let cli = Cli::of(server.http);
@@ -200,6 +204,7 @@ fn a_client_that_rejects_or_is_silent_delays_nobody_and_is_named() -> Result<()>
 }
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn a_stream_at_a_client_agent_has_the_permissions_of_its_token_now() -> Result<()> {
     let server = Launch::durable().args(&[ACL]).listen()?;
     register(&server, "web", 1, json!({}))?;
@@ -282,6 +287,7 @@ fn an_agent_without_the_rows_sends_no_empty_set_and_one_with_them_serves_them() 
 }
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn the_zone_of_a_client_is_preferred_after_a_reload_and_other_datacenters_are_followed()
 -> Result<()> {
     let launch = Launch::durable().args(&[XDS, "-serf-wan-port=0", "-config-file=dns.hcl"]);
@@ -319,6 +325,7 @@ fn the_zone_of_a_client_is_preferred_after_a_reload_and_other_datacenters_are_fo
 }
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn connections_have_a_limit_of_their_own_and_leave_a_client_those_for_http() -> Result<()> {
     let limits = "-hcl=xds { port = 0 connections_per_client = 12 } limits { http_max_conns_per_client = 10 }";
     let server = Launch::dev().args(&[limits]).start()?;
@@ -337,6 +344,7 @@ fn connections_have_a_limit_of_their_own_and_leave_a_client_those_for_http() -> 
 }
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn consuls_key_in_the_block_opens_no_port_and_closes_none() -> Result<()> {
     const CONSULS: &str = "-hcl=xds { update_max_per_second = 250 }";
     let server = Launch::dev().args(&[CONSULS]).start()?;
@@ -347,6 +355,7 @@ fn consuls_key_in_the_block_opens_no_port_and_closes_none() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn a_wrong_block_or_flag_is_refused() -> Result<()> {
     for (block, cause) in [
         ("xds { tls = true }", "needs a certificate"),

@@ -74,7 +74,9 @@ fn libraries(selection: &[&str]) -> Result<BTreeSet<String>> {
     // Macros and build scripts have their own copies, whose features would hide a difference in the program's.
     for (edges, place) in [(None, ""), (Some("--edges=no-build,no-proc-macro"), " in the program")]
     {
-        let mut tree = cargo(&["tree", "--prefix=none", "--format={p} {f}"]);
+        // Without a target, cargo merges the two copies of a library if they have the same features. It then prints the
+        // dependencies of only one of them, and which one depends on the order of our crates.
+        let mut tree = cargo(&["tree", "--target=host-tuple", "--prefix=none", "--format={p} {f}"]);
         let tree = shell::output(tree.args(selection).args(edges))?;
         // Our own crates are followed by their path.
         let foreign = tree.lines().filter(|line| !line.contains(" (/"));

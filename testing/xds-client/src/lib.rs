@@ -1,6 +1,6 @@
 //! A client of xDS that does only what a test says, also what no real client would.
 //!
-//! It is a crate of its own because Envoy's generated code takes a minute to compile, which only the full tier spends.
+//! Envoy's generated code takes a minute to compile. This is a separate crate so that the quick tier can leave it out.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -66,7 +66,7 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
     None
 }
 
-/// Whether the agent on the machine of this instance did not run shortly before this time.
+/// Whether the agent on the machine of this instance was down or had left until shortly before this time.
 fn has_just_started(history: &History<'_>, instance: &Instance, time: Duration) -> bool {
     let Some(host) = instance.host else { return false };
     let mut troubles = history.chronicle.troubles_during(Span::before(time, CALM_BOUND));

@@ -202,6 +202,7 @@ impl Fleet {
 
         self.state().servers.retain(|server| server.addr.ip() != node.address());
 
+        // The instances that were withdrawn earlier have responded until now, and fall silent with their machine too.
         for truth in &mut self.0.diary.chronicle().instances {
             if truth.service == self.0.service && truth.host == Some(node) {
                 truth.responds_after_its_end = false;

@@ -1,6 +1,6 @@
 //! The tests of endurance: tests of the full tier, optimised and run much longer, or with the last release.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::UNIX_EPOCH;
 
@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use crate::shell::{self, cargo, run, target_directory};
 
 /// The commit of the last release.
-const RELEASED: &str = "6af42be5";
+const RELEASED: &str = "fae0e246";
 
 /// What is run, and how long.
 #[derive(clap::Args)]
@@ -31,6 +31,9 @@ pub struct Soak {
     /// The commit from whose program the upgrade begins
     #[arg(long, default_value = RELEASED)]
     from: String,
+    /// Begin the upgrade from this program instead of building one
+    #[arg(long, conflicts_with = "from")]
+    from_binary: Option<PathBuf>,
     /// The number of simulated clusters
     #[arg(long, default_value_t = 10_000)]
     seeds: u32,
@@ -97,18 +100,25 @@ impl Soak {
             Part::Faults => run(test("rutter-cluster", "sim::bugs").env("RUTTER_SEARCH", "1")),
             Part::Churn => run(test("rutter-cluster", "sim::churn")
                 .env("RUTTER_CHURN_HOURS", self.hours.to_string())),
-            Part::Upgrade => {
-                let older = program_of(&self.from)?;
-                ["upgrade::three_servers", "access::upgrade"]
-                    .into_iter()
-                    .try_for_each(|name| run(self.black_box(name)?.env("RUTTER_OLDER_BIN", &older)))
-            }
+            Part::Upgrade => self.upgrade(),
             Part::Import => run(self
                 .black_box("stack::the_real_consul_is_copied")?
                 .env("RUTTER_SOAK_IMPORT", "1")),
             Part::Clients => self.clients(),
             Part::Partitions => ["3", "5"].into_iter().try_for_each(|count| self.partition(count)),
         })
+    }
+
+    fn upgrade(&self) -> Result<()> {
+        let older = match &self.from_binary {
+            Some(program) => std::path::absolute(program)?,
+            None => program_of(&self.from)?,
+        };
+
+        for name in ["upgrade::three_servers", "access::upgrade"] {
+            run(self.black_box(name)?.env("RUTTER_OLDER_BIN", &older))?;
+        }
+        Ok(())
     }
 
     fn clients(&self) -> Result<()> {
@@ -139,9 +149,7 @@ impl Soak {
             Some(program) => std::path::absolute(program)?,
             None => crate::commands::build_for_development()?,
         };
-        let mut test = cargo(&["test", "--package=blackbox", "--test=it", "--", name]);
-        test.args(["--include-ignored", "--nocapture"]).env("RUTTER_BIN", program);
-        Ok(test)
+        Ok(black_box(name, &program))
     }
 
     /// Runs a kill test once for each job, with seeds that no other job has.
@@ -163,9 +171,9 @@ impl Soak {
         let job = &|number: u64| {
             // The kill test of one server has up to ten times as many cycles on a slow machine.
             let seed = first + number * 10 * kills;
-            let mut test = test("blackbox", name);
+            let mut test = black_box(name, &program);
             test.env("RUTTER_SOAK_KILLS", kills.to_string()).env("RUTTER_SEED", seed.to_string());
-            run(test.env("RUTTER_BIN", &program))
+            run(&mut test)
         };
         std::thread::scope(|scope| {
             let jobs: Vec<_> =
@@ -236,6 +244,13 @@ fn program_of(revision: &str) -> Result<PathBuf> {
         std::fs::remove_dir_all(&sources).context("remove its build")?;
     }
     Ok(program)
+}
+
+/// The command that runs the black-box tests with this name against `program`. It reuses the build of `make test`.
+fn black_box(name: &str, program: &Path) -> Command {
+    let mut test = cargo(&["test", "--package=blackbox", "--test=it", "--", name]);
+    test.args(["--include-ignored", "--nocapture"]).env("RUTTER_BIN", program);
+    test
 }
 
 /// The command that runs a crate's tests with this name.

@@ -2,6 +2,7 @@
 
 use super::entrypoint;
 use super::key_flags::KeyFlags;
+use super::stateful_set;
 use clap::Args;
 use config::{Format, Inputs, Raw};
 use server::wiring;
@@ -144,6 +145,8 @@ pub fn run(flags: AgentFlags, invoked_as: &str) -> anyhow::Result<()> {
     if is_in_image {
         entrypoint::prepare(&mut inputs)?;
     }
+    stateful_set::restrict_bootstrap(&mut inputs)?;
+
     let mut loaded = inputs.load().map_err(|error| with_first_steps(error, invoked_as))?;
     if is_in_image {
         loaded.warnings.extend(entrypoint::without_volume(&loaded.config));

@@ -46,6 +46,7 @@ mod services;
 mod sinks;
 mod snapshot;
 mod sources;
+mod stateful_set;
 mod tls;
 mod validate;
 mod version;

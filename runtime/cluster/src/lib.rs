@@ -83,6 +83,6 @@ pub use metrics::Metrics;
 pub use options::WanOptions;
 pub use options::{ClientOptions, Expect, Join, Network, Options};
 pub use options::{DatacenterOptions, DatacenterProjection};
-pub use peers_file::PeersFileError;
+pub use peers_file::{PeersFileError, lacks_catalog};
 pub use pool::pool;
 pub use start::{Cluster, start};

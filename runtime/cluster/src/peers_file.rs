@@ -67,7 +67,7 @@ pub(crate) fn is_rejoining(data: &Path) -> bool {
 }
 
 /// Whether a data directory has no log, or only a part of the catalog.
-fn lacks_catalog(data: &Path) -> bool {
+pub fn lacks_catalog(data: &Path) -> bool {
     !data.join("identity").exists() || data.join("incomplete").exists()
 }
 

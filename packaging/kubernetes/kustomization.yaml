@@ -2,7 +2,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: rutter
-resources: [access.yaml, servers.yaml, services.yaml]
+resources: [access.yaml, majority.yaml, servers.yaml, services.yaml]
 labels:
   - pairs: { app.kubernetes.io/name: rutter }
     includeSelectors: true

@@ -49,6 +49,8 @@ spec:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            # Pods that are added later then never create a second cluster.
+            - { name: RUTTER_HEADLESS_SERVICE, value: rutter-server.$(POD_NAMESPACE).svc }
           ports:
             - { name: server, containerPort: 8300 }
             - { name: gossip, containerPort: 8301 }

@@ -39,7 +39,13 @@ externalServers:
   # Whether the agents get their certificates from those servers.
   autoEncrypt: true
 
+# Lets the API server refuse a `kubectl scale` or `helm rollback` that would leave no leader or restore a replaced secret.
+# Turn this off if you may not create ValidatingAdmissionPolicies, which belong to no namespace.
+admissionPolicies:
+  enabled: true
+
 server:
+  # 1, 3, 5 or 7. Before you lower it, read "Scaling" in the manual.
   replicas: 3
   # Kubernetes does not let an upgrade change these two.
   storage: 10Gi

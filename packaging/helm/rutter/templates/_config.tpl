@@ -16,7 +16,7 @@ retry_interval: 2s
 {{- if $values.externalServers.join }}
 retry_join: {{ toJson $values.externalServers.join }}
 {{- else }}
-retry_join: [{{ include "rutter.name" .root }}-server.{{ .root.Release.Namespace }}.svc.{{ $values.clusterDomain }}]
+retry_join: [{{ include "rutter.headlessService" .root }}]
 {{- end }}
 
 tls:
@@ -43,7 +43,8 @@ ui_config: { enabled: {{ $values.api.ui }} }
 
 {{- define "rutter.config.server" -}}
 server: true
-bootstrap_expect: {{ .Values.server.replicas }}
+# A change of this value restarts a server. While five servers shrink to three, that would cost the majority.
+bootstrap_expect: {{ min .Values.server.replicas 3 }}
 # Agents on machines can then join with ca.crt and the gossip key.
 auto_encrypt: { allow_tls: true }
 

@@ -28,6 +28,11 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: {{ .component }}
 {{- end -}}
 
+{{/* The DNS name with the addresses of all servers, ready or not. */}}
+{{- define "rutter.headlessService" -}}
+  {{- printf "%s-server.%s.svc.%s" (include "rutter.name" .) .Release.Namespace .Values.clusterDomain -}}
+{{- end -}}
+
 {{- define "rutter.secretName" -}}
   {{- .Values.secrets.existingSecret | default (printf "%s-secrets" (include "rutter.name" .)) -}}
 {{- end -}}

@@ -117,6 +117,10 @@ volumeMounts:
 {{- $config := mergeOverwrite (include "rutter.config" . | fromYaml) $extra | toPrettyJson -}}
 - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
 - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+{{- if eq .component "server" }}
+{{- /* Pods that are added later then never create a second cluster. */}}
+- { name: RUTTER_HEADLESS_SERVICE, value: {{ include "rutter.headlessService" .root }} }
+{{- end }}
 
 {{- /* A Pod gets only the secrets that its configuration names: $(DNS_TOKEN) is the key dns-token. */}}
 {{- range $reference := regexFindAll `\$\([A-Z_]+_(KEY|TOKEN)\)` $config -1 | uniq }}

@@ -12,12 +12,17 @@
   {{- $addresses = concat $addresses $values.tls.extraIPAddresses -}}
 {{- end -}}
 {{- $subject := printf "%s.%s.%s" $role $values.datacenter $values.domain -}}
-{{- $names := concat (list $subject "localhost") (include "rutter.dnsNames" . | fromJsonArray) -}}
 
 {{- /* A template cannot parse a certificate, so annotations record what it was made from and when it is due. */ -}}
-{{- $inputs := list $names $addresses $days .authority.Cert | toJson | sha256sum -}}
 {{- $existing := lookup "v1" "Secret" .root.Release.Namespace $name -}}
 {{- $recorded := dig "metadata" "annotations" dict $existing -}}
+
+{{- /* A rollback keeps the certificate, which must therefore also fit the last few datacenters and domains. */ -}}
+{{- $maxSubjects := 4 -}}
+{{- $subjects := prepend (get $recorded "rutter/subjects" | splitList ",") $subject | compact | uniq | chunk $maxSubjects | first -}}
+
+{{- $names := concat $subjects (list "localhost") (include "rutter.dnsNames" . | fromJsonArray) -}}
+{{- $inputs := list $names $addresses $days .authority.Cert | toJson | sha256sum -}}
 {{- $renewAfter := get $recorded "rutter/renew-after" -}}
 {{- $data := $existing.data -}}
 
@@ -30,17 +35,8 @@
   {{- $renewAfter = dateInZone $format (dateModify $halfOfValidity now) "UTC" -}}
 {{- end -}}
 
-apiVersion: v1
-kind: Secret
-type: kubernetes.io/tls
-metadata:
-  name: {{ $name }}
-  namespace: {{ .root.Release.Namespace | quote }}
-  labels: {{- include "rutter.labels" .root | nindent 4 }}
-  annotations:
-    rutter/inputs: {{ quote $inputs }}
-    rutter/renew-after: {{ quote $renewAfter }}
-data: {{- toYaml $data | nindent 2 }}
+{{- $annotations := dict "rutter/inputs" $inputs "rutter/renew-after" $renewAfter "rutter/subjects" (join "," $subjects) -}}
+{{- include "rutter.secret" (dict "root" .root "name" $name "type" "kubernetes.io/tls" "data" $data "annotations" $annotations) -}}
 {{- end -}}
 
 {{- if .Values.externalServers.join }}
@@ -56,17 +52,8 @@ data: {{- toYaml $data | nindent 2 }}
   {{- $data = dict "tls.crt" (b64enc $new.Cert) "tls.key" (b64enc $new.Key) }}
 {{- end }}
 {{- $authority := buildCustomCert (get $data "tls.crt") (get $data "tls.key") }}
-# No Pod mounts the key of the authority.
-apiVersion: v1
-kind: Secret
-type: kubernetes.io/tls
-metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "rutter.labels" . | nindent 4 }}
-  annotations:
-    helm.sh/resource-policy: keep
-data: {{- toYaml $data | nindent 2 }}
+{{- /* No Pod mounts the key of the authority. */}}
+{{ include "rutter.secret" (dict "root" . "name" $name "type" "kubernetes.io/tls" "data" $data) }}
 ---
 {{ include "rutter.certificate" (dict "root" . "component" "server" "authority" $authority) }}
 ---

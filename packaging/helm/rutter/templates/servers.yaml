@@ -8,6 +8,7 @@ storageClassName: {{ quote . }}
 {{- end -}}
 
 {{- if not .Values.externalServers.join }}
+{{- include "rutter.checkMajority" . }}
 {{- $name := include "rutter.name" . }}
 {{- $server := dict "root" . "component" "server" }}
 apiVersion: apps/v1

@@ -1,5 +1,7 @@
 //! The Helm chart in both layouts. The real Helm installs it, and its Pods run on a [`Node`].
 
+mod lifecycle;
+
 use super::container::{Texts, secret, selected_key, volume_of_claim};
 use super::node::{Node, SERVERS, TOOLS, finish};
 use super::*;
@@ -503,6 +505,17 @@ fn wrong_values_are_refused_with_their_names() -> Result<()> {
     ] {
         fails_with(render(values), cause).context(values)?;
     }
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn scaling_between_three_and_five_servers_restarts_no_pod() -> Result<()> {
+    let values = "secrets.existingSecret=own,tls.serverSecret=servers,tls.agentSecret=agents";
+    let three = render(values)?;
+    let five = render(&format!("{values},server.replicas=5"))?;
+
+    ensure!(five == three.replace("replicas: 3", "replicas: 5"), "{five}");
     Ok(())
 }
 

@@ -30,6 +30,7 @@ fn the_manifests_give_servers_that_return_and_can_be_secured() -> Result<()> {
     on_own_machine(TOOLS, || {
         Node::with(|node| {
             install(node)?;
+            scaling_keeps_a_majority(&node.cluster)?;
             dns_needs_only_one_living_server(node)?;
             servers_return_at_exchanged_addresses(node)?;
             an_agent_joins_by_pods(node)?;
@@ -71,6 +72,19 @@ fn install(node: &mut Node) -> Result<()> {
     node.resume(SERVERS[2]);
     node.roll_out()?;
     node.every_query_resolves(WEB, "10.1.0.1")
+}
+
+fn scaling_keeps_a_majority(cluster: &ControlPlane) -> Result<()> {
+    let path = "/apis/apps/v1/namespaces/rutter/statefulsets/rutter-server/scale?dryRun=All";
+
+    for (replicas, is_allowed) in [(1, false), (0, true), (2, true), (5, true)] {
+        eventually("the admission policy", || {
+            let result = cluster.patch(path, &json!({ "spec": { "replicas": replicas } }));
+            ensure!(result.is_ok() == is_allowed, "{replicas} replicas: {result:?}");
+            Ok(())
+        })?;
+    }
+    Ok(())
 }
 
 fn dns_needs_only_one_living_server(node: &mut Node) -> Result<()> {

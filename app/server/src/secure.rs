@@ -129,7 +129,7 @@ impl Coordinator {
 
     async fn files(&self, for_server: bool) -> Result<Vec<(String, String)>, String> {
         let own = &self.own;
-        let steps = self.own.steps.lock().await.clone();
+        let mut steps = self.own.steps.lock().await.clone();
         if !Step::all().all(|step| own.report(&steps).steps.has(step)) {
             return Err(
                 "this node is not protected yet; run `rutter operator secure` first".to_owned()
@@ -155,6 +155,10 @@ impl Coordinator {
             };
             files.push((issued::FILE.to_owned(), first.text()));
         }
+
+        // This node may have its ACLs from a configuration that the new node lacks. A server without ACLs would turn them
+        // off for the cluster as soon as it leads.
+        steps.done.extend(Step::ACL);
         files.push((steps::FILE.to_owned(), steps.text()));
         Ok(files)
     }

@@ -1,6 +1,8 @@
 //! `rutter operator secure`.
 
+mod anonymous;
 mod tokens;
+mod transition;
 
 use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
@@ -50,6 +52,9 @@ pub struct Secure {
     /// Stop after this step
     #[arg(long, value_name = "STEP", value_parser = STEPS.map(|(name, _)| name), conflicts_with = "prepare")]
     until: Option<String>,
+    /// Give the anonymous token no policy, so that programs without a token lose their access at once
+    #[arg(long, conflicts_with = "prepare")]
+    no_transition: bool,
     /// The file for the secret of the management token, which a later run reads
     #[arg(long, value_name = "FILE", default_value = "management.token")]
     token_out: PathBuf,
@@ -119,6 +124,8 @@ impl Secure {
                 checked => checked?,
             }
         }
+
+        let mut has_taken_step = false;
         while let Some(name) = next(&session.client).await? {
             let at = position(&name)
                 .ok_or_else(|| format!("The step {name} is unknown here; use a newer command"))?;
@@ -127,14 +134,38 @@ impl Secure {
                 output::print(&format!("Steps that are left:{}", left.collect::<String>()));
                 return Ok(());
             }
-            take_step(&mut session, &name).await.map_err(|why| {
-                    format!("The step {name} failed:\n{why}\nThe cluster works as before. Run the command again to continue.")
-                })?;
+
+            if let Err(why) = self.take_step(&mut session, &name).await {
+                session.print_advice();
+                return Err(format!(
+                    "The step {name} failed:\n{why}\nThe cluster works as before. Run the command again to continue."
+                ).into());
+            }
+            has_taken_step = true;
             output::print(&format!("{name}: {}", STEPS[at].1));
         }
+
         output::print("The cluster has TLS, a gossip key and ACLs.");
-        output::print(&session.advice());
+        session.print_advice();
+        if anonymous::is_in_transition(&session.client).await {
+            if has_taken_step {
+                output::print(&session.transition_notice());
+            } else {
+                output::eprint(&format!("Warning: {}", session.transition_notice()));
+            }
+        }
         Ok(())
+    }
+
+    async fn take_step(&self, session: &mut tokens::Session<'_>, name: &str) -> Result<(), String> {
+        if name == "deny-by-default" {
+            session.become_manager().await?;
+            if !self.no_transition {
+                anonymous::keep_permissions(&session.client).await?;
+            }
+        }
+
+        send_step(session, name).await
     }
 }
 
@@ -146,12 +177,9 @@ async fn next(client: &Client) -> Result<Option<String>, CommandFailure> {
     Ok(progress["Next"].as_str().map(str::to_owned))
 }
 
-async fn take_step(session: &mut tokens::Session<'_>, name: &str) -> Result<(), String> {
+async fn send_step(session: &mut tokens::Session<'_>, name: &str) -> Result<(), String> {
     let path = format!("{PATH}/step/{name}");
     let query = Query::new().with_timeout(STEP_LIMIT);
-    if name == "deny-by-default" {
-        session.keep_clients_working().await?;
-    }
     match repeat(|| session.client.put(&path, &query, "")).await {
         // An earlier attempt has enabled ACLs on the leader.
         Err(error) if name == "open-acls" && has_status(&error, 403) => {

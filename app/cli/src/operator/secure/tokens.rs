@@ -1,5 +1,6 @@
-//! The management token of `operator secure`, and the rules with which clients without a token go on working.
+//! The management token of `operator secure`.
 
+use super::transition::POLICY;
 use super::{cause, has_status, repeat};
 use crate::failure::CommandFailure;
 use crate::flags::ClientFlags;
@@ -9,20 +10,7 @@ use serde_json::json;
 use std::io;
 use std::path::Path;
 
-const POLICY: &str = "before-acls";
 const OWN_TOKEN: &str = "/v1/acl/token/self";
-
-/// All that programs did without a token, but nothing that changes the cluster or its protection.
-const RULES: &str = r#"agent_prefix "" { policy = "write" }
-event_prefix "" { policy = "write" }
-key_prefix "" { policy = "write" }
-node_prefix "" { policy = "write" }
-query_prefix "" { policy = "write" }
-service_prefix "" { policy = "write" intentions = "write" }
-session_prefix "" { policy = "write" }
-mesh = "read"
-operator = "read"
-"#;
 
 /// The connection of a run, which gets a token when ACLs begin.
 pub(super) struct Session<'s> {
@@ -145,43 +133,19 @@ impl<'s> Session<'s> {
         Ok(())
     }
 
-    /// Gives requests without a token the permissions for data, and DNS its own, before all else is denied.
-    pub async fn keep_clients_working(&mut self) -> Result<(), String> {
-        self.become_manager().await?;
-        let client = &self.client;
-        let none = Query::new();
-        let path = format!("/v1/acl/policy/name/{POLICY}");
-        let policy =
-            json!({"Name": POLICY, "Description": "What programs did before ACLs", "Rules": RULES});
-        let create = || async {
-            match client.find(&path, &none).await? {
-                Some(existing) => Ok(existing),
-                None => client.put("/v1/acl/policy", &none, policy.to_string()).await,
-            }
-        };
-        repeat(create).await.map_err(cause)?;
-        let path = format!("/v1/acl/token/{}", model::acl::ANONYMOUS);
-        let mut token =
-            repeat(|| client.get(&path, &none)).await.and_then(|it| it.json()).map_err(cause)?;
-        for (list, field, name) in
-            [("Policies", "Name", POLICY), ("TemplatedPolicies", "TemplateName", "builtin/dns")]
-        {
-            let mut links = token[list].as_array().cloned().unwrap_or_default();
-            links.retain(|link| link[field] != name);
-            links.push(json!({field: name}));
-            token[list] = links.into();
-        }
-        repeat(|| client.put(&path, &none, token.to_string())).await.map_err(cause)?;
-        self.advice.push(format!(
+    /// Tells the operator how to end the transition.
+    pub fn transition_notice(&self) -> String {
+        format!(
             "Requests without a token can still read and write services, nodes and keys.\nWhen all programs have \
              tokens, end that with `rutter acl policy delete -name={POLICY}{}`.",
-self.flags.for_shell(self.uses_file.then_some(self.file))
-        ));
-        Ok(())
+            self.flags.for_shell(self.uses_file.then_some(self.file))
+        )
     }
 
-    /// What the operator should know at the end.
-    pub fn advice(&self) -> String {
-        self.advice.join("\n")
+    /// Prints what the operator should know at the end, even of a run that has failed.
+    pub fn print_advice(&self) {
+        for line in &self.advice {
+            output::print(line);
+        }
     }
 }

@@ -418,7 +418,7 @@ fn a_value_of_the_wrong_type_is_rejected_with_a_correction() {
         ("dns_config { soa { rety = 7 } }", "invalid config key dns_config.soa.rety"),
         (
             "http_config { block_endpoints = \"/v1/kv\" }",
-            "http_config.block_endpoints must be a list of strings, not \"/v1/kv\"; write [\"/v1/kv\"]",
+            "http_config.block_endpoints must be a list of strings, not a string; put it in square brackets",
         ),
     ] {
         refuse(text, message);

@@ -40,6 +40,31 @@ pub fn parse_json(text: &str) -> Result<Tree, SyntaxError> {
     }
 }
 
+/// How a file is written, where its tree does not show that and its author may have meant something else.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Notation {
+    /// The first comment that hides what an editor shows as further lines. [`OVERLONG_COMMENT`] explains it to the user.
+    pub overlong_comment: Option<Place>,
+    /// The numbers that are written like `0660`. The tree holds them in decimal.
+    pub octal_numbers: Vec<Place>,
+}
+
+/// The warning about [`Notation::overlong_comment`].
+pub const OVERLONG_COMMENT: &str = "this comment hides the lines after it, because it ends with a carriage return (CR) \
+                                    or a similar character; save the text with LF or CRLF line ends";
+
+/// The notation of a text that [`parse`] accepts. JSON has neither comments nor octal numbers.
+pub fn notation(text: &str) -> Notation {
+    let mut lexer = Lexer::new(text, false);
+    while lexer.next().is_ok_and(|(token, _)| token != Token::End) {}
+    lexer.notation
+}
+
+/// Whether an error may quote a word. Anything but a plain name at the start of a line may be a misplaced secret.
+fn is_evidently_a_key(word: &str, place: Place) -> bool {
+    place.column == 1 && word.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')
+}
+
 /// The text as a string of an HCL file, in double quotes.
 pub fn quote(text: &str) -> String {
     // Quotes after `${` would not end the string.
@@ -76,7 +101,11 @@ impl<'t> Parser<'t> {
     }
 
     fn fail_expecting<T>(&self, expected: &str) -> Result<T, SyntaxError> {
-        Err(self.error(format!("expected {expected}, found {}", self.token)))
+        let found = match &self.token {
+            Token::Word(word) if is_evidently_a_key(word, self.place) => format!("`{word}`"),
+            other => other.to_string(),
+        };
+        Err(self.error(format!("expected {expected}, found {found}")))
     }
 
     fn error(&self, why: String) -> SyntaxError {
@@ -189,7 +218,10 @@ impl<'t> Parser<'t> {
                 let labelled = self.member(depth + 1)?;
                 Tree { place: labelled.place, value: Value::Object(vec![labelled]) }
             }
-            _ => return self.fail_expecting(&format!("`=` or `{{` after {key:?}")),
+            _ if is_evidently_a_key(&key, place) => {
+                return self.fail_expecting(&format!("`=` or `{{` after {key:?}"));
+            }
+            _ => return self.fail_expecting(&format!("`=` or `{{` after the key at {place}")),
         };
         Ok(Member { key, place, tree })
     }

@@ -3,6 +3,7 @@
 //! A string keeps `${…}` unchanged, including quotes in it, because Consul does not interpolate
 //! values in its files.
 
+use super::Notation;
 use crate::tree::{Place, SyntaxError};
 use std::fmt;
 
@@ -29,12 +30,13 @@ pub enum Token {
     End,
 }
 
+/// Describes a token for an error, without its text, which may be a secret.
 impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Token::Word(word) => write!(f, "`{word}`"),
-            Token::Text(text) => write!(f, "{text:?}"),
-            Token::Number(text) => f.write_str(text),
+            Token::Word(_) => f.write_str("a word"),
+            Token::Text(_) => f.write_str("a string"),
+            Token::Number(_) => f.write_str("a number"),
             Token::Open(c) | Token::Close(c) => write!(f, "`{c}`"),
             Token::Equals => f.write_str("`=`"),
             Token::Colon => f.write_str("`:`"),
@@ -49,6 +51,19 @@ pub struct Lexer<'t> {
     rest: &'t str,
     place: Place,
     json: bool,
+    /// What was noticed up to the current position.
+    pub notation: Notation,
+}
+
+/// The characters besides the line feed at which an editor may begin a new line.
+const OTHER_LINE_ENDS: [char; 6] = ['\r', '\u{b}', '\u{c}', '\u{85}', '\u{2028}', '\u{2029}'];
+
+fn begins_comment(text: &str) -> bool {
+    text.starts_with('#') || text.starts_with("//")
+}
+
+fn is_octal(digits: &str) -> bool {
+    digits.len() > 1 && digits.starts_with('0') && digits.bytes().all(|b| b.is_ascii_digit())
 }
 
 fn begins_word(c: char) -> bool {
@@ -63,7 +78,7 @@ impl<'t> Lexer<'t> {
     /// Starts at the beginning of a text. Skips a byte order mark.
     pub fn new(text: &'t str, json: bool) -> Lexer<'t> {
         let rest = text.strip_prefix('\u{feff}').unwrap_or(text);
-        Lexer { rest, place: Place { line: 1, column: 1 }, json }
+        Lexer { rest, place: Place { line: 1, column: 1 }, json, notation: Notation::default() }
     }
 
     /// The next token with its position.
@@ -143,13 +158,24 @@ impl<'t> Lexer<'t> {
             if self.json {
                 return Ok(());
             }
-            if self.rest.starts_with('#') || self.rest.starts_with("//") {
-                self.while_it_is(|c| c != '\n');
+            if begins_comment(self.rest) {
+                self.line_comment();
             } else if self.rest.starts_with("/*") {
                 self.block_comment()?;
             } else {
                 return Ok(());
             }
+        }
+    }
+
+    /// Skips a comment up to the next line feed. As in Consul, no other line end counts.
+    fn line_comment(&mut self) {
+        let place = self.place;
+        let comment = self.while_it_is(|c| c != '\n');
+
+        let mut further_lines = comment.split(OTHER_LINE_ENDS).skip(1).map(str::trim);
+        if further_lines.any(|line| !line.is_empty() && !begins_comment(line)) {
+            self.notation.overlong_comment.get_or_insert(place);
         }
     }
 
@@ -303,8 +329,15 @@ impl<'t> Lexer<'t> {
         let begin = self.place;
         let given =
             self.while_it_is(|c| c.is_ascii_alphanumeric() || matches!(c, '+' | '-' | '.' | '_'));
+        if is_octal(given) {
+            self.notation.octal_numbers.push(begin);
+        }
+
         let read = if self.json { json_number(given) } else { hcl_number(given) };
-        read.ok_or_else(|| SyntaxError { place: begin, why: format!("{given:?} is not a number") })
+        read.ok_or_else(|| SyntaxError {
+            place: begin,
+            why: "not a number (strings need double quotes)".to_owned(),
+        })
     }
 }
 
@@ -337,7 +370,7 @@ fn hcl_number(given: &str) -> Option<String> {
     if let Some(hex) = lower.strip_prefix("0x") {
         return based(hex, 16);
     }
-    if lower.len() > 1 && lower.starts_with('0') && lower.bytes().all(|b| b.is_ascii_digit()) {
+    if is_octal(&lower) {
         return based(&lower[1..], 8);
     }
     let whole = if lower.starts_with('.') { format!("0{lower}") } else { lower };

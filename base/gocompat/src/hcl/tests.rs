@@ -100,9 +100,9 @@ fn json_is_parsed_with_positions() {
     refused("{\"a\": 1,\n}", "line 1, column 8: trailing comma before `}`; remove it");
     refused(r#"{"a": [1,]}"#, "line 1, column 9: trailing comma before `]`; remove it");
     refused(r#"{"a": 1,,"b": 2}"#, "line 1, column 8: two commas in a row; remove one");
-    refused(r#"{a: 1}"#, "line 1, column 2: expected a key in double quotes, found `a`");
-    refused(r#"{"a": 01}"#, "line 1, column 7: \"01\" is not a number");
-    refused(r#"{"a": 1} x"#, "line 1, column 10: expected the end of the file, found `x`");
+    refused(r#"{a: 1}"#, "line 1, column 2: expected a key in double quotes, found a word");
+    refused(r#"{"a": 01}"#, "line 1, column 7: not a number (strings need double quotes)");
+    refused(r#"{"a": 1} x"#, "line 1, column 10: expected the end of the file, found a word");
     refused("{\"a\": 1", "line 1, column 8: expected `,` or `}`, found the end of the file");
     let empty = parse_json("").map_err(|error| error.to_string());
     assert_eq!(empty, Err("line 1, column 1: expected a value, found the end of the file".into()));
@@ -110,19 +110,22 @@ fn json_is_parsed_with_positions() {
 
 #[test]
 fn an_error_has_its_position() {
-    refused("a = b", "line 1, column 5: expected a value (strings need double quotes), found `b`");
+    refused(
+        "a = b",
+        "line 1, column 5: expected a value (strings need double quotes), found a word",
+    );
     refused("a", "line 1, column 2: expected `=` or `{` after \"a\", found the end of the file");
     refused(
         "a = null",
-        "line 1, column 5: expected a value (strings need double quotes), found `null`",
+        "line 1, column 5: expected a value (strings need double quotes), found a word",
     );
     refused("\n\n  = 1", "line 3, column 3: expected a key, found `=`");
     refused("a {\n b = 1", "line 2, column 7: expected a key or `}`, found the end of the file");
-    refused("a = [1 2]", "line 1, column 8: expected `,` or `]`, found 2");
+    refused("a = [1 2]", "line 1, column 8: expected `,` or `]`, found a number");
     refused("a = \"x\ny\"", "line 1, column 7: unterminated string: it must end on the same line");
     refused("a = \"x", "line 1, column 5: unterminated string");
     refused("a = \"\\q\"", "line 1, column 7: invalid escape sequence");
-    refused("a = 1.2.3", "line 1, column 5: \"1.2.3\" is not a number");
+    refused("a = 1.2.3", "line 1, column 5: not a number (strings need double quotes)");
     refused("a = <<EOF\nx", "line 1, column 5: unterminated heredoc");
     refused("a = 1 /* x", "line 1, column 7: unterminated comment");
     refused("a = 1;", "line 1, column 6: unexpected ';'");

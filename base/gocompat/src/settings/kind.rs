@@ -7,6 +7,9 @@
 use crate::json::Json;
 use crate::tree::{Tree, Value};
 
+/// A longer number in place of a string may be a password.
+const MAX_QUOTED_DIGITS: usize = 3;
+
 /// The type of a configuration value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -57,6 +60,8 @@ impl Kind {
     }
 
     /// The error message for a value of another type, with a suggestion.
+    ///
+    /// Any key that takes strings may hold a secret, so its value is not quoted.
     pub fn refusal(self, key: &str, given: &Value) -> String {
         let shown = shown(given);
         let expected = match self {
@@ -67,8 +72,17 @@ impl Kind {
             Kind::Texts => "a list of strings",
         };
         let fix = match (self, given) {
+            (Kind::Text | Kind::Texts, Value::Number(digits))
+                if digits.len() > MAX_QUOTED_DIGITS =>
+            {
+                return format!("{key} must be {expected}, not a number; put it in double quotes");
+            }
             (Kind::Text, Value::Number(_) | Value::Bool(_)) => format!("\"{shown}\""),
-            (Kind::Texts, Value::Text(_)) => format!("[{shown}]"),
+            (Kind::Texts, Value::Text(_)) => {
+                return format!(
+                    "{key} must be {expected}, not a string; put it in square brackets"
+                );
+            }
             (Kind::Whole, Value::Text(text)) if crate::number::parse_int(text).is_ok() => {
                 text.clone()
             }
@@ -144,7 +158,11 @@ mod tests {
         check(Kind::Truth, r#""yes""#, Err(r#"key must be true or false, not "yes"; write true"#));
         check(Kind::Truth, "1", Err("key must be true or false, not 1"));
         check(Kind::Texts, r#"["a", "b"]"#, Ok(r#"["a","b"]"#));
-        check(Kind::Texts, r#""a""#, Err(r#"key must be a list of strings, not "a"; write ["a"]"#));
+        check(
+            Kind::Texts,
+            r#""a""#,
+            Err("key must be a list of strings, not a string; put it in square brackets"),
+        );
         check(Kind::Texts, "[1]", Err(r#"each of key must be a string, not 1; write "1""#));
     }
 

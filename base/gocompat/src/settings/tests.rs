@@ -53,7 +53,10 @@ fn a_string_may_have_a_default_and_a_list_may_be_required() {
     for (text, expected) in [
         ("", "b needs urls: where it is"),
         ("urls = []", "b: urls must not be empty"),
-        ("urls = \"x\"", "b: urls must be a list of strings, not \"x\"; write [\"x\"]"),
+        (
+            "urls = \"x\"",
+            "b: urls must be a list of strings, not a string; put it in square brackets",
+        ),
     ] {
         assert_eq!(read(text).expect_err(text)[0].what, expected);
     }

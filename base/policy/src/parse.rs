@@ -2,6 +2,7 @@
 //!
 //! Source: Consul, "ACL rules". Unknown keys are ignored, as there; `quota` is our own.
 
+use super::near_misses::NearMisses;
 use super::rules::{Access, Quota, Resource, Rule, Rules};
 use gocompat::quote;
 use gocompat::tree::{Member, Place, Tree, Value};
@@ -34,6 +35,9 @@ impl Rules {
         let mut rules = Vec::new();
         let mut quotas = Vec::new();
         let mut ignored = Vec::new();
+        let mut near_misses = NearMisses::default();
+        near_misses.check_comments(text);
+
         for member in members(&tree)? {
             let key = member.key.to_ascii_lowercase();
             let (kind, is_prefix) =
@@ -41,7 +45,7 @@ impl Rules {
             match Resource::named(kind).filter(|one| *one != Resource::Intention) {
                 Some(resource) if resource.has_names() => {
                     for block in members(&member.tree)? {
-                        read_block(resource, is_prefix, block, &mut rules)?;
+                        read_block(resource, is_prefix, block, &mut rules, &mut near_misses)?;
                     }
                 }
                 Some(resource) if !is_prefix => {
@@ -57,9 +61,11 @@ impl Rules {
                 _ => ignored.push(member.key.clone()),
             }
         }
+
         let mut rules = Rules::new(rules);
         rules.quotas = quotas.into();
         rules.ignored = ignored.into();
+        rules.near_misses = near_misses;
         Ok(rules)
     }
 }
@@ -86,6 +92,7 @@ fn read_block(
     is_prefix: bool,
     block: &Member,
     rules: &mut Vec<Rule>,
+    near_misses: &mut NearMisses,
 ) -> Parsed<()> {
     let what = format!("{}{}", resource.as_str(), if is_prefix { "_prefix" } else { "" });
     let fields = members(&block.tree)?;
@@ -109,7 +116,11 @@ fn read_block(
         let access = field("intentions", Resource::Intention)?.unwrap_or(implied);
         rules.push(Rule { resource: Resource::Intention, is_prefix, name: name.clone(), access });
     }
-    rules.push(Rule { resource, is_prefix, name, access });
+
+    let rule = Rule { resource, is_prefix, name, access };
+    near_misses.check_name(&rule, block.place);
+    near_misses.check_fields(&rule, &fields);
+    rules.push(rule);
     Ok(())
 }
 

@@ -1,5 +1,6 @@
 //! The rules of one policy, and the rule that applies to a name.
 
+use crate::near_misses::NearMisses;
 use algorithms::common_length;
 use gocompat::quote;
 use model::Text;
@@ -88,6 +89,7 @@ pub struct Rules {
     rules: Box<[Rule]>,
     pub(super) quotas: Box<[Quota]>,
     pub(super) ignored: Box<[String]>,
+    pub(super) near_misses: NearMisses,
 }
 
 impl Resource {

@@ -1,9 +1,11 @@
 //! `rutter acl policy`.
 
 use super::api::{Api, Noun, Printing};
-use super::{given, read_text, required};
+use super::{given, required};
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
+use crate::{kv, output};
+use catalog::acl::Rules;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
@@ -77,6 +79,12 @@ impl Selection {
             (None, Some(name)) => api.read_named(noun, name).await?,
             _ => api.read(noun, &api.id_or_name(noun, &self.id, &self.name).await?).await?,
         };
+
+        if let Some(Ok(rules)) = object["Rules"].as_str().map(Rules::parse)
+            && let Some(warning) = rules.warning()
+        {
+            output::eprint(&format!("Warning: {warning}"));
+        }
         printing.style.one(noun, &object)
     }
 
@@ -106,7 +114,7 @@ pub struct Fields {
 impl Fields {
     /// The policy with the fields that flags set, also to an empty text.
     fn over(&self, mut policy: Value) -> Result<Value, String> {
-        let rules = self.rules.as_deref().map(read_text).transpose();
+        let rules = self.rules.as_deref().map(read_rules).transpose();
         let rules = rules.map_err(|error| format!("Error loading rules: {error}"))?;
         let texts = [("Name", &self.name), ("Description", &self.description), ("Rules", &rules)];
         for (member, flag) in texts {
@@ -119,6 +127,11 @@ impl Fields {
         }
         Ok(policy)
     }
+}
+
+/// Reads the value of `-rules` with the encodings and line ends that a configuration file may have.
+fn read_rules(argument: &str) -> Result<String, String> {
+    gocompat::text::decode(kv::read_data(argument)?).map_err(|error| format!("{argument}: {error}"))
 }
 
 impl Command {

@@ -1,7 +1,7 @@
 //! Finds tokens, policies, roles, auth methods and binding rules. A client agent has only those of the tokens that it
 //! has presented.
 
-use super::{Change, Token};
+use super::{Change, Rules, Token};
 use crate::tables::acl::Tables;
 use crate::{Held, Interest, View};
 use model::acl::{AgentRules, Enabled, Enrolment, Exclusion, Key, Kind, Object, Secret};
@@ -87,6 +87,12 @@ impl<'v> Directory<'v> {
     /// An object by its key. A token may have expired.
     pub fn get(self, key: Key) -> Option<&'v Stored> {
         self.tables.objects.get(&(self.tenant, key))
+    }
+
+    /// The parsed rules of the policy with this id.
+    pub fn rules(self, policy: Uuid) -> Option<&'v Rules> {
+        let source = self.tables.policies.get(&(self.tenant, Kind::Policy.key(policy)))?;
+        Some(&source.rules)
     }
 
     /// A policy or a role by its name, in any case.

@@ -38,7 +38,7 @@ fn object(scope: &Scope, kind: &str, json: &Json) -> Result<(Object, Option<Secr
                 return Err(Problem::invalid("built-in policies cannot be imported").into());
             }
             scope.check_name(&Kind::Policy.key(id), Kind::Policy, &policy.name, true)?;
-            policy::parse_rules(&policy.rules)?;
+            policy::check_rules(&policy)?;
             Object::Policy(Policy { id, ..policy })
         }
         "role" => {

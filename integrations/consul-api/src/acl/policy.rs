@@ -3,8 +3,7 @@
 use super::super::json::FieldPath;
 use super::body::{self, Need, is_name};
 use super::scope::{self, Scope};
-use catalog::acl::{Change, Resource, Rules, templates};
-use catalog::why::nearest;
+use catalog::acl::{Change, Rules, templates};
 use gocompat::json::Json;
 use http::{HeaderName, HeaderValue};
 use model::Text;
@@ -12,14 +11,10 @@ use model::acl::{Kind, Object, Policy};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
-use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The longest name of a policy.
 const MAX_NAME: usize = 128;
-
-/// The most unknown blocks that a warning names. It is a header, whose size proxies limit.
-const MAX_NAMED: usize = 3;
 
 /// A policy without its id, and the id as the body has it.
 pub(super) fn decode(json: &Json) -> Result<(Policy, Text), Problem> {
@@ -54,25 +49,10 @@ pub async fn put(mut call: Call) -> Result<Answer, Problem> {
     Ok(answer.with(HeaderName::from_static("x-rutter-warning"), warning))
 }
 
-/// Names the blocks of rules that have no effect, each with the most similar kind of rule.
+/// The header that tells the author of a policy about its near misses.
 fn warning(rules: &str) -> Option<HeaderValue> {
-    let rules = Rules::parse(rules).ok().filter(|rules| !rules.ignored().is_empty())?;
-    let mut known = vec!["quota".to_owned()];
-    for kind in Resource::ALL.into_iter().filter(|kind| *kind != Resource::Intention) {
-        known.push(kind.as_str().to_owned());
-        known.extend(kind.has_names().then(|| format!("{}_prefix", kind.as_str())));
-    }
-    let describe = |key: &String| {
-        let similar = nearest(key, known.iter().map(String::as_str));
-        let hint = similar.map(|it| format!(" (did you mean \"{it}\"?)")).unwrap_or_default();
-        let key: String = key.chars().take(MAX_NAME).flat_map(char::escape_default).collect();
-        format!("\"{key}\"{hint}")
-    };
-    let keys = BTreeSet::from_iter(rules.ignored());
-    let mut list: Vec<_> = keys.iter().copied().take(MAX_NAMED).map(describe).collect();
-    list.extend((keys.len() > MAX_NAMED).then(|| format!("and {} more", keys.len() - MAX_NAMED)));
-    let text = "the policy is stored, but these blocks are unknown and have no effect";
-    HeaderValue::try_from(format!("{text}: {}", list.join(", "))).ok()
+    let warning = Rules::parse(rules).ok()?.warning()?;
+    HeaderValue::try_from(format!("the policy is stored, but {warning}")).ok()
 }
 
 /// `DELETE /v1/acl/policy/:id`.
@@ -115,12 +95,7 @@ fn plan(scope: &Scope, mut policy: Policy, id: &str) -> Result<Change, Stop> {
             return Err(refused("Rules for the builtin").into());
         }
     }
-    let rules = parse_rules(&policy.rules)?;
-    if !rules.ignored().is_empty() {
-        let policy = policy.name.as_str();
-        let keys = rules.ignored().join(", ");
-        tracing::warn!(policy, keys, "policy has keys that are no rules and have no effect");
-    }
+    check_rules(&policy)?;
     scope.put(Object::Policy(policy), old.is_none(), None)
 }
 
@@ -141,8 +116,13 @@ pub(super) fn check_name(name: &str) -> Result<(), String> {
     Err(format!("invalid Name. {why}"))
 }
 
-/// Parses rules, with Consul's error.
-pub(super) fn parse_rules(text: &str) -> Result<Rules, Problem> {
-    Rules::parse(text)
-        .map_err(|error| Problem::Invalid(format!("Failed to parse ACL rules: {error}")))
+/// Rejects invalid rules with Consul's error. Logs near misses, because most clients do not show our header.
+pub(super) fn check_rules(policy: &Policy) -> Result<(), Problem> {
+    let rules = Rules::parse(&policy.rules)
+        .map_err(|error| Problem::Invalid(format!("Failed to parse ACL rules: {error}")))?;
+
+    if let Some(warning) = rules.warning() {
+        tracing::warn!(policy = policy.name.as_str(), warning, "policy may not work as intended");
+    }
+    Ok(())
 }

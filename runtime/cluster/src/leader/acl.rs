@@ -8,11 +8,14 @@ use model::acl::{
 };
 use model::{Tenant, Text, Timestamp};
 use std::time::Duration;
-use tracing::info;
+use tracing::{info, warn};
 use uuid::Uuid;
 
 /// The most tokens that one entry removes.
 const EXPIRED_AT_ONCE: usize = 256;
+
+/// The most policies about which a new leader warns.
+const MAX_POLICY_WARNINGS: usize = 100;
 
 /// The longest wait for the next expiry. The leader's clock is adjusted gradually, so a long wait must be computed again.
 const MAX_WAIT: Duration = Duration::from_secs(60);
@@ -43,6 +46,7 @@ impl Runner {
     pub(super) async fn follow_acl(&self, mut is_new_leader: bool) {
         let changes = self.access.reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
         let mut new_settings = self.member_sync.acl.later.subscribe();
+        warn_of_stored_policies(&self.access.reader.view());
 
         loop {
             if !self.correct_acl(is_new_leader).await {
@@ -63,6 +67,19 @@ impl Runner {
                 () = tokio::time::sleep(wait.unwrap_or_default().min(MAX_WAIT)), if wait.is_some() => {}
             }
         }
+    }
+}
+
+/// Logs the near misses in policies, which an earlier version may have stored without a warning.
+fn warn_of_stored_policies(view: &View) {
+    let known = view.acl(Tenant::DEFAULT);
+    let warnings = known.all(Kind::Policy).filter_map(|row| {
+        let Object::Policy(policy) = &row.claim else { return None };
+        Some((policy.name.as_str(), known.rules(policy.id)?.warning()?))
+    });
+
+    for (policy, warning) in warnings.take(MAX_POLICY_WARNINGS) {
+        warn!(policy, warning, "policy may not work as intended");
     }
 }
 

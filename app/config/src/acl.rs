@@ -1,12 +1,11 @@
-//! The blocks `acl` and `audit`, and the older keys `acl_…`.
+//! The block `acl`, and the older keys `acl_…`.
 //!
-//! Source: Consul, "ACL parameters" and "Audit logging".
+//! Source: Consul, "ACL parameters".
 
 use crate::initial_tokens::{self, InitialToken};
 use crate::log::Rotation;
-use crate::values::{Setting, Values, duration, members_of, scalar, text_in, truth, values_in};
+use crate::values::{Setting, Values, duration, is_off, scalar};
 use catalog::Acl;
-use gocompat::tree::Tree;
 use model::acl::{Secret, Settings};
 use rutter_core::TokenUse;
 use rutter_http::DownPolicy;
@@ -14,7 +13,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 const DEFAULT_TOKEN_TTL: Duration = Duration::from_secs(30);
-const DEFAULT_ROTATION: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Access control, as configured.
 #[derive(Debug, Clone, Default)]
@@ -70,14 +68,23 @@ pub(super) fn resolve(
         initial_management: secret(&mut values, "initial_management"),
         initial_tokens: initial_tokens::resolve(keys, &mut values.diagnostics),
         tokens: TokenUse::ALL.map(|one| secret(&mut values, one.names()[0]).unwrap_or_default()),
-        audit: values.find("audit").map(|block| audit(block, warnings)).unwrap_or_default(),
+        audit: crate::audit::resolve(keys, warnings),
     };
 
-    // Without ACLs the other keys have no effect, so errors in them do not count.
     match enabled {
         Some(true) => diagnostics.append(&mut values.diagnostics),
         Some(false) => {}
-        None => diagnostics.extend(keys_that_expect_acls(&values)),
+        None => {
+            diagnostics.extend(keys_that_expect_acls(&values));
+            warn_of_missing_switch(&values, warnings);
+        }
+    }
+
+    // Without `enabled`, a wrong value is no error. It still matters, because the node enforces the leader's ACLs.
+    values.tolerate_from(0);
+    warnings.append(&mut values.warnings);
+    for token in &resolved.initial_tokens {
+        warnings.extend(token.warning());
     }
     (resolved, diagnostics)
 }
@@ -97,37 +104,21 @@ fn keys_that_expect_acls(values: &Values<'_>) -> Vec<String> {
     diagnostics
 }
 
+/// Warns of further keys that suggest a forgotten `acl.enabled`, with which released versions start.
+fn warn_of_missing_switch(values: &Values<'_>, warnings: &mut Vec<String>) {
+    for path in ["acl.initial_token", "acl.enable_key_list_policy"] {
+        if let Some(Setting { key, place, tree }) = values.find(path)
+            && !is_off(tree)
+        {
+            warnings.push(format!(
+                "{place}: {key} protects nothing without acl.enabled; set that to true or false"
+            ));
+        }
+    }
+}
+
 fn secret(values: &mut Values<'_>, name: &str) -> Option<Secret> {
     values.text(&format!("acl.tokens.{name}")).map(|text| Secret(text.into()))
-}
-
-/// The files of `audit { enabled = true sink "NAME" { path = … } }`.
-fn audit(block: &Setting, warnings: &mut Vec<String>) -> Vec<(PathBuf, Rotation)> {
-    if text_in(&block.tree, "enabled").and_then(|text| truth(&text)) != Some(true) {
-        return Vec::new();
-    }
-
-    let sinks = values_in(&block.tree, "sink").into_iter().filter_map(members_of).flatten();
-    let files: Vec<_> = sinks.filter_map(|sink| audit_file(&sink.tree)).collect();
-    if files.is_empty() {
-        warnings
-            .push(format!("{}: audit has no sink with a path, so no file is written", block.place));
-    }
-    files
-}
-
-/// The file of one sink; `None` if it has no path. A limit that is invalid or zero counts as unset.
-fn audit_file(sink: &Tree) -> Option<(PathBuf, Rotation)> {
-    let path = text_in(sink, "path")?;
-
-    let number = |key| text_in(sink, key)?.parse::<u64>().ok().filter(|number| *number > 0);
-    let after = text_in(sink, "rotate_duration").and_then(|text| duration(&text));
-    let rotation = Rotation {
-        bytes: number("rotate_bytes"),
-        after: after.filter(|time| !time.is_zero()).unwrap_or(DEFAULT_ROTATION),
-        keep: number("rotate_max_files").and_then(|files| usize::try_from(files).ok()),
-    };
-    Some((PathBuf::from(path), rotation))
 }
 
 impl AccessControl {

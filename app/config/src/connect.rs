@@ -5,7 +5,7 @@
 
 use crate::entries;
 use crate::values::{Setting, members_of, scalar};
-use consul_api::{authority_settings, config_entry};
+use consul_api::{authority_settings, config_entry, is_authority_setting};
 use gocompat::tree::{Tree, Value};
 use model::ConfigEntry;
 use rutter_core::AuthorityChange;
@@ -40,10 +40,6 @@ impl Connect {
             match setting.key.as_str() {
                 "default_intention_policy" => self.read_policy(setting, warnings),
                 "config_entries.bootstrap" => self.read_entries(setting, warnings),
-                "config_entries" => warnings.push(format!(
-                    "{}: config_entries is no block and has no effect",
-                    setting.place
-                )),
                 _ => {}
             }
         }
@@ -86,8 +82,7 @@ impl Connect {
     fn read_authority(&mut self, keys: &[Setting], warnings: &mut Vec<String>) {
         let mut config = Map::new();
         let mut other_provider = None;
-        for Setting { key, place, tree } in
-            keys.iter().filter(|it| it.key.split('.').next() == Some("connect"))
+        for Setting { key, place, tree } in keys.iter().filter(|it| it.key.starts_with("connect."))
         {
             // Unlike `values::truth`, this accepts neither "1" nor "TRUE": released versions only warn about them.
             let switch = scalar(tree).and_then(|text| text.parse::<bool>().ok());
@@ -99,8 +94,15 @@ impl Connect {
                     other_provider = if is_built_in { None } else { Some(place) };
                 }
                 ("connect.ca_config", _) => {
-                    let all = members_of(tree).into_iter().flatten();
-                    config.extend(all.map(|member| (member.key.clone(), ca_value(&member.tree))));
+                    for member in members_of(tree).into_iter().flatten() {
+                        if matches!(member.tree.value, Value::List(_) | Value::Object(_))
+                            && is_authority_setting(&member.key)
+                        {
+                            let path = format!("{key}.{}", member.key);
+                            warnings.push(format!("{place}: {}", crate::keys::no_effect(&path)));
+                        }
+                        config.insert(member.key.clone(), ca_value(&member.tree));
+                    }
                 }
                 (_, Some(false)) => {}
                 _ => warnings.push(format!("{place}: {}", crate::keys::no_effect(key))),
@@ -123,6 +125,10 @@ impl Connect {
             return warnings.push(format!(
                 "{place}: connect.ca_provider is not supported, so services get no certificates"
             ));
+        }
+
+        for key in config.keys().filter(|key| !is_authority_setting(key)) {
+            warnings.push(format!("connect.ca_config.{key} is unknown and has no effect"));
         }
 
         let has_own_root = config.keys().any(|key| {

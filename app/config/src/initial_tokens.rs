@@ -23,6 +23,14 @@ pub struct InitialToken {
     pub rules: String,
 }
 
+impl InitialToken {
+    /// Names the near misses in its rules.
+    pub(super) fn warning(&self) -> Option<String> {
+        let warning = Rules::parse(&self.rules).ok()?.warning()?;
+        Some(format!("the rules of {KEY} {:?} are valid, but {warning}", self.name))
+    }
+}
+
 /// Reads the blocks of all files, and adds what is wrong with them to `errors`.
 ///
 /// Of two blocks with the same name, the later one applies.

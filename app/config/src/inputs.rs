@@ -6,6 +6,7 @@ use crate::definitions::{Defined, Definition};
 use crate::diagnostics::{self, MAX_DIAGNOSTICS, Missed};
 use crate::format::Format;
 use crate::loaded::{Fingerprint, Loaded, rejected_checks};
+use crate::near_misses;
 use crate::protection::refusals;
 use crate::raw::{Merge, Raw};
 use crate::reader::{Contents, parse, read_file, read_tree};
@@ -128,6 +129,10 @@ impl Inputs {
         let files = self.fingerprint();
         let mut all = self.gather();
         let (mut config, own) = self.resolve(&mut all)?;
+
+        all.warnings.extend(near_misses::in_settings(&all.settings));
+        all.warnings.extend(near_misses::in_replaced_blocks(&all.own));
+        all.warnings.extend(near_misses::in_blocked_endpoints(&config.http_api.block_endpoints));
 
         let lenient = crate::lenient::read(&all.settings, &mut config, &mut all.warnings);
         let fixed = self.protect(&mut config, &mut all.warnings)?;

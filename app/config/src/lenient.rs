@@ -4,8 +4,8 @@
 
 use crate::config::Config;
 use crate::http_api::SocketAccess;
-use crate::keys;
-use crate::values::{Setting, Values, duration, is_off_or_empty};
+use crate::socket_mode;
+use crate::values::{Setting, Values, duration};
 use rutter_http::exposition::Telemetry;
 use rutter_http::rates::{Mode, RateLimits};
 
@@ -29,8 +29,8 @@ pub(super) fn read(
         config.log.syslog =
             values.read("syslog_facility", "a facility such as LOCAL0", number).or(Some(LOCAL0));
     }
+    let name = values.text("server_name").or_else(|| values.text("tls.defaults.server_name"));
     if values.truth("enable_agent_tls_for_checks") == Some(true) {
-        let name = values.text("server_name").or_else(|| values.text("tls.defaults.server_name"));
         config.tls.name_for_checks = Some(name.unwrap_or_default());
     }
     config.dns.translates_wan = values.truth("translate_wan_addrs").unwrap_or(false);
@@ -44,25 +44,21 @@ pub(super) fn read(
         config.members.advertised_timeout = timeout;
     }
 
-    let mode = |text: &str| u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o7777);
     config.http_api.socket_access = SocketAccess {
         user: values.text("unix_sockets.user"),
         group: values.text("unix_sockets.group"),
-        mode: values.read("unix_sockets.mode", "an octal number", mode),
+        mode: socket_mode::read(&mut values, warnings),
     };
+
+    let rates = rates(&mut values);
     if config.server {
-        config.http_api.rates = rates(&mut values);
+        config.http_api.rates = rates;
+    } else if rates.mode != Mode::Disabled {
+        values.report("limits.request_limits.mode", "is for servers only");
     }
     config.telemetry = telemetry(&mut values);
 
-    for Setting { key, place, tree } in keys {
-        if key.starts_with("telemetry.")
-            && keys::consequence(key).is_some()
-            && !is_off_or_empty(tree)
-        {
-            warnings.push(format!("{place}: {}", keys::no_effect(key)));
-        }
-    }
+    warnings.append(&mut values.warnings);
     warnings.extend(values.diagnostics.iter().map(|it| format!("{it}; the default applies")));
     [
         ("advertise_reconnect_timeout", format!("{timeout:?}")),
@@ -91,11 +87,20 @@ fn rates(values: &mut Values<'_>) -> RateLimits {
                 _ => None,
             }
         });
+
+    if values.find("limits.request_limits.mode").is_none() {
+        for (name, rate) in [("read_rate", reads), ("write_rate", writes)] {
+            if rate.is_some() {
+                let path = format!("limits.request_limits.{name}");
+                values.report(&path, "limits nothing without mode = \"enforcing\"");
+            }
+        }
+    }
     RateLimits { mode: mode.unwrap_or_default(), reads, writes }
 }
 
 fn telemetry(values: &mut Values<'_>) -> Telemetry {
-    let rules = values.texts("telemetry.prefix_filter");
+    let rules = values.appended_texts("telemetry.prefix_filter", |_| true);
     if rules.iter().any(|rule| !rule.starts_with(['+', '-'])) {
         values.report("telemetry.prefix_filter", "has a rule that begins with neither + nor -");
     }
@@ -106,7 +111,7 @@ fn telemetry(values: &mut Values<'_>) -> Telemetry {
         omits_host: values.truth("telemetry.disable_hostname").unwrap_or(false),
         statsd: values.text("telemetry.statsd_address"),
         dogstatsd: values.text("telemetry.dogstatsd_addr"),
-        tags: values.texts("telemetry.dogstatsd_tags"),
+        tags: values.appended_texts("telemetry.dogstatsd_tags", |_| true),
         allowed: signed('+'),
         blocked: signed('-'),
         blocks_by_default: values.truth("telemetry.filter_default") == Some(false),

@@ -9,10 +9,12 @@
 //! | one file is read by that table | `reader` |
 //! | the files and flags are merged | `inputs` |
 //! | the values become a [`Config`] | `resolve`, and a module for each feature, such as `acl` or `ports` |
+//! | what is accepted but misses its aim causes a warning | `near_misses` |
 //! | rutter's own blocks become an [`Own`] | `blocks` |
 
 mod acl;
 mod addresses;
+mod audit;
 mod autopilot;
 mod blocks;
 mod config;
@@ -31,6 +33,7 @@ mod listed;
 mod loaded;
 mod log;
 mod members;
+mod near_misses;
 mod ports;
 mod prefer;
 mod protection;
@@ -40,6 +43,7 @@ mod recursors;
 mod registrations;
 mod resolve;
 mod snapshot;
+mod socket_mode;
 pub mod steps;
 pub mod tls;
 mod tls_checks;

@@ -11,6 +11,8 @@ use crate::format::Format;
 use crate::keys::{self, Key, Target, Type};
 use crate::raw::Raw;
 use crate::values::{OwnSetting, Setting, into_items, is_off, is_off_or_empty};
+use crate::{near_misses, socket_mode};
+use gocompat::hcl;
 use gocompat::settings::{Diagnostic, Kind, members, unknown};
 use gocompat::tree::{Member, Place, SyntaxError, Tree, Value};
 use serde_json::Value as Json;
@@ -64,7 +66,16 @@ pub fn parse(text: &str, read: fn(&str) -> Result<Tree, SyntaxError>, shown: &st
         return Contents::default(); // also for JSON, as in Consul
     }
     match read(text) {
-        Ok(tree) => read_tree(tree, shown),
+        Ok(tree) => {
+            let mut contents = read_tree(tree, shown);
+
+            let notation = hcl::notation(text);
+            socket_mode::restore_octal(&mut contents.settings, &notation.octal_numbers);
+            if let Some(Place { line, .. }) = notation.overlong_comment {
+                contents.warnings.push(format!("{shown}:{line}: {}", hcl::OVERLONG_COMMENT));
+            }
+            contents
+        }
         Err(error) => {
             let place = error.place;
             Contents::refused(format!("{shown}:{}:{}: {}", place.line, place.column, error.why))
@@ -80,13 +91,9 @@ pub fn read_tree(tree: Tree, file: &str) -> Contents {
         diagnostics: Vec::new(),
         contents: Contents::default(),
     };
+    reader.contents.warnings = near_misses::misplaced_keys(&tree, file);
     reader.read_top_level(tree);
     reader.finish()
-}
-
-/// Whether a file says something like `acl = true`. It stays valid, but its author believes in a protection that is off.
-fn is_switch_for_a_block(path: &str, tree: &Tree) -> bool {
-    matches!(path, "acl" | "tls") && tree.value == Value::Bool(true)
 }
 
 struct FileReader<'f> {
@@ -138,12 +145,6 @@ impl FileReader<'_> {
                 self.read_page(key, tree);
             }
             Target::Setting | Target::Protection => {
-                if is_switch_for_a_block(path, &tree) {
-                    self.contents.warnings.push(format!(
-                        "{path} = true has no effect, because {path} is a block of keys"
-                    ));
-                }
-
                 let settings = self.flatten(key, path, place, tree);
                 self.contents.settings.extend(settings);
             }
@@ -219,8 +220,10 @@ impl FileReader<'_> {
     fn flatten(&mut self, key: &Key, path: &str, place: Place, tree: Tree) -> Vec<Setting> {
         let mut settings = Vec::new();
 
-        if let Type::OpenBlock(_) = key.value {
-            for Member { key: name, place, tree } in members(tree).unwrap_or_default() {
+        if let Type::OpenBlock(_) = key.value
+            && let Some(members) = members(tree.clone())
+        {
+            for Member { key: name, place, tree } in members {
                 let key = format!("{path}.{}", name.to_ascii_lowercase());
                 settings.push(Setting { key, place: self.position(place), tree });
             }
@@ -285,7 +288,13 @@ impl FileReader<'_> {
         let Some(shared) = keys::named(keys::SHARED_WITH_INTEGRATIONS, name) else {
             return self.keep_own(name, place, tree);
         };
-        let Some(members) = members(tree) else { return };
+        let is_off = is_off_or_empty(&tree);
+        let Some(members) = members(tree) else {
+            if !is_off {
+                self.warn_no_effect(name);
+            }
+            return;
+        };
 
         let is_of_consul = |member: &Member| keys::named(shared.children(), &member.key).is_some();
         let (of_consul, own): (Vec<_>, Vec<_>) = members.into_iter().partition(is_of_consul);
@@ -327,7 +336,18 @@ impl FileReader<'_> {
     ) {
         let suggestion = nearest(path, known, self.diagnostics.len());
         self.contents.missed.keys.extend(suggestion.map(str::to_owned));
-        self.report(place, unknown(path, suggestion));
+
+        // `tokens "SECRET" { … }`, or a secret without its key, puts the secret where a key belongs.
+        let name_of_token = path.strip_prefix("acl.tokens.").unwrap_or_default();
+        let is_plain = name_of_token.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
+        if is_plain || suggestion.is_some() {
+            self.report(place, unknown(path, suggestion));
+        } else {
+            self.report(
+                place,
+                unknown("in acl.tokens (not shown, because it may be a secret)", None),
+            );
+        }
     }
 
     fn position(&self, place: Place) -> String {
@@ -359,22 +379,4 @@ fn into_list(tree: Tree) -> Tree {
 /// Whether a value asks for the key's feature. A missing feature is off already, so turning it off needs no warning.
 fn is_turned_on(key: &Key, tree: &Tree) -> bool {
     if key.name.starts_with("disable_") { is_off(tree) } else { !is_off(tree) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_switch_in_place_of_a_block_of_protection_causes_a_warning() {
-        for block in ["acl", "tls"] {
-            let contents = parse(&format!("{block} = true"), Format::Hcl.parser(), "file");
-
-            assert_eq!(
-                contents.warnings,
-                [format!("{block} = true has no effect, because {block} is a block of keys")]
-            );
-            assert!(contents.diagnostics.is_empty());
-        }
-    }
 }

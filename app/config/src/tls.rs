@@ -82,12 +82,17 @@ pub(super) fn resolve(keys: &[Setting], warnings: &mut Vec<String>) -> (TlsConfi
     let earlier_diagnostics = values.diagnostics.len();
     let auto = with_names(auto, &mut values);
     if !auto.requests {
-        values.diagnostics.truncate(earlier_diagnostics);
+        values.tolerate_from(earlier_diagnostics);
     }
 
-    let dialects = values.texts("tls.dialects");
     let mut known: Vec<_> = integration::all().iter().filter_map(|it| it.tls_name).collect();
     known.sort_unstable();
+    // An empty list in a later file used to cancel dialects that have no certificate, and such files must still start.
+    let is_cancelled = https.identity.is_none()
+        && !auto.requests
+        && values.find("tls.dialects").is_some_and(|last| is_off_or_empty(&last.tree));
+    let dialects =
+        values.appended_texts("tls.dialects", |name| known.contains(&name) && !is_cancelled);
     for name in dialects.iter().filter(|name| !known.contains(&name.as_str())) {
         let why = format!("has {name:?}, which is none of {}", known.join(", "));
         values.report("tls.dialects", &why);
@@ -113,6 +118,8 @@ pub(super) fn resolve(keys: &[Setting], warnings: &mut Vec<String>) -> (TlsConfi
         auto,
         name_for_checks: None,
     };
+
+    warnings.append(&mut values.warnings);
     let mut seen = std::collections::BTreeSet::new();
     values.diagnostics.retain(|diagnostic| seen.insert(diagnostic.clone()));
     (config, values.diagnostics)
@@ -180,19 +187,22 @@ fn port(values: &mut Values<'_>, block: &str, warnings: &mut Vec<String>) -> Por
         warnings.push(format!("{suites}: this program does not have {}", unknown.join(", ")));
     }
     if !is_used {
-        values.diagnostics.truncate(diagnostics);
+        values.tolerate_from(diagnostics);
     }
     Port { suites: known, ..port }
 }
 
 fn with_names(auto: AutoEncrypt, values: &mut Values<'_>) -> AutoEncrypt {
-    let addresses: Result<Vec<_>, _> =
-        values.texts("auto_encrypt.ip_san").iter().map(|text| text.parse()).collect();
+    let addresses =
+        values.appended_texts("auto_encrypt.ip_san", |text| text.parse::<IpAddr>().is_ok());
+    let addresses: Result<Vec<_>, _> = addresses.iter().map(|text| text.parse()).collect();
     let addresses = addresses.unwrap_or_else(|_| {
         values.report("auto_encrypt.ip_san", "must be a list of IP addresses");
         Vec::new()
     });
-    AutoEncrypt { dns_names: values.texts("auto_encrypt.dns_san"), addresses, ..auto }
+
+    let dns_names = values.appended_texts("auto_encrypt.dns_san", |name| !name.is_empty());
+    AutoEncrypt { dns_names, addresses, ..auto }
 }
 
 #[cfg(test)]

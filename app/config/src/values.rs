@@ -1,6 +1,6 @@
 //! Values as the files have them, and their conversion to strings, booleans and durations.
 //!
-//! A key may be repeated, also in several files. As in Consul, its last value counts.
+//! A key may be repeated, also in several files. As in Consul, its last value counts, and lists are appended.
 
 use crate::keys;
 use anyhow::Context;
@@ -33,11 +33,13 @@ pub struct Values<'s> {
     settings: &'s [Setting],
     /// They never quote a value that could not be converted, because it may be a secret.
     pub diagnostics: Vec<String>,
+    /// What is wrong, but must not keep the agent from starting.
+    pub warnings: Vec<String>,
 }
 
 impl<'s> Values<'s> {
     pub fn new(settings: &'s [Setting]) -> Values<'s> {
-        Values { settings, diagnostics: Vec::new() }
+        Values { settings, diagnostics: Vec::new(), warnings: Vec::new() }
     }
 
     /// The last occurrence of a key. An older name counts only if no file uses the present name.
@@ -87,6 +89,38 @@ impl<'s> Values<'s> {
         texts.unwrap_or_default()
     }
 
+    /// The items of all occurrences of a list, in their order.
+    ///
+    /// Released versions read only the last occurrence. So an invalid item of an earlier occurrence is left out with a
+    /// warning, while the caller must check the items of the last occurrence.
+    pub fn appended_texts(&mut self, path: &str, is_valid: impl Fn(&str) -> bool) -> Vec<String> {
+        let mut earlier: Vec<_> = self.settings.iter().filter(|it| it.key == path).collect();
+        earlier.pop();
+
+        let mut texts = Vec::new();
+        for Setting { place, tree, .. } in earlier {
+            for item in items(tree) {
+                match scalar(item) {
+                    Some(text) if is_valid(&text) => texts.push(text),
+                    _ => self.warnings.push(format!(
+                        "{place}: {path} has an item that cannot be used and is left out"
+                    )),
+                }
+            }
+        }
+
+        // A later file had to repeat the earlier items as long as it replaced them.
+        let last = self.texts(path);
+        texts.retain(|text| !last.contains(text));
+        [texts, last].concat()
+    }
+
+    /// Turns the diagnostics from the index `first` on into warnings, because their feature is not turned on.
+    pub fn tolerate_from(&mut self, first: usize) {
+        let tolerated = self.diagnostics.drain(first..);
+        self.warnings.extend(tolerated.map(|it| format!("{it}; the value is ignored")));
+    }
+
     /// Reports a key at the place where it is set, under the name that the file uses.
     pub fn report(&mut self, path: &str, what: &str) {
         if let Some(Setting { key, place, .. }) = self.find(path) {
@@ -121,21 +155,6 @@ pub fn members_of(tree: &Tree) -> Option<Vec<&Member>> {
         }
         _ => None,
     }
-}
-
-/// All values of a key in a block, in their order. The block may write the key in any case.
-pub fn values_in<'t>(block: &'t Tree, key: &str) -> Vec<&'t Tree> {
-    let members = members_of(block).into_iter().flatten();
-    members
-        .filter(|member| member.key.eq_ignore_ascii_case(key))
-        .map(|member| &member.tree)
-        .collect()
-}
-
-/// The last value of a key in a block, if it is a [`scalar`] that is not empty.
-pub fn text_in(block: &Tree, key: &str) -> Option<String> {
-    let last = values_in(block, key).pop()?;
-    scalar(last).filter(|text| !text.is_empty())
 }
 
 /// A string, number or boolean as text.

@@ -75,6 +75,7 @@ use rutter_http::problem::Problem;
 use rutter_http::routes::Routes;
 use std::sync::Arc;
 
+pub use ca::settings::is_known as is_authority_setting;
 pub use ca::settings::of_file as authority_settings;
 pub use input_error::InputError;
 pub use jwt::parse_all as parse_jwt;

@@ -253,7 +253,7 @@ const ACL: &[Key] = &[
     setting("enabled", Boolean, "whether tokens are checked"),
     setting("initial_token", Custom, "a named token that the servers create, with `secret` and `rules`")
         .strict_if_used(),
-    ignored("msp_disable_bootstrap"),
+    unused("msp_disable_bootstrap", "`acl bootstrap` works until a management token was created"),
     ignored("policy_ttl").of(Duration),
     ignored("role_ttl").of(Duration),
     setting("token_ttl", Duration, "how long known tokens work before `down_policy` applies").strict_if_used(),
@@ -543,13 +543,13 @@ const TLS_FOR_CLIENTS: &[Key] = &[
     setting("ca_path", Text, "a directory of trusted authorities, unless `ca_file` is set"),
     setting("cert_file", Text, "the file with the certificate"),
     setting("key_file", Text, "the file with the certificate's key"),
-    ignored("server_name"),
+    unused("server_name", NO_OWN_SERVER_NAME),
     setting("tls_cipher_suites", Texts, "the cipher suites for TLS 1.2").strict_if_used(),
     setting("tls_min_version", Text, "`TLSv1_2`, `TLSv1_3` or `TLS_AUTO`").strict_if_used(),
     ignored("use_auto_cert"),
     setting("verify_incoming", Boolean, "whether clients must present a certificate"),
-    ignored("verify_outgoing"),
-    ignored("verify_server_hostname"),
+    unused("verify_outgoing", ONLY_BETWEEN_NODES),
+    unused("verify_server_hostname", ONLY_BETWEEN_NODES),
 ];
 
 #[rustfmt::skip]
@@ -573,7 +573,7 @@ const TLS_INTERNAL_RPC: &[Key] = &[
     setting("ca_path", Text, "a directory of trusted authorities, unless `ca_file` is set"),
     setting("cert_file", Text, "the file with the certificate"),
     setting("key_file", Text, "the file with the certificate's key"),
-    ignored("server_name"),
+    unused("server_name", NO_OWN_SERVER_NAME),
     setting("tls_cipher_suites", Texts, "the cipher suites for TLS 1.2").strict_if_used(),
     setting("tls_min_version", Text, "`TLSv1_2`, `TLSv1_3` or `TLS_AUTO`").strict_if_used(),
     ignored("use_auto_cert"),
@@ -625,12 +625,14 @@ const NO_GATEWAYS: &str = "servers of different datacenters must reach each othe
 const NO_MESH: &str = "nothing listens for the gRPC of a mesh, so sidecars get no configuration";
 const NO_METRICS: &str =
     "no metrics arrive there; use statsd_address, dogstatsd_addr or Prometheus";
+const NO_OWN_SERVER_NAME: &str = "only the top-level server_name and that of tls.defaults are read";
 const NO_PARTITIONS: &str = "all data is in the default partition and namespace";
 const NO_PORT: &str = "no such port is opened";
 const NO_RATE_LIMIT: &str =
     "this agent's requests are not limited; set limits.request_limits on the servers";
 const NO_SEGMENTS: &str = "all nodes of a datacenter must reach each other";
 const NO_VENDOR: &str = "nothing is sent to a vendor, and no license is needed";
+const ONLY_BETWEEN_NODES: &str = "it applies only in tls.defaults and tls.internal_rpc";
 const OWN_LOG: &str = "the log is stored and compacted by rutter's own rules";
 const OWN_PROTOCOL: &str = "nodes choose their protocol themselves";
 const OWN_VERSION: &str = "the agent reports its own version";

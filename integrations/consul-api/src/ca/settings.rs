@@ -42,6 +42,11 @@ pub fn member<'v>(object: &'v Map<String, Value>, name: &str) -> Option<&'v Valu
     found.map(|(_, value)| value).filter(|value| !value.is_null() && *value != "")
 }
 
+/// Whether the built-in authority knows this key of `Config`.
+pub fn is_known(key: &str) -> bool {
+    STORED.iter().chain(&NOT_STORED).any(|name| is_named(key, name))
+}
+
 fn is_named(key: &str, name: &str) -> bool {
     key.replace('_', "").eq_ignore_ascii_case(name)
 }

@@ -8,6 +8,7 @@ mod guests;
 mod hidden;
 mod leases;
 mod mesh;
+mod near_misses;
 mod notices;
 mod protocols;
 mod quotas;

@@ -1,0 +1,168 @@
+//! Warns of configuration that is accepted, but does not protect what its author believes it protects.
+//!
+//! None of this can be an error, because released versions start with such files. The checks follow the table of keys,
+//! so they cover a new key too. They quote no value that may be a secret.
+
+use crate::keys::{self, Key, Type, own};
+use crate::values::{OwnSetting, Setting, is_off, is_off_or_empty, members_of, scalar};
+use algorithms::spelling::nearest;
+use gocompat::tree::{Member, Tree};
+use std::collections::BTreeMap;
+
+/// The top-level keys that protect something, besides the older names of the keys within them.
+const PROTECTIVE: [&str; 10] = [
+    "acl",
+    "audit",
+    "auto_config",
+    "auto_encrypt",
+    "default_intention_policy",
+    "encrypt",
+    "http_config",
+    "limits",
+    "tls",
+    "unix_sockets",
+];
+
+/// Whether the key at a path protects something.
+fn is_protective(path: &str) -> bool {
+    let path = keys::at(path).and_then(|key| key.alias_of).unwrap_or(path);
+    path.split('.').next().is_some_and(|block| PROTECTIVE.contains(&block))
+}
+
+/// The warning about a key in a block that tolerates unknown keys.
+pub(super) fn unknown_key(
+    block: &str,
+    name: &str,
+    known: impl Iterator<Item = &'static str>,
+) -> String {
+    let hint = nearest(name, known).map(|it| format!("; did you mean {it}?")).unwrap_or_default();
+    format!("{block}.{name} is unknown and has no effect{hint}")
+}
+
+/// Finds the settings that no feature will read.
+pub(super) fn in_settings(settings: &[Setting]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for setting in settings {
+        if let Some(problem) = problem_of(setting) {
+            warnings.push(format!("{}: {problem}", setting.place));
+        }
+    }
+
+    let of_auto_config = settings.iter().filter(|it| it.key.starts_with("auto_config."));
+    if !of_auto_config.clone().any(|it| it.key.ends_with(".enabled")) {
+        for Setting { key, place, .. } in of_auto_config.filter(|it| !is_off_or_empty(&it.tree)) {
+            warnings.push(format!(
+                "{place}: {key} has no effect, because auto_config is not supported"
+            ));
+        }
+    }
+    warnings
+}
+
+fn problem_of(Setting { key: path, tree, .. }: &Setting) -> Option<String> {
+    let Some(key) = keys::at(path) else {
+        let mut blocks = path.rmatch_indices('.').map(|(dot, _)| &path[..dot]);
+        let block = blocks.find(|block| keys::at(block).is_some())?;
+        let known = keys::at(block)?.children().iter().map(|key| key.name);
+        return Some(unknown_key(block, &path[block.len() + 1..], known));
+    };
+
+    // A template whose variable is missing writes an empty string. For a token or a file, that is often intended.
+    let is_choice =
+        matches!(key.value, Type::Boolean) || key.name.ends_with("_policy") || key.name == "mode";
+    let is_block = matches!(key.value, Type::Block(_) | Type::OpenBlock(_) | Type::Custom);
+
+    if is_choice && is_protective(path) && scalar(tree).as_deref() == Some("") {
+        Some(format!("{path} is empty, so its default applies"))
+    } else if is_off(tree) {
+        None
+    } else if is_block && members_of(tree).is_none() {
+        Some(format!(
+            "{path} has no effect, because it must be a block of keys, not a {}",
+            tree.kind()
+        ))
+    } else if key.consequence.is_some() {
+        Some(keys::no_effect(path))
+    } else {
+        None
+    }
+}
+
+/// Finds protective keys that a misplaced brace has put into a block which accepts any key.
+pub(super) fn misplaced_keys(file: &Tree, shown: &str) -> Vec<String> {
+    let mut warnings = Vec::new();
+    find_misplaced(file, keys::TOP_LEVEL, shown, &mut warnings);
+    warnings
+}
+
+fn find_misplaced(block: &Tree, known: &'static [Key], file: &str, warnings: &mut Vec<String>) {
+    for outer in members_of(block).into_iter().flatten() {
+        let Some(key) = keys::named(known, &outer.key) else { continue };
+        if !matches!(key.value, Type::Any | Type::TextMap) {
+            find_misplaced(&outer.tree, key.children(), file, warnings);
+            continue;
+        }
+
+        for inner in members_of(&outer.tree).into_iter().flatten() {
+            if looks_protective(inner) {
+                warnings.push(format!(
+                    "{file}:{}: {} protects nothing inside {}; is a closing brace misplaced?",
+                    inner.place.line, inner.key, outer.key
+                ));
+            }
+        }
+    }
+}
+
+/// Whether a member would protect something at the top level. The metadata `tls = "yes"` would not.
+fn looks_protective(member: &Member) -> bool {
+    let Some(key) = keys::named(keys::TOP_LEVEL, &member.key) else { return false };
+
+    let needs_block = matches!(key.value, Type::Block(_) | Type::Custom);
+    is_protective(key.name) && needs_block == members_of(&member.tree).is_some()
+}
+
+/// Finds the keys that are lost because a later block, such as `cloud_map` or `xds`, replaces an earlier block.
+pub(super) fn in_replaced_blocks(blocks: &[OwnSetting]) -> Vec<String> {
+    const ADDED_TO_EACH_OTHER: [&str; 4] =
+        [own::SOURCE, own::SINK, own::WATCHES, own::ZONE_RECURSORS];
+    let last_by_name: BTreeMap<_, _> = blocks.iter().map(|it| (&it.member.key, it)).collect();
+
+    let mut warnings = Vec::new();
+    for OwnSetting { file, member: block } in blocks {
+        if ADDED_TO_EACH_OTHER.contains(&block.key.as_str()) {
+            continue;
+        }
+
+        let last = last_by_name[&block.key];
+        let kept = members_of(&last.member.tree).unwrap_or_default();
+        for Member { key, place, .. } in members_of(&block.tree).into_iter().flatten() {
+            if !kept.iter().any(|it| it.key.eq_ignore_ascii_case(key)) {
+                warnings.push(format!(
+                    "{file}:{}: {}.{key} has no effect, because the block at {}:{} replaces this block; repeat the key there",
+                    place.line, block.key, last.file, last.member.place.line
+                ));
+            }
+        }
+    }
+    warnings
+}
+
+/// Finds the entries of `block_endpoints` that are patterns, lists or relative paths instead of prefixes.
+pub(super) fn in_blocked_endpoints(prefixes: &[String]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (number, prefix) in (1..).zip(prefixes) {
+        let is_relative = !prefix.is_empty() && !prefix.starts_with('/');
+        let is_pattern_or_list = ["*", "?", ",/", " /"].iter().any(|it| prefix.contains(it));
+        if is_relative || is_pattern_or_list || prefix.ends_with(' ') {
+            warnings.push(format!(
+                "entry {number} of http_config.block_endpoints probably blocks nothing; write the literal \
+                 beginning of one path, such as \"/v1/kv/\""
+            ));
+        }
+    }
+    warnings
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,51 @@
+//! The warnings about near misses reach the author of a policy or of a configuration.
+
+use super::{Caller, ROOT, agent_of, protected, start};
+use anyhow::{Result, ensure};
+use blackbox::server::Launch;
+use serde_json::json;
+
+#[test]
+fn a_rule_without_effect_is_named_when_it_is_written_read_and_loaded() -> Result<()> {
+    let launch = protected(Launch::durable(), "");
+    let server = start(&launch)?;
+    let agent_launch = agent_of(&server, "c2", "");
+    let agent = start(&agent_launch)?;
+    let root = Caller::new(&agent, ROOT);
+
+    let nested = r#"-rules=key_prefix "" { policy = "read" key "pin" { policy = "deny" } }"#;
+    for words in [&["create", nested][..], &["read"]] {
+        let ran = root.cli().run(&[&["acl", "policy"], words, &["-name=nested"]].concat())?;
+        ensure!(ran.code == 0 && ran.err.contains(r#"key "pin" has no effect"#), "{ran:?}");
+    }
+
+    // The command converts the line ends, while the API stores the text as it is.
+    let rules = "# note\roperator = \"deny\"\r";
+    let printed = root.cli().output(&["acl", "policy", "create", "-name=cli", "-rules", rules])?;
+    ensure!(printed.contains("# note\noperator"), "{printed}");
+    let response = root.send("PUT", "/v1/acl/policy", &json!({"Name": "api", "Rules": rules}))?;
+    ensure!(response.header("x-rutter-warning").is_some_and(|it| it.contains("comment hides")));
+
+    server.kill()?;
+    start(&launch)?.process.wait_for_output(&["nested", "has no effect inside"]).map(drop)
+}
+
+#[test]
+fn a_key_without_effect_is_named_at_the_start_at_a_reload_and_by_validate() -> Result<()> {
+    let launch = Launch::dev();
+    let file = launch.dir().join("agent.hcl").display().to_string();
+    std::fs::write(&file, r#"acl = "enabled = true""#)?;
+    let launch = launch.args(&["-config-file", &file]);
+    let server = launch.start()?;
+    server.process.wait_for_output(&["agent.hcl:1: acl has no effect"])?;
+
+    let warning = "agent.hcl:1: audit.enable is unknown";
+    std::fs::write(&file, r#"data_dir = "data" bind_addr = "127.0.0.1" audit { enable = true }"#)?;
+    let cli = Caller::new(&server, "").cli();
+    cli.output(&["reload"])?;
+    server.process.wait_for_output(&[warning])?;
+
+    let ran = cli.run(&["validate", &file])?;
+    ensure!(ran.code == 0 && format!("{}{}", ran.out, ran.err).contains(warning), "{ran:?}");
+    Ok(())
+}

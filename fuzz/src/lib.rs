@@ -21,6 +21,7 @@
 //! | `cloud_map` | the body of a request to Cloud Map | it is decoded and validated without a panic |
 //! | `route53` | a body, a name or a path for Route 53 | written XML and printed names are parsed unchanged |
 //! | `jwt` | a JWT, a set of keys, or the configuration of an auth method | it is parsed without a panic |
+//! | `http2` | frames from a client of HTTP/2 | they are rewritten the same wherever they are cut |
 //! | `peers` | frames between servers | they are read the same wherever they are cut |
 //! | `gossip` | messages of other nodes, and time that passes | a node still sees itself; its datagrams are not too long |
 //! | `entry` | a log entry | valid bytes are decoded, encoded and decoded to the same value |
@@ -63,6 +64,7 @@ pub const TARGETS: &[Target] = &[
     ("cloud_map", bundle::aws::cloud_map::fuzz),
     ("route53", bundle::aws::route53::parse_all),
     ("jwt", consul_api::parse_jwt),
+    ("http2", net::http::rewrite_frames),
     ("peers", peers::received),
     ("gossip", gossip::fuzzing::received),
     ("entry", log::entry),

@@ -25,6 +25,8 @@ mod writer;
 pub use body::BodyError;
 pub use chunks::{Body, CHUNK, ChunkSource, NextChunk};
 pub use local::{Local, LocalBody};
+#[doc(hidden)] // For the fuzzer.
+pub use multiplexed::incoming::rewrite_frames;
 pub use traffic::{Limit, Traffic};
 
 use crate::connections::{ConnectionLimit, Connections, Permit, Pool};

@@ -3,7 +3,10 @@
 //! A client with hundreds of blocking queries then needs only a few connections. Each request runs in a task of its own,
 //! and the service sees it in the same form as one of HTTP/1.1.
 
+pub(super) mod block;
 mod exchange;
+mod head;
+pub(super) mod incoming;
 pub(super) mod unread;
 
 use super::seat::Seat;
@@ -13,6 +16,8 @@ use bytes::Bytes;
 use exchange::{Exchange, Outcome};
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream};
+use head::HeadError;
+use incoming::Incoming;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -36,7 +41,7 @@ const SEND_BUFFER: usize = 64 << 10;
 /// Each request counts as having at least this many bytes of headers, which also limits the number of tasks.
 const SMALLEST_HEAD: usize = 2 << 10;
 
-type Engine = h2::server::Connection<Stream, Bytes>;
+type Engine = h2::server::Connection<Incoming, Bytes>;
 
 /// The requests of one connection.
 pub(super) struct Multiplexed {
@@ -72,15 +77,16 @@ impl Multiplexed {
     /// Serves the connection until it ends. Requests that are not answered by then are dropped.
     pub async fn serve(mut self, stream: Stream) {
         let shared = Arc::clone(&self.shared);
+        let header_limit = block::engine_limit(shared.limits.head);
         let handshake = h2::server::Builder::new()
             .max_concurrent_streams(MAX_STREAMS)
             .max_pending_accept_reset_streams(MAX_RESETS)
             .max_local_error_reset_streams(Some(MAX_RESETS))
-            .max_header_list_size(u32::try_from(shared.limits.head).unwrap_or(u32::MAX))
+            .max_header_list_size(u32::try_from(header_limit).unwrap_or(u32::MAX))
             .initial_connection_window_size(WINDOW)
             .initial_window_size(WINDOW / 2)
             .max_send_buffer_size(SEND_BUFFER)
-            .handshake(stream);
+            .handshake(Incoming::new(stream, shared.limits.head));
         let handshake = async { handshake.await.map_err(std::io::Error::other) };
         let Some(mut engine) = shared.wait_for_request(handshake).await else { return };
 
@@ -125,15 +131,22 @@ impl Multiplexed {
     }
 
     fn begin(&mut self, request: http::Request<RecvStream>, mut respond: SendResponse<Bytes>) {
-        let (head, body) = request.into_parts();
-        let size = u32::try_from(head_size(&head).max(SMALLEST_HEAD)).unwrap_or(u32::MAX);
+        let (mut head, body) = request.into_parts();
+        let refusal = head::restore(&mut head, self.shared.limits.head).err();
+        if refusal == Some(HeadError::TooLarge) {
+            self.shared.traffic.refuse(Limit::Head);
+        }
+
+        // A refused head is dropped at once.
+        let kept = if refusal.is_some() { 0 } else { head_size(&head) };
+        let size = u32::try_from(kept.max(SMALLEST_HEAD)).unwrap_or(u32::MAX);
         let Ok(space) = Arc::clone(&self.head_space).try_acquire_many_owned(size) else {
             self.shared.traffic.refuse(Limit::Head);
             respond.send_reset(Reason::REFUSED_STREAM);
             return;
         };
 
-        let exchange = Exchange::begin(self, head, body, respond);
+        let exchange = Exchange::begin(self, head, body, respond, refusal);
         self.exchanges.spawn(exchange.finish(space));
     }
 }

@@ -22,14 +22,22 @@ pub(super) fn escaped(bytes: &[u8]) -> Option<Vec<u8>> {
     }
 
     let mut escaped = bytes[..=method.len()].to_vec();
-    for byte in target {
-        match needs_escape(*byte) {
-            true => escaped.extend_from_slice(format!("%{byte:02X}").as_bytes()),
-            false => escaped.push(*byte),
-        }
-    }
+    escaped.extend(escaped_target(target));
     escaped.extend_from_slice(&bytes[method.len() + 1 + target.len()..]);
     Some(escaped)
+}
+
+/// Percent-encodes the bytes of a target that Go's server accepts and [`Uri`] may refuse.
+pub(super) fn escaped_target(target: &[u8]) -> Vec<u8> {
+    let mut escaped = Vec::with_capacity(target.len());
+    for byte in target {
+        if needs_escape(*byte) {
+            escaped.extend_from_slice(format!("%{byte:02X}").as_bytes());
+        } else {
+            escaped.push(*byte);
+        }
+    }
+    escaped
 }
 
 fn needs_escape(byte: u8) -> bool {

@@ -71,7 +71,7 @@ const MAX_READ: usize = (16 << 10) - 1;
 
 /// The longest silence, and the longest time in total, for which the rest of a refused request is read.
 const LINGER_SILENCE: Duration = Duration::from_millis(500);
-const LINGER_LIMIT: Duration = Duration::from_secs(10);
+pub(super) const LINGER_LIMIT: Duration = Duration::from_secs(10);
 
 impl Socket {
     pub fn new(socket: TcpStream, limits: &Limits, traffic: Traffic) -> (Socket, Watch) {

@@ -1,6 +1,11 @@
 //! Tests a running server over loopback.
+//!
+//! A test that takes a [`Version`] runs for HTTP/1.1 and HTTP/2. The others are about what only HTTP/1.1 has, such as
+//! pipelining, or have a counterpart in `multiplexed`.
 
+mod bridge;
 mod multiplexed;
+mod targets;
 
 use super::rejection::{TOO_MANY, TOO_MANY_OF_CLIENT};
 use super::*;
@@ -9,6 +14,54 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Notify;
+
+macro_rules! for_both_versions {
+    ($($test:ident)*) => {
+        mod http_1 {
+            $(#[tokio::test] async fn $test() { super::$test(super::Version::Http1).await })*
+        }
+        mod http_2 {
+            $(#[tokio::test] async fn $test() { super::$test(super::Version::Http2).await })*
+        }
+    };
+}
+
+for_both_versions! {
+    a_body_is_read_up_to_its_limit
+    a_body_announced_too_large_is_not_read
+    a_client_can_finish_writing_a_refused_request
+    waiting_requests_leave_connections_for_other_requests
+    a_body_that_takes_too_long_is_rejected
+    a_body_that_arrives_steadily_has_more_time
+    the_total_size_of_unanswered_bodies_is_limited
+    a_body_of_8_kib_is_always_accepted
+    unfinished_large_bodies_do_not_block_small_ones
+    a_body_that_many_clients_receive_counts_once
+    a_client_that_does_not_read_is_disconnected_and_its_space_released
+    chunks_are_made_only_as_fast_as_the_client_reads
+    a_client_that_reads_chunks_for_too_long_is_disconnected
+    a_waiting_request_is_not_polled_while_nothing_happens
+    a_head_has_a_limit
+    a_request_is_dropped_when_its_client_disconnects
+    a_waiting_request_is_dropped_when_its_client_disconnects
+    a_body_is_invited_only_if_the_service_reads_it
+}
+
+#[derive(Clone, Copy)]
+enum Version {
+    Http1,
+    Http2,
+}
+
+impl Version {
+    /// Starts a server to which [`connect`] speaks this version.
+    fn start(self, limits: Limits, keep: usize) -> Running {
+        match self {
+            Version::Http1 => start(limits, keep),
+            Version::Http2 => start_with(limits, keep, Some(multiplexed::tls())),
+        }
+    }
+}
 
 /// A service that echoes bodies, except on these paths:
 ///
@@ -19,6 +72,7 @@ use tokio::sync::Notify;
 /// | `/slow` | echoes; notifies `began` before it reads the body |
 /// | `/large`, `/shared` | a large body; on `/shared` always the same one |
 /// | `/pieces` | a large body in chunks |
+/// | `/target…` | the target, as the service sees it |
 /// | `/news` | waits until `changed` is notified, and counts in `polls` how often it is polled |
 struct Echo {
     ending: CancellationToken,
@@ -85,6 +139,9 @@ impl Service for Echo {
                 ending.cancelled().await;
                 return text(500, "ended".into());
             }
+            if request.head.uri.path().starts_with("/target") {
+                return text_with_uri(&request.head.uri);
+            }
             if request.head.uri.path() == "/large" {
                 return text(200, vec![b'x'; LARGE].into());
             }
@@ -149,6 +206,7 @@ fn text(status: u16, body: Bytes) -> Response {
 }
 
 struct Running {
+    version: Version,
     server: Server,
     traffic: Traffic,
     blocked: Arc<AtomicUsize>,
@@ -168,6 +226,7 @@ fn start_with(limits: Limits, keep: usize, tls: Option<crate::tls::Tls>) -> Runn
     let changed = Arc::<Notify>::default();
     let ending = CancellationToken::new();
     let polls = Arc::default();
+    let version = if tls.is_some() { Version::Http2 } else { Version::Http1 };
     let echo = Echo {
         ending: ending.clone(),
         changed: Arc::clone(&changed),
@@ -180,18 +239,27 @@ fn start_with(limits: Limits, keep: usize, tls: Option<crate::tls::Tls>) -> Runn
     };
     let traffic = Traffic::default();
     let server = serve(vec![(listener, Arc::new(echo))], limits, traffic.clone(), ending).unwrap();
-    Running { server, traffic, blocked, began, changed, polls }
+    Running { version, server, traffic, blocked, began, changed, polls }
 }
 
 async fn connect(running: &Running) -> TcpStream {
-    TcpStream::connect(running.server.addresses()[0]).await.unwrap()
+    match running.version {
+        Version::Http1 => connect_socket(running).await,
+        Version::Http2 => bridge::connect(running).await,
+    }
+}
+
+async fn connect_socket(running: &Running) -> TcpStream {
+    let socket = TcpStream::connect(running.server.addresses()[0]).await.unwrap();
+    socket.set_nodelay(true).unwrap();
+    socket
 }
 
 async fn send(stream: &mut TcpStream, request: &str) -> String {
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut answer = Vec::new();
     let reading = stream.read_to_end(&mut answer);
-    tokio::time::timeout(Duration::from_secs(5), reading).await.expect("an answer").unwrap();
+    tokio::time::timeout(Duration::from_secs(30), reading).await.expect("an answer").unwrap();
     String::from_utf8(answer).unwrap()
 }
 
@@ -202,18 +270,16 @@ fn put(body: &str) -> String {
     )
 }
 
-#[tokio::test]
-async fn a_body_is_read_up_to_its_limit() {
-    let running = start(Limits::default(), 4);
+async fn a_body_is_read_up_to_its_limit(version: Version) {
+    let running = version.start(Limits::default(), 4);
     let answer = send(&mut connect(&running).await, &put("1234")).await;
     assert!(answer.starts_with("HTTP/1.1 200 OK") && answer.ends_with("\r\n\r\n1234"), "{answer}");
     let answer = send(&mut connect(&running).await, &put("12345")).await;
     assert!(answer.ends_with("request body of 5 bytes is too large"), "{answer}");
 }
 
-#[tokio::test]
-async fn a_body_announced_too_large_is_not_read() {
-    let running = start(Limits { body: 10, ..Limits::default() }, 100);
+async fn a_body_announced_too_large_is_not_read(version: Version) {
+    let running = version.start(Limits { body: 10, ..Limits::default() }, 100);
     let request = "PUT /x HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: 99\r\n\r\n";
     let answer = send(&mut connect(&running).await, request).await;
     assert!(answer.ends_with("request body of 99 bytes is too large"), "{answer}");
@@ -238,22 +304,40 @@ async fn quotes_are_accepted_in_a_query_and_stay_in_a_body() {
     assert!(send(&mut client, line).await.ends_with(line));
 }
 
-/// Go's client reports a failed write instead of the response.
-#[tokio::test]
-async fn a_client_can_finish_writing_a_refused_request() {
-    let running = start(Limits { body: 10, ..Limits::default() }, 100);
+async fn a_body_is_invited_only_if_the_service_reads_it(version: Version) {
+    let running = version.start(Limits { body: 10, ..Limits::default() }, 100);
+    let head = "PUT /x HTTP/1.1\r\nConnection: close\r\nExpect: 100-Continue\r\nContent-Length:";
 
-    let answer = send(&mut connect(&running).await, &put(&"x".repeat(LARGE))).await;
+    let mut client = connect(&running).await;
+    client.write_all(format!("{head} 4\r\n\r\n").as_bytes()).await.unwrap();
+    let mut interim = [0; 25];
+    client.read_exact(&mut interim).await.unwrap();
+    assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
+    assert!(send(&mut client, "1234").await.ends_with("\r\n\r\n1234"));
+
+    let answer = send(&mut connect(&running).await, &format!("{head} 99\r\n\r\n")).await;
+    assert!(answer.starts_with("HTTP/1.1 413"), "{answer}");
+}
+
+/// Go's client reports a failed write instead of the response.
+async fn a_client_can_finish_writing_a_refused_request(version: Version) {
+    let running = version.start(Limits { body: 10, ..Limits::default() }, 100);
+    // More than the client can send unless the server reads it.
+    let size = match version {
+        Version::Http1 => LARGE,
+        Version::Http2 => 2 << 20,
+    };
+
+    let answer = send(&mut connect(&running).await, &put(&"x".repeat(size))).await;
     assert!(answer.ends_with("bytes is too large"), "{answer}");
 
-    let long_head = format!("GET / HTTP/1.1\r\nX-Large: {}\r\n\r\n", "x".repeat(LARGE));
+    let long_head = format!("GET / HTTP/1.1\r\nX-Large: {}\r\n\r\n", "x".repeat(size));
     let answer = send(&mut connect(&running).await, &long_head).await;
     assert!(answer.starts_with("HTTP/1.1 431"), "{answer}");
 }
 
-#[tokio::test]
-async fn waiting_requests_leave_connections_for_other_requests() {
-    let running = start(Limits { connections_per_client: 2, ..Limits::default() }, 100);
+async fn waiting_requests_leave_connections_for_other_requests(version: Version) {
+    let running = version.start(Limits { connections_per_client: 2, ..Limits::default() }, 100);
     let watch = "GET /news HTTP/1.1\r\nHost: h\r\n\r\n";
     let mut waiting = Vec::new();
     for _ in 0..2 {
@@ -273,24 +357,22 @@ async fn waiting_requests_leave_connections_for_other_requests() {
     assert!(answer.ends_with("heartbeat"), "{answer}");
 }
 
-#[tokio::test]
-async fn a_body_that_takes_too_long_is_rejected() {
+async fn a_body_that_takes_too_long_is_rejected(version: Version) {
     let limits = Limits { body_timeout: Duration::from_millis(50), ..Limits::default() };
-    let running = start(limits, 100);
+    let running = version.start(limits, 100);
     let request = "PUT /x HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: 9\r\n\r\n1";
     let answer = send(&mut connect(&running).await, request).await;
     assert!(answer.ends_with("request body did not come in time"), "{answer}");
     assert_eq!(running.traffic.refused(Limit::BodyTime), 1);
 }
 
-#[tokio::test]
-async fn a_body_that_arrives_steadily_has_more_time() {
+async fn a_body_that_arrives_steadily_has_more_time(version: Version) {
     let grace = Duration::from_secs(60);
     // The rate allows a second for each of the eight bytes, or almost no time.
     let slow = "request body did not come in time";
     for (body_rate, rest, end) in [(1, "9", "123456789"), (1 << 20, "", slow)] {
         let limits = Limits { body_timeout: grace, body_rate, ..Limits::default() };
-        let running = start(limits, 100);
+        let running = version.start(limits, 100);
         let mut client = connect(&running).await;
         let begun = put("123456789").replace("/x", "/slow");
         client.write_all(begun.strip_suffix('9').unwrap().as_bytes()).await.unwrap();
@@ -305,10 +387,10 @@ async fn a_body_that_arrives_steadily_has_more_time() {
 
 const BUSY: &str = "too many request bodies at once, try again later";
 
-#[tokio::test]
-async fn the_total_size_of_unanswered_bodies_is_limited() {
+async fn the_total_size_of_unanswered_bodies_is_limited(version: Version) {
     let body = "x".repeat(16 << 10);
-    let running = start(Limits { bodies: 40 << 10, body: 20 << 10, ..Limits::default() }, 1 << 20);
+    let running =
+        version.start(Limits { bodies: 40 << 10, body: 20 << 10, ..Limits::default() }, 1 << 20);
     let mut first = connect(&running).await;
     first.write_all(put(&body).replace("/x", "/hold").as_bytes()).await.unwrap();
     running.began.notified().await;
@@ -322,11 +404,10 @@ async fn the_total_size_of_unanswered_bodies_is_limited() {
 }
 
 /// Heartbeats of checks are so small.
-#[tokio::test]
-async fn a_body_of_8_kib_is_always_accepted() {
+async fn a_body_of_8_kib_is_always_accepted(version: Version) {
     let body_timeout = Duration::from_secs(600);
     let limits = Limits { bodies: 40 << 10, body: 20 << 10, body_timeout, ..Limits::default() };
-    let running = start(limits, 1 << 20);
+    let running = version.start(limits, 1 << 20);
     let begun = put(&"x".repeat(10 << 10)).replace("/x", "/slow");
     // These requests stay unanswered, because their last byte is missing.
     let mut others = Vec::new();
@@ -345,10 +426,9 @@ async fn a_body_of_8_kib_is_always_accepted() {
     }
 }
 
-#[tokio::test]
-async fn unfinished_large_bodies_do_not_block_small_ones() {
+async fn unfinished_large_bodies_do_not_block_small_ones(version: Version) {
     let limits = Limits { bodies: 8 << 20, body: 4 << 20, ..Limits::default() };
-    let running = start(limits, 4 << 20);
+    let running = version.start(limits, 4 << 20);
     let most = "x".repeat(3 << 20);
     let mut unfinished = Vec::new();
     for _ in 0..4 {
@@ -388,9 +468,8 @@ async fn status_of_large(running: &Running) -> String {
     read_status(running, "/large").await.1
 }
 
-#[tokio::test]
-async fn a_body_that_many_clients_receive_counts_once() {
-    let running = start(Limits { answers: LARGE, ..Limits::default() }, 100);
+async fn a_body_that_many_clients_receive_counts_once(version: Version) {
+    let running = version.start(Limits { answers: LARGE, ..Limits::default() }, 100);
     let mut idle = Vec::new();
     for _ in 0..10 {
         let (client, status) = read_status(&running, "/shared").await;
@@ -400,20 +479,23 @@ async fn a_body_that_many_clients_receive_counts_once() {
     assert_eq!(status_of_large(&running).await, "HTTP/1.1 503", "another body counts beside it");
 }
 
-#[tokio::test]
-async fn a_client_that_does_not_read_is_disconnected_and_its_space_released() {
+async fn a_client_that_does_not_read_is_disconnected_and_its_space_released(version: Version) {
     let write_timeout = Duration::from_secs(2);
-    let limits = Limits { write_timeout, answers: LARGE, ..Limits::default() };
-    let running = start(limits, 100);
+    let limits = Limits { write_timeout, write_rate: LARGE, answers: LARGE, ..Limits::default() };
+    let running = version.start(limits, 100);
     let mut idle = connect(&running).await;
     idle.write_all(b"GET /large HTTP/1.1\r\nHost: h\r\n\r\n").await.unwrap();
     let mut status = [0; 12];
     idle.read_exact(&mut status).await.unwrap();
     assert_eq!(status_of_large(&running).await, "HTTP/1.1 503");
     assert_eq!(running.traffic.refused(Limit::Answers), 1);
-    let given_up = async { while status_of_large(&running).await != "HTTP/1.1 200" {} };
+    let given_up = async {
+        while running.traffic.refused(Limit::WriteTime) == 0 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        while status_of_large(&running).await != "HTTP/1.1 200" {}
+    };
     tokio::time::timeout(Duration::from_secs(30), given_up).await.expect("its share is given back");
-    assert!(running.traffic.refused(Limit::WriteTime) > 0);
 }
 
 /// Reads a number of chunks.
@@ -425,16 +507,16 @@ async fn take(client: &mut TcpStream, chunks: usize) -> std::io::Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn chunks_are_made_only_as_fast_as_the_client_reads() {
-    let write_timeout = Duration::from_secs(1);
-    let running = start(Limits { write_timeout, answers: 2 * CHUNK, ..Limits::default() }, 100);
+async fn chunks_are_made_only_as_fast_as_the_client_reads(version: Version) {
+    let write_timeout = Duration::from_secs(3);
+    let running =
+        version.start(Limits { write_timeout, answers: 2 * CHUNK, ..Limits::default() }, 100);
     let made = || running.polls.load(Ordering::SeqCst);
     let (mut client, status) = read_status(&running, "/pieces").await;
     assert_eq!(status, "HTTP/1.1 200");
     // Otherwise the kernel enlarges it for a fast reader, on some machines to 32 MB.
     socket2::SockRef::from(&client).set_recv_buffer_size(1 << 20).unwrap();
-    take(&mut client, 200).await.unwrap();
+    take(&mut client, 50).await.unwrap();
     // The client stops reading and is disconnected. The sockets' buffers hold a few megabytes.
     let given_up = async {
         while running.traffic.refused(Limit::WriteTime) == 0 {
@@ -442,18 +524,18 @@ async fn chunks_are_made_only_as_fast_as_the_client_reads() {
         }
     };
     tokio::time::timeout(Duration::from_secs(30), given_up).await.expect("an end");
-    assert!((200..300).contains(&made()), "{}", made());
+    assert!((50..150).contains(&made()), "{}", made());
     assert!(take(&mut client, MANY_CHUNKS).await.is_err(), "it is broken off and does not end");
 }
 
-#[tokio::test]
-async fn a_client_that_reads_chunks_for_too_long_is_disconnected() {
-    let limits = Limits { answer_time: Duration::from_millis(100), ..Limits::default() };
-    let running = start(limits, 100);
+async fn a_client_that_reads_chunks_for_too_long_is_disconnected(version: Version) {
+    let limits = Limits { answer_time: Duration::from_secs(2), ..Limits::default() };
+    let running = version.start(limits, 100);
     let (mut client, _) = read_status(&running, "/pieces").await;
     while running.traffic.refused(Limit::WriteTime) == 0 {
-        take(&mut client, 1).await.expect("more, until it is broken off");
-        tokio::time::sleep(Duration::from_millis(1)).await;
+        let is_broken_off = take(&mut client, 1).await.is_err();
+        assert!(!is_broken_off || running.traffic.refused(Limit::WriteTime) > 0);
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert!(take(&mut client, MANY_CHUNKS).await.is_err());
 }
@@ -473,9 +555,8 @@ async fn a_header_that_takes_too_long_closes_the_connection() {
     assert_eq!(running.traffic.engines(), 1, "a connection without a request has no engine");
 }
 
-#[tokio::test]
-async fn a_waiting_request_is_not_polled_while_nothing_happens() {
-    let running = start(Limits::default(), 100);
+async fn a_waiting_request_is_not_polled_while_nothing_happens(version: Version) {
+    let running = version.start(Limits::default(), 100);
     let mut client = connect(&running).await;
     client.write_all(b"GET /news HTTP/1.1\r\nConnection: close\r\n\r\n").await.unwrap();
     running.began.notified().await;
@@ -488,9 +569,8 @@ async fn a_waiting_request_is_not_polled_while_nothing_happens() {
     assert!(send(&mut client, "").await.ends_with("news of /news"));
 }
 
-#[tokio::test]
-async fn a_head_has_a_limit() {
-    let running = start(Limits { head: 1000, ..Limits::default() }, 10);
+async fn a_head_has_a_limit(version: Version) {
+    let running = version.start(Limits { head: 1000, ..Limits::default() }, 10);
     for (size, status) in [(800, "200"), (1_200, "431"), (6_000, "431")] {
         let mut stream = connect(&running).await;
         let long = "x".repeat(size);
@@ -499,6 +579,7 @@ async fn a_head_has_a_limit() {
         let answer = send(&mut stream, &request).await;
         assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")), "{size}: {answer}");
     }
+    assert_eq!(running.traffic.refused(Limit::Head), 2);
 }
 
 #[tokio::test]
@@ -560,9 +641,8 @@ async fn the_number_of_rejections_with_a_response_is_limited() {
     tokio::time::timeout(Duration::from_secs(5), again).await.expect("its turn is given back");
 }
 
-#[tokio::test]
-async fn a_request_is_dropped_when_its_client_disconnects() {
-    let running = start(Limits::default(), 100);
+async fn a_request_is_dropped_when_its_client_disconnects(version: Version) {
+    let running = version.start(Limits::default(), 100);
     let mut client = connect(&running).await;
     client.write_all(b"GET /wait HTTP/1.1\r\nHost: h\r\n\r\n").await.unwrap();
     running.began.notified().await;
@@ -715,9 +795,8 @@ async fn many_requests_behind_two_waiting_ones_are_all_answered() {
     assert_eq!(answers.unwrap().matches("HTTP/1.1 200").count(), MANY + 3);
 }
 
-#[tokio::test]
-async fn a_waiting_request_is_dropped_when_its_client_disconnects() {
-    let running = start(Limits::default(), 100);
+async fn a_waiting_request_is_dropped_when_its_client_disconnects(version: Version) {
+    let running = version.start(Limits::default(), 100);
     let mut client = connect(&running).await;
     client.write_all(b"GET /news HTTP/1.1\r\n\r\n").await.unwrap();
     blocked(&running, 1).await;

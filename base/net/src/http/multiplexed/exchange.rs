@@ -1,6 +1,7 @@
 //! One request of HTTP/2 and its response.
 
 use super::Multiplexed;
+use super::head::HeadError;
 use super::unread::{self, Unread};
 use crate::connections::ConnectionLimit;
 use crate::http::body::{BodySpace, Source};
@@ -11,8 +12,7 @@ use crate::http::{Body, Limit, Request, Response, ResponseFuture, Shared, counte
 use bytes::Bytes;
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream, SendStream};
-use http::uri::PathAndQuery;
-use http::{HeaderName, HeaderValue, Method, Uri, header, request, response};
+use http::{HeaderName, HeaderValue, Method, StatusCode, header, request, response};
 use http_body_util::BodyExt;
 use std::future::poll_fn;
 use std::net::IpAddr;
@@ -72,20 +72,19 @@ enum Event {
 }
 
 impl Exchange {
-    /// Hands a request to the service.
+    /// Hands a request to the service, unless there is a refusal of its head.
     pub fn begin(
         connection: &Multiplexed,
-        mut head: request::Parts,
+        head: request::Parts,
         body: RecvStream,
         respond: SendResponse<Bytes>,
+        refusal: Option<HeadError>,
     ) -> Exchange {
-        move_authority_to_host(&mut head);
-
         let client = connection.peer.ip();
         let is_head = head.method == Method::HEAD;
         let wait_flag = WaitFlag::at(&connection.seat);
         let ended = CancellationToken::new();
-        let (body, unread) = unread::lend(body);
+        let (body, unread) = unread::lend(body, &head.headers);
         let request = Request {
             head,
             peer: connection.peer,
@@ -98,11 +97,16 @@ impl Exchange {
             received_at: std::time::Instant::now(),
         };
 
+        let answer: ResponseFuture = match refusal {
+            Some(refusal) => Box::pin(std::future::ready(refusal.response())),
+            None => connection.service.call(request),
+        };
+
         Exchange {
             shared: Arc::clone(&connection.shared),
             client,
             is_head,
-            answer: connection.service.call(request),
+            answer,
             unread,
             respond,
             wait_flag,
@@ -129,6 +133,10 @@ impl Exchange {
         }
 
         let answered = self.answer.as_mut().poll(context);
+        if answered.is_pending() && self.unread.poll_invitation(context).is_ready() {
+            invite_body(&mut self.respond);
+        }
+
         match self.wait_flag.refusal() {
             Some(limit) => Poll::Ready(Event::NoSeat(limit)),
             None => answered.map(Event::Answered),
@@ -141,7 +149,7 @@ impl Exchange {
             client,
             is_head,
             answer,
-            unread,
+            mut unread,
             mut respond,
             presence: _presence,
             ..
@@ -154,19 +162,22 @@ impl Exchange {
         complete(&mut head, body.length());
         let is_empty = is_head || !has_length(head.status) || body.length() == Some(0);
 
-        shared.ending.run_until_cancelled(unread.discard()).await;
+        // curl 7.88 gives up its body only after an error. After a success, it would wait for the invitation for ever.
+        if head.status.is_success() && unread.take_invitation() {
+            invite_body(&mut respond);
+        }
+        shared.ending.run_until_cancelled(unread.discard_before_response()).await;
 
         let sent = respond.send_response(http::Response::from_parts(head, ()), is_empty);
         let Ok(stream) = sent else { return };
-        if is_empty {
-            return;
-        }
 
         let mut sender = Sender { stream, shared: &shared };
-        if sender.send_body(body).await.is_err() {
+        if !is_empty && sender.send_body(body).await.is_err() {
             // The client must not take a part of the body for all of it.
-            sender.stream.send_reset(Reason::INTERNAL_ERROR);
+            return sender.stream.send_reset(Reason::INTERNAL_ERROR);
         }
+
+        shared.ending.run_until_cancelled(unread.linger()).await;
     }
 }
 
@@ -222,15 +233,12 @@ impl Sender<'_> {
     }
 }
 
-/// Gives a request the form that it has in HTTP/1.1: the target is a path, and the host is a header.
-fn move_authority_to_host(head: &mut request::Parts) {
-    let host = head.uri.authority().and_then(|it| HeaderValue::from_str(it.as_str()).ok());
-    if let Some(host) = host {
-        head.headers.insert(header::HOST, host);
-    }
+/// Sends `100 Continue`.
+fn invite_body(respond: &mut SendResponse<Bytes>) {
+    let mut interim = http::Response::new(());
+    *interim.status_mut() = StatusCode::CONTINUE;
 
-    let target = head.uri.path_and_query().cloned();
-    head.uri = Uri::from(target.unwrap_or(PathAndQuery::from_static("/")));
+    let _a_reset_is_noticed_later = respond.send_informational(interim);
 }
 
 /// Adds the headers that the engine of HTTP/1.1 would add, and removes those that only it can have.

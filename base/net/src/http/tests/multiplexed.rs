@@ -14,21 +14,24 @@ const KEY: &str = include_str!("../../../../../testing/fixtures/tls/server_key.p
 /// The longest time for something that must happen.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-fn start_secure(limits: Limits) -> Running {
+pub fn tls() -> Tls {
     let chain = Certificates { origin: "the fixture".to_owned(), pem: CERTIFICATE.to_owned() };
     let identity = Some(Identity { chain, key: KEY.to_owned() });
     let tls = Tls::default();
     tls.set(Settings { identity, ..Settings::default() }.prepare().unwrap());
-
-    start_with(limits, LARGE, Some(tls))
+    tls
 }
 
-async fn handshake(running: &Running, offered: &[&str]) -> TlsStream<TcpStream> {
+fn start_secure(limits: Limits) -> Running {
+    Version::Http2.start(limits, LARGE)
+}
+
+pub async fn handshake(running: &Running, offered: &[&str]) -> TlsStream<TcpStream> {
     let mut config = crate::tls::client(Trust::Anybody).with_no_client_auth();
     config.alpn_protocols = offered.iter().map(|name| name.as_bytes().to_vec()).collect();
 
     let connector = TlsConnector::from(Arc::new(config));
-    connector.connect("localhost".try_into().unwrap(), connect(running).await).await.unwrap()
+    connector.connect("localhost".try_into().unwrap(), connect_socket(running).await).await.unwrap()
 }
 
 struct Client(SendRequest<Bytes>);
@@ -259,4 +262,30 @@ async fn waiting_requests_are_answered_at_shutdown() {
 
     let (_, answer) = tokio::join!(running.server.shutdown(), read(waiting));
     assert_eq!(answer.unwrap().body(), b"ended");
+}
+
+#[tokio::test]
+async fn compression_stays_in_step_while_entries_are_evicted_and_heads_are_refused() {
+    let running = start_secure(Limits { head: 2000, ..Limits::default() });
+    let client = Client::connect(&running).await;
+
+    for number in 0..200 {
+        let size = if number % 100 == 50 { 300_000 } else { number % 9 * 300 };
+        let mut request = request(Method::PUT, "/x");
+        *request.uri_mut() = format!("https://host-{}/x", number % 7).parse().unwrap();
+        request.headers_mut().insert("x-filler", "x".repeat(size).parse().unwrap());
+
+        let response = read(client.send(request, "body".into()).await).await.unwrap();
+        assert_eq!(response.status(), if size < 2000 { 200 } else { 431 }, "{number}");
+    }
+}
+
+#[tokio::test]
+async fn a_header_cannot_replace_the_target() {
+    let running = start_secure(Limits::default());
+    let mut request = request(Method::GET, "/x");
+    request.headers_mut().insert("!path", "/target".parse().unwrap());
+
+    let response = Client::connect(&running).await.send(request, Bytes::new()).await;
+    assert_eq!(read(response).await.unwrap().status(), 400);
 }

@@ -196,3 +196,42 @@ fn files_that_cannot_be_used_are_named_at_the_start() -> Result<()> {
     let verifies = "internal_rpc { verify_server_hostname = true }";
     does_not_start(&with(&client.cert, &client.key, verifies), "is not valid for server.dc1.consul")
 }
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn curl_gets_the_same_responses_in_both_versions_of_http() -> Result<()> {
+    require(&["curl"]);
+    let authority = Authority::new()?;
+    let launch = with_https(&authority, &authority.issue(&["-server"])?, "");
+    let server = launch.hcl("http_config { max_header_bytes = 8192 }").start()?;
+
+    let long_header = format!("X-Long: {}", "x".repeat(50_000));
+    let large_file = authority.path("large");
+    fs::write(&large_file, vec![b'x'; 6 << 20])?;
+    let expect = "-HExpect: 100-continue";
+    let cases: [(&str, &[&str], &[&str]); 6] = [
+        (r#"/v1/health/service/consul?filter=Service.Service=="consul""#, &[], &["200"]),
+        ("/v1/kv/<a>`b`", &[], &["404"]),
+        ("/v1/kv/a", &["-XPUT", "-dvalue", expect], &["100", "200"]),
+        ("/v1/kv/a", &["-T", &large_file, expect], &["413"]),
+        ("/v1/kv/a", &["-H", &long_header], &["431"]),
+        ("/v1/kv/a", &["-XPUT", "-dvalue", "-H", &long_header], &["431"]),
+    ];
+
+    let ca = authority.file();
+    for (path, arguments, expected) in cases {
+        for (flag, version) in [("--http1.1", "HTTP/1.1 "), ("--http2", "HTTP/2 ")] {
+            let common = [flag, "--include", "--expect100-timeout", "60", "--cacert", &ca];
+            let output = curl(&url(&server, path)?, &[&common, arguments].concat())?;
+
+            let statuses: Vec<_> =
+                output.lines().filter_map(|line| line.strip_prefix(version)?.get(..3)).collect();
+            ensure!(statuses == expected, "{flag} {path}: {output}");
+        }
+    }
+
+    // This endpoint succeeds without reading the body.
+    let unread = url(&server, "/v1/agent/maintenance?enable=false")?;
+    curl(&unread, &["--http2", "--fail", "--cacert", &ca, "-XPUT", "-dvalue", expect])?;
+    Ok(())
+}

@@ -22,6 +22,7 @@ pub mod acl;
 pub mod ageing;
 mod apply;
 pub mod cloud_map;
+pub mod copies;
 pub mod damping;
 pub mod drain;
 mod entry;

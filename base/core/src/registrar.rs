@@ -41,6 +41,9 @@ pub enum RegisterError {
         /// The limit in bytes.
         limit: usize,
     },
+    /// The instance has too many checks for the size of its tags and names.
+    #[error(transparent)]
+    TooManyCopies(#[from] catalog::copies::TooManyCopies),
     /// The registration could not be written to disk. An operator must check the data directory.
     #[error("the agent's store cannot be written: {0}")]
     Store(String),

@@ -4,11 +4,16 @@
 //! only split if the log rejects the entry.
 
 use catalog::Command;
-use model::{Folded, InstanceId, NodeName};
+use catalog::copies::TAG_OVERHEAD;
+use model::{Folded, InstanceId, NodeName, Text};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The maximum number of commands in an entry. A single instance with its checks may exceed it.
 const MAX_COMMANDS: usize = 256;
+
+/// The most bytes of tags and metadata in an entry, which is the usual limit of the log. The tasks of an app share their
+/// labels in memory, so an entry with hundreds of them could need gigabytes before the log rejects it.
+const MAX_LABEL_BYTES: usize = 4 << 20;
 
 /// Commands that belong together.
 type Unit = Vec<Command>;
@@ -40,14 +45,19 @@ impl Batches {
     pub fn new(commands: Vec<Command>) -> Batches {
         let mut waiting: VecDeque<Batch> = VecDeque::new();
         let mut free = 0;
+        let mut free_bytes = 0;
+
         for unit in units(commands) {
+            let bytes: usize = unit.iter().map(label_bytes).sum();
             match waiting.back_mut() {
-                Some(batch) if unit.len() <= free => {
+                Some(batch) if unit.len() <= free && bytes <= free_bytes => {
                     free -= unit.len();
+                    free_bytes -= bytes;
                     batch.push(unit);
                 }
                 _ => {
                     free = MAX_COMMANDS.saturating_sub(unit.len());
+                    free_bytes = MAX_LABEL_BYTES.saturating_sub(bytes);
                     waiting.push_back(vec![unit]);
                 }
             }
@@ -107,6 +117,22 @@ impl Iterator for Batches {
     }
 }
 
+/// The approximate memory that the tags and metadata of a command need while it is encoded.
+fn label_bytes(command: &Command) -> usize {
+    match command {
+        Command::PutInstance(instance) => {
+            let meta = instance.meta.iter().flatten().flat_map(|(key, value)| [key, value]);
+            text_bytes(instance.tags.iter().chain(meta))
+        }
+        Command::PutCheck(check) => text_bytes(check.service_tags.iter()),
+        _ => 0,
+    }
+}
+
+fn text_bytes<'t>(texts: impl Iterator<Item = &'t Text>) -> usize {
+    texts.map(|text| TAG_OVERHEAD + text.len()).sum()
+}
+
 fn node_and_id(node: &NodeName, id: &InstanceId) -> NodeAndId {
     (node.fold(), id.fold())
 }
@@ -152,6 +178,15 @@ mod tests {
 
     fn lengths(batch: &Batch) -> Vec<usize> {
         batch.iter().map(Vec::len).collect()
+    }
+
+    #[test]
+    fn instances_with_large_labels_get_smaller_batches() {
+        let labels = [(Text::new("label"), Text::from("x".repeat(1 << 20)))];
+        let task = Instance { meta: Some(labels.into_iter().collect()), ..Instance::default() };
+
+        let batches = Batches::new(vec![Command::PutInstance(Box::new(task)); 7]);
+        assert_eq!(batches.map(|batch| batch.len()).collect::<Vec<_>>(), [3, 3, 1]);
     }
 
     #[test]

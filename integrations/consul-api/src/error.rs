@@ -197,7 +197,9 @@ fn register_error(error: &RegisterError) -> (StatusCode, String) {
              'enable_script_checks' to true"
                 .to_owned(),
         ),
-        RegisterError::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
+        RegisterError::TooLarge { .. } | RegisterError::TooManyCopies(_) => {
+            (StatusCode::PAYLOAD_TOO_LARGE, error.to_string())
+        }
         RegisterError::UnsupportedCheck("OSService") => (FAILED, "not implemented".to_owned()),
         RegisterError::UnsupportedCheck(_)
         | RegisterError::Store(_)

@@ -52,9 +52,10 @@ impl From<InputError> for Problem {
 impl fmt::Display for InputError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.problem {
-            Problem::Bad(text) | Problem::Decode(text) | Problem::Invalid(text) => {
-                out.write_str(text)
-            }
+            Problem::Bad(text)
+            | Problem::Decode(text)
+            | Problem::Invalid(text)
+            | Problem::TooLarge(text) => out.write_str(text),
             other => write!(out, "{other:?}"),
         }
     }

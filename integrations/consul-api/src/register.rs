@@ -7,7 +7,7 @@ use super::checks::{DefinedIn, kind, run_member};
 use super::json::{FieldPath, each_member, members};
 use super::names::{check_check, check_instance, check_node};
 use super::services::{catalog_service, locality};
-use catalog::Command;
+use catalog::{Command, copies};
 use gocompat::json::Json;
 use model::{
     Check, CheckDefinition, CheckId, Instance, InstanceId, Node, NodeId, NodeName, PathError,
@@ -51,9 +51,15 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     validate(&mut given)?;
     check_names(&given)?;
 
-    // The view is dropped here. If it were kept during the write, it would keep replaced rows in memory.
-    let authorizer = access.reader.view().authorizer(&call.token);
     let commands = commands(given);
+    let view = access.reader.view();
+    let authorizer = view.authorizer(&call.token);
+    copies::admit_write(&view, authorizer.tenant(), &commands, &|instance| {
+        authorizer.service_read(instance.service.as_str())
+    })?;
+
+    // If the view were kept during the write, it would keep replaced rows in memory.
+    drop(view);
     call.write(&access, &authorizer, commands, "").await?;
     Ok(Answer::json(&true))
 }

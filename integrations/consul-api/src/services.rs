@@ -35,8 +35,10 @@ fn member(
             path.text("ID", value, &mut id)?;
             instance.id = InstanceId::new(id);
         }
+        // `null` leaves the value of an earlier member with this key.
+        "tags" if *value == Json::Null => {}
         "tags" => {
-            let mut tags = instance.tags.to_vec();
+            let mut tags = Vec::new();
             path.texts("Tags", value, &mut tags)?;
             instance.tags = Arc::from(tags);
         }
@@ -151,7 +153,23 @@ impl ServiceDefinition {
     pub fn read(json: &Json) -> Result<ServiceDefinition, Problem> {
         let mut given = ServiceDefinition::default();
         let path = FieldPath::alias();
-        members(json, AGENT_SERVICE, true, &mut |key, value| given.member(key, value, &path))?;
+
+        // The key may be repeated, and inserting each of these checks at the front would take quadratic time.
+        let mut single_checks = Vec::new();
+        members(json, AGENT_SERVICE, true, &mut |key, value| {
+            if key != "check" {
+                return given.member(key, value, &path);
+            }
+            single_checks.push(embedded(value)?);
+            Ok(true)
+        })?;
+
+        if !single_checks.is_empty() {
+            single_checks.reverse();
+            single_checks.append(&mut given.checks);
+            given.checks = single_checks;
+        }
+
         ports::set_default_port(&mut given.instance);
         Ok(given)
     }
@@ -160,7 +178,6 @@ impl ServiceDefinition {
         let instance = &mut self.instance;
         match key {
             "name" => service_name(path, "Name", value, &mut instance.service)?,
-            "check" => self.checks.insert(0, embedded(value)?),
             "checks" => {
                 let checks = path.items("Checks", value, "structs.CheckTypes")?;
                 for check in checks.unwrap_or_default() {
@@ -246,6 +263,10 @@ fn embedded_checks(
     for check in &definitions {
         check.validate()?;
     }
+
+    // This comes first, because the default id and name of each check contain those of the service.
+    catalog::copies::admit_instance(instance, definitions.len())?;
+
     let are_several = definitions.len() > 1;
     let number = |(n, check): (usize, Definition)| {
         check.validate_status()?;

@@ -166,7 +166,11 @@ async fn write(call: &Call, mut ops: Vec<Op>) -> Result<Answer, Problem> {
     if let Err(errors) = prepared {
         return Ok(Report::failed(errors, None).answer());
     }
-    let command = Command::Transact(operations(&ops, &auth));
+
+    let operations = operations(&ops, &auth);
+    catalog::copies::admit_transaction(&view, auth.tenant(), &operations)?;
+
+    let command = Command::Transact(operations);
     let outcome = match call.propose(&access, &auth, vec![command]).await? {
         Outcome::Done(replies) => Ok(shown(replies)),
         Outcome::Refused(Rejection::Failed(failures)) => Err(failures),

@@ -15,6 +15,9 @@ pub const PREFIX: &str = "SERVICE_";
 /// The same for labels in Docker's style.
 const LABEL_PREFIX: &str = "rutter.";
 
+/// The memory that an attribute of a port needs in addition to its texts.
+const ATTRIBUTE_OVERHEAD: usize = 128;
+
 /// All attributes of a container, by port and name in lower case.
 pub struct Attributes<'c>(BTreeMap<(Option<u16>, String), Attribute<'c>>);
 
@@ -53,10 +56,28 @@ impl<'c> Attributes<'c> {
         Attributes(all.collect())
     }
 
-    /// The attributes of a port; for `None` those that all ports have.
-    pub fn of_port(&self, port: Option<u16>) -> OfPort<'c> {
+    /// One attribute of a port, or for `None` of all ports. Unlike [`Attributes::of_port`], this copies no others.
+    pub fn get(&self, port: Option<u16>, name: &str) -> Option<Attribute<'c>> {
+        let own = self.0.get(&(port, name.to_owned()));
+        let attribute = own.or_else(|| self.0.get(&(None, name.to_owned())))?;
+        (!attribute.value.is_empty()).then_some(*attribute)
+    }
+
+    /// The approximate memory that each instance needs for the attributes that apply to all ports.
+    pub fn common_size(&self) -> usize {
+        let common = self.0.iter().take_while(|((port, _), _)| port.is_none());
+        let texts: usize = common
+            .map(|((_, name), attribute)| ATTRIBUTE_OVERHEAD + name.len() + attribute.value.len())
+            .sum();
+
+        let tags = self.get(None, "tags").map_or(0, |tags| tags.value.split(',').count());
+        texts + tags * size_of::<String>()
+    }
+
+    /// The attributes of a port.
+    pub fn of_port(&self, port: u16) -> OfPort<'c> {
         // Those of all ports come first, and are replaced.
-        let all = self.0.iter().filter(|((of, _), _)| of.is_none() || *of == port);
+        let all = self.0.iter().filter(|((of, _), _)| of.is_none_or(|of| of == port));
         let mut all: OfPort<'c> =
             all.map(|((_, name), attribute)| (name.clone(), *attribute)).collect();
         all.retain(|_, attribute| !attribute.value.is_empty());

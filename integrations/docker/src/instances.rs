@@ -13,6 +13,8 @@ use std::net::SocketAddr;
 
 /// The most instances of a container. A range of published ports would otherwise fill the catalog.
 const MAX_INSTANCES: usize = 256;
+/// The most bytes that the instances of a container may copy from its labels and variables.
+const MAX_COPIED: usize = 32 << 20;
 /// The most bytes of a name or an id.
 const MAX_NAME: usize = 255;
 /// Consul's limits for the metadata of a service: pairs, bytes of a key, bytes of a value.
@@ -45,10 +47,6 @@ pub const INVALID: &str = "label or variable is invalid";
 /// Converts a container. `network` is the one whose network namespace it has: usually itself.
 pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Converted {
     let attributes = Attributes::of(&container.config);
-    let is_selected = |attributes: &OfPort<'_>| {
-        let is_ignored = attributes.get("ignore").is_some_and(|ignore| ignore.is_on());
-        !is_ignored && (attributes.contains_key("name") || !rules.is_explicit)
-    };
     let ports = ports(container, &attributes);
     let mut converted = Converted::default();
     let mut report = |cause, what: String| {
@@ -56,24 +54,23 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
         converted.diagnostics.push(Diagnostic { cause, detail });
     };
 
-    if ports.is_empty() && is_selected(&attributes.of_port(None)) {
+    if ports.is_empty() && is_selected(&attributes, None, rules) {
         report("container has no port", "expose or publish one, or set SERVICE_IGNORE=true".into());
     }
 
     // As in Registrator, a port that is ignored counts too.
     let reachable = ports.iter().filter(|port| endpoint(network, **port, rules).is_some()).count();
-    let mut services = Vec::new();
+    let mut selected = Vec::new();
     let mut unreachable = Vec::new();
     for port in ports {
-        let attributes = attributes.of_port(Some(port.number));
-        let is_named = attributes.get("name").is_some_and(|name| name.is_of_port);
+        let name = attributes.get(Some(port.number), "name");
+        let is_named = name.is_some_and(|name| name.is_of_port);
         match endpoint(network, port, rules) {
-            _ if !is_selected(&attributes) => {}
-            Some(endpoint) => services.push(Service { container, port, endpoint, attributes }),
+            _ if !is_selected(&attributes, Some(port.number), rules) => {}
+            Some(endpoint) => selected.push((port, endpoint)),
             // Images expose ports that most users do not need.
             None if reachable > 0 && !is_named => {}
-            None => unreachable
-                .push((port.number.to_string(), attributes.get("name").map(|name| name.value))),
+            None => unreachable.push((port.number.to_string(), name.map(|name| name.value))),
         }
     }
 
@@ -90,24 +87,37 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
         )
     });
 
-    if services.len() > MAX_INSTANCES {
-        let what = format!("only the lowest {MAX_INSTANCES} of {} are registered", services.len());
+    // Each instance gets a copy of the common attributes, so large ones leave room for fewer instances.
+    let most = (MAX_COPIED / attributes.common_size().max(1)).clamp(1, MAX_INSTANCES);
+    if selected.len() > most {
+        let mut what = format!("only the lowest {most} of {} are registered", selected.len());
+        if most < MAX_INSTANCES {
+            what.push_str(", because each repeats the labels and variables; shorten those");
+        }
         report("container has too many ports", what);
-        services.truncate(MAX_INSTANCES);
+        selected.truncate(most);
     }
 
     let mut errors = BTreeSet::new();
-    let registrations = services.iter().filter_map(|service| {
+    let registrations = selected.into_iter().filter_map(|(port, endpoint)| {
+        let attributes = attributes.of_port(port.number);
+        let service = Service { container, port, endpoint, attributes };
         let instance = service.instance(reachable > 1, rules, &mut errors)?;
         if !service.attributes.contains_key("name") {
             converted.named_by_image.push(instance.service.as_str().into());
         }
-        let checks = checks::of(service, &instance.id, rules, &mut errors);
+        let checks = checks::of(&service, &instance.id, rules, &mut errors);
         Some(Registration { instance, checks, token: None })
     });
     let registrations = registrations.collect();
     errors.into_iter().for_each(|error| report(INVALID, error));
     Converted { registrations, ..converted }
+}
+
+/// Whether a port is to be registered. `None` asks about a container without ports.
+fn is_selected(attributes: &Attributes<'_>, port: Option<u16>, rules: &Rules) -> bool {
+    let is_ignored = attributes.get(port, "ignore").is_some_and(|ignore| ignore.is_on());
+    !is_ignored && (attributes.get(port, "name").is_some() || !rules.is_explicit)
 }
 
 /// The ports that a container exposes or publishes, and those that only have a name.

@@ -393,3 +393,16 @@ proptest::proptest! {
         }
     }
 }
+
+#[test]
+fn large_labels_leave_room_for_fewer_ports() {
+    let ports: Vec<_> = (1..=300).map(|port| format!("{port}/tcp>0.0.0.0:{port}")).collect();
+    let words = format!("{} @SERVICE_NOTE={}", ports.join(" "), "x".repeat(1 << 20));
+    let container = Container::parse(inspection("wide", &words).to_string().as_bytes()).unwrap();
+
+    let converted = instances::convert(&container, &container, &rules());
+
+    assert_eq!(converted.registrations.len(), 31);
+    let detail = &converted.diagnostics[0].detail;
+    assert!(detail.contains("31 of 300 are registered, because each repeats"), "{detail}");
+}

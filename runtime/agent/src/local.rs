@@ -13,6 +13,7 @@ use model::{
     Text, empty_tags,
 };
 use rutter_core::{ExistingChecks, RegisterError};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -314,10 +315,11 @@ impl Local {
         let mut instance = registration.instance;
         instance.node = self.node.clone();
         let id = instance.id.fold();
-        let listed: Vec<Folded> = registration.checks.iter().map(|check| check.id.fold()).collect();
+        let listed: BTreeSet<Folded> =
+            registration.checks.iter().map(|check| check.id.fold()).collect();
         let earlier: Vec<(Folded, Arc<LocalCheck>)> = self
             .checks_of(&id)
-            .filter(|(check, _)| !listed.contains(check))
+            .filter(|(check, _)| !listed.contains(*check))
             .map(|(check, held)| (check.clone(), Arc::clone(held)))
             .collect();
         for (check, held) in earlier {
@@ -479,7 +481,9 @@ pub enum Observed {
 fn stored_check(held: &LocalCheck) -> Check {
     let definition = held.definition.as_deref().cloned().map(Box::new);
     let output = if held.expires.is_some() { Text::default() } else { held.check.output.clone() };
-    Check { definition, output, ..held.check.clone() }
+
+    // The tags are taken from the instance when the store is read.
+    Check { definition, output, service_tags: empty_tags(), ..held.check.clone() }
 }
 
 /// The operation that registers a single check.
@@ -501,6 +505,7 @@ fn require_supported(check: &Check) -> Result<(), RegisterError> {
 }
 
 mod defined;
+mod limits;
 
 #[cfg(test)]
 mod tests;

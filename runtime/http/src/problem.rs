@@ -2,6 +2,7 @@
 
 use catalog::acl::quotas::Exceeded;
 use catalog::acl::{Forbidden, Lack};
+use catalog::copies::TooManyCopies;
 use catalog::{NotHeld, Rejection};
 use http::StatusCode;
 use net::http::BodyError;
@@ -190,6 +191,12 @@ impl Stop {
 impl From<NotHeld> for Problem {
     fn from(NotHeld(rows): NotHeld) -> Problem {
         ReadError::NotHeld(rows).into()
+    }
+}
+
+impl From<TooManyCopies> for Problem {
+    fn from(error: TooManyCopies) -> Problem {
+        Problem::TooLarge(error.to_string())
     }
 }
 

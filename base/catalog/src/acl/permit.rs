@@ -114,8 +114,13 @@ impl View {
         permissions: &Authorizer,
         commands: &[Command],
     ) -> Result<(), Forbidden> {
+        // Only earlier instances matter. If each check searched the checks before it too, the time would be quadratic.
+        let mut earlier: &[Command] = &[];
         for (at, command) in commands.iter().enumerate() {
-            self.permit(permissions, &commands[..at], command)?;
+            self.permit(permissions, earlier, command)?;
+            if matches!(command, Command::PutInstance(_)) {
+                earlier = &commands[..=at];
+            }
         }
         Ok(())
     }

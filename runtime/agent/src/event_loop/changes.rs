@@ -31,14 +31,17 @@ impl EventLoop {
             return answer(reply, Err(refusal));
         }
 
-        // The size is not checked when the store is read, so that registrations that were accepted
-        // under a higher limit are kept.
-        let payload = store::encode(&operation);
-        if let Err(refusal) = self.check_size(&payload) {
-            return answer(reply, Err(refusal));
+        let pending = self.storing.iter().map(|storing| &storing.operation);
+        if let Err(refusal) = self.local.admit_copies(pending, &operation) {
+            return answer(reply, Err(refusal.into()));
         }
 
-        self.append(operation, payload, author, reply);
+        // The size is not checked when the store is read, so that registrations that were accepted
+        // under a higher limit are kept.
+        match self.encode_within_limit(&operation) {
+            Ok(payload) => self.append(operation, payload, author, reply),
+            Err(refusal) => answer(reply, Err(refusal)),
+        }
     }
 
     /// Passes a change to the store, and keeps it until the store confirms its ticket.
@@ -73,11 +76,11 @@ impl EventLoop {
         let mut payloads = Vec::with_capacity(operations.len());
         for operation in &operations {
             self.check_scripts(operation)?;
-            let payload = store::encode(operation);
-            self.check_size(&payload)?;
-            payloads.push(payload);
+            operation.admit_own_copies()?;
+            payloads.push(self.encode_within_limit(operation)?);
             after.apply(operation.clone())?;
         }
+        self.local.admit_copies_in(&after)?;
 
         // Removing a service also removes its checks. Reject the files if they still define such a check.
         if let Some(lost) =
@@ -97,8 +100,16 @@ impl EventLoop {
         Ok(answers)
     }
 
-    fn check_size(&self, payload: &[u8]) -> Result<(), RegisterError> {
-        let size = payload.len();
+    /// Encodes an operation for the store, unless it is too large.
+    fn encode_within_limit(&self, operation: &Operation) -> Result<Vec<u8>, RegisterError> {
+        self.check_size(operation.least_stored_size())?;
+
+        let payload = store::encode(operation);
+        self.check_size(payload.len())?;
+        Ok(payload)
+    }
+
+    fn check_size(&self, size: usize) -> Result<(), RegisterError> {
         let limit = self.config.registration_max_size;
         if size > limit { Err(RegisterError::TooLarge { size, limit }) } else { Ok(()) }
     }

@@ -3,7 +3,7 @@
 use crate::local::Local;
 use crate::probe;
 use catalog::Guest;
-use model::{Check, CheckDefinition, Folded, Instance, NodeName, Text};
+use model::{Check, CheckDefinition, Folded, Instance, NodeName, Text, empty_tags};
 use std::net::IpAddr;
 
 /// The names and addresses of a server's own machine.
@@ -66,10 +66,11 @@ pub(super) fn guest(local: &Local, id: &Folded, machine: &Machine) -> Option<Gue
             return None;
         }
 
-        // An output may change with each run, which must not cost an entry.
+        // An output may change with each run, which must not cost an entry. The next host takes the tags from the instance.
         checks.push(Check {
             definition: definition.cloned().map(Box::new),
             output: Text::EMPTY,
+            service_tags: empty_tags(),
             ..held.check.clone()
         });
     }

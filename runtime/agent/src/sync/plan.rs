@@ -6,7 +6,7 @@
 use crate::local::{Local, LocalCheck};
 use catalog::why::{LIVENESS, is_agent_down};
 use catalog::{CheckKey, Command, Held, InstanceKey, NodeKey, View};
-use model::{Check, CheckDefinition, Folded, Index, Instance, Owner, Tenant, Text};
+use model::{Check, CheckDefinition, Folded, Index, Instance, Owner, Tenant, Text, empty_tags};
 use reconcile::{Conflict, Contested, Desired, DesiredNode, additions, reconcile};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -159,7 +159,8 @@ impl Planner<'_> {
     /// The check as it should be in the catalog, given the existing row. `changed` says whether the scope names this
     /// check.
     fn desired_check(&self, held: &LocalCheck, existing: Option<&Check>, changed: bool) -> Check {
-        let mut check = held.check.clone();
+        // The catalog takes the tags from the instance, so the entry need not repeat them for each check.
+        let mut check = Check { service_tags: empty_tags(), ..held.check.clone() };
 
         // Only `deregister_critical_service_after` goes into the catalog, because the leader applies it if the agent is
         // gone. The rest of the definition may contain secrets.

@@ -313,3 +313,21 @@ async fn a_whole_node_is_written_in_few_entries_of_limited_size() {
     let entries = world.catalog.view().index().0 - before;
     assert_eq!(entries, (2 * INSTANCES).div_ceil(256) as u64);
 }
+
+#[tokio::test]
+async fn concurrent_registrations_cannot_exceed_the_limit_on_copies_together() {
+    let directory = tempfile::tempdir().unwrap();
+    let world = World::on(directory.path(), catalog()).await;
+    let checks = (0..100).map(|number| ttl(&format!("c{number}"), 60)).collect();
+    let tags = ["x".repeat(500_000).into()].into();
+    let instance = Instance { id: "web".into(), tags, ..Instance::default() };
+    let tagged = Registration { instance, checks: Vec::new(), token: None };
+
+    let (with_checks, with_tags) = tokio::join!(
+        world.register("web", checks),
+        world.registrar.register(tagged, ExistingChecks::Keep, Author::default()),
+    );
+
+    assert_eq!(with_checks, Ok(()));
+    assert!(matches!(with_tags, Err(RegisterError::TooManyCopies(_))), "{with_tags:?}");
+}

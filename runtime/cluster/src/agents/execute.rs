@@ -9,7 +9,8 @@ use crate::protocol::agents::{
 use crate::protocol::authority::{Operation as AuthorityOperation, Signing};
 use crate::protocol::federation::Operation as FederationOperation;
 use catalog::acl::{Access, Change, Resource};
-use catalog::{Command, Entry, Outcome, Reply, View, format};
+use catalog::copies::{self, MAX_COPIED};
+use catalog::{Claim, Command, Entry, Outcome, Reply, View, format};
 use model::acl::{Kind, Secret};
 use model::{Author, Folded, Origin, Owner, SessionId, Tenant, Timestamp};
 use prost::Message;
@@ -162,6 +163,12 @@ impl Agents {
         let is_limited = !is_repeated && entry.author.origin == Origin::Http;
         if is_limited && self.members.api.get().is_some_and(|api| !api.admits_write()) {
             return Err(WriteError::Busy);
+        }
+
+        // The agent may not hold the instances that the write concerns. It has checked its own registrations in full.
+        if is_limited && entry.claim == Claim::Explicit {
+            copies::admit_write(view, entry.tenant, &entry.commands, &|_| true)
+                .map_err(|error| WriteError::TooLarge { size: error.size, limit: MAX_COPIED })?;
         }
 
         // An agent must not move the time of the log, at which tokens expire.

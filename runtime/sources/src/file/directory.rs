@@ -202,7 +202,7 @@ fn read(path: &Path, parse: Definitions) -> File {
     }
     let ending = path.extension().and_then(|ending| ending.to_str()).map(str::to_ascii_lowercase);
     if matches!(ending.as_deref(), Some("hcl" | "json")) {
-        return definitions(parse(path));
+        return definitions(path, parse(path));
     }
     let bytes = match std::fs::read(path) {
         Ok(bytes) => bytes,
@@ -224,7 +224,16 @@ fn read(path: &Path, parse: Definitions) -> File {
 }
 
 /// A service runs at its address, or on this node if it has none.
-fn definitions(defined: Defined) -> File {
+fn definitions(path: &Path, mut defined: Defined) -> File {
+    // The parser has seen each block alone, but checks may be defined outside of their service.
+    defined.services.retain(|service| {
+        let Err(error) = catalog::copies::admit_registration(service) else { return true };
+
+        let id = service.instance.id.as_str();
+        defined.diagnostics.push(format!("{}: service {id:?}: {error}", path.display()));
+        false
+    });
+
     let listed = |registration: model::Registration| Listed {
         host: registration.instance.address.clone(),
         registration,
@@ -234,5 +243,28 @@ fn definitions(defined: Defined) -> File {
         instances: defined.services.into_iter().map(listed).collect(),
         diagnostics: defined.diagnostics.into_iter().map(diagnostic).collect(),
         was_whole: false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::{Check, Instance, Registration};
+
+    #[test]
+    fn a_service_that_grows_too_large_for_its_checks_stays_as_it_was() {
+        let path = Path::new("web.hcl");
+        let with_checks = |count| {
+            let tags = ["x".repeat(1 << 20).into()].into();
+            let instance = Instance { id: "web".into(), tags, ..Instance::default() };
+            let checks = vec![Check::default(); count];
+            let services = vec![Registration { instance, checks, token: None }];
+            definitions(path, Defined { services, diagnostics: Vec::new() })
+        };
+
+        let file = with_checks(32).after(path, with_checks(31));
+
+        assert_eq!(file.instances[0].registration.checks.len(), 31);
+        assert!(file.diagnostics[0].detail.contains("registration is too large"));
     }
 }

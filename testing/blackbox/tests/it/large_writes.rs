@@ -1,5 +1,7 @@
 //! Writes that are too large are rejected with Consul's messages and change nothing, not even after a restart.
 
+mod products;
+
 use anyhow::{Context, Result, ensure};
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};

@@ -166,7 +166,8 @@ impl Agents {
         }
 
         // The agent may not hold the instances that the write concerns. It has checked its own registrations in full.
-        if is_limited && entry.claim == Claim::Explicit {
+        // A retry is checked too: if its first attempt was applied, it adds nothing and passes.
+        if entry.author.origin == Origin::Http && entry.claim == Claim::Explicit {
             copies::admit_write(view, entry.tenant, &entry.commands, &|_| true)
                 .map_err(|error| WriteError::TooLarge { size: error.size, limit: MAX_COPIED })?;
         }

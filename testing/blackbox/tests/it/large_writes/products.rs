@@ -39,11 +39,10 @@ fn transaction(verb: &str) -> Value {
     operations.into()
 }
 
-/// Registers `tagged` with only the long list of tags, and `checked` with only that of checks.
+/// Registers in the catalog `tagged` with only the long list of tags, and `checked` with only that of checks.
 fn register_halves(node: &Server) -> Result<()> {
     let tagged = json!({ "Service": "tagged", "Tags": tags() });
     for (path, body) in [
-        (AGENT, json!({ "Name": "checked", "Checks": ttl_checks(MOST_CHECKS + 1) })),
         (CATALOG, on_node(tagged, catalog_checks("tagged", 1))),
         (CATALOG, on_node(json!({ "Service": "checked" }), catalog_checks("checked", 200))),
     ] {
@@ -113,8 +112,10 @@ fn a_product_of_two_lists_is_refused_before_it_is_built() -> Result<()> {
     let server = launch.start()?;
     let agent = capped(Launch::client_of(&server, "a1")).start()?;
 
+    register_halves(&server)?;
+    let checked = json!({ "Name": "checked", "Checks": ttl_checks(MOST_CHECKS + 1) });
     for node in [&server, &agent] {
-        register_halves(node)?;
+        node.client().put_ok(AGENT, checked.to_string())?;
         refuses_products(node)?;
     }
     eventually("the earlier registrations", || has_only_the_halves(&server))?;

@@ -119,7 +119,8 @@ impl Drop for Following {
 /// Logs rutter's own lines at the configured level, and only warnings of libraries. The consensus engine warns at every
 /// normal start, so only its errors are logged.
 fn targets(level: Level) -> Targets {
-    let libraries = ["h2", "hyper", "hyper_util", "raft_log", "rustls"];
+    // The crates of the AWS SDK, whose names begin with `aws_`, would trace whole requests with their credentials.
+    let libraries = ["aws_", "h2", "hyper", "hyper_util", "raft_log", "rustls"];
     let quiet = libraries.map(|name| (name, level.min(Level::WARN)));
     let engine = ("openraft", level.min(Level::ERROR));
     // Sources and sinks report these errors themselves, once and with their cause.

@@ -12,6 +12,7 @@ use client::Response;
 use client::watch::Watcher;
 use config::watches::{Handler, Watch, Watches};
 use net::http::Local;
+use net::secret::Echoes;
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -162,15 +163,24 @@ async fn query(api: &Local, watch: &Watch, follower: &Watcher) -> Result<Respons
 
 /// The last [`OUTPUT_MAX`] bytes that a handler has returned.
 #[derive(Default)]
-struct Output(Vec<u8>);
+struct Output {
+    bytes: Vec<u8>,
+    /// The secrets of the request, if the bytes are the response of an HTTP handler.
+    echoes: Option<Echoes>,
+}
 
 impl Output {
     fn add(&mut self, bytes: &[u8]) {
-        self.0.extend_from_slice(bytes);
-        self.0.drain(..self.0.len().saturating_sub(OUTPUT_MAX));
+        self.bytes.extend_from_slice(bytes);
+        self.bytes.drain(..self.bytes.len().saturating_sub(OUTPUT_MAX));
     }
 
     fn text(&self) -> String {
-        String::from_utf8_lossy(self.0.trim_ascii()).into_owned()
+        let text = String::from_utf8_lossy(self.bytes.trim_ascii()).into_owned();
+
+        match &self.echoes {
+            Some(echoes) => echoes.hide_in(text),
+            None => text,
+        }
     }
 }

@@ -10,6 +10,7 @@ mod servers;
 
 pub use body::Body;
 
+use crate::secret::SecretUrl;
 use crate::tls::{self, Trust};
 use bytes::Bytes;
 use http::header::{ACCEPT_ENCODING, HeaderValue};
@@ -37,7 +38,7 @@ pub struct Request {
     /// The method.
     pub method: Method,
     /// The URL, with scheme `http` or `https`.
-    pub url: Url,
+    pub url: SecretUrl,
     /// The headers; `Host` is added.
     pub headers: HeaderMap,
     /// The body.
@@ -68,7 +69,7 @@ impl Default for Limits {
 /// A response whose body has not been read yet. Dropping it closes the connection.
 pub struct Response {
     /// The URL that returned it, after redirects.
-    pub url: Url,
+    pub url: SecretUrl,
     /// The status.
     pub status: StatusCode,
     /// The headers.
@@ -84,7 +85,7 @@ pub enum ClientError {
     #[error("{url}: {why}")]
     Failed {
         /// The requested URL.
-        url: String,
+        url: SecretUrl,
         /// The cause.
         why: String,
     },
@@ -92,30 +93,35 @@ pub enum ClientError {
     #[error("{url} redirects to {to}, which is not one of the configured servers")]
     Elsewhere {
         /// The requested URL.
-        url: String,
+        url: SecretUrl,
         /// Where it redirects to.
-        to: String,
+        to: SecretUrl,
     },
     /// The body is larger than the caller accepts.
     #[error("{url}: the response is larger than {most} bytes")]
     TooLarge {
         /// The requested URL.
-        url: String,
+        url: SecretUrl,
         /// The limit.
         most: usize,
     },
 }
 
 impl Request {
-    /// A GET request with the default limits.
-    pub fn get(url: Url) -> Request {
+    /// A request with the default limits, and without headers or a body.
+    pub fn new(method: Method, url: SecretUrl) -> Request {
         Request {
-            method: Method::GET,
+            method,
             url,
             headers: HeaderMap::new(),
             body: Bytes::new(),
             limits: Limits::default(),
         }
+    }
+
+    /// A GET request with the default limits.
+    pub fn get(url: Url) -> Request {
+        Request::new(Method::GET, url.into())
     }
 
     /// A POST request with the default limits.
@@ -128,13 +134,13 @@ impl ClientError {
     /// Where the server redirects to, if that is another server than the client's.
     pub fn elsewhere(&self) -> Option<Url> {
         match self {
-            ClientError::Elsewhere { to, .. } => Url::parse(to).ok(),
+            ClientError::Elsewhere { to, .. } => Some(to.expose().clone()),
             _ => None,
         }
     }
 
-    fn failed(url: &Url, why: impl Into<String>) -> ClientError {
-        ClientError::Failed { url: url.to_string(), why: why.into() }
+    fn failed(url: &SecretUrl, why: impl Into<String>) -> ClientError {
+        ClientError::Failed { url: url.clone(), why: why.into() }
     }
 }
 
@@ -167,11 +173,10 @@ impl Client {
             let response = connection::exchange(&self.tls, &request, deadline).await?;
             let Some(to) = redirect(&request.url, &response)? else { return Ok(response) };
             let Some(to) = self.servers.find(to.clone()).await else {
-                let url = request.url.to_string();
-                let to = to.to_string();
-                return Err(ClientError::Elsewhere { url, to });
+                let to = request.url.redirected_to(to);
+                return Err(ClientError::Elsewhere { url: request.url, to });
             };
-            request.url = to;
+            request.url = request.url.redirected_to(to);
             if !crate::redirect::repeats_request(response.status) {
                 request.method = Method::GET;
                 request.body = Bytes::new();
@@ -183,13 +188,13 @@ impl Client {
 }
 
 /// Where a response redirects to; `None` if it is no redirect.
-fn redirect(from: &Url, response: &Response) -> Result<Option<Url>, ClientError> {
+fn redirect(from: &SecretUrl, response: &Response) -> Result<Option<Url>, ClientError> {
     let Some(location) = crate::redirect::location(response.status, &response.headers) else {
         return Ok(None);
     };
-    let to = from
-        .join(&location)
-        .map_err(|error| ClientError::failed(from, format!("redirect to {location:?}: {error}")))?;
+    let to = from.expose().join(&location).map_err(|error| {
+        ClientError::failed(from, format!("redirect to a malformed URL: {error}"))
+    })?;
     Ok(Some(to))
 }
 

@@ -4,6 +4,7 @@
 
 use crate::client::{ClientError, Limits, Request, Response, connection};
 use crate::dial;
+use crate::secret::UrlText;
 use http::HeaderValue;
 use http::header::CONTENT_TYPE;
 use std::fmt;
@@ -88,7 +89,7 @@ impl Daemon {
             let host = url.host_str()?.trim_matches(['[', ']']).to_owned();
             Some(Daemon::Tcp(host, url.port().unwrap_or(PORT)))
         });
-        tcp.ok_or_else(|| AddressError::Given(address.to_owned()))
+        tcp.ok_or_else(|| AddressError::Given(UrlText(address).to_string()))
     }
 
     /// Sends a GET request. Returns once the headers of a successful response have arrived.

@@ -19,6 +19,7 @@ mod network;
 pub mod peers;
 pub mod redirect;
 mod resolv_conf;
+pub mod secret;
 pub mod tls;
 pub mod udp;
 

@@ -12,8 +12,10 @@ pub mod files;
 mod memory;
 pub mod orphans;
 mod program_pages;
+mod secret_command;
 pub mod users;
 
 pub use cpu::thread_cpu_time;
 pub use memory::{Allocator, trim_memory};
 pub use program_pages::release_program_pages;
+pub use secret_command::SecretCommand;

@@ -4,6 +4,7 @@
 //! and its output is read for as long as any process writes it, but not waited for.
 
 use algorithms::sync::lock;
+use os::SecretCommand;
 use std::io::Read;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
@@ -19,8 +20,8 @@ const LAST_OUTPUT: Duration = Duration::from_secs(1);
 /// How often the end of a command is looked for.
 const POLL: Duration = Duration::from_millis(5);
 
-/// The error has the command, how it ended, and its output.
-pub fn run(command: &str, limit: Duration) -> Result<(), String> {
+/// The error has the command's program, how it ended, and its output.
+pub fn run(command: &SecretCommand, limit: Duration) -> Result<(), String> {
     let output = Arc::new(Mutex::new(Vec::new()));
     let (open, closed) = mpsc::channel::<()>();
     let mut child = start(command, Arc::clone(&output), open)
@@ -44,7 +45,7 @@ pub fn run(command: &str, limit: Duration) -> Result<(), String> {
 
 /// `open` is dropped at the end of the output.
 fn start(
-    command: &str,
+    command: &SecretCommand,
     output: Arc<Mutex<Vec<u8>>>,
     open: mpsc::Sender<()>,
 ) -> std::io::Result<Child> {
@@ -60,7 +61,7 @@ fn start(
         drop(open);
     })?;
     Command::new("/bin/sh")
-        .args(["-c", command])
+        .args(["-c", command.expose()])
         .env_remove(os::child::NOTIFY_SOCKET)
         .stdin(Stdio::null())
         .stdout(written.try_clone()?)

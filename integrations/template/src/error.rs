@@ -9,6 +9,14 @@ pub struct UpdateError {
     pub detail: String,
 }
 
+/// Why a template has failed while it ran. It has no `Display`, so that the caller must choose one of the texts.
+pub struct RenderError {
+    /// The line and the function or kind of error, without any data.
+    pub summary: String,
+    /// The whole message, which may quote the data that a function has rejected.
+    pub with_data: String,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
     NotLoaded,

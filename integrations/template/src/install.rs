@@ -12,6 +12,7 @@
 use super::command;
 use super::error::{Cause, UpdateError};
 use super::settings::Options;
+use os::SecretCommand;
 use os::files::Draft;
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind};
@@ -55,7 +56,7 @@ pub fn is_current(file: &Path, options: &Options, text: &[u8]) -> bool {
 
 /// Whether the check reads the file at its destination, as `nginx -t` does.
 pub fn checks_in_place(options: &Options) -> bool {
-    !options.check.is_empty() && !options.check.contains(PLACEHOLDER)
+    !options.check.is_empty() && !options.check.expose().contains(PLACEHOLDER)
 }
 
 /// Validates the text, replaces the file and reloads. The error says which file is in place.
@@ -118,7 +119,7 @@ fn begin(file: &Path, options: &Options) -> io::Result<(File, bool)> {
 fn replace(file: &Path, options: &Options, text: &[u8]) -> io::Result<Result<(), UpdateError>> {
     let new = beside(file, "new");
     let old = beside(file, "old");
-    let run = |command: &str| {
+    let run = |command: &SecretCommand| {
         if command.is_empty() { Ok(()) } else { command::run(command, options.command_timeout) }
     };
     let failed = |cause, what: String, state| {
@@ -128,8 +129,12 @@ fn replace(file: &Path, options: &Options, text: &[u8]) -> io::Result<Result<(),
     if !checks_in_place(options) {
         let path = format!("'{}'", new.display().to_string().replace('\'', r"'\''"));
         // The path is quoted here, so quotes around the placeholder must go.
-        let check = options.check.replace("\"{{.}}\"", PLACEHOLDER).replace("'{{.}}'", PLACEHOLDER);
-        if let Err(what) = run(&check.replace(PLACEHOLDER, &path)) {
+        let check = options
+            .check
+            .expose()
+            .replace("\"{{.}}\"", PLACEHOLDER)
+            .replace("'{{.}}'", PLACEHOLDER);
+        if let Err(what) = run(&SecretCommand::new(check.replace(PLACEHOLDER, &path))) {
             return failed(Cause::Rejected, what, "the file stays as it is");
         }
     }

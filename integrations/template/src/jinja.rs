@@ -1,6 +1,7 @@
 //! Templates in Jinja, by minijinja. They have the queries of consul-template and the data of nixy and bamboo as
 //! functions, with the same fields.
 
+use super::error::RenderError;
 use super::marathon::{bamboo, nixy};
 use super::reading::Reading;
 use super::source;
@@ -62,7 +63,7 @@ pub fn render(
     parsed: &Environment<'static>,
     name: &str,
     reading: &Reading,
-) -> Result<Vec<u8>, String> {
+) -> Result<Vec<u8>, RenderError> {
     let mut environment = parsed.clone();
     for function in Dialect::ConsulTemplate.own_functions().filter(|one| one.is_of_host()) {
         let reading = reading.clone();
@@ -109,20 +110,28 @@ pub fn render(
     let mut out = Bounded(Vec::new());
     let template = environment.get_template(name);
     let done = template.and_then(|template| template.render_captured_to((), &mut out).map(drop));
-    done.map(|()| out.0).map_err(|error| described(&error, name))
+    done.map(|()| out.0).map_err(|error| RenderError {
+        summary: summary(&error, name),
+        with_data: described(&error, name),
+    })
 }
 
 fn invalid(what: impl Into<String>) -> Error {
     Error::new(ErrorKind::InvalidOperation, what.into())
 }
 
-/// The line, the problem, and its causes.
-fn described(error: &Error, template: &str) -> String {
+/// The line and the kind of the problem.
+fn summary(error: &Error, template: &str) -> String {
     let file = error.name().filter(|name| *name != template).map(|name| format!("{name}: "));
     let line = error.line().map(|line| format!("line {line}: "));
+    [file, line, Some(error.kind().to_string())].into_iter().flatten().collect()
+}
+
+/// The line, the problem, and its causes.
+fn described(error: &Error, template: &str) -> String {
     let detail = error.detail().map(|detail| format!(": {detail}"));
     let cause = std::error::Error::source(error).map(|cause| format!(": {cause}"));
-    [file, line, Some(error.kind().to_string()), detail, cause].into_iter().flatten().collect()
+    [Some(summary(error, template)), detail, cause].into_iter().flatten().collect()
 }
 
 fn converted(value: &go::Value) -> Value {

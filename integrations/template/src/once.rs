@@ -6,7 +6,7 @@
 use super::error::UpdateError;
 use super::reading::{self, MAX_FETCHES, Reading, Reads};
 use super::settings::{KEYS, Options};
-use super::source::{Rendered, Source};
+use super::source::{Audience, Rendered, Source};
 use super::{Identity, install};
 use catalog::Interest;
 use gocompat::hcl::quote;
@@ -70,7 +70,7 @@ impl Once {
         let own_datacenter = Need::Rows(identity.datacenter);
 
         for _ in 0..MAX_FETCHES {
-            let Rendered { text, reads } = self.source.render(&reading);
+            let Rendered { text, reads } = self.source.render(&reading, Audience::Caller);
 
             // The error of a partial rendering is ignored, because the missing rows may have caused it.
             if !reads.is_partial {

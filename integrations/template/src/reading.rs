@@ -60,15 +60,27 @@ pub struct Reads {
     pub awaited: Option<String>,
     pub files: BTreeMap<PathBuf, Stamp>,
     pub has_time: bool,
+    /// Whether the template has looked up a variable of the environment.
+    pub has_variable: bool,
     /// Why apps are left out: the cause, and the details.
     pub warnings: BTreeSet<(&'static str, String)>,
 }
 
+fn is_key(interest: &Interest) -> bool {
+    matches!(interest, Interest::Key(_) | Interest::Kv(_))
+}
+
 impl Reads {
+    /// Whether the template has read a stored value, a file or a variable, any of which may be a secret.
+    pub fn may_include_secrets(&self) -> bool {
+        let mut rows = self.rows.iter().chain(self.needs.values().flatten());
+
+        self.has_variable || !self.files.is_empty() || rows.any(is_key)
+    }
+
     /// What to fetch for the next rendering.
     pub fn interests(&self, view: &View) -> Vec<Interest> {
         let is_full = matches!(view.holdings(), Holdings::Only(held) if held.len() > MAX_HELD);
-        let is_key = |one: &Interest| matches!(one, Interest::Key(_) | Interest::Kv(_));
         let keys = self.rows.iter().filter(|one| is_key(one)).count();
         let widen = |one: &Interest| match is_key(one) {
             true if view.hides_unlisted_keys() => one.clone(),
@@ -193,6 +205,7 @@ impl Reading {
     }
 
     fn variable(&self, name: &str) -> Option<String> {
+        lock(&self.reads).has_variable = true;
         self.options.variables.get(name).cloned().or_else(|| std::env::var(name).ok())
     }
 }

@@ -2,6 +2,7 @@
 
 use gocompat::settings::{Key, Settings};
 use gocompat::template::Dialect;
+use os::SecretCommand;
 use sinks::Configured;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -133,8 +134,8 @@ pub struct Options {
     pub destination: PathBuf,
     /// `None` if it is recognised.
     pub syntax: Option<Syntax>,
-    pub check: String,
-    pub reload: String,
+    pub check: SecretCommand,
+    pub reload: SecretCommand,
     pub command_timeout: Duration,
     /// The quiet period, and the longest time that a change waits for one.
     pub wait: (Duration, Duration),
@@ -197,8 +198,8 @@ impl Options {
             contents: text(&CONTENTS),
             destination: text(&DESTINATION).into(),
             syntax,
-            check: text(&CHECK),
-            reload: text(&RELOAD),
+            check: SecretCommand::new(text(&CHECK)),
+            reload: SecretCommand::new(text(&RELOAD)),
             command_timeout: settings.duration(&COMMAND_TIMEOUT),
             wait: wait(settings.text(&WAIT), has_reload)?,
             reload_interval: if has_reload {

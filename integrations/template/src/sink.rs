@@ -7,7 +7,7 @@ use super::pages::Pages;
 use super::reading::{self, MAX_FETCHES, Reading, Reads, Stamp};
 use super::settings::Options;
 use super::shared::blocking;
-use super::source::{self, Rendered, Source};
+use super::source::{self, Audience, Rendered, Source};
 use algorithms::Backoff;
 use algorithms::sync::lock;
 use catalog::{Interest, View, Watch};
@@ -287,7 +287,7 @@ impl TemplateSink {
             &self.pages.permissions,
             &mut self.follows,
             reading,
-            move |reading| source.render(reading),
+            move |reading| source.render(reading, Audience::Log),
         )
         .await;
         let Reads { rows, mut files, has_time, warnings, .. } = reads;
@@ -334,7 +334,7 @@ impl TemplateSink {
     async fn install(&mut self, file: PathBuf, text: Vec<u8>) -> Result<(), UpdateError> {
         // A check of all files of a program must not see one that another sink is trying.
         let name = match install::checks_in_place(&self.options) {
-            true => self.options.check.clone(),
+            true => self.options.check.expose().to_owned(),
             false => file.display().to_string(),
         };
         let guard = self.shared.exclusive(name).await;

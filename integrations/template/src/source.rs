@@ -1,11 +1,11 @@
 //! Reads a template, recognises its syntax, and renders it.
 
-use super::error::{Cause, UpdateError};
+use super::error::{Cause, RenderError, UpdateError};
 use super::jinja;
 use super::marathon::{bamboo, nixy};
 use super::reading::{Reading, Reads, read_file};
 use super::settings::{Options, Syntax};
-use gocompat::template::{Dialect, Limits, MAX_SOURCE_BYTES, Template, Value};
+use gocompat::template::{Dialect, Limits, MAX_SOURCE_BYTES, Template, TemplateError, Value};
 use std::path::Path;
 
 /// The templates that the program has, by what follows `builtin:`.
@@ -51,6 +51,15 @@ pub struct Source {
 enum Parsed {
     Jinja(Box<minijinja::Environment<'static>>),
     Go(Template, Dialect),
+}
+
+/// Who reads the error of a rendering.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Audience {
+    /// The user of `rutter template`, with whose rights the data was read.
+    Caller,
+    /// The readers of the agent's log and complaints, who may have no right to the data.
+    Log,
 }
 
 /// The result of a rendering.
@@ -143,16 +152,24 @@ impl Source {
         fields.into_iter().filter(|field| mentions(&self.text, field)).map(note).collect()
     }
 
-    pub fn render(&self, reading: &Reading) -> Rendered {
+    pub fn render(&self, reading: &Reading, audience: Audience) -> Rendered {
         let text = match &self.parsed {
             Parsed::Jinja(parsed) => jinja::render(parsed, &self.name, reading),
             Parsed::Go(parsed, dialect) => {
                 let text =
                     parsed.render(&dot(*dialect, reading), &mut reading.clone(), Limits::default());
-                text.map_err(|error| error.to_string())
+                text.map_err(|error| self.render_error(&error))
             }
         };
         let reads = reading.finish();
+
+        let has_secrets = reads.may_include_secrets() || !reading.options.variables.is_empty();
+        let text = text.map_err(|RenderError { summary, with_data }| {
+if has_secrets && audience == Audience::Log && summary != with_data {
+format!("{summary}: the cause may quote a secret, so only `rutter template -dry` shows it")
+} else { with_data }
+});
+
         let error = |cause, what: &str| UpdateError {
             cause,
             detail: format!("{}: {what}; the file stays as it is", self.name),
@@ -163,6 +180,17 @@ impl Source {
             _ => text.map_err(|what| error(Cause::NotRendered, &what)),
         };
         Rendered { text, reads }
+    }
+
+    fn render_error(&self, error: &TemplateError) -> RenderError {
+        // The error of a function begins with its name. A word that the template itself contains is not data.
+        let function = error.what.split_once(':').map(|(name, _)| name);
+        let summary = match function.filter(|name| mentions(&self.text, name)) {
+            Some(function) => format!("line {}: {function}", error.line),
+            None => format!("line {}", error.line),
+        };
+
+        RenderError { summary, with_data: error.to_string() }
     }
 }
 

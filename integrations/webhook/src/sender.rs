@@ -9,7 +9,7 @@ use crate::settings::Config;
 use crate::tracker::{Change, FORGOTTEN_AFTER, Tracker};
 use algorithms::Backoff;
 use gocompat::settings::Settings;
-use http::StatusCode;
+use http::{Method, StatusCode};
 use model::Folded;
 use net::client::{Client, ClientError, Request};
 use net::tls::{Trust, system_authorities};
@@ -81,8 +81,7 @@ impl Sender {
             return Vec::from_iter(runs_on.obstacle().cloned());
         }
 
-        // The path of the URL may be a secret.
-        let receiver = self.config.url.authority();
+        let receiver = self.config.url.host_and_port();
         let not_delivered = |detail| Diagnostic { cause: "alert is not delivered", detail };
 
         Vec::from_iter(self.last_failure.borrow().as_ref().map(|failure| match failure {
@@ -133,7 +132,7 @@ impl Sender {
         };
 
         let client = Client::new(
-            std::slice::from_ref(&self.config.url),
+            std::slice::from_ref(self.config.url.expose()),
             Trust::Authorities(system_authorities()),
         );
         Term { client, reported: stored.clone(), stored, last_tried: Folded::default() }
@@ -173,7 +172,8 @@ impl Sender {
             time: jiff::Timestamp::now(),
         };
 
-        let mut request = Request::post(self.config.url.clone(), self.config.body.render(&event));
+        let mut request = Request::new(Method::POST, self.config.url.clone());
+        request.body = self.config.body.render(&event).into();
         request.headers = self.config.headers.clone();
         request.limits.total = Some(REQUEST_LIMIT);
 
@@ -201,7 +201,7 @@ impl Job for Sender {
 
     /// Only connects, because any request could raise an alert.
     fn try_out(&self) -> BoxFuture<'_, Trial> {
-        let url = &self.config.url;
+        let url = self.config.url.expose();
         let address = format!(
             "{}:{}",
             url.host_str().unwrap_or_default(),

@@ -5,6 +5,7 @@ use gocompat::settings::{Key, Settings};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue};
 use model::Folded;
+use net::secret::{SecretUrl, header_value};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use url::Url;
@@ -32,7 +33,7 @@ pub const KEYS: &[Key] =
 
 /// The settings of a sink.
 pub struct Config {
-    pub url: Url,
+    pub url: SecretUrl,
     pub headers: HeaderMap,
     pub body: Template,
     pub services: BTreeSet<Folded>,
@@ -57,12 +58,12 @@ impl Config {
         if !authorization.is_empty() {
             headers.insert(
                 AUTHORIZATION,
-                authorization.parse().map_err(|_| "authorization must be one line")?,
+                header_value(authorization).map_err(|_| "authorization must be one line")?,
             );
         }
 
         Ok(Config {
-            url,
+            url: SecretUrl::with_secret_path(url),
             headers,
             body: Template::parse(settings.text(&BODY))?,
             services: settings.texts(&SERVICES).iter().map(|name| Folded::new(name)).collect(),

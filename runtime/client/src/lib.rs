@@ -400,10 +400,8 @@ impl Client {
 }
 
 fn secret_header(text: &str, what: &str) -> Result<HeaderValue, String> {
-    let mut value = HeaderValue::from_str(text)
-        .map_err(|_| format!("the {what} contains characters that are not allowed in a header"))?;
-    value.set_sensitive(true);
-    Ok(value)
+    net::secret::header_value(text)
+        .map_err(|_| format!("the {what} contains characters that are not allowed in a header"))
 }
 
 /// The method as Go's client prints it: `Get`.

@@ -24,6 +24,7 @@ pub mod diagnostics;
 pub mod dialect;
 pub mod exposition;
 pub mod imported;
+pub mod logged_path;
 mod metrics;
 pub mod problem;
 pub mod rates;

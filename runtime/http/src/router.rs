@@ -13,6 +13,7 @@ use crate::cache::ResponseCache;
 use crate::call::{Call, HttpState};
 use crate::context::Context;
 use crate::dialect::{Dialect, Hints, Matched, Routing};
+use crate::logged_path::LoggedPath;
 use crate::metrics::EndpointMetrics;
 use crate::problem::Problem;
 use crate::read;
@@ -329,7 +330,7 @@ impl Exchange {
 
     fn log(&self, answer: &Answer) {
         debug!(
-            method = %self.method, path = self.path, status = answer.status.as_u16(),
+            method = %self.method, path = %LoggedPath(&self.path), status = answer.status.as_u16(),
             request = self.id(), peer = %self.peer,
             elapsed_s = self.began.elapsed().as_secs_f64(), "answered"
         );

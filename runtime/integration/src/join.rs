@@ -5,6 +5,7 @@
 //! Source: the documentation of go-discover and go-netaddrs.
 
 use crate::ConfigError;
+use os::SecretCommand;
 use rutter_core::{Finding, Lookup, LookupError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -56,7 +57,20 @@ async fn find_by_srv(arguments: Arguments) -> Result<Vec<String>, LookupError> {
 pub fn lookup(entry: &str) -> Option<Result<Lookup, ConfigError>> {
     match entry.trim_start().strip_prefix("exec=") {
         Some(command) => Some(of_program(command).map_err(ConfigError)),
-        None => entry.contains("provider=").then(|| of_provider(entry).map_err(ConfigError)),
+        None if entry.contains("provider=") => Some(of_provider(entry).map_err(ConfigError)),
+        None if entry.contains(['=', '@']) && !entry.contains("{{") => Some(Ok(malformed())),
+        None => None,
+    }
+}
+
+/// Stands for an entry such as `provder=aws secret_access_key=…`, which as an address would reach the resolver and the
+/// log. It is no configuration error, because an agent with such an entry must still start.
+fn malformed() -> Lookup {
+    const ADVICE: &str = "write HOST, HOST:PORT, provider=NAME KEY=VALUE or exec=COMMAND";
+
+    Lookup {
+        name: "a malformed entry".to_owned(),
+        find: Arc::new(|| Box::pin(async { Err(LookupError(ADVICE.to_owned())) })),
     }
 }
 
@@ -116,7 +130,9 @@ fn of_program(command: &str) -> Result<Lookup, String> {
         words.push(next);
         rest = after.trim_start();
     }
-    let name = format!("exec={}", words.first().ok_or("exec= needs a command")?);
+
+    let program = SecretCommand::new(words.first().ok_or("exec= needs a command")?);
+    let name = format!("exec={program}");
     let find = move || -> Finding {
         let words = words.clone();
         Box::pin(async move { run(&words).await.map_err(|error| LookupError(error.to_string())) })

@@ -15,6 +15,7 @@ use http::StatusCode;
 use http::header::AUTHORIZATION;
 use login::Login;
 use net::client::{Client, ClientError, Request, Response};
+use net::secret::{Echoes, SecretUrl, UrlText};
 use net::tls::{self, Trust};
 use rutter_core::Diagnostic;
 use std::path::PathBuf;
@@ -90,7 +91,7 @@ pub enum UpstreamError {
     #[error("{url}: {status}{body}")]
     Status {
         /// The requested URL.
-        url: String,
+        url: SecretUrl,
         /// The status.
         status: StatusCode,
         /// The beginning of the body, after a colon.
@@ -210,7 +211,7 @@ impl Upstream {
         path: &str,
         largest: usize,
         deadline: &Deadline,
-    ) -> Result<(Url, Vec<u8>), UpstreamError> {
+    ) -> Result<(SecretUrl, Vec<u8>), UpstreamError> {
         let limits = deadline.limits();
         let read = |url| {
             deadline.measure(async move {
@@ -268,6 +269,8 @@ impl Upstream {
             if let Some(credentials) = credentials.map_err(UpstreamError::Login)? {
                 request.headers.insert(AUTHORIZATION, credentials);
             }
+
+            let echoes = Echoes::of(&request.url, &request.headers);
             let response = client.send(request).await?;
             if response.status.is_success() {
                 return Ok(response);
@@ -278,7 +281,7 @@ impl Upstream {
                     continue;
                 }
             }
-            return Err(status_error(response).await);
+            return Err(status_error(response, &echoes).await);
         }
     }
 }
@@ -304,22 +307,23 @@ fn is_denied(status: StatusCode) -> bool {
     matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)
 }
 
-async fn status_error(mut response: Response) -> UpstreamError {
+async fn status_error(mut response: Response, echoes: &Echoes) -> UpstreamError {
     // The status says what is wrong; the body only explains it.
     let body = response.body.read(ERROR_BODY).await.unwrap_or_default();
-    let text = String::from_utf8_lossy(&body);
+    let text = echoes.hide_in(String::from_utf8_lossy(&body).into_owned());
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     let shown: String =
         line.chars().filter(|letter| !letter.is_control()).take(SHOWN_BODY).collect();
     let body = if shown.is_empty() { shown } else { format!(": {shown}") };
-    UpstreamError::Status { url: response.url.to_string(), status: response.status, body }
+    UpstreamError::Status { url: response.url, status: response.status, body }
 }
 
 /// The URL of a path on a server, whose own URL may have a path too: DC/OS serves Marathon below
 /// `/service/marathon`.
 pub fn at(server: &Url, path: &str) -> Result<Url, ClientError> {
     let text = format!("{}{path}", server.as_str().trim_end_matches('/'));
-    Url::parse(&text).map_err(|error| ClientError::Failed { url: text, why: error.to_string() })
+    Url::parse(&text)
+        .map_err(|error| ClientError::Failed { url: server.clone().into(), why: error.to_string() })
 }
 
 /// What is wrong with the URL of a server. No variant holds a text that may contain a password.
@@ -354,7 +358,7 @@ pub fn server(text: &str) -> Result<Url, UrlError> {
         }
         _ => {
             let at = Some(text).filter(|text| is_host_and_port(text)).unwrap_or("HOST:PORT");
-            return Err(UrlError::Malformed { text: text.to_owned(), at: at.to_owned() });
+            return Err(UrlError::Malformed { text: UrlText(text).to_string(), at: at.to_owned() });
         }
     };
     if !url.username().is_empty() || url.password().is_some() {
@@ -362,7 +366,7 @@ pub fn server(text: &str) -> Result<Url, UrlError> {
         return Err(UrlError::HasPassword);
     }
     if url.query().is_some() || url.fragment().is_some() {
-        return Err(UrlError::HasQuery(text.to_owned()));
+        return Err(UrlError::HasQuery(UrlText(text).to_string()));
     }
     Ok(url)
 }
@@ -370,7 +374,7 @@ pub fn server(text: &str) -> Result<Url, UrlError> {
 /// Whether a text is a URL as soon as its scheme precedes it.
 fn is_host_and_port(text: &str) -> bool {
     let url = Url::parse(&format!("http://{text}"));
-    !text.contains('/') && url.is_ok_and(|url| url.port().is_some())
+    !text.contains(['/', '?', '#']) && url.is_ok_and(|url| url.port().is_some())
 }
 
 /// Whether a block has keys that only matter for TLS.

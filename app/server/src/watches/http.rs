@@ -4,6 +4,7 @@ use super::Output;
 use config::watches::HttpHandler;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use net::client::{Client, Limits, Request};
+use net::secret::{Echoes, SecretUrl};
 use net::tls::{Trust, system_authorities};
 use rustls::RootCertStore;
 
@@ -28,6 +29,9 @@ pub async fn send(
 ) -> Result<(), String> {
     let HttpHandler { url, method, headers, timeout, .. } = handler.clone();
     let limits = Limits { connect: timeout, silence: timeout, total: Some(timeout) };
+    let url = SecretUrl::with_secret_path(url);
+    output.echoes = Some(Echoes::of(&url, &headers));
+
     let mut request = Request { method, url, headers, body: json.into(), limits };
     request.headers.entry(CONTENT_TYPE).or_insert(HeaderValue::from_static("application/json"));
     let index = HeaderValue::from_str(index).map_err(|error| error.to_string())?;

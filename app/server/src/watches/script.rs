@@ -7,6 +7,7 @@ use super::Output;
 use client::child;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use os::SecretCommand;
 use std::convert::Infallible;
 use std::io;
 use std::process::Stdio;
@@ -50,8 +51,9 @@ impl Program<'_> {
         stop: &CancellationToken,
     ) -> Result<(), String> {
         let started = self.start(index);
-        let (mut child, mut pipe) =
-            started.map_err(|error| format!("cannot start {:?}: {error}", self.words[0]))?;
+        let (mut child, mut pipe) = started.map_err(|error| {
+            format!("cannot start {:?}: {error}", SecretCommand::new(&self.words[0]))
+        })?;
         let stdin = child.stdin.take();
         let write = async {
             if let Some(mut stdin) = stdin {

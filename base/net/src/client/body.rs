@@ -2,6 +2,7 @@
 
 use super::connection::explain;
 use super::{ClientError, Limits};
+use crate::secret::SecretUrl;
 use bytes::Bytes;
 use flate2::write::MultiGzDecoder;
 use http::HeaderMap;
@@ -11,7 +12,6 @@ use hyper::body::Incoming;
 use std::io::{self, Write};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-use url::Url;
 
 /// How much compressed data is decompressed at once. gzip compresses to a thousandth at best, so a part has at most
 /// 16 MiB.
@@ -19,7 +19,7 @@ const COMPRESSED_PART: usize = 16 << 10;
 
 /// The body of a response.
 pub struct Body {
-    url: Url,
+    url: SecretUrl,
     limits: Limits,
     deadline: Option<Instant>,
     frames: Option<Incoming>,
@@ -37,7 +37,7 @@ struct Gzip {
 impl Body {
     /// The body of the response to a request that is about to be sent. It is empty until [`Body::with`] is called.
     pub(super) fn new(
-        url: &Url,
+        url: &SecretUrl,
         limits: Limits,
         deadline: Option<Instant>,
         connection: super::connection::Task,
@@ -95,7 +95,7 @@ impl Body {
         let mut read = Vec::new();
         while let Some(part) = self.next().await? {
             if read.len() + part.len() > most {
-                return Err(ClientError::TooLarge { url: self.url.to_string(), most });
+                return Err(ClientError::TooLarge { url: self.url.clone(), most });
             }
             read.extend_from_slice(&part);
         }
@@ -173,6 +173,6 @@ impl Gzip {
     }
 }
 
-fn not_gzip(url: &Url, error: &io::Error) -> ClientError {
+fn not_gzip(url: &SecretUrl, error: &io::Error) -> ClientError {
     ClientError::failed(url, format!("the response cannot be decompressed: {error}"))
 }

@@ -30,7 +30,7 @@ pub async fn exchange(
     let failed = |why: String| ClientError::failed(url, why);
     let now = Instant::now();
     let connected_by = (now + limits.connect).min(deadline.unwrap_or(now + limits.connect));
-    let stream = match timeout_at(connected_by, connect(tls, url, connected_by)).await {
+    let stream = match timeout_at(connected_by, connect(tls, url.expose(), connected_by)).await {
         Ok(connected) => connected.map_err(failed)?,
         Err(_) => return Err(failed(format!("no connection within {:?}", limits.connect))),
     };
@@ -47,12 +47,12 @@ pub async fn exchange_over(
     let failed = |why: String| ClientError::failed(url, why);
     let opened = handshake(stream, false).await;
     let (mut sender, connection) = opened.map_err(|error| failed(explain(&error)))?;
-    let target = &url[Position::BeforePath..Position::AfterQuery];
+    let target = &url.expose()[Position::BeforePath..Position::AfterQuery];
     let message = http::Request::builder().method(method).uri(target);
     let mut message =
         message.body(Full::new(body.clone())).map_err(|error| failed(error.to_string()))?;
     *message.headers_mut() = headers.clone();
-    let host = HeaderValue::from_str(&url[Position::BeforeHost..Position::AfterPort]);
+    let host = HeaderValue::from_str(&url.expose()[Position::BeforeHost..Position::AfterPort]);
     message.headers_mut().insert(HOST, host.map_err(|error| failed(error.to_string()))?);
     let agent = HeaderValue::from_static(concat!("rutter/", env!("CARGO_PKG_VERSION")));
     message.headers_mut().insert(USER_AGENT, agent);

@@ -163,7 +163,7 @@ async fn credentials_are_sent_to_configured_servers_only() {
 
     let mut response = client(&[&standby, &leader]).send(request.clone()).await.unwrap();
     assert_eq!(response.body.read(100).await.unwrap(), b"leader");
-    assert_eq!(response.url.path(), "/v2/events");
+    assert_eq!(response.url.expose().path(), "/v2/events");
     let seen = leader.requests.recv().await.unwrap();
     assert!(seen.starts_with("GET /v2/events?a=b HTTP/1.1\r\n"), "{seen}");
     assert!(seen.contains("authorization: secret\r\n"), "{seen}");

@@ -9,8 +9,10 @@ use arc_swap::ArcSwapOption;
 use foldhash::HashMap;
 use gocompat::quote;
 use net::client::{Client, Limits, Request};
+use net::secret::UrlText;
 use net::tls::{self, Trust};
 use serde_json::Value;
+use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -32,7 +34,7 @@ const MAX_DOCUMENT_BYTES: usize = 1 << 20;
 const MAX_CACHED_SETS: usize = 1024;
 
 /// A server that has an issuer's keys.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Remote {
     /// The URL of the key set, or of the issuer.
     pub(super) url: String,
@@ -40,6 +42,12 @@ pub struct Remote {
     pub(super) authorities: String,
     /// Whether the URL is that of the issuer.
     pub(super) is_discovery: bool,
+}
+
+impl fmt::Debug for Remote {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_tuple("Remote").field(&UrlText(&self.url)).finish()
+    }
 }
 
 /// The keys that this agent has fetched.
@@ -117,17 +125,21 @@ impl Remote {
         let authorities = authorities.ok_or("could not parse CA PEM value successfully")?;
         let client = Client::new(&[], Trust::Authorities(authorities));
         let url = if self.is_discovery { self.discover(&client).await? } else { self.url.clone() };
-        keys::parse_set(&get(&client, &url).await?).map_err(|why| format!("{url}: {why}"))
+        let url = UrlText(&url);
+
+        keys::parse_set(&get(&client, url).await?).map_err(|why| format!("{url}: {why}"))
     }
 
     /// The URL of a provider's key set.
     async fn discover(&self, client: &Client) -> Result<String, String> {
         let url = format!("{}/.well-known/openid-configuration", self.url.trim_end_matches('/'));
-        let provider: Value = serde_json::from_slice(&get(client, &url).await?)
+        let url = UrlText(&url);
+
+        let provider: Value = serde_json::from_slice(&get(client, url).await?)
             .map_err(|why| format!("{url}: it is not JSON: {why}"))?;
         if provider["issuer"] != self.url {
             let issuer = &provider["issuer"];
-            let expected = quote(&self.url);
+            let expected = quote(&UrlText(&self.url).to_string());
             return Err(format!("{url}: the issuer is {issuer} instead of {expected}"));
         }
         let keys = provider["jwks_uri"].as_str().ok_or(format!("{url}: it has no jwks_uri"))?;
@@ -135,9 +147,10 @@ impl Remote {
     }
 }
 
-async fn get(client: &Client, text: &str) -> Result<Vec<u8>, String> {
-    let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    let url = url.ok_or_else(|| format!("{} is not a URL with http or https", quote(text)))?;
+async fn get(client: &Client, text: UrlText<'_>) -> Result<Vec<u8>, String> {
+    let url = Url::parse(text.0).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let url =
+        url.ok_or_else(|| format!("{} is not a URL with http or https", quote(&text.to_string())))?;
     let client = client.for_servers(std::slice::from_ref(&url));
     let limits = Limits { total: Some(FETCH_TIMEOUT), ..Limits::default() };
     let response = client.send(Request { limits, ..Request::get(url) }).await;

@@ -3,6 +3,7 @@
 //! Source: statsd, "Metric types"; Datadog, "Datagram format".
 
 use super::{Families, Json, names};
+use net::secret::UrlText;
 use rutter_http::exposition::{Exposition, INTERVAL, SampleValues};
 use std::error::Error;
 use tokio::net::{UdpSocket, UnixDatagram};
@@ -42,7 +43,7 @@ async fn push_to(metrics: &Exposition, address: Option<&str>, host: String, tags
             .unwrap_or_else(|late| Err(late.into()));
         let had_failed = std::mem::replace(&mut has_failed, sent.is_err());
         if !had_failed && let Err(error) = sent {
-            tracing::warn!(address, %error, "metrics not sent; check the block telemetry");
+            tracing::warn!(address = %UrlText(address), %error, "metrics not sent; check the block telemetry");
         }
         sleep(INTERVAL).await;
     }

@@ -23,6 +23,7 @@ use aws_types::service_config::ServiceConfigKey;
 use bytes::Bytes;
 use gocompat::xml::Element;
 use http_body_util::{BodyExt, Limited};
+use net::secret::Echoes;
 use serde_json::Value;
 use std::time::SystemTime;
 use url::form_urlencoded::Serializer;
@@ -125,7 +126,7 @@ impl Call {
     }
 
     /// The error that a response reports.
-    fn error(&self, Response { status, headers, body }: &Response) -> AwsError {
+    fn error(&self, Response { status, headers, body }: &Response, echoes: &Echoes) -> AwsError {
         let (code, message) = match self.api.protocol {
             Protocol::Json(..) => {
                 let error: Value = serde_json::from_slice(body).unwrap_or_default();
@@ -141,7 +142,7 @@ impl Call {
                 (text("Code"), text("Message"))
             }
         };
-        AwsError::new(self.name, FailureKind::Service(*status, code), message)
+        AwsError::new(self.name, FailureKind::Service(*status, code), echoes.hide_in(message))
     }
 }
 
@@ -203,6 +204,10 @@ impl Aws {
     async fn attempt(&self, call: &Call, time: SystemTime) -> Result<Bytes, AwsError> {
         let credentials = self.credentials_for(call).await?;
 
+        // When AWS rejects a signature, it quotes the signed headers, including the session token.
+        let token = credentials.as_ref().and_then(Credentials::session_token);
+        let echoes = Echoes::of_token(token.unwrap_or_default());
+
         let exchange =
             async { self.exchange(call.request(&self.region, credentials, time)?).await };
         let response = match tokio::time::timeout(ATTEMPT_LIMIT, exchange).await {
@@ -215,7 +220,7 @@ impl Aws {
 
         match response.status {
             200..300 => Ok(response.body),
-            _ => Err(self.noticed(call.error(&response))),
+            _ => Err(self.noticed(call.error(&response, &echoes))),
         }
     }
 

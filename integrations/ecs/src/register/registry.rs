@@ -7,6 +7,7 @@ use client::flags::variable;
 use client::output::items;
 use http::{HeaderName, HeaderValue};
 use net::client::{Client, Limits, Request};
+use net::secret::UrlText;
 use net::tls::Trust;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -106,7 +107,7 @@ impl Registry {
         }
         let text = format!(
             "{} has no service {given}; create it, or correct -service (NAME.NAMESPACE)",
-            self.url()
+            UrlText(self.url().as_str())
         );
         Err(RegistryError { is_temporary: false, ..RegistryError::temporary(text) })
     }
@@ -191,7 +192,7 @@ impl Registry {
             code: code.to_owned(),
             text: format!(
                 "{operation} at {}: {}: {message}",
-                self.url(),
+                UrlText(self.url().as_str()),
                 if code.is_empty() { status.as_str() } else { code }
             ),
             is_temporary: status.is_server_error()
@@ -216,9 +217,13 @@ impl Registry {
         let params =
             params.region(region).name("servicediscovery").time(SystemTime::now()).build().ok()?;
         let body = SignableBody::Bytes(&request.body);
-        let signable =
-            SignableRequest::new("POST", request.url.as_str(), headers.iter().copied(), body)
-                .ok()?;
+        let signable = SignableRequest::new(
+            "POST",
+            request.url.expose().as_str(),
+            headers.iter().copied(),
+            body,
+        )
+        .ok()?;
         let (added, _) = sign(signable, &params.into()).ok()?.into_parts().0.into_parts();
         Some(added.iter().map(|header| (header.name(), header.value().to_owned())).collect())
     }

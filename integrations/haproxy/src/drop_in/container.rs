@@ -4,8 +4,8 @@ use super::marathon_lb::CERTIFICATE;
 use super::values::OwnFlags;
 use crate::standalone::{find_program, replace_file};
 use client::flags::variable;
-use http::HeaderValue;
 use net::client::{Client, Request};
+use net::secret::{SecretUrl, UrlText, header_value};
 use net::tls::Trust;
 use serde_json::Value;
 use std::os::unix::fs::FileTypeExt;
@@ -168,11 +168,12 @@ pub async fn credentials() -> Result<Option<String>, String> {
 
 /// The image accepts any certificate of Vault.
 async fn from_vault(url: &str, token: &str) -> Result<String, String> {
-    let url = Url::parse(url).map_err(|error| format!("{url}: {error}"))?;
-    let mut request = Request::get(url.clone());
-    let token = HeaderValue::try_from(token).map_err(|_| "VAULT_TOKEN is no token")?;
+    let url = Url::parse(url).map_err(|error| format!("{}: {error}", UrlText(url)))?;
+    let url = SecretUrl::from(url);
+    let mut request = Request::new(http::Method::GET, url.clone());
+    let token = header_value(token).map_err(|_| "VAULT_TOKEN is no token")?;
     request.headers.insert("x-vault-token", token);
-    let client = Client::new(std::slice::from_ref(&url), Trust::Anybody);
+    let client = Client::new(std::slice::from_ref(url.expose()), Trust::Anybody);
     let mut response = client.send(request).await.map_err(|error| error.to_string())?;
     if !response.status.is_success() {
         return Err(format!("{url}: {}", response.status));

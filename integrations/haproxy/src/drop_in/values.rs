@@ -3,6 +3,7 @@
 use crate::standalone::Retries;
 use clap::Args;
 use mesos::MarathonClient;
+use net::secret::UrlText;
 use sources::Account;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -52,8 +53,7 @@ pub fn server(text: &str) -> Result<Url, String> {
     let whole = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
     let url = Url::parse(&whole).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     url.filter(|url| url.query().is_none() && url.fragment().is_none()).ok_or_else(|| {
-        // It may have a password.
-        let shown = text.rsplit('@').next().unwrap_or_default();
+        let shown = UrlText(text);
         format!("{shown:?} is no address of Marathon; write it like http://HOST:8080")
     })
 }

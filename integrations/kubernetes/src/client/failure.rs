@@ -1,7 +1,7 @@
 //! Turns the errors of a client into text without secrets.
 
 use http::StatusCode;
-use kube::client::RustlsTlsError;
+use kube::client::{AuthError, RustlsTlsError};
 use std::error::Error;
 use std::time::Duration;
 
@@ -63,6 +63,11 @@ impl ApiError {
                 return own.clone();
             }
 
+            if let Some(replacement) = in_place_of_secrets(cause) {
+                // The text so far is dropped too, because each error quotes its cause.
+                return ApiError::new(replacement);
+            }
+
             let line = cause.to_string().lines().next().unwrap_or_default().to_owned();
             if !text.contains(&line) {
                 text = if text.is_empty() { line } else { format!("{text}: {line}") };
@@ -82,6 +87,28 @@ fn cause_of<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e (dyn Error + 'st
     match error.downcast_ref::<std::io::Error>() {
         Some(wrapper) => Some(wrapper.get_ref()?),
         None => error.source(),
+    }
+}
+
+/// Our own text for the library's errors that quote a proxy's password, or a command with the token that it printed.
+fn in_place_of_secrets(error: &(dyn Error + 'static)) -> Option<String> {
+    use kube::Error::{ProxyProtocolDisabled, ProxyProtocolUnsupported};
+
+    if let Some(AuthError::AuthExecRun { out, .. }) = error.downcast_ref() {
+        let errors = String::from_utf8_lossy(&out.stderr);
+        return Some(format!(
+            "the command of the auth-provider: {}: {}",
+            out.status,
+            errors.trim()
+        ));
+    }
+
+    match error.downcast_ref()? {
+        ProxyProtocolUnsupported { proxy_url } | ProxyProtocolDisabled { proxy_url, .. } => {
+            let scheme = proxy_url.scheme_str().unwrap_or_default();
+            Some(format!("the configured proxy uses the unsupported protocol {scheme:?}"))
+        }
+        _ => None,
     }
 }
 

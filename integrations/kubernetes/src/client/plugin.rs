@@ -8,6 +8,7 @@
 use super::ApiError;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use kube::config::{AuthInfo, ExecConfig};
+use os::SecretCommand;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -60,7 +61,8 @@ impl PluginRun {
             return last;
         }
 
-        debug!(command = plugin.command, "plug-in for credentials runs");
+        let command = SecretCommand::new(plugin.command.as_deref().unwrap_or_default());
+        debug!(%command, "plug-in for credentials runs");
         let result = timeout(RUN_LIMIT, run(plugin))
             .await
             .unwrap_or_else(|_| Err(ApiError::late(RUN_LIMIT)));
@@ -149,6 +151,7 @@ pub async fn standard_output(
     install_hint: Option<&str>,
 ) -> Result<Vec<u8>, ApiError> {
     let running = os::child::Unguarded::start(&mut command).map_err(|error| {
+        let program = SecretCommand::new(program);
         let hint = install_hint.unwrap_or("install it where rutter runs");
         ApiError::new(format!("{program} cannot be started: {error}; {hint}"))
     })?;

@@ -164,7 +164,7 @@ impl<'c> Namespace<'c> {
         };
 
         debug!(
-            cause = obstacle.diagnostic(&name).detail,
+            detail = obstacle.diagnostic(&name).detail,
             "Kubernetes sink cannot complete a Service"
         );
         if let Obstacle::NotWritten(failure) = &obstacle {

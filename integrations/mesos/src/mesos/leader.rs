@@ -219,7 +219,7 @@ impl Leader {
         request.headers.insert(CONTENT_TYPE, json.clone());
         request.headers.insert(ACCEPT, json);
         request.limits = Limits { silence: SILENCE, total: None, ..Limits::default() };
-        let url = request.url.to_string();
+        let url = request.url.clone();
         let limit = resync.min(SILENCE);
         let late = |_| ClientError::Failed { url, why: format!("no response within {limit:?}") };
         match timeout(limit, self.upstream.send_to(request)).await.map_err(late)? {
@@ -307,7 +307,7 @@ async fn receive(
         reader.push(&part).map_err(unreadable)?;
     }
     let snapshot = reader.state().map_err(unreadable)?;
-    Ok((base(response.url), snapshot))
+    Ok((base(response.url.expose().clone()), snapshot))
 }
 
 /// The leader that a state names, if another master returned it; an error if there is no leader.

@@ -8,6 +8,8 @@ pub mod protocol;
 
 use super::members::HostPort;
 use model::Text;
+use model::acl::Secret;
+use net::secret::UrlText;
 use protocol::{Body, CHANGED, Operation, ProtocolError};
 use rutter_core::Diagnostic;
 use std::collections::BTreeMap;
@@ -38,7 +40,7 @@ pub struct Directory {
     servers: Vec<HostPort>,
     path: String,
     /// `user:password`.
-    login: Option<String>,
+    login: Option<Secret>,
 }
 
 /// What ZooKeeper says about the masters.
@@ -67,15 +69,14 @@ impl Directory {
     /// Parses `zk://user:password@host1:2181,host2:2181/path`; the error says what is wrong.
     pub(super) fn parse(text: &str) -> Result<Directory, String> {
         const PORT: u16 = 2181;
-        // The password is not shown.
-        let shown = text.rsplit_once('@').map_or(text.to_owned(), |(_, rest)| format!("…@{rest}"));
+        let shown = UrlText(text);
         let wrong =
             || format!("{shown:?} is not written like \"zk://10.0.0.1:2181,10.0.0.2:2181/mesos\"");
         let (servers, path) =
             text.strip_prefix("zk://").and_then(|rest| rest.split_once('/')).ok_or_else(wrong)?;
         let (login, servers) = servers
             .rsplit_once('@')
-            .map_or((None, servers), |(login, rest)| (Some(login.to_owned()), rest));
+            .map_or((None, servers), |(login, rest)| (Some(Secret(login.into())), rest));
         let server = |server: &str| {
             let (host, port) = match server.rsplit_once(':') {
                 Some((host, port)) if !host.ends_with(':') => (host, port.parse().ok()?),
@@ -110,7 +111,7 @@ impl Directory {
     ) -> Result<Infallible, SessionError> {
         let mut session = Session::open(server).await?;
         if let Some(login) = &self.login {
-            session.stream.write_all(&protocol::login(login)).await?;
+            session.stream.write_all(&protocol::login(&login.0)).await?;
         }
         loop {
             let children = match session.read(Operation::Children, &self.path).await {

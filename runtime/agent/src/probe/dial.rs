@@ -4,6 +4,7 @@
 //! Errors are texts in the format of Go's dialer, because operators search for them.
 
 use net::dial;
+use net::secret::UrlText;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
@@ -38,8 +39,12 @@ pub async fn tcp_within(
 pub async fn addresses(network: &str, target: &str) -> Result<Vec<SocketAddr>, String> {
     let lacks_brackets = !target.starts_with('[') && target.matches(':').count() > 1;
     let why = if lacks_brackets { "too many colons" } else { "missing port" };
+
+    // Users paste connection strings such as `postgres://user:password@host`. No part of one may reach a resolver or
+    // the errors below.
     let (host, port) = split(target)
-        .ok_or_else(|| format!("dial {network}: address {target}: {why} in address"))?;
+        .filter(|_| !target.contains(['@', '?', ';']))
+        .ok_or_else(|| format!("dial {network}: address {}: {why} in address", UrlText(target)))?;
     let port: u16 = port
         .parse()
         .map_err(|_| format!("dial {network}: lookup {network}/{port}: unknown port"))?;

@@ -8,6 +8,7 @@ use super::{Limits, Observation, Probe};
 use model::{CheckDefinition, Status};
 use net::client::{self, Response};
 use net::docker::{Daemon, DockerError};
+use os::SecretCommand;
 use rutter_core::BoxFuture;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -31,7 +32,7 @@ fn run(definition: Arc<CheckDefinition>, limits: Limits) -> BoxFuture<'static, O
         let mut output = Tail::new(limits.output);
         let ended =
             timeout(limits.timeout, execute(&definition, limits.timeout, &mut output)).await;
-        let output = output.captured();
+        let output = without_command_line(output.captured(), &definition);
         match ended {
             Ok(Ok(0)) => Observation { status: Status::Passing, output },
             Ok(Ok(1)) => Observation { status: Status::Warning, output },
@@ -40,6 +41,16 @@ fn run(definition: Arc<CheckDefinition>, limits: Limits) -> BoxFuture<'static, O
             Err(_) => Observation::critical(timed_out(limits.timeout, &output)),
         }
     })
+}
+
+/// Docker quotes a program that it cannot find, which happens whenever a whole command line is given as the program.
+fn without_command_line(output: String, definition: &CheckDefinition) -> String {
+    match definition.script_args.first() {
+        Some(line) if line.contains(' ') => {
+            output.replace(line.as_str(), &SecretCommand::new(line.as_str()).to_string())
+        }
+        _ => output,
+    }
 }
 
 /// Runs the program and returns its exit code.

@@ -4,6 +4,7 @@ use super::tls::{self, Alpn};
 use super::{Limits, Observation, Probe, dial};
 use h2::Ping;
 use model::{CheckDefinition, Status};
+use net::secret::UrlText;
 use rutter_core::BoxFuture;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -34,7 +35,7 @@ fn failed<T>(why: impl std::fmt::Display) -> Result<T, String> {
 
 async fn connect_and_ping(definition: &CheckDefinition, deadline: Instant) -> Result<(), String> {
     let target = definition.h2ping.as_str();
-    let not_dialed = |why| format!("Failed to dial to {target}: {why}");
+    let not_dialed = |why| format!("Failed to dial to {}: {why}", UrlText(target));
     let stream = dial::tcp(target, deadline).await.map_err(not_dialed)?;
     if !definition.h2ping_use_tls {
         return ping(stream).await;

@@ -18,8 +18,9 @@ use http::StatusCode;
 use http_body_util::BodyExt;
 use model::{CheckDefinition, Status};
 use net::redirect::MAX_REDIRECTS;
+use net::secret::{Echoes, UrlText};
 use reconcile::doctor::outputs::RESPONSE_PREFIX;
-use request::{Request, operation, redacted};
+use request::{Request, operation, quoted_url};
 use rutter_core::BoxFuture;
 use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
@@ -32,14 +33,20 @@ pub const PROBE: Probe = Probe { name: "http", matches: |check| !check.http.is_e
 
 fn run(definition: Arc<CheckDefinition>, limits: Limits) -> BoxFuture<'static, Observation> {
     Box::pin(async move {
+        let request = match Request::first(&definition, method(&definition)) {
+            Ok(request) => request,
+            Err(why) => return Observation::critical(why),
+        };
+        let echoes = Echoes::of(&request.url.clone().into(), &request.headers);
+
         let deadline = Instant::now() + limits.timeout;
-        match timeout_at(deadline, follow(&definition, &limits, deadline)).await {
-            Ok(Ok(response)) => observe(&definition, response, &limits, deadline).await,
+        match timeout_at(deadline, follow(&definition, request, &limits, deadline)).await {
+            Ok(Ok(response)) => observe(&definition, response, &echoes, &limits, deadline).await,
             Ok(Err(why)) => Observation::critical(why),
             Err(_) => Observation::critical(format!(
                 "{} {}: context deadline exceeded (Client.Timeout exceeded while awaiting headers)",
                 operation(method(&definition)),
-                gocompat::quote(&definition.http)
+                quoted_url(&definition.http)
             )),
         }
     })
@@ -52,28 +59,27 @@ fn method(definition: &CheckDefinition) -> &str {
 /// Sends the request and follows redirects. The error is the output of the check.
 async fn follow(
     definition: &CheckDefinition,
+    mut request: Request,
     limits: &Limits,
     deadline: Instant,
 ) -> Result<Response, String> {
     let operation = operation(method(definition));
-    let mut request = Request::first(definition, method(definition))?;
     let mut requests = 0;
     loop {
-        let response =
-            exchange::send(definition, &request, limits, deadline).await.map_err(|why| {
-                format!("{operation} {}: {why}", gocompat::quote(&redacted(&request.url)))
-            })?;
+        let response = exchange::send(definition, &request, limits, deadline)
+            .await
+            .map_err(|why| format!("{operation} {}: {why}", quoted_url(request.url.as_str())))?;
         requests += 1;
         let Some(location) = request.redirect_location(&response.head, definition) else {
             return Ok(response);
         };
         if requests >= MAX_REDIRECTS {
-            let to = gocompat::quote(&location);
+            let to = quoted_url(&location);
             return Err(format!("{operation} {to}: stopped after {MAX_REDIRECTS} redirects"));
         }
         request = request
             .next(response.head.status, &location)
-            .map_err(|why| format!("{operation} {}: {why}", gocompat::quote(&location)))?;
+            .map_err(|why| format!("{operation} {}: {why}", quoted_url(&location)))?;
     }
 }
 
@@ -82,6 +88,7 @@ async fn follow(
 async fn observe(
     definition: &CheckDefinition,
     mut response: Response,
+    echoes: &Echoes,
     limits: &Limits,
     deadline: Instant,
 ) -> Observation {
@@ -103,9 +110,9 @@ async fn observe(
     let output = format!(
         "{RESPONSE_PREFIX}{} {}: {} Output: {}",
         method(definition),
-        definition.http,
+        UrlText(&definition.http),
         response.status_line(),
-        body.text()
+        echoes.hide_in(body.text())
     );
     Observation { status, output }
 }

@@ -7,6 +7,7 @@
 use super::tail::Tail;
 use super::{Limits, Observation, Probe};
 use model::{CheckDefinition, Status};
+use os::SecretCommand;
 use os::child::{Guarded, Message, OURSELVES};
 use rutter_core::BoxFuture;
 use std::io;
@@ -64,9 +65,11 @@ pub fn timed_out(limit: Duration, output: &str) -> String {
 /// Go's error text for a program that cannot be started.
 fn not_started(definition: &CheckDefinition, error: &io::Error) -> String {
     let program = definition.script_args.first().map_or("", |word| word.as_str());
+    let program = SecretCommand::new(program);
+
     let why = match error.kind() {
-        io::ErrorKind::NotFound if !program.contains('/') => {
-            let program = gocompat::quote(program);
+        io::ErrorKind::NotFound if !program.expose().contains('/') => {
+            let program = gocompat::quote(&program.to_string());
             return format!("exec: {program}: executable file not found in $PATH");
         }
         io::ErrorKind::NotFound => "no such file or directory".to_owned(),

@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use net::client::{Client, Request};
+use net::secret::SecretUrl;
 use rustls::SignatureScheme;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::PrivateKeyDer;
@@ -85,10 +86,11 @@ pub async fn log_in_as(client: &Client, json: &[u8], shown: &str) -> Result<Toke
     let body = LoginRequest { uid: &account.uid, token: statement };
     let body = serde_json::to_vec(&body).expect("texts can be written as JSON");
     let url = Url::parse(&account.login_endpoint)
+        .map(SecretUrl::from)
         .map_err(|error| format!("{shown}: login_endpoint: {error}"))?;
-    let mut request = Request::post(url.clone(), body);
+    let mut request = Request::post(url.expose().clone(), body);
     request.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    let sent = client.for_servers(std::slice::from_ref(&url)).send(request).await;
+    let sent = client.for_servers(std::slice::from_ref(url.expose())).send(request).await;
     let mut response = sent.map_err(|error| error.to_string())?;
     if !response.status.is_success() {
         return Err(format!("{url}: login rejected with {}", response.status));

@@ -82,10 +82,9 @@ impl Login {
                 of_token(dcos::log_in(client, credentials_file).await?)
             }
         };
-        let mut header = HeaderValue::try_from(text).map_err(|_| {
+        let header = net::secret::header_value(&text).map_err(|_| {
             "the credentials contain characters that are not allowed in a header".to_owned()
         })?;
-        header.set_sensitive(true);
         *self.lock() = Some(Credentials { header: header.clone(), until });
         Ok(Some(header))
     }

@@ -39,7 +39,7 @@ fn the_url_of_a_server_has_no_password_and_no_query() {
             Err("\"zk://10.0.0.1:2181\" is no URL; write it like \"http://HOST:PORT\""),
         ),
         ("http://u:p@x", Err("a URL must not have a password; use user and password_file")),
-        ("http://x/?a", Err("\"http://x/?a\" must not have a query")),
+        ("http://x/?a", Err("\"http://x/?***\" must not have a query")),
     ] {
         let url = server(text)
             .map_err(|error| error.to_string())

@@ -161,7 +161,10 @@ fn a_directory_has_servers_and_a_path() {
         });
         assert_eq!(Directory::parse(text).ok(), expected, "{text}");
     }
-    assert_eq!(Directory::parse("zk://me:a@b@h1/mesos").unwrap().login.as_deref(), Some("me:a@b"));
+    assert_eq!(
+        Directory::parse("zk://me:a@b@h1/mesos").unwrap().login.unwrap().0.as_str(),
+        "me:a@b"
+    );
     let secret = Directory::parse("zk://me:secret@h1").unwrap_err();
     assert!(!secret.contains("secret"), "{secret}");
 }

@@ -7,22 +7,25 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::header::{
-    ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, COOKIE, HOST, HeaderMap, HeaderName,
-    HeaderValue, TRAILER, TRANSFER_ENCODING, USER_AGENT, WWW_AUTHENTICATE,
+    ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, HeaderMap,
+    HeaderName, HeaderValue, TRAILER, TRANSFER_ENCODING, USER_AGENT, WWW_AUTHENTICATE,
 };
 use http::{Method, StatusCode, response};
 use model::CheckDefinition;
 use net::redirect;
+use net::secret::{HIDDEN, UrlText, header_value};
 use reconcile::doctor::outputs::{NO_HOST, PARSE_ERROR_PREFIX, UNSUPPORTED_SCHEME};
 use url::Url;
 
 /// Headers that a definition cannot set.
 const RESERVED: [HeaderName; 4] = [HOST, CONTENT_LENGTH, TRANSFER_ENCODING, TRAILER];
+/// Headers whose values are no credentials, so the output may repeat them.
+const PUBLIC: [HeaderName; 3] = [ACCEPT, CONTENT_TYPE, USER_AGENT];
 /// Headers that are not sent to another host after a redirect.
 const SECRET: [HeaderName; 3] = [AUTHORIZATION, COOKIE, WWW_AUTHENTICATE];
 
-/// A request.
-#[derive(Debug, Clone)]
+/// A request. It has no `Debug`, because its URL and body may contain credentials.
+#[derive(Clone)]
 pub struct Request {
     /// The method.
     pub method: Method,
@@ -42,9 +45,8 @@ impl Request {
         let verb = Method::from_bytes(method.as_bytes())
             .map_err(|_| format!("net/http: invalid method {}", gocompat::quote(method)))?;
         let url = parse(&definition.http, operation(method))?;
-        let failed = |why: String| {
-            format!("{} {}: {why}", operation(method), gocompat::quote(&definition.http))
-        };
+        let failed =
+            |why: String| format!("{} {}: {why}", operation(method), quoted_url(&definition.http));
         let mut request = Request {
             method: verb,
             url,
@@ -54,10 +56,15 @@ impl Request {
         };
         for (name, values) in &definition.header {
             let key = HeaderName::from_bytes(name.as_bytes()).map_err(|_| {
-                failed(format!("net/http: invalid header field name {}", gocompat::quote(name)))
+                // A whole line such as `Authorization: Bearer …` is a common mistake.
+                let shown = match name.split_once(':') {
+                    Some((name, _)) => format!("{name}: {HIDDEN}"),
+                    None => name.to_string(),
+                };
+                failed(format!("net/http: invalid header field name {}", gocompat::quote(&shown)))
             })?;
             for value in values {
-                let value = HeaderValue::from_str(value).map_err(|_| {
+                let value = header_value(value).map_err(|_| {
                     failed(format!(
                         "net/http: invalid header field value for {}",
                         gocompat::quote(name)
@@ -70,7 +77,11 @@ impl Request {
         Ok(request)
     }
 
-    fn header(&mut self, name: &HeaderName, value: HeaderValue) {
+    fn header(&mut self, name: &HeaderName, mut value: HeaderValue) {
+        if PUBLIC.contains(name) {
+            value.set_sensitive(false);
+        }
+
         if name == HOST {
             if self.host.is_none() && !value.is_empty() {
                 self.host = Some(value);
@@ -95,7 +106,7 @@ impl Request {
             // The URL's parser escapes characters such as `=` itself.
             let pair = gocompat::url::unescape(&format!("{user}:{}", password.unwrap_or_default()));
             let basic = format!("Basic {}", STANDARD.encode(pair));
-            self.headers.extend(HeaderValue::from_str(&basic).map(|it| (AUTHORIZATION, it)));
+            self.headers.extend(header_value(&basic).map(|it| (AUTHORIZATION, it)));
         }
     }
 
@@ -114,7 +125,7 @@ impl Request {
     /// The next request after a redirect to `location`.
     pub fn next(mut self, status: StatusCode, location: &str) -> Result<Request, String> {
         let to = self.url.join(location).map_err(|error| {
-            format!("failed to parse Location header {}: {error}", gocompat::quote(location))
+            format!("failed to parse Location header {}: {error}", quoted_url(location))
         })?;
         require_http(&to)?;
         if !redirect::repeats_request(status) && self.method != Method::HEAD {
@@ -140,24 +151,20 @@ pub fn operation(method: &str) -> String {
     format!("{first}{}", rest.to_lowercase())
 }
 
-/// The URL for an error text, without the password.
-pub fn redacted(url: &Url) -> String {
-    let mut url = url.clone();
-    if url.password().is_some() && url.set_password(Some("***")).is_err() {
-        return String::new();
-    }
-    url.into()
+/// The URL as Go's error texts quote it, without its credentials.
+pub fn quoted_url(url: &str) -> String {
+    gocompat::quote(&UrlText(url).to_string())
 }
 
 fn parse(text: &str, operation: String) -> Result<Url, String> {
-    let failed = |why: &str| format!("{operation} {}: {why}", gocompat::quote(text));
+    let failed = |why: &str| format!("{operation} {}: {why}", quoted_url(text));
     let url = Url::parse(text).map_err(|error| match error {
         url::ParseError::RelativeUrlWithoutBase if text.starts_with(':') => {
-            format!("{PARSE_ERROR_PREFIX}{}: missing protocol scheme", gocompat::quote(text))
+            format!("{PARSE_ERROR_PREFIX}{}: missing protocol scheme", quoted_url(text))
         }
         url::ParseError::RelativeUrlWithoutBase => failed(&format!("{UNSUPPORTED_SCHEME} \"\"")),
         url::ParseError::EmptyHost => failed(&format!("http: {NO_HOST}")),
-        error => format!("{PARSE_ERROR_PREFIX}{}: {error}", gocompat::quote(text)),
+        error => format!("{PARSE_ERROR_PREFIX}{}: {error}", quoted_url(text)),
     })?;
     require_http(&url).map_err(|why| failed(&why))?;
     Ok(url)

@@ -2,14 +2,14 @@
 //!
 //! Source: Consul, "Consul Debug", for the flags and the names of the files.
 
-mod redaction;
+mod pseudonyms;
+mod selection;
 
 use clap::Args;
 use client::failure::Outcome;
 use client::flags::{ClientFlags, go_bool};
 use client::{Client, ClientError, Query, child, output};
 use flate2::write::GzEncoder;
-use redaction::Redaction;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
@@ -93,10 +93,11 @@ impl DebugFlags {
         output::print(&format!("==> Capturing for {:?}", self.duration));
         let mut files = Files::new();
         let mut errors = Vec::new();
-        let mut redaction = Redaction::new();
         for (_, file, endpoint) in ONCE.iter().filter(|(target, ..)| self.captures(target)) {
             match read(&client, endpoint).await {
-                Ok(value) => drop(files.insert(file, format!("{:#}\n", redaction.json(value)))),
+                Ok(value) => {
+                    drop(files.insert(file, format!("{:#}\n", selection::document(value))))
+                }
                 Err(error) => errors.push(format!("{file}: {error}")),
             }
         }
@@ -111,23 +112,22 @@ impl DebugFlags {
                         .map(|error| format!("log: {error}")),
                 )
             };
-            tokio::join!(log, self.follow_metrics(&client, &mut redaction, &mut metrics));
+            tokio::join!(log, self.follow_metrics(&client, &mut metrics));
         };
         tokio::select! {
             _ = tokio::time::timeout(self.duration, following) => {}
             _ = stop.next() => {}
         }
         files.extend(self.captures("metrics").then_some(("metrics.json", metrics)));
-        files.extend(
-            self.captures("logs")
-                .then(|| ("consul.log", redaction.text(&String::from_utf8_lossy(&log)))),
-        );
+        files.extend(self.captures("logs").then(|| ("consul.log", selection::log(&log))));
         errors.iter().for_each(|error| output::eprint(&format!("Not captured: {error}")));
         let index = json!({
             "Version": 2, "AgentVersion": agent["Config"]["Version"], "RutterVersion": env!("CARGO_PKG_VERSION"),
             "Interval": format!("{:?}", self.interval), "Duration": format!("{:?}", self.duration), "Errors": errors,
         });
-        files.insert("index.json", format!("{:#}\n", redaction.json(index)));
+        files.insert("index.json", format!("{index:#}\n"));
+        pseudonyms::replace_ids(files.values_mut());
+
         let written = if self.archive == Some(false) {
             write_directory(Path::new(name), &files)
         } else {
@@ -143,13 +143,11 @@ impl DebugFlags {
             || self.capture.iter().any(|it| it == target || it == "cluster" && target == "members")
     }
 
-    async fn follow_metrics(&self, client: &Client, redaction: &mut Redaction, lines: &mut String) {
+    async fn follow_metrics(&self, client: &Client, lines: &mut String) {
         while self.captures("metrics") && lines.len() < MAX_BYTES {
             let read = read(client, "/v1/agent/metrics").await;
-            *lines += &format!(
-                "{}\n",
-                redaction.json(read.unwrap_or_else(|error| json!({ "Error": error.to_string() })))
-            );
+            let metrics = read.unwrap_or_else(|error| json!({ "Error": error.to_string() }));
+            *lines += &format!("{metrics}\n");
             tokio::time::sleep(self.interval).await;
         }
     }
@@ -158,7 +156,7 @@ impl DebugFlags {
         if !self.captures("logs") {
             return Ok(());
         }
-        let query = Query::new().with("loglevel", "debug");
+        let query = Query::new().with("loglevel", "debug").with_flag("logjson", true);
         let mut response = client.get_stream("/v1/agent/monitor", &query).await?;
         while log.len() < MAX_BYTES
             && let Some(chunk) = response.next_without_timeout().await?

@@ -105,6 +105,7 @@ mod release;
 mod resolver;
 mod route53;
 mod runbooks;
+mod secrets;
 mod served;
 mod servers;
 mod service_alerts;

@@ -1,11 +1,11 @@
 //! The short commands, each a list of steps.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
 
-use crate::shell::{cargo, run, target_directory};
+use crate::shell::{cargo, output, run, target_directory};
 use crate::{dependencies, linters, suite, tidy};
 
 const CLIPPY: [&str; 3] = ["clippy", "--workspace", "--all-targets"];
@@ -18,12 +18,26 @@ pub fn check() -> Result<()> {
     dependencies::deny()?;
     linters::check(false)?;
     run(cargo(&CLIPPY).args(["--", "-D", "warnings"]))?;
-    // With `--examples` the dependencies have the features of the tests, as for clippy, and are not checked again.
-    ["--lib", "--bins"].into_iter().try_for_each(|targets| {
-        let mut doc = cargo(&["doc", "--workspace", "--examples", "--no-deps"]);
-        doc.arg("--document-private-items").arg(targets);
-        run(doc.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links"))
-    })
+    rustdoc("--lib")?;
+    rustdoc("--bins")
+}
+
+/// Checks the doc comments of these targets. It reuses what clippy has compiled, and so should run after it.
+fn rustdoc(targets: &str) -> Result<()> {
+    // With `--examples` the dependencies have the features of the tests, as for clippy.
+    let mut doc = cargo(&["doc", "--workspace", "--examples", "--no-deps"]);
+    doc.arg("--document-private-items").arg(targets);
+    doc.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links");
+
+    // `cargo clippy -- -D warnings` sets these two variables. Without them, cargo would check all our crates again.
+    let sysroot = output(Command::new("rustc").arg("--print=sysroot"))?;
+    let driver = Path::new(sysroot.trim()).join("bin/clippy-driver");
+    if driver.is_file() {
+        doc.env("RUSTC_WORKSPACE_WRAPPER", driver);
+        doc.env("CLIPPY_ARGS", "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__");
+    }
+
+    run(&mut doc)
 }
 
 /// Fixes what programs can fix; tidy's diagnostics have to be fixed by hand.

@@ -72,7 +72,7 @@ fn copy_the_sources(root: &Path) -> Result<()> {
 /// Writes the OpenAPI document and its chapters among the copied sources, and lists them in the guide and the summary.
 fn add_http_reference(sources: &Path) -> Result<()> {
     let manual = sources.join(MANUAL);
-    let json = shell::output(&mut shell::cargo(&["run", "--quiet", "--package=rutter-openapi"]))?;
+    let json = openapi_document()?;
     let document = serde_json::from_str(&json).context("parse the OpenAPI document")?;
     std::fs::write(manual.join("openapi.json"), json).context("write openapi.json")?;
 
@@ -88,6 +88,14 @@ fn add_http_reference(sources: &Path) -> Result<()> {
 
     replace_in_file(&sources.join("SUMMARY.md"), &guide_entry, &entries)?;
     replace_in_file(&manual.join(HTTP_GUIDE), REFERENCE_MARKER, &links)
+}
+
+fn openapi_document() -> Result<String> {
+    // With the whole workspace selected, the libraries are those that `make dev` has built.
+    let mut build = shell::cargo(&["build", "--quiet", "--workspace", "--no-default-features"]);
+    run(build.arg("--bin=print-openapi"))?;
+
+    shell::output(&mut Command::new(shell::target_directory()?.join("debug/print-openapi")))
 }
 
 fn replace_in_file(path: &Path, old: &str, new: &str) -> Result<()> {

@@ -12,7 +12,7 @@ use crate::tools::NEXTEST;
 
 /// The programs that the tests call, each with its Debian package. Docker is only unpacked, among the clients.
 const PROGRAMS: &str = "
-    dig=bind9-dnsutils curl=curl openssl=openssl wrk=wrk chromium=chromium
+    dig=bind9-dnsutils curl=curl openssl=openssl wrk=wrk chromium-headless-shell=chromium-headless-shell
     python3=python3 /usr/bin/python3=python3 pip3=python3-pip node=nodejs npm=npm go=golang-go c++=g++
     javac=default-jdk-headless mvn=maven dh=debhelper strip=binutils
     ip=iproute2 nft=nftables setcap=libcap2-bin sysctl=procps

@@ -14,12 +14,15 @@ use serde_json::{Value, json};
 
 const ROOT: &str = "root-token";
 
+/// Chromium without its user interface, which takes half the CPU time of the whole browser.
+const CHROMIUM: &str = "chromium-headless-shell";
+
 /// A browser starts a dozen processes, so only one runs at a time.
 static BROWSER: Mutex<()> = Mutex::new(());
 
 /// Runs a chapter, and stops and starts the server when it requests that.
 fn browse(chapter: &str, launch: Launch, prepare: impl Fn(&Server) -> Result<()>) -> Result<()> {
-    require(&["node", "chromium"]);
+    require(&["node", CHROMIUM]);
     let packages = installed("browser");
     let _only = lock(&BROWSER);
     let first = ready(&launch)?;
@@ -30,7 +33,7 @@ fn browse(chapter: &str, launch: Launch, prepare: impl Fn(&Server) -> Result<()>
     node.arg(workspace().join("testing/clients/browser/page.js"));
     node.args([chapter, &first.http.to_string()]).args(std::env::var_os("RUTTER_PICTURES"));
     node.env("NODE_PATH", packages.join("node_modules")).env("ROOT_TOKEN", ROOT);
-    node.env("CHROMIUM", find("chromium").context("no chromium")?);
+    node.env("CHROMIUM", find(CHROMIUM).context("no chromium")?);
     node.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(std::fs::File::create(&errors)?);
     let mut node = node.spawn()?;
     let mut input = node.stdin.take().context("no input")?;

@@ -1,4 +1,4 @@
-//! What the tests of several crates share: other programs, ports, DNS messages, and an HTTP server.
+//! What the tests of several crates share: other programs, ports, seeds, DNS messages, and an HTTP server.
 //!
 //! A test may share its process with others (`cargo test`) or have its own (nextest), so nothing here relies on either.
 
@@ -42,6 +42,16 @@ pub fn find(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let dirs = std::env::split_paths(&path).chain(["/usr/sbin".into(), "/sbin".into()]);
     dirs.map(|dir| dir.join(program)).find(|path| path.is_file())
+}
+
+/// Whether this machine has the address `::1`. Many containers lack it, and the quick tier must pass there too.
+pub fn has_ipv6() -> bool {
+    UdpSocket::bind("[::1]:0").is_ok()
+}
+
+/// The loopback address of IPv4, and that of IPv6 if this machine has it.
+pub fn loopbacks() -> &'static [&'static str] {
+    if has_ipv6() { &["127.0.0.1", "::1"] } else { &["127.0.0.1"] }
 }
 
 /// A free port of loopback that no other test gets until this process ends, also while nothing listens on it.

@@ -43,8 +43,8 @@ mod tests {
 
     #[test]
     fn a_listener_is_listed_with_its_socket() {
-        for host in ["127.0.0.1:0", "[::1]:0"] {
-            let listener = TcpListener::bind(host).unwrap();
+        for &host in testkit::loopbacks() {
+            let listener = TcpListener::bind((host, 0)).unwrap();
             let link = std::fs::read_link(format!("/proc/self/fd/{}", listener.as_raw_fd()));
             let address = listener.local_addr().unwrap();
             let found = listening();

@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn a_port_is_unusable_while_another_process_has_it() {
-        for host in ["127.0.0.1", "::1", "0.0.0.0"] {
+        for &host in testkit::loopbacks().iter().chain(&["0.0.0.0"]) {
             let listener = TcpListener::bind((host, testkit::reserve_port())).unwrap();
             let address = listener.local_addr().unwrap();
             let addresses = BTreeSet::from([address]);

@@ -70,7 +70,12 @@ async fn three_nodes_find_each_other_and_see_one_leave_and_one_fail() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: IPv6"]
 async fn the_same_with_ipv6() {
+    if !testkit::has_ipv6() {
+        testkit::skip("this machine lacks the address ::1");
+    }
+
     leave_and_fail("::1").await;
 }
 

@@ -166,8 +166,10 @@ fn no_sample_leaves_the_catalog_empty() -> Result<()> {
 
 #[test]
 fn it_runs_without_a_reader_of_its_output() -> Result<()> {
-    for unread in ["exec \"$0\" \"$@\" > /dev/full", "exec \"$0\" \"$@\" > >(true)"] {
-        let shell = ["bash", "-c", unread].map(str::to_owned);
+    const CLOSED_PIPE: &str = r#"mkfifo pipe; true < pipe & exec "$0" "$@" > pipe"#;
+
+    for unread in ["exec \"$0\" \"$@\" > /dev/full", CLOSED_PIPE] {
+        let shell = ["sh", "-c", unread].map(str::to_owned);
         let mut process = Launch::dev().under(&shell).spawn()?;
         until("the log line of the start", SOON, || {
             let output = process.output();

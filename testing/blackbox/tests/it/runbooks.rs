@@ -5,7 +5,6 @@ use blackbox::cluster::eventually;
 use blackbox::commands::dev_agent;
 use blackbox::expect::contains;
 use blackbox::server::Launch;
-use blackbox::tools::run;
 use nix::sys::signal::Signal;
 use serde_json::json;
 use std::net::UdpSocket;
@@ -112,7 +111,10 @@ fn a_debug_archive_has_the_log_and_no_secret() -> Result<()> {
         ensure!(capture.ended()?.is_some());
         Ok(())
     })?;
-    let all = run(&["tar", "-xzOf", &path])?;
+
+    // A tar archive holds its files unchanged, so it is enough to decompress it.
+    let archive = flate2::read::GzDecoder::new(std::fs::File::open(&path)?);
+    let all = std::io::read_to_string(archive)?;
     contains(&all, &["DebugConfig", "consul.raft.commitTime", "/v1/kv/word"])?;
     ensure!(!all.contains("s3cret"), "{all}");
     contains(&launch.run()?.1, &["already exists"])

@@ -15,9 +15,9 @@ fn check(script: &str, left: &[(&str, &str)]) -> Result<()> {
     let mut outcomes = Vec::new();
     for seed in 0..12 {
         let mut disk = Disk::new()?;
-        let mut bash = Command::new("bash");
-        bash.args(["-c", script]).current_dir(disk.path()).envs(disk.env()?);
-        tools::printed(bash)?;
+        let mut shell = Command::new("sh");
+        shell.args(["-c", script]).current_dir(disk.path()).envs(disk.env()?);
+        tools::printed(shell)?;
         disk.lose_power(seed)?;
         let mut found = BTreeMap::new();
         for (path, _, _) in files(&disk.path())? {

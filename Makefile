@@ -4,7 +4,7 @@
 # The directories of cargo from rustup and of Go from go.dev, which are not in `PATH` directly after the installation.
 export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/local/go/bin
 
-.PHONY: dev program test test-full check fix docs fuzz fuzzer budgets growth bench soak dist package release release-amd64 release-arm64 image ci scheduled cargo xtask tools
+.PHONY: dev program test test-full test-scheduled check fix docs fuzz fuzzer budgets growth bench soak dist package release release-amd64 release-arm64 image ci scheduled cargo xtask tools
 
 TARGET = $(shell PATH="$(PATH)" cargo metadata --format-version=1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
 XTASK = "$(TARGET)/debug/xtask"
@@ -16,13 +16,17 @@ dev: program
 program: cargo
 	@cargo build-as-tested --no-default-features $(if $(SHARE_FULL_BUILD),--config=.config/full-tier.toml)
 
-# `make test CRATE=dns` runs the tests of one crate.
+# `make test CRATE=dns` runs the tests of one crate, and builds that crate incrementally.
 test: xtask
 	@$(XTASK) test $(CRATE)
 
 # The tests that `make test` leaves out. Lists what it will install, and prompts unless `CI` is set.
 test-full: xtask
 	@$(XTASK) test --full $(CRATE)
+
+# Both tiers with all variations, at full size and with new seeds. `SEED=N` repeats the run that printed this seed.
+test-scheduled: xtask
+	@$(XTASK) test --scheduled $(if $(SEED),--seed $(SEED)) $(CRATE)
 
 # `check` and `fix` install their linters: shellcheck as a Debian package, the others into `target`.
 check fix bench soak dist: xtask
@@ -82,8 +86,8 @@ ci:
 	@.ci/run
 
 # The checks that need builds of their own or take minutes, and that a workflow therefore runs once a day. Run them yourself after a change
-# to a hot path or a parser.
-scheduled: budgets growth fuzz
+# to a hot path, a parser or the replication.
+scheduled: budgets growth fuzz test-scheduled
 
 # Selecting the workspace lets this program share its libraries with `make dev`. `cargo xtask` selects only its own package,
 # and therefore builds these libraries again with fewer features.

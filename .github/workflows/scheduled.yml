@@ -1,4 +1,4 @@
-# The checks of `make scheduled`, which need builds of their own.
+# The checks of `make scheduled`, which need builds of their own or take too long for each change.
 name: scheduled
 
 on:
@@ -28,3 +28,17 @@ jobs:
         with:
           name: findings
           path: target/fuzz
+
+  # Both tiers with all variations and new seeds, in the same container as the job `full` of test.yml.
+  tests:
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1-bookworm
+      options: --privileged
+    env:
+      REQUIRE_ALL: "0"
+    steps:
+      - uses: actions/checkout@v5
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/prepare
+      - run: make test-scheduled

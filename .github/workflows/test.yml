@@ -49,3 +49,9 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: ./.github/actions/prepare
       - run: make test-full
+      - name: Keep the times of the tests
+        if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: times
+          path: target/nextest/full/times.tsv

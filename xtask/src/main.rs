@@ -22,6 +22,7 @@ mod shell;
 mod soak;
 mod suite;
 mod tidy;
+mod tiers;
 mod tools;
 
 use std::process::ExitCode;

@@ -1,41 +1,37 @@
 //! Builds and runs one tier of the tests. The last line is `N passed, N failed, N skipped`.
 //!
 //! The tests of the full tier are those with `#[ignore = "full tier: …"]`, so no test is in both. They are run by
-//! cargo-nextest where it is installed, and otherwise by `cargo test`. Decision 0036.
+//! cargo-nextest where it is installed, and otherwise by `cargo test`. The scheduled run has both tiers, with more seeds and
+//! with the variations that the full tier leaves out. Decision 0036.
 
 mod failures;
+mod incremental;
 mod libtest;
 mod nextest;
 mod results;
 
+use std::hash::{BuildHasher, RandomState};
 use std::process::Command;
 
 use anyhow::Result;
 
-use crate::full_tier;
+use crate::metadata::Metadata;
 use crate::shell::{self, cargo};
 use crate::tools::NEXTEST;
+use crate::{full_tier, tiers};
 use results::Results;
 
 /// The crates whose tests run the built program.
 const BLACK_BOXES: [&str; 3] = ["bad-days", "blackbox", "xds-client"];
-
-/// The crates of the quick tier, built as `make dev` builds them.
-const QUICK: &[&str] = &[
-    "--workspace",
-    "--exclude=bad-days",
-    "--exclude=bench",
-    "--exclude=budgets",
-    "--exclude=fuzz",
-    "--exclude=judges",
-    "--exclude=xds-client",
-];
 
 /// Makes cargo optimise the crates in which the full tier spends its time.
 pub const OPTIMISED: &str = "--config=.config/full-tier.toml";
 
 /// With this variable the quick tier optimises the same crates. That pays if the full tier runs afterwards.
 const SHARE_FULL_BUILD: &str = "SHARE_FULL_BUILD";
+
+/// Where `testkit::scheduled`, the black-box tests and proptest look for a seed.
+const SEED_VARIABLES: [&str; 3] = ["RUTTER_SCHEDULED", "RUTTER_SEED", "PROPTEST_RNG_SEED"];
 
 /// Which tests are run.
 #[derive(clap::Args)]
@@ -46,8 +42,14 @@ pub struct Suite {
     /// Only the tests whose names contain one of these texts
     names: Vec<String>,
     /// The full tier instead of the quick one; prompts before it installs what that needs
-    #[arg(long)]
+    #[arg(long, default_value_if("scheduled", "true", "true"))]
     full: bool,
+    /// Both tiers with all variations, at full size and with new seeds
+    #[arg(long)]
+    scheduled: bool,
+    /// Repeat the scheduled run that printed this seed
+    #[arg(long, requires = "scheduled")]
+    seed: Option<u32>,
 }
 
 impl Suite {
@@ -56,7 +58,18 @@ impl Suite {
         if self.full {
             full_tier::install()?;
         }
-        let results = self.results(variables).unwrap_or_else(|error| Results::of_error(&error));
+
+        let seed = self.seed.unwrap_or_else(new_seed).to_string();
+        let mut variables = variables.to_vec();
+        if self.scheduled {
+            println!("The seed of this run is {seed}.");
+            variables.extend(SEED_VARIABLES.map(|name| (name, seed.as_str())));
+        }
+
+        let results = self.results(&variables).unwrap_or_else(|error| Results::of_error(&error));
+        if self.scheduled {
+            println!("To repeat this run: cargo xtask test --scheduled --seed {seed}");
+        }
         println!("{results}");
         // The total must stay the last line, so nothing else is printed after a failure.
         if !results.are_good(shell::requires_all()) {
@@ -66,22 +79,21 @@ impl Suite {
     }
 
     fn results(&self, variables: &[(&str, &str)]) -> Result<Results> {
-        self.build()?;
+        let selection = self.selection()?;
+        self.build(&selection)?;
+
         let target = shell::target_directory()?;
         let prepare = |runner: &mut Command| {
-            runner
-                .args(self.selection())
-                .arg("--")
-                .args(self.full.then_some("--ignored"))
-                .args(&self.names);
+            runner.args(&selection).arg("--").args(self.filters());
             runner.env("RUTTER_BIN", target.join("debug/rutter")).envs(variables.iter().copied());
             match self.full {
                 true => runner.env("RUTTER_CLIENTS", target.join(full_tier::CLIENTS)),
                 false => runner.env("RUTTER_QUICK_TIER", "1"),
             };
         };
-        // Most of the long tests wait for other processes.
-        let threads = std::thread::available_parallelism().map_or(1, usize::from) * 3;
+        // Most of the long tests wait for other processes. At full size they compute more, and would starve each other.
+        let per_processor = if self.scheduled { 2 } else { 3 };
+        let threads = std::thread::available_parallelism().map_or(1, usize::from) * per_processor;
         match NEXTEST.find()? {
             Some(program) => {
                 nextest::run(&program, if self.full { "full" } else { "default" }, threads, prepare)
@@ -91,9 +103,9 @@ impl Suite {
     }
 
     /// Builds the program that black-box tests run; if all tests are run, in one go with them.
-    fn build(&self) -> Result<()> {
+    fn build(&self, selection: &[String]) -> Result<()> {
         match self.krate.as_deref() {
-            None => shell::run(cargo(&["build", "--bin=rutter"]).args(self.selection())),
+            None => shell::run(cargo(&["build", "--bin=rutter"]).args(selection)),
             Some(krate) if BLACK_BOXES.contains(&krate) => {
                 shell::run(cargo(&["build-as-tested"]).args(self.variant()))
             }
@@ -102,14 +114,39 @@ impl Suite {
     }
 
     /// The arguments by which cargo builds these tests.
-    fn selection(&self) -> Vec<&str> {
-        let crates = match (&self.krate, self.full) {
+    fn selection(&self) -> Result<Vec<String>> {
+        let mut arguments = vec!["--tests".to_owned()];
+        arguments.extend(self.variant().iter().map(ToString::to_string));
+
+        if let Some(krate) = &self.krate {
             // The program's package has the default features.
-            (Some(krate), _) => &["--package", krate, "--package=rutter"][..],
-            (None, true) => &["--workspace"],
-            (None, false) => QUICK,
-        };
-        [crates, self.variant(), &["--tests"]].concat()
+            arguments.extend([format!("--package={krate}"), "--package=rutter".to_owned()]);
+            arguments.extend(incremental::arguments(krate, &Metadata::load()?.packages));
+            return Ok(arguments);
+        }
+
+        arguments.push("--workspace".to_owned());
+        if !self.full {
+            let excluded = tiers::FULL_TIER_ONLY.iter();
+            arguments.extend(excluded.map(|member| format!("--exclude={}", member.package)));
+        }
+        Ok(arguments)
+    }
+
+    /// The arguments by which libtest and nextest choose among the tests that were built.
+    fn filters(&self) -> Vec<&str> {
+        let mut filters: Vec<_> = self.names.iter().map(String::as_str).collect();
+
+        if self.scheduled {
+            filters.push("--include-ignored");
+        } else if self.full {
+            filters.push("--ignored");
+            // A test that the user has named runs even if it is a variation.
+            if self.names.is_empty() {
+                filters.extend(tiers::variations().flat_map(|name| ["--skip", name]));
+            }
+        }
+        filters
     }
 
     fn variant(&self) -> &'static [&'static str] {
@@ -120,5 +157,43 @@ impl Suite {
         } else {
             &["--no-default-features"]
         }
+    }
+}
+
+/// A random seed. It has only 32 bits, so that tests can add to it and multiply it without an overflow.
+fn new_seed() -> u32 {
+    RandomState::new().hash_one(()) as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        suite: Suite,
+    }
+
+    fn suite(line: &str) -> Suite {
+        Line::parse_from(line.split(' ')).suite
+    }
+
+    #[test]
+    fn variations_run_when_they_are_scheduled_or_named() {
+        assert!(suite("test").filters().is_empty());
+        assert!(suite("test --full").filters().starts_with(&["--ignored", "--skip"]));
+        assert_eq!(suite("test --full blackbox stories").filters(), ["stories", "--ignored"]);
+        assert_eq!(suite("test --scheduled").filters(), ["--include-ignored"]);
+    }
+
+    #[test]
+    fn the_scheduled_run_builds_what_the_full_tier_builds() {
+        let full = suite("test --full").selection().unwrap();
+
+        assert_eq!(suite("test --scheduled").selection().unwrap(), full);
+        assert_ne!(suite("test").selection().unwrap(), full);
     }
 }

@@ -4,6 +4,7 @@
 
 pub mod alloc;
 pub mod dns;
+pub mod scheduled;
 pub mod stand_in;
 
 use std::fmt::Display;

@@ -23,6 +23,8 @@ pub fn run(
     shell::empty_directory(&reports)?;
     let mut nextest = Command::new(program);
     nextest.args(["nextest", "run", "--profile", profile]);
+    // `.ci/timed` runs each test, and appends its times to this file.
+    nextest.env("RUTTER_TIMES", std::path::absolute(reports.join("times.tsv"))?);
     if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
         nextest.arg(format!("--test-threads={threads}"));
     }

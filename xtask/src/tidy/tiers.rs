@@ -4,6 +4,7 @@
 
 use super::Diagnostic;
 use super::checkout::{Checkout, RustFile};
+use crate::tiers::FULL_TIER_ONLY;
 
 /// How the attribute of the full tier begins.
 const FULL_TIER: &str = "#[ignore = \"full tier: ";
@@ -11,13 +12,10 @@ const FULL_TIER: &str = "#[ignore = \"full tier: ";
 /// The attribute of the tests that `make growth` runs, which are too slow for every change.
 const GROWTH: &str = "#[ignore = \"takes minutes; `make growth` runs it\"]";
 
-/// The crates that the quick tier does not build.
-const NOT_BUILT: [&str; 5] =
-    ["bench/", "fuzz/", "testing/bad-days/", "testing/judges/", "testing/xds-client/"];
-
 /// An ignored test has a reason, and a test that the quick tier does not build is in the full one.
 pub(super) fn each_test_has_a_tier(checkout: &Checkout) -> Vec<Diagnostic> {
-    let mut not_built = NOT_BUILT.map(str::to_owned).to_vec();
+    let mut not_built: Vec<_> =
+        FULL_TIER_ONLY.iter().map(|member| member.directory.to_owned()).collect();
     not_built.extend(checkout.rust.iter().flat_map(modules_behind_a_feature));
     let mut diagnostics = Vec::new();
     for file in &checkout.rust {

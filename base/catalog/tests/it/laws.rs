@@ -7,9 +7,15 @@ use catalog::format::{decode_entry, encode_entry};
 use catalog::{Applied, Entry, Outcome, Touched, ValueDigest, View, Watch, apply};
 use model::{Index, Tenant};
 use std::collections::BTreeSet;
+use testkit::scheduled;
 
 pub const SEEDS: u64 = 15;
 pub const LENGTH: usize = 500;
+
+/// The seeds of the laws, each of which takes about a second for a seed.
+fn seeds() -> std::ops::Range<u64> {
+    scheduled::seeds(0..4, 2 * SEEDS)
+}
 
 /// The number of the KV store among the tables of a snapshot.
 const VALUES: u8 = 7;
@@ -22,7 +28,7 @@ fn tables_of_rows() -> impl Iterator<Item = u8> {
 
 #[test]
 fn the_same_log_gives_the_same_bytes_however_it_is_batched() {
-    for seed in 0..SEEDS {
+    for seed in seeds() {
         let (log, _) = log(seed, LENGTH);
         let at_once = apply(&View::default(), log.clone());
         let mut dice = Dice::new(seed);
@@ -50,7 +56,7 @@ fn the_same_log_gives_the_same_bytes_however_it_is_batched() {
 /// The leader applies the entries that it has proposed, the other servers those that they have decoded.
 #[test]
 fn decoded_entries_have_the_same_effect_and_servers_the_same_digest() {
-    for seed in 0..SEEDS {
+    for seed in seeds() {
         let (log, _) = log(seed, LENGTH);
         let decoded = log.iter().map(|(index, entry)| {
             (*index, decode_entry(&encode_entry(entry)).expect("what was written is read"))
@@ -72,7 +78,7 @@ fn decoded_entries_have_the_same_effect_and_servers_the_same_digest() {
 #[ignore = "full tier: slow"]
 fn a_past_state_is_restored_exactly() {
     let mut compared = 0;
-    for seed in 0..SEEDS {
+    for seed in seeds() {
         let mut writer = Writer::of_any_kind(seed);
         let mut views = vec![writer.view.clone()];
         for _ in 0..LENGTH / 2 {
@@ -86,7 +92,10 @@ fn a_past_state_is_restored_exactly() {
             }
         }
     }
-    assert!(compared > 1_000, "only {compared} views of the past could be compared");
+    assert!(
+        compared > scheduled::size(250, 1_000),
+        "only {compared} views of the past could be compared"
+    );
 }
 
 /// Checks that `now` can restore the state of `then`, and returns true; false if `then` is outside of
@@ -153,7 +162,7 @@ fn each_step(seed: u64, mut check: impl FnMut(&Entry, &Applied, &[(Watch, Answer
 #[test]
 #[ignore = "full tier: slow"]
 fn no_index_that_a_reader_sees_ever_decreases() {
-    for seed in 0..SEEDS {
+    for seed in seeds() {
         each_step(seed, |entry, applied, answers| {
             for (watch, old, new) in answers {
                 for (was, is) in old.indexes.iter().zip(&new.indexes) {
@@ -168,7 +177,7 @@ fn no_index_that_a_reader_sees_ever_decreases() {
 #[test]
 #[ignore = "full tier: slow"]
 fn every_change_increases_an_index() {
-    for seed in 0..SEEDS {
+    for seed in seeds() {
         each_step(seed, |entry, _, answers| {
             for (watch, old, new) in
                 answers.iter().filter(|(_, old, new)| !old.has_same_indexed_rows(new))
@@ -183,7 +192,7 @@ fn every_change_increases_an_index() {
 #[test]
 #[ignore = "full tier: slow"]
 fn exactly_the_changed_keys_are_touched() {
-    for seed in 0..SEEDS {
+    for seed in seeds() {
         each_step(seed, |entry, applied, answers| {
             for (watch, old, new) in answers {
                 let changed = !old.same(new);
@@ -203,7 +212,7 @@ fn exactly_the_changed_keys_are_touched() {
 
 #[test]
 fn a_batch_touches_the_keys_of_all_its_entries() {
-    for seed in 0..SEEDS {
+    for seed in seeds() {
         let (log, _) = log(seed, 60);
         let mut view = View::default();
         let mut one_by_one = BTreeSet::new();
@@ -223,7 +232,7 @@ fn a_batch_touches_the_keys_of_all_its_entries() {
 #[ignore = "full tier: slow"]
 fn a_refused_entry_changes_only_the_index() {
     let mut refused = 0;
-    for seed in 0..SEEDS {
+    for seed in seeds() {
         let mut writer = Writer::of_any_kind(seed);
         for _ in 0..LENGTH {
             let before = writer.view.clone();
@@ -241,5 +250,5 @@ fn a_refused_entry_changes_only_the_index() {
             }
         }
     }
-    assert!(refused > 200, "only {refused} refusals");
+    assert!(refused > scheduled::size(50, 200), "only {refused} refusals");
 }

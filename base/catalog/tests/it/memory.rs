@@ -8,10 +8,15 @@ use model::{
     Status, Text, Timestamp,
 };
 use testkit::alloc::{live, peak_of};
+use testkit::scheduled;
 
-const NODES: usize = 10_000;
 const INSTANCES: usize = 10;
 const MIB: isize = 1 << 20;
+
+/// The usual run has a tenth of the instances, and a tenth of the limits.
+fn nodes() -> usize {
+    scheduled::size(1_000, 10_000)
+}
 
 /// One node with its instances and a check for each, as agents register them.
 fn node_entry(number: usize) -> Entry {
@@ -24,7 +29,7 @@ fn node_entry(number: usize) -> Entry {
     };
     let mut commands = vec![Command::PutNode(node)];
     for slot in 0..INSTANCES {
-        let service = (number * INSTANCES + slot) % 1_000;
+        let service = (number * INSTANCES + slot) % (nodes() / 10);
         commands.push(Command::PutInstance(Box::new(Instance {
             node: name.clone(),
             id: InstanceId::new(format!("service-{service:03}-{slot}")),
@@ -58,10 +63,10 @@ fn node_entry(number: usize) -> Entry {
 
 fn large_view() -> View {
     let mut view = View::default();
-    for batch in (0..NODES).step_by(100) {
+    for batch in (0..nodes()).step_by(100) {
         // In random order, as agents register: 7,919 is prime.
         let entries =
-            (batch..batch + 100).map(|n| (Index(n as u64 + 1), node_entry(n * 7_919 % NODES)));
+            (batch..batch + 100).map(|n| (Index(n as u64 + 1), node_entry(n * 7_919 % nodes())));
         view = apply(&view, entries).view;
     }
     view
@@ -73,7 +78,7 @@ fn a_snapshot_of_100_000_instances_needs_little_additional_memory() {
     let before = live();
     let view = large_view();
     let state_bytes = live() - before;
-    let each = state_bytes / (NODES * INSTANCES) as isize;
+    let each = state_bytes / (nodes() * INSTANCES) as isize;
 
     let mut bytes = Vec::with_capacity(state_bytes as usize);
     let ((), to_write) = peak_of(|| {
@@ -94,9 +99,11 @@ fn a_snapshot_of_100_000_instances_needs_little_additional_memory() {
         to_write / 1024,
         to_read / 1024
     );
-    assert_eq!(state.window().newest, Index(NODES as u64));
-    assert!(to_write < 20 * MIB, "writing adds {to_write} bytes");
-    assert!(to_read < 20 * MIB, "reading adds {to_read} bytes");
+    assert_eq!(state.window().newest, Index(nodes() as u64));
+
+    let limit = scheduled::size(2, 20) * MIB;
+    assert!(to_write < limit, "writing adds {to_write} bytes");
+    assert!(to_read < limit, "reading adds {to_read} bytes");
     assert!(each <= 1_350, "an instance with its check costs {each} bytes");
     assert!(loaded < state_bytes + state_bytes / 10, "{loaded} loaded, {state_bytes} applied");
 }

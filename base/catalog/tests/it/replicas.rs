@@ -9,9 +9,9 @@ use catalog::{
 use model::{Index, Owner, Row, Tenant};
 use std::fmt::Debug;
 use std::sync::Arc;
+use testkit::scheduled;
 
 const TENANT: Tenant = Tenant::DEFAULT;
-const SEEDS: u64 = 16;
 const HELD: &str = "the view holds the interest";
 
 pub fn interest(dice: &mut Dice, view: &View) -> Interest {
@@ -127,7 +127,7 @@ fn fresh(server: &View, interests: &Interests) -> Replica {
 fn an_agent_answers_as_its_server_and_holds_no_other_rows() {
     let mut continued = 0;
     let mut repeated = 0;
-    for seed in 0..SEEDS {
+    for seed in scheduled::seeds(0..4, 32) {
         let mut writer = Writer::of_any_kind(seed);
         let mut dice = Dice::new(seed);
         let mut replica = Replica::default();
@@ -162,7 +162,7 @@ fn an_agent_answers_as_its_server_and_holds_no_other_rows() {
         }
     }
     assert!(
-        continued > 500 && repeated > SEEDS,
+        continued > scheduled::size(125, 1_000) && repeated > scheduled::size(4, 32),
         "{continued} with changes, {repeated} with all rows"
     );
 }

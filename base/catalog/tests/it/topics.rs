@@ -8,6 +8,7 @@ use catalog::acl::Change;
 use catalog::{Command, Exposure, Interest, Interests, Token, Topic, View, Visibility};
 use model::Tenant;
 use std::collections::BTreeSet;
+use testkit::scheduled;
 
 /// Whether a change has a topic of an agent.
 fn concerns(then: &View, now: &View, interests: &Interests, permissions: &Visibility) -> bool {
@@ -86,7 +87,7 @@ fn a_change_without_a_topic_of_an_agent_has_nothing_for_it() {
 #[test]
 #[ignore = "full tier: slow"]
 fn that_holds_for_many_seeds() {
-    assert!((3..30).map(check).sum::<usize>() > 20_000);
+    assert!(scheduled::seeds(3..6, 50).map(check).sum::<usize>() > scheduled::size(2000, 20_000));
 }
 
 #[test]

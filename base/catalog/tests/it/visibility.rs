@@ -12,6 +12,7 @@ use catalog::{
 use model::acl::{AuthMethod, Enabled, Object, Settings};
 use model::{Folded, PreparedQuery, ServiceQuery, Tenant};
 use std::collections::BTreeSet;
+use testkit::scheduled;
 
 const TENANT: Tenant = Tenant::DEFAULT;
 const HELD: &str = "the view holds it";
@@ -289,7 +290,7 @@ fn an_agent_has_exactly_what_its_tokens_may_read() {
 #[test]
 #[ignore = "full tier: slow"]
 fn that_holds_for_many_seeds() {
-    assert!((6..90).map(check).sum::<usize>() > 5000);
+    assert!(scheduled::seeds(6..14, 120).map(check).sum::<usize>() > scheduled::size(400, 5000));
 }
 
 #[test]

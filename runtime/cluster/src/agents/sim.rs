@@ -20,6 +20,7 @@ mod world;
 use catalog::Interest;
 use consensus::sim::number;
 use std::time::Duration;
+use testkit::scheduled;
 use tokio::time::{sleep, timeout};
 use world::{World, key_of};
 
@@ -56,7 +57,7 @@ async fn run(seed: u64) -> usize {
 fn an_agent_always_has_the_catalog_of_one_index_and_catches_up_by_itself() {
     let seeds = match number("RUTTER_FEED_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("RUTTER_FEED_SEEDS").unwrap_or(4),
+        None => scheduled::seeds(0..number("RUTTER_FEED_SEEDS").unwrap_or(4), 20),
     };
 
     for seed in seeds {

@@ -56,6 +56,12 @@ fn the_simulation_finds_each_planted_fault() {
         println!("Bug::{bug:?} => {seed}, // {}", problem.lines().next().unwrap_or_default());
         false
     };
-    let missed: Vec<Bug> = Bug::ALL.into_iter().filter(is_missed).collect();
+
+    // Each fault takes two runs of a cluster, so the usual run tries only one in the log, in a write and in a read.
+    let few = [Bug::EarlyAcknowledgement, Bug::NewRequestKey, Bug::UnappliedRead];
+    let tries_all = testkit::scheduled::size(number("RUTTER_SEARCH").is_some(), true);
+    let tried = Bug::ALL.into_iter().filter(|bug| tries_all || few.contains(bug));
+
+    let missed: Vec<Bug> = tried.filter(is_missed).collect();
     assert_eq!(missed, [], "not found; the top of this file says how to search for other seeds");
 }

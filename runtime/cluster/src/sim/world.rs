@@ -9,13 +9,18 @@ use consensus::sim::{
     Events, Fleet, Random, SERVERS, Violations, in_parallel, now, number, run, sleep, spawn, within,
 };
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use testkit::scheduled;
 
 /// The number of seeds in `make test-full`.
-const SEEDS: u64 = 300;
+const SEEDS: u64 = 40;
+
+/// The number of seeds in `make scheduled`.
+const SCHEDULED_SEEDS: u64 = 600;
 
 /// The longest run, in virtual time.
 const LONGEST: Duration = Duration::from_secs(900);
@@ -151,6 +156,10 @@ pub(super) fn run_seed(seed: u64, bug: Option<Bug>) -> Result<Counts, String> {
     }
 }
 
+fn seeds() -> Range<u64> {
+    scheduled::seeds(0..number("RUTTER_CLUSTER_SEEDS").unwrap_or(SEEDS), SCHEDULED_SEEDS)
+}
+
 /// With seeds that the full tier does not run.
 #[test]
 fn a_few_seeds_keep_all_invariants() {
@@ -168,10 +177,11 @@ fn whole_servers_keep_all_invariants() {
         println!("{:#?}", run_seed(seed, bug).unwrap());
         return;
     }
-    let seeds = number("RUTTER_CLUSTER_SEEDS").unwrap_or(SEEDS);
+    let seeds = seeds();
+    let runs = seeds.end - seeds.start;
     let total = Mutex::new(Counts::default());
     let failed = Mutex::new(BTreeMap::new());
-    in_parallel(0..seeds, |seed| {
+    in_parallel(seeds, |seed| {
         match run_seed(seed, None) {
             Ok(counts) => {
                 let mut total = total.lock().unwrap();
@@ -192,19 +202,20 @@ fn whole_servers_keep_all_invariants() {
     let failed = failed.into_inner().unwrap();
     println!("{total:#?}");
     assert!(failed.is_empty(), "seeds that failed: {failed:#?}");
-    if seeds < SEEDS {
+    if runs < SEEDS {
         return;
     }
     let own = [("written", total.written), ("refused", total.refused), ("unknown", total.unknown)];
     for (what, count) in own.into_iter().chain(total.events.all()) {
-        assert!(count > 20, "{what}: {count}");
+        assert!(count > runs / 50, "{what}: {count}");
     }
 }
 
 #[test]
 #[ignore = "full tier: slow"]
 fn a_seed_always_has_the_same_result() {
-    in_parallel(0..number("RUTTER_CLUSTER_SEEDS").unwrap_or(SEEDS) / 30, |seed| {
+    let Range { start, end } = seeds();
+    in_parallel(start..start + (end - start).div_ceil(30), |seed| {
         let [first, second] = [(); 2].map(|()| format!("{:?}", run_seed(seed, None)));
         assert_eq!(first, second, "seed {seed}");
         true

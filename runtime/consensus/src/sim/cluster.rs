@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use openraft::AsyncRuntime;
 use openraft_rt_sim::SimRuntime;
+use testkit::scheduled;
 
 use super::fleet::{Events, Fleet, Machine, Running, SERVERS, Simulated};
 use super::invariants::{SameState, check_read};
@@ -187,7 +188,7 @@ fn three_servers_lose_nothing_and_agree() {
     }
     let seeds = number("RUTTER_CLUSTER_SEEDS").unwrap_or(SEEDS);
     let total = Mutex::new(Counts::default());
-    in_parallel(0..seeds, |seed| {
+    in_parallel(scheduled::seeds(0..seeds, 200), |seed| {
         let counts = run_seed(seed);
         let mut total = total.lock().unwrap();
         total.acknowledged += counts.acknowledged;

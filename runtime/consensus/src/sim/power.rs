@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use testkit::scheduled;
 
 use super::disk::SimDisk;
 use super::life::{Ending, Model, live};
@@ -121,7 +122,7 @@ fn no_acknowledged_command_is_lost_in_a_power_failure() {
     RARE.into_iter().for_each(|operation| run_aimed(operation, &mut tally));
     let seeds = number("RUTTER_SIM_SEEDS").unwrap_or(SEEDS);
     let shared = Mutex::new(tally);
-    in_parallel(0..seeds, |seed| {
+    in_parallel(scheduled::seeds(0..seeds, 600), |seed| {
         let mut tally = Tally::default();
         run_seed(seed, &mut tally);
         shared.lock().unwrap().add(tally);

@@ -152,7 +152,7 @@ fn query_all(world: &World, table: &Arc<Table>, names: &[String]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(24))]
+    #![proptest_config(ProptestConfig::with_cases(testkit::scheduled::size(8, 48)))]
 
     #[test]
     #[ignore = "full tier: slow"]

@@ -10,6 +10,7 @@ use rutter_core::{Meaning, NameAnswer, NameQuestion, Names};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use testkit::dns::{packet, read};
+use testkit::scheduled;
 
 /// Reproducible random numbers.
 pub struct Random(pub u64);
@@ -271,7 +272,7 @@ fn explanations_match_responses_and_an_instance_is_served_once_its_causes_are_un
     let mut reached: BTreeMap<&str, usize> = BTreeMap::new();
     let mut served = 0;
     let mut mended = 0;
-    for seed in 1..=600u64 {
+    for seed in scheduled::seeds(1..151, 1_200) {
         let mut random = Random(0x9E37_79B9_7F4A_7C15 ^ (seed << 20 | seed));
         let mut fixture = Fixture::new(&mut random);
         let out = fixture.compare();
@@ -335,9 +336,15 @@ fn explanations_match_responses_and_an_instance_is_served_once_its_causes_are_un
         "address",
         "host_name",
     ] {
-        assert!(reached.get(cause).is_some_and(|count| *count >= 10), "{cause}: {reached:?}");
+        assert!(
+            reached.get(cause).is_some_and(|count| *count >= scheduled::size(2, 10)),
+            "{cause}: {reached:?}"
+        );
     }
-    assert!(served > 100 && mended > 200, "{served} {mended}");
+    assert!(
+        served > scheduled::size(25, 100) && mended > scheduled::size(50, 200),
+        "{served} {mended}"
+    );
 }
 
 #[test]

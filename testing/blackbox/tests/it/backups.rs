@@ -8,11 +8,13 @@ mod servers;
 mod upgrade;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::{Cluster, eventually};
 use blackbox::http::Http;
 use blackbox::server::Server;
+use blackbox::wait::let_pass;
 use serde_json::json;
 
 /// The archive of a node's cluster.
@@ -43,6 +45,9 @@ fn write_until(mut http: Http, written: &AtomicUsize, over: &AtomicBool) -> Resu
     static NUMBER: AtomicUsize = AtomicUsize::new(0);
     let mut keys = Vec::new();
     let mut highest = 0;
+    // Without a pause, the writers use all processors for as long as a restart or an election takes.
+    let pause = testkit::scheduled::size(Duration::from_millis(20), Duration::ZERO);
+
     while !over.load(SeqCst) {
         let key = format!("load/{}", NUMBER.fetch_add(1, SeqCst));
         let path = format!("/v1/kv/{key}");
@@ -56,6 +61,7 @@ fn write_until(mut http: Http, written: &AtomicUsize, over: &AtomicBool) -> Resu
         highest = read.index()?;
         keys.push(key);
         written.fetch_add(1, SeqCst);
+        let_pass(pause);
     }
     Ok(keys)
 }

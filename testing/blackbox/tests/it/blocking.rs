@@ -8,6 +8,7 @@ use blackbox::http::{Http, Response};
 use blackbox::server::Server;
 use blackbox::wait::{SOON, until};
 use serde_json::json;
+use testkit::scheduled;
 
 const BLOCKED: &str = "rutter_http_blocked_queries";
 
@@ -217,11 +218,11 @@ fn follow(server: &Server, path: &str, done: impl Fn(&Response) -> bool) -> Resu
 
 /// A client that queries again after each response must not miss the last write, nor get a response without a change.
 fn a_repeated_query_sees_the_last_write_and_no_index_decreases(server: &Server) -> Result<()> {
-    const LAST: usize = 500;
-    let value = |answer: &Response| answer.text() == LAST.to_string();
+    let last: usize = scheduled::size(60, 500);
+    let value = |answer: &Response| answer.text() == last.to_string();
     let port = |answer: &Response| {
         let rows = answer.json().unwrap_or_default();
-        rows[0]["Service"]["Port"] == LAST
+        rows[0]["Service"]["Port"] == last
     };
     server.client().put_ok("/v1/kv/followed", "0")?;
     std::thread::scope(|scope| {
@@ -231,7 +232,7 @@ fn a_repeated_query_sees_the_last_write_and_no_index_decreases(server: &Server) 
             .map(|_| scope.spawn(|| follow(server, "/v1/health/service/followed", port)))
             .collect();
         let mut http = server.client();
-        for n in 1..=LAST {
+        for n in 1..=last {
             http.put_ok("/v1/kv/followed", n.to_string())?;
             let row = json!({ "Node": "x", "Address": "10.0.0.1", "Service": { "Service": "followed", "Port": n } });
             http.register_in_catalog(&row)?;

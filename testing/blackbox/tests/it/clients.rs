@@ -5,20 +5,32 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::cluster::three_on_loopback;
-use blackbox::server::Launch;
+use blackbox::server::{Launch, Server};
 use blackbox::tools::{installed, printed, require};
+use testkit::scheduled;
 
-/// Runs a program against a server in memory, one that does not lead, and a server and its two client agents. It must reach its last line.
+/// Runs a program against a server that does not lead, and against a client agent.
+///
+/// The scheduled run adds the agent's server, its second agent, and a server in memory.
 fn walk(program: impl Fn() -> Command) -> Result<()> {
-    let [_leader, follower, _other] = three_on_loopback()?;
-    let others = [Launch::dev()].into_iter().chain((0..3).map(Launch::in_trio));
-    for server in [Ok(follower)].into_iter().chain(others.map(|launch| launch.start())) {
-        let server = server?;
-        let mut command = program();
-        command.arg(server.http.ip().to_string()).arg(server.http.port().to_string());
-        let output = printed(command)?;
-        ensure!(output.ends_with("walked through\n"), "it ended early:\n{output}");
+    {
+        let [_leader, follower, _other] = three_on_loopback()?;
+        walk_at(&follower, program())?;
     }
+
+    let launches = [Launch::in_trio(1), Launch::in_trio(0), Launch::in_trio(2), Launch::dev()];
+    for launch in launches.into_iter().take(scheduled::size(1, 4)) {
+        walk_at(&launch.start()?, program())?;
+    }
+    Ok(())
+}
+
+/// The program must reach its last line.
+fn walk_at(server: &Server, mut program: Command) -> Result<()> {
+    program.arg(server.http.ip().to_string()).arg(server.http.port().to_string());
+
+    let output = printed(program)?;
+    ensure!(output.ends_with("walked through\n"), "it ended early:\n{output}");
     Ok(())
 }
 

@@ -7,6 +7,7 @@ use blackbox::golang;
 use blackbox::server::{Launch, Process, Server};
 use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};
+use testkit::scheduled;
 
 const PACKAGE: &str = "github.com/hashicorp/consul-template";
 const VERSION: &str = "v0.41.1";
@@ -152,7 +153,7 @@ fn a_template_follows_an_agent_in_memory() -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn a_template_follows_a_durable_server_and_its_agents() -> Result<()> {
-    (0..3).try_for_each(|place| follow(Launch::in_trio(place)))
+    scheduled::size(1..2, 0..3).try_for_each(|place| follow(Launch::in_trio(place)))
 }
 
 #[test]

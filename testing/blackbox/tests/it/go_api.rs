@@ -10,6 +10,7 @@ use blackbox::server::Launch;
 use blackbox::stories::fixtures;
 use blackbox::tools::printed;
 use serde_json::json;
+use testkit::scheduled;
 
 fn walk(launch: Launch) -> Result<()> {
     let program = golang::program("api")?;
@@ -47,7 +48,7 @@ fn consuls_go_client_uses_a_durable_server() -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn consuls_go_client_uses_each_client_agent() -> Result<()> {
-    (1..3).try_for_each(|place| walk(Launch::in_trio(place)))
+    scheduled::size(1..2, 1..3).try_for_each(|place| walk(Launch::in_trio(place)))
 }
 
 #[test]

@@ -160,13 +160,13 @@ fn a_first_start_that_was_killed_anywhere_can_be_repeated() -> Result<()> {
     Ok(())
 }
 
-/// 100 writes by each of 64 writers: returns the number of syncs and of writes.
+/// Lets 64 clients write at once. Returns the number of syncs and of writes.
 fn crowd(disk: &Disk, server: &Server) -> Result<(usize, usize)> {
     let before = disk.syncs()?;
     let done = AtomicUsize::new(0);
     let write = &|writer: usize| -> Result<()> {
         let mut http = server.client();
-        for n in 0..100 {
+        for n in 0..testkit::scheduled::size(25, 100) {
             http.put_ok(&format!("/v1/kv/writer{writer}"), format!("{before} {n}"))?;
             done.fetch_add(1, Ordering::SeqCst);
         }

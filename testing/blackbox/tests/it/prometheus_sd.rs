@@ -10,6 +10,7 @@ use blackbox::server::{Launch, Process, Server};
 use blackbox::wait::{SOON, until};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use testkit::scheduled;
 
 /// A target's labels.
 type Labels = BTreeMap<String, String>;
@@ -188,7 +189,7 @@ fn prometheus_follows_an_agent_in_memory() -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn prometheus_follows_a_durable_server_and_its_agents() -> Result<()> {
-    (0..3).try_for_each(|place| follow(Launch::in_trio(place)))
+    scheduled::size(1..2, 0..3).try_for_each(|place| follow(Launch::in_trio(place)))
 }
 
 #[test]

@@ -7,6 +7,7 @@ use blackbox::packet;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::SOON;
 use serde_json::json;
+use testkit::scheduled;
 
 const WRITERS: usize = 16;
 const PAIRS: usize = 10_000;
@@ -42,7 +43,7 @@ fn pairs(server: &Server, writer: usize, left: &AtomicUsize) -> Result<()> {
 #[ignore = "full tier: slow"]
 fn ten_thousand_writers_read_their_own_writes() -> Result<()> {
     let server = Launch::durable().start()?;
-    let left = AtomicUsize::new(PAIRS);
+    let left = AtomicUsize::new(scheduled::size(PAIRS / 10, PAIRS));
     let over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         for noise in 0..2 {

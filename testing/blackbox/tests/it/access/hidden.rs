@@ -11,9 +11,10 @@ use blackbox::rng::Rng;
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 use std::fmt::Write;
+use testkit::scheduled;
 
 /// How many catalogs there are, and how many sets of rules for each; `RUTTER_SEEDS` raises the first.
-const SEEDS: u64 = 2;
+const SEEDS: u64 = 1;
 const RULE_SETS: usize = 5;
 
 /// Names of which some are prefixes of others.
@@ -238,5 +239,5 @@ fn holds(seed: u64) -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn exactly_the_rows_that_the_rules_allow_are_shown() -> Result<()> {
     let seeds = std::env::var("RUTTER_SEEDS").map_or(Ok(SEEDS), |text| text.parse())?;
-    (1..=seeds).try_for_each(holds)
+    scheduled::seeds(1..seeds + 1, 4).try_for_each(holds)
 }

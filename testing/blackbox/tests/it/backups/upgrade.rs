@@ -14,6 +14,7 @@ use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use fakes::Marathon;
 use serde_json::{Value, json};
+use testkit::scheduled;
 
 use super::{has, put, register_web, save, while_writing};
 
@@ -139,7 +140,7 @@ fn no_write_at_an_agent_fails_while_its_servers_restart() -> Result<()> {
             cluster.nodes[AGENT].use_client_agent();
             cluster.start_all()?;
             put(cluster.nodes[AGENT].server(), "ready", "")?;
-            for nth in [0, 1, 2].repeat(3) {
+            for nth in [0, 1, 2].repeat(scheduled::size(1, 3)) {
                 let stop = |cluster: &mut Cluster| cluster.nodes[nth].take().stop();
                 let written = while_writing(cluster, &[AGENT; 16], stop)?;
                 cluster.start_all()?;

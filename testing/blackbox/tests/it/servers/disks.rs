@@ -11,6 +11,7 @@ use blackbox::load::Load;
 use blackbox::own_machine::on_own_machine;
 use nix::sys::signal::Signal;
 use serde_json::json;
+use testkit::scheduled;
 
 use super::{has, register_web, write};
 use crate::power_failures::setting;
@@ -59,7 +60,7 @@ fn nothing_acknowledged_is_lost_when_leaders_lose_power() -> Result<()> {
             register_web(&cluster.nodes[0])?;
             load.prepare(cluster.nodes[0].server().http)?;
             cluster.settled()?;
-            let kills = setting("RUTTER_SOAK_KILLS").unwrap_or(20);
+            let kills = setting("RUTTER_SOAK_KILLS").unwrap_or(scheduled::size(5, 20));
             for kill in 0..kills {
                 let killed = kill_the_leader(cluster, &load, seed + kill);
                 let refused = load.take_refused();

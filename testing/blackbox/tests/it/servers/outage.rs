@@ -9,9 +9,12 @@ use blackbox::own_machine::on_own_machine;
 use blackbox::wait::let_pass;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use testkit::scheduled;
 
 /// The number of checks, and of sessions.
-const COUNT: usize = 10_000;
+fn count() -> usize {
+    scheduled::size(300, 10_000)
+}
 
 /// The number of clients. Each uses one server, and has one service with its share of the checks.
 const CLIENTS: usize = 100;
@@ -40,7 +43,7 @@ fn clients<T: Send>(
 
 /// Creates the checks and sessions of a client. Returns the paths that renew them.
 fn create(client: usize, mut http: Http) -> Result<Vec<String>> {
-    let ids = || (0..COUNT / CLIENTS).map(|nth| format!("{client}-{nth}"));
+    let ids = || (0..count() / CLIENTS).map(|nth| format!("{client}-{nth}"));
     let check =
         |id| json!({ "CheckID": id, "Name": "beat", "TTL": CHECK_TTL, "Status": "passing" });
     let checks: Vec<Value> = ids().map(check).collect();
@@ -60,8 +63,8 @@ fn create(client: usize, mut http: Http) -> Result<Vec<String>> {
 /// The index of all checks, which a short change of a status would raise too.
 fn index_of_checks(node: &Node) -> Result<u64> {
     let checks = node.http().get("/v1/health/state/passing")?.expect_status(200)?;
-    let count = checks.json()?.as_array().map(Vec::len);
-    ensure!(count == Some(COUNT + 3), "{count:?} checks are passing");
+    let passing = checks.json()?.as_array().map(Vec::len);
+    ensure!(passing == Some(count() + 3), "{passing:?} checks are passing");
     checks.index()
 }
 

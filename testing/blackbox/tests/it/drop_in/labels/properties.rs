@@ -5,6 +5,7 @@ use blackbox::edge::CONFIG;
 use blackbox::rng::Rng;
 use blackbox::server::Process;
 use std::collections::BTreeSet;
+use testkit::scheduled;
 
 /// The ports of a second HAProxy are so much higher.
 const FRESH: u16 = 10_000;
@@ -38,13 +39,13 @@ fn a_bad_app_costs_only_itself(is_sink: bool, seed: u64) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn at_the_sink_all_good_apps_answer_beside_any_bad_one() -> Result<()> {
-    on_own_machine(&["haproxy"], || a_bad_app_costs_only_itself(true, 1))
+    on_own_machine(&["haproxy"], || a_bad_app_costs_only_itself(true, scheduled::seed(1)))
 }
 
 #[test]
 #[ignore = "full tier: other programs"]
 fn at_the_command_all_good_apps_answer_beside_any_bad_one() -> Result<()> {
-    on_own_machine(&["haproxy"], || a_bad_app_costs_only_itself(false, 2))
+    on_own_machine(&["haproxy"], || a_bad_app_costs_only_itself(false, scheduled::seed(2)))
 }
 
 /// Which tasks answer, and from where they are reached. With `by_path`, also which paths each gets.
@@ -106,7 +107,7 @@ fn equals_its_file(runtime: &str, seed: u64) -> Result<()> {
     goods.retain(|it| is_dynamic || it.1["name"] != "by-path");
     apps.truncate(goods.len());
     let mut worker = None;
-    for round in 0..9 {
+    for round in 0..scheduled::size(2, 9) {
         let marker = format!("round{round}.example");
         goods[0].1["labels"] = json!({ "VHOST": marker });
         goods[0].1["host"] = json!(marker);
@@ -151,11 +152,11 @@ fn equals_its_file(runtime: &str, seed: u64) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn after_random_changes_haproxy_behaves_as_one_that_starts_with_its_file() -> Result<()> {
-    on_own_machine(&["haproxy"], || equals_its_file("dynamic", 3))
+    on_own_machine(&["haproxy"], || equals_its_file("dynamic", scheduled::seed(3)))
 }
 
 #[test]
 #[ignore = "full tier: other programs"]
 fn with_spare_servers_too_haproxy_behaves_as_its_file() -> Result<()> {
-    on_own_machine(&["haproxy"], || equals_its_file("slots", 4))
+    on_own_machine(&["haproxy"], || equals_its_file("slots", scheduled::seed(4)))
 }

@@ -10,7 +10,7 @@ use tracing::info;
 use crate::engine::{Host, Running};
 use crate::snapshot::Snapshots;
 use crate::types::{LogId, Snapshot, Vote};
-use crate::wire::{Request, Response, SnapshotChunk};
+use crate::wire::{Appended, Extent, Request, Response, SnapshotChunk};
 
 /// Handles a request and returns the encoded response.
 pub(crate) async fn answer<H: Host>(server: &Running<H>, request: &Bytes) -> Bytes {
@@ -33,13 +33,22 @@ async fn handle<H: Host>(
     Ok(match request {
         Request::Append(request) => {
             on_leader_message(server, &request.vote, request.leader_commit);
-            Response::Append(raft.append_entries(request).await.map_err(text)?)
+
+            let extent = Extent::of(&request);
+            let result = raft.append_entries(request).await.map_err(text)?;
+            Response::Append(Appended::new(result, extent))
         }
         Request::Vote(request) | Request::PreVote(request) if is_removed(server, &request.vote) => {
             Response::Removed
         }
-        Request::Vote(request) => Response::Vote(raft.vote(request).await.map_err(text)?),
-        Request::PreVote(request) => Response::Vote(raft.pre_vote(request).await.map_err(text)?),
+        Request::Vote(ballot) => {
+            let request = ballot.into_request(own_vote(server));
+            Response::Vote(raft.vote(request).await.map_err(text)?)
+        }
+        Request::PreVote(ballot) => {
+            let request = ballot.into_request(own_vote(server));
+            Response::Vote(raft.pre_vote(request).await.map_err(text)?)
+        }
         Request::Transfer(request) => {
             Response::Transfer(raft.handle_transfer_leader(request).await.map_err(text)?)
         }
@@ -56,10 +65,13 @@ async fn handle<H: Host>(
     })
 }
 
+fn own_vote<H: Host>(server: &Running<H>) -> Vote {
+    server.raft.server_metrics().borrow_watched().vote
+}
+
 /// Records the contact with the leader, unless a newer one is known.
 fn on_leader_message<H: Host>(server: &Running<H>, leader: &Vote, commit: Option<LogId>) {
-    let newest = server.raft.server_metrics().borrow_watched().vote;
-    if *leader >= newest {
+    if *leader >= own_vote(server) {
         server.contact.record();
         server.shared.set_removed(false);
         server.contact.committed(leader, commit);

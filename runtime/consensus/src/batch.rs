@@ -12,6 +12,7 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use openraft::AsyncRuntime;
 use openraft::errors::ClientWriteError;
+use openraft::raft::WriteOption;
 use tokio::sync::{Notify, OwnedMutexGuard, oneshot};
 use tracing::{debug, warn};
 
@@ -186,7 +187,7 @@ async fn submit<H: Host>(
     proposals: Vec<Proposal>,
     answers: &mut impl Iterator<Item = oneshot::Sender<Outcome>>,
 ) {
-    let mut results = match raft.client_write_many(proposals).await {
+    let mut results = match raft.client_write_many(proposals, WriteOption::default()).await {
         Ok(results) => results,
         Err(error) => return debug!(%error, "a batch was not handed over"),
     };

@@ -56,11 +56,6 @@ pub(crate) trait Host: 'static {
     fn offload<T: Send + 'static>(
         work: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = T> + Send;
-
-    /// Starts a task for the user of this crate.
-    fn spawn(task: BoxFuture<'static, ()>) {
-        let _detached = Self::Runtime::spawn(task);
-    }
 }
 
 /// An openraft node in an environment.
@@ -338,7 +333,7 @@ impl<H: Host> Engine for Running<H> {
     }
 
     fn spawn(&self, task: BoxFuture<'static, ()>) {
-        H::spawn(task);
+        let _detached = H::Runtime::spawn(task);
     }
 
     fn found(&self, servers: Vec<Server>) -> BoxFuture<'_, Result<(), ChangeError>> {

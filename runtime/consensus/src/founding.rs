@@ -98,7 +98,9 @@ impl<H: Host> Running<H> {
             entries: vec![first],
             leader_commit: None,
         };
-        self.raft.append_entries(request).await.map_err(|_| ChangeError::Stopped)?;
+        let appended = self.raft.append_entries(request).await.map_err(|_| ChangeError::Stopped)?;
+        appended.map_err(|error| ChangeError::Refused(error.to_string()))?;
+
         self.raft.trigger().elect(false).await.map_err(|_| ChangeError::Stopped)
     }
 

@@ -166,11 +166,14 @@ impl<H: Host> Observer<H> {
             (Leadership { leader, is_leader, term }, is_leader && others.count() == 0)
         };
 
-        // A leader without other servers has no heartbeats to send and no elections to start, so its
-        // timer is stopped, which would otherwise fire fifty times a second. The engine publishes a
-        // change of the membership or of its role before it handles the next message, and then the
-        // timer is started again.
-        self.raft.runtime_config().tick(!is_alone);
+        // A leader without other servers has no heartbeats to send, so their timer is stopped. Setting the switch wakes
+        // the engine, and is therefore done only for a change.
+        let switches = self.raft.runtime_config();
+        let needs_heartbeats = !is_alone;
+        if switches.is_tick_enabled() != needs_heartbeats {
+            switches.tick(needs_heartbeats);
+        }
+
         if is_alone || now.leader.is_none() {
             return Observation { leadership: now, valid_for: None };
         }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{AsyncRuntime, BasicNode, ChangeMembers, Instant, RaftMetrics, ServerState};
@@ -214,7 +215,13 @@ impl<H: Host> Running<H> {
         let has_ended = |seen: &RaftMetrics<Config<H>>| seen.state != ServerState::Leader;
         let wait = self.raft.wait(Some(limit));
         let ended = wait.metrics(has_ended, "another server is the leader").await;
-        ended.map(drop).map_err(|_| ChangeError::Unconfirmed)
+        ended.map_err(|_| ChangeError::Unconfirmed)?;
+
+        // Another task publishes the change, and the caller must not see this server as the leader any more.
+        let mut leadership = self.leadership.clone();
+        let _published =
+            H::Runtime::timeout(limit, leadership.wait_for(|now| !now.is_leader).map(drop)).await;
+        Ok(())
     }
 
     /// The other voting server with the latest log, among those that have responded recently.

@@ -17,7 +17,7 @@ use futures_util::future::{BoxFuture, Either, select};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AsyncRuntime, BasicNode, Instant, OptionalSend};
@@ -30,7 +30,7 @@ use crate::options::Timing;
 use crate::shared::EngineState;
 use crate::snapshot::Snapshots;
 use crate::types::{Snapshot, Types, Vote};
-use crate::wire::{Receiver, Request, Response, SNAPSHOT_CHUNK_BYTES, SnapshotChunk};
+use crate::wire::{Extent, Receiver, Request, Response, SNAPSHOT_CHUNK_BYTES, SnapshotChunk};
 
 /// The time for the response to a small request. It grows for a server that needs more.
 const ANSWER_WAIT: Duration = Duration::from_millis(500);
@@ -193,9 +193,13 @@ impl<H: Host> RaftNetworkV2<Config<H>> for Peer<H> {
         &mut self,
         request: AppendEntriesRequest<Config<H>>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Config<H>>, Rpc<H>> {
+    ) -> Result<AppendResult<Config<H>>, Rpc<H>> {
+        let extent = Extent::of(&request);
+
         match self.call(Request::Append(request)).await? {
-            Response::Append(response) => Ok(response),
+            Response::Append(response) => {
+                response.into_result(extent).map_err(|error| NetworkError::new(&error).into())
+            }
             other => Err(unexpected(&other).into()),
         }
     }
@@ -205,7 +209,7 @@ impl<H: Host> RaftNetworkV2<Config<H>> for Peer<H> {
         request: VoteRequest<Config<H>>,
         _option: RPCOption,
     ) -> Result<VoteResponse<Config<H>>, Rpc<H>> {
-        match self.call(Request::Vote(request)).await? {
+        match self.call(Request::Vote(request.into())).await? {
             Response::Vote(response) => Ok(response),
             other => Err(unexpected(&other).into()),
         }
@@ -217,7 +221,7 @@ impl<H: Host> RaftNetworkV2<Config<H>> for Peer<H> {
         request: VoteRequest<Config<H>>,
         _option: RPCOption,
     ) -> Result<VoteResponse<Config<H>>, Rpc<H>> {
-        match self.call(Request::PreVote(request)).await? {
+        match self.call(Request::PreVote(request.into())).await? {
             Response::Vote(response) => Ok(response),
             other => Err(unexpected(&other).into()),
         }

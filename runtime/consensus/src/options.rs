@@ -94,7 +94,7 @@ impl Timing {
 
     /// The default times multiplied, for slow machines and networks.
     ///
-    /// A heartbeat counts only if it is answered before the next heartbeat is sent. So the heartbeat interval grows
+    /// A heartbeat is sent only after the response to the previous heartbeat. So the heartbeat interval grows
     /// slightly faster than the election times, and the factor 10 allows round trips of a second.
     pub fn multiplied(factor: u32) -> Timing {
         let Timing { heartbeat, shortest_election, longest_election } = Timing::default();

@@ -50,7 +50,7 @@ impl<H: Host> Running<H> {
             is_leader: server.is_leader,
             term: server.term,
             voters: members.voter_ids().map(server_of).collect(),
-            learners: members.membership().learner_ids().map(server_of).collect(),
+            learners: members.membership().non_write_voter_ids().map(server_of).collect(),
             is_removed: self.shared.is_removed(),
             last_log_index: index(&data.last_log).max(applied),
             last_log_term: term(&data.last_log),

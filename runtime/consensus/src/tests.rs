@@ -12,7 +12,6 @@ use std::{fmt, fs};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use openraft::TokioRuntime;
-use openraft::raft::VoteRequest;
 
 use crate::data_directory::{Identity, IdentityFile};
 use crate::error::{ChangeError, ProposeError};
@@ -27,7 +26,7 @@ use crate::sim::{
 };
 use crate::snapshot::Snapshots;
 use crate::types::{SnapshotMeta, StoredMembership, Vote, log_id};
-use crate::wire::{Receiver, Request, SNAPSHOT_CHUNK_BYTES, SnapshotChunk};
+use crate::wire::{Ballot, Receiver, Request, SNAPSHOT_CHUNK_BYTES, SnapshotChunk};
 
 /// Counts the commands.
 #[derive(Clone, Default)]
@@ -298,7 +297,7 @@ fn waiting_servers_become_a_cluster_although_they_have_voted_before() {
             if has_voted {
                 // The leader of this cluster was never elected.
                 let to = Receiver { cluster: 7, node: all[0].status().node_id };
-                let vote = VoteRequest::new(Vote::new(3, 77), None);
+                let vote = Ballot { vote: Vote::new(3, 77), last_log_id: None, is_transfer: false };
                 all[0].answer(Request::<TokioRuntime>::Vote(vote).encode(to)).await;
                 assert_eq!(all[0].status().cluster_id, Some(7));
             }
@@ -324,7 +323,8 @@ fn a_server_with_a_log_does_not_follow_another_cluster() {
         let server = servers(&fleet)[1].clone();
         let before = server.status();
         let to = Receiver { cluster: 7, node: before.node_id };
-        let vote = VoteRequest::new(Vote::new(1000, 77), Some(log_id(999, 1 << 40)));
+        let last_log_id = Some(log_id(999, 1 << 40));
+        let vote = Ballot { vote: Vote::new(1000, 77), last_log_id, is_transfer: false };
         let response = server.answer(Request::<TokioRuntime>::Vote(vote).encode(to)).await;
         assert!(response.ends_with(b"is from cluster 00000000000000000000000000000007"));
         let after = server.status();

@@ -19,14 +19,13 @@ use crate::queue::Ticket;
 pub(crate) type LeaderId = leader_id_std::LeaderId<u64, u64>;
 pub(crate) type LogId = openraft::LogId<CommittedLeaderId<u64>>;
 pub(crate) type Vote = openraft::Vote<LeaderId>;
-pub(crate) type Payload = EntryPayload<Proposal, u64, BasicNode>;
+pub(crate) type Payload = EntryPayload<Proposal, Membership>;
 pub(crate) type Entry = openraft::Entry<CommittedLeaderId<u64>, Payload>;
 pub(crate) type Membership = openraft::Membership<u64, BasicNode>;
-pub(crate) type StoredMembership =
-    openraft::StoredMembership<CommittedLeaderId<u64>, u64, BasicNode>;
+pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId<u64>, Membership>;
 /// Openraft's snapshot, which only has the metadata; the content is in files.
-pub(crate) type Snapshot = openraft::Snapshot<CommittedLeaderId<u64>, u64, BasicNode, ()>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId<u64>, u64, BasicNode>;
+pub(crate) type Snapshot = openraft::Snapshot<CommittedLeaderId<u64>, Membership, ()>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId<u64>, Membership>;
 
 /// Creates a log position.
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
@@ -71,6 +70,8 @@ impl<Rt: AsyncRuntime> RaftTypeConfig for Types<Rt> {
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = Vote;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<u64, BasicNode>;
     type Payload = Payload;
     type Entry = Entry;
     type AsyncRuntime = Rt;

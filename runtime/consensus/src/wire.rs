@@ -14,7 +14,7 @@ use std::io;
 use bytes::Bytes;
 use openraft::AsyncRuntime;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
@@ -23,7 +23,7 @@ use crate::codec::{
     put_count, put_position, put_u64,
 };
 use crate::options::MAX_ENTRY_BYTES;
-use crate::types::{Entry, SnapshotMeta, StoredMembership, Types, Vote, log_id, term_of};
+use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types, Vote, log_id, term_of};
 
 /// The version of the messages.
 const VERSION: u8 = 1;
@@ -54,10 +54,98 @@ pub(crate) struct Receiver {
 #[derive(Debug, Clone)]
 pub(crate) enum Request<Rt: AsyncRuntime> {
     Append(AppendEntriesRequest<Types<Rt>>),
-    Vote(VoteRequest<Types<Rt>>),
-    PreVote(VoteRequest<Types<Rt>>),
+    Vote(Ballot),
+    PreVote(Ballot),
     Snapshot(SnapshotChunk),
     Transfer(TransferLeaderRequest<Types<Rt>>),
+}
+
+/// A candidate's request for a vote.
+#[derive(Debug, Clone)]
+pub(crate) struct Ballot {
+    pub vote: Vote,
+    pub last_log_id: Option<LogId>,
+    /// Whether the leader has asked the candidate to take over, so that its lease does not count.
+    pub is_transfer: bool,
+}
+
+impl<Rt: AsyncRuntime> From<VoteRequest<Types<Rt>>> for Ballot {
+    fn from(request: VoteRequest<Types<Rt>>) -> Ballot {
+        let VoteRequest { vote, last_log_id, leadership_transfer_from } = request;
+        Ballot { vote, last_log_id, is_transfer: leadership_transfer_from.is_some() }
+    }
+}
+
+impl Ballot {
+    /// The request for the engine of a server whose own vote is `held`.
+    ///
+    /// openraft wants to know which leader has handed over, and the message has only a flag. But a successor campaigns
+    /// in the very next term, and each term has only one leader.
+    pub(crate) fn into_request<Rt: AsyncRuntime>(self, held: Vote) -> VoteRequest<Types<Rt>> {
+        let mut request = VoteRequest::new(self.vote, self.last_log_id);
+
+        let is_next_term = held.leader_id.term + 1 == self.vote.leader_id.term;
+        if self.is_transfer && held.committed && is_next_term {
+            request.leadership_transfer_from = Some(held);
+        }
+
+        request
+    }
+}
+
+/// What a follower has done with entries. It leaves out the positions that the leader knows from its request.
+#[derive(Debug, Clone)]
+pub(crate) enum Appended {
+    Success,
+    /// Only the entries up to this position were stored.
+    PartialSuccess(Option<LogId>),
+    /// The follower lacks the entry before those of the request.
+    Conflict,
+    HigherVote(Vote),
+}
+
+/// Where the entries of a request belong in the log.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Extent {
+    previous: Option<LogId>,
+    last: Option<LogId>,
+}
+
+impl Extent {
+    pub(crate) fn of<Rt: AsyncRuntime>(request: &AppendEntriesRequest<Types<Rt>>) -> Extent {
+        let previous = request.prev_log_id;
+        Extent { previous, last: request.entries.last().map(|entry| entry.log_id).or(previous) }
+    }
+}
+
+impl Appended {
+    /// The follower's response to a request of this extent.
+    pub(crate) fn new<Rt: AsyncRuntime>(result: AppendResult<Types<Rt>>, sent: Extent) -> Appended {
+        match result {
+            Ok(stored) if stored == sent.last => Appended::Success,
+            Ok(stored) => Appended::PartialSuccess(stored),
+            // Released versions reject a longer message. Without the hint, the leader bisects.
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => Appended::Conflict,
+            Err(AppendError::HigherVote(vote)) => Appended::HigherVote(vote),
+        }
+    }
+
+    /// The result for the leader's engine. It is an error if the response cannot belong to the request.
+    pub(crate) fn into_result<Rt: AsyncRuntime>(
+        self,
+        sent: Extent,
+    ) -> io::Result<AppendResult<Types<Rt>>> {
+        Ok(match self {
+            Appended::Success => Ok(sent.last),
+            Appended::PartialSuccess(stored) => Ok(stored),
+            Appended::Conflict => {
+                let log_id =
+                    sent.previous.ok_or_else(|| invalid("a conflict before the first entry"))?;
+                Err(AppendError::Conflict { log_id, hint: None })
+            }
+            Appended::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        })
+    }
 }
 
 /// A part of a snapshot's file.
@@ -74,7 +162,7 @@ pub(crate) struct SnapshotChunk {
 /// The response to a [`Request`] of the same kind.
 #[derive(Debug, Clone)]
 pub(crate) enum Response<Rt: AsyncRuntime> {
-    Append(AppendEntriesResponse<Types<Rt>>),
+    Append(Appended),
     Vote(VoteResponse<Types<Rt>>),
     /// The receiver's vote, once it has installed the last chunk; `None` for other chunks.
     Snapshot(Option<Vote>),
@@ -160,7 +248,7 @@ impl<Rt: AsyncRuntime> Request<Rt> {
             Request::Vote(request) | Request::PreVote(request) => {
                 put_vote(&mut out, &request.vote);
                 put_position(&mut out, request.last_log_id.as_ref());
-                out.push(u8::from(request.leadership_transfer));
+                out.push(u8::from(request.is_transfer));
             }
             Request::Snapshot(chunk) => {
                 put_vote(&mut out, &chunk.vote);
@@ -197,8 +285,9 @@ impl<Rt: AsyncRuntime> Request<Rt> {
                 Request::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
             }
             VOTE | PRE_VOTE => {
-                let mut request = VoteRequest::new(vote(&mut input)?, input.position()?);
-                request.leadership_transfer = input.u8()? == 1;
+                let vote = vote(&mut input)?;
+                let last_log_id = input.position()?;
+                let request = Ballot { vote, last_log_id, is_transfer: input.u8()? == 1 };
                 if kind == VOTE { Request::Vote(request) } else { Request::PreVote(request) }
             }
             SNAPSHOT => {
@@ -232,13 +321,13 @@ impl<Rt: AsyncRuntime> Response<Rt> {
             Response::Append(response) => {
                 out.push(APPEND);
                 match response {
-                    AppendEntriesResponse::Success => out.push(0),
-                    AppendEntriesResponse::PartialSuccess(upto) => {
+                    Appended::Success => out.push(0),
+                    Appended::PartialSuccess(upto) => {
                         out.push(1);
                         put_position(&mut out, upto.as_ref());
                     }
-                    AppendEntriesResponse::Conflict => out.push(2),
-                    AppendEntriesResponse::HigherVote(vote) => {
+                    Appended::Conflict => out.push(2),
+                    Appended::HigherVote(vote) => {
                         out.push(3);
                         put_vote(&mut out, vote);
                     }
@@ -283,10 +372,10 @@ impl<Rt: AsyncRuntime> Response<Rt> {
         let kind = begin(&mut input)?;
         let response = match kind {
             APPEND => Response::Append(match input.u8()? {
-                0 => AppendEntriesResponse::Success,
-                1 => AppendEntriesResponse::PartialSuccess(input.position()?),
-                2 => AppendEntriesResponse::Conflict,
-                3 => AppendEntriesResponse::HigherVote(vote(&mut input)?),
+                0 => Appended::Success,
+                1 => Appended::PartialSuccess(input.position()?),
+                2 => Appended::Conflict,
+                3 => Appended::HigherVote(vote(&mut input)?),
                 other => return Err(invalid(format!("an unknown response {other} to entries"))),
             }),
             VOTE => {
@@ -341,8 +430,8 @@ mod tests {
             [Payload::Blank, Payload::Normal(command), Payload::Membership(members.clone())];
         let entries = (5..).zip(payloads);
         let entries = entries.map(|(index, payload)| Entry { log_id: log_id(3, index), payload });
-        let mut ballot = VoteRequest::new(Vote::new(4, 7), Some(log_id(3, 7)));
-        ballot.leadership_transfer = true;
+        let ballot =
+            Ballot { vote: Vote::new(4, 7), last_log_id: Some(log_id(3, 7)), is_transfer: true };
         let last_membership = StoredMembership::new(Some(log_id(1, 1)), members);
         vec![
             Request::Append(AppendEntriesRequest {
@@ -370,10 +459,10 @@ mod tests {
         let changed = TransferLeaderError::VoteChanged { expected: vote, actual: vote };
         let behind = TransferLeaderError::LogNotFlushed { expected: at, actual: None };
         vec![
-            Response::Append(AppendEntriesResponse::Success),
-            Response::Append(AppendEntriesResponse::PartialSuccess(at)),
-            Response::Append(AppendEntriesResponse::Conflict),
-            Response::Append(AppendEntriesResponse::HigherVote(vote)),
+            Response::Append(Appended::Success),
+            Response::Append(Appended::PartialSuccess(at)),
+            Response::Append(Appended::Conflict),
+            Response::Append(Appended::HigherVote(vote)),
             Response::Vote(VoteResponse::new(vote, at, true)),
             Response::Snapshot(None),
             Response::Snapshot(Some(vote)),
@@ -394,6 +483,21 @@ mod tests {
         for response in responses() {
             let back = Response::<TokioRuntime>::decode(&response.encode()).unwrap();
             assert_eq!(format!("{back:?}"), format!("{response:?}"));
+        }
+    }
+
+    #[test]
+    fn a_transfer_overrides_only_the_lease_of_the_previous_term() {
+        for (held, is_transfer, overrides) in [
+            (Vote::new_committed(3, 9), true, true),
+            (Vote::new_committed(3, 9), false, false),
+            (Vote::new_committed(2, 9), true, false),
+            (Vote::new_committed(4, 9), true, false),
+            (Vote::new(3, 9), true, false),
+        ] {
+            let ballot = Ballot { vote: Vote::new(4, 7), last_log_id: None, is_transfer };
+            let request = ballot.into_request::<TokioRuntime>(held);
+            assert_eq!(request.leadership_transfer_from, overrides.then_some(held), "{held}");
         }
     }
 

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use openraft::AsyncRuntime;
-use openraft_rt_sim::SimRuntime;
 use testkit::scheduled;
 
+use super::adapter::SimRuntime;
 use super::fleet::{Events, Fleet, Machine, Running, SERVERS, Simulated};
 use super::invariants::{SameState, check_read};
 use super::life::{Model, Recorder, State, command};

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::AsyncRuntime;
-use openraft_rt_sim::SimRuntime;
 
+use super::adapter::SimRuntime;
 use super::disk::SimDisk;
 use super::invariants::{SameState, applied_once, nothing_lost};
 use super::power::Tally;
@@ -195,12 +195,11 @@ pub(super) fn live(
         Ending::PowerFailsIn { operation, nth } => disk.fail_power_in(operation, nth),
         Ending::DiskFull { after } => disk.fill_after(after),
     }
-    let mut runtime = SimRuntime::with_seed(random.next_u64());
+    let mut of_runtime = random.split();
     let shared = Arc::new(Mutex::new(std::mem::take(model)));
     let life = one_life(random, disk, shared.clone(), ending, tally);
-    let limited = async { SimRuntime::timeout(Duration::from_secs(120), life).await };
-    runtime.block_on(limited).expect("a life ends in two minutes");
-    drop(runtime);
+    super::run(&mut of_runtime, Duration::from_secs(120), life)
+        .expect("a life ends in two minutes");
     *model = std::mem::take(&mut shared.lock().unwrap());
     if let Some(operation) = disk.cut_in()
         && !matches!(ending, Ending::DiskFull { .. })

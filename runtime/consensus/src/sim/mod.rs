@@ -10,19 +10,21 @@
 //! | what a disk loses | `disk`, `wal` |
 //! | what happens to messages | `network` |
 //! | three servers and their faults | `fleet`, `invariants/` |
-//! | virtual time, tasks, and how an invariant reports a violation | `runtime` |
+//! | virtual time and tasks; their interface for openraft | `executor`; `adapter` |
+//! | running a world, and how an invariant reports a violation | `runtime` |
 //! | random numbers, and running many seeds | `seeds` |
 //! | one server that loses power (`RUTTER_SIM_SEEDS`, `RUTTER_SIM_SEED`) | `power`, `life` |
 //! | three servers (`RUTTER_CLUSTER_SEEDS`, `RUTTER_CLUSTER_SEED`) | `cluster` |
 
+mod adapter;
 mod disk;
+mod executor;
 mod fleet;
 mod invariants;
 mod network;
 mod runtime;
 mod seeds;
 mod server;
-mod wake_order;
 mod wal;
 
 #[cfg(test)]
@@ -33,8 +35,9 @@ mod life;
 mod power;
 
 pub use disk::SimDisk;
+pub use executor::now;
 pub use fleet::{Events, Fleet, Machine, Running, SERVERS, Simulated, Start, address};
 pub use network::{Handler, LOG, Port, SimNetwork};
-pub use runtime::{Violations, note, now, run, sleep, spawn, within};
+pub use runtime::{Violations, note, run, sleep, spawn, within};
 pub use seeds::{Guard, Random, in_parallel, number};
 pub use server::{RESERVE, small_limits, start};

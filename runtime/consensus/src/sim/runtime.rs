@@ -5,11 +5,11 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
 use openraft::AsyncRuntime;
-use openraft_rt_sim::{SimInstant, SimRuntime};
 
-use super::{Random, wake_order};
+use super::Random;
+use super::adapter::{SimRuntime, Timeout};
+use super::executor::now;
 use crate::engine::Host;
 
 /// The environment of simulated servers. Blocking work takes little virtual time.
@@ -25,18 +25,16 @@ impl Host for Sim {
         sleep(Duration::from_micros(150)).await;
         work()
     }
-
-    fn spawn(task: BoxFuture<'static, ()>) {
-        spawn(task);
-    }
 }
 
 /// Runs a world on the current thread until its future completes.
 ///
 /// The result is an error if that takes longer than `limit` of virtual time.
 pub fn run<T>(random: &mut Random, limit: Duration, world: impl Future<Output = T>) -> Option<T> {
-    let mut runtime = SimRuntime::with_seed(random.next_u64());
-    runtime.block_on(wake_order::world(within(limit, world)))
+    let mut runtime = SimRuntime::new(1);
+    runtime.set_seed(random.next_u64());
+
+    runtime.block_on(within(limit, world))
 }
 
 /// Waits in virtual time.
@@ -46,25 +44,12 @@ pub async fn sleep(time: Duration) {
 
 /// Waits for a future for at most this virtual time.
 pub async fn within<T>(limit: Duration, future: impl Future<Output = T>) -> Option<T> {
-    let mut future = std::pin::pin!(future);
-    let mut over = std::pin::pin!(SimRuntime::sleep(limit));
-    std::future::poll_fn(|context| {
-        if let std::task::Poll::Ready(value) = future.as_mut().poll(context) {
-            return std::task::Poll::Ready(Some(value));
-        }
-        over.as_mut().poll(context).map(|()| None)
-    })
-    .await
+    Timeout::new(SimRuntime::sleep(limit), future).await.ok()
 }
 
 /// Starts a task. A panic in it ends only the task, so it must report to [`Violations`].
 pub fn spawn(task: impl Future<Output = ()> + Send + 'static) {
-    let _detached = SimRuntime::spawn(wake_order::task(task));
-}
-
-/// The virtual time since the start of the world.
-pub fn now() -> Duration {
-    SimInstant::try_now().map_or(Duration::ZERO, SimInstant::elapsed_since_start)
+    let _detached = SimRuntime::spawn(task);
 }
 
 /// Prints an event with its virtual time if `RUTTER_SIM_EVENTS` is set, to understand a seed.

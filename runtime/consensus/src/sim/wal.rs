@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::{AsyncRuntime, EntryPayload};
-use openraft_rt_sim::SimRuntime;
 
 use super::Random;
+use super::adapter::SimRuntime;
 use super::disk::SimDisk;
 use crate::codec::{Input, decode_payload, encode_payload, put_count, put_position, put_u64};
 use crate::disk::{Disk, DiskFile};

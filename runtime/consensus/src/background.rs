@@ -38,7 +38,7 @@ const NEGLIGIBLE: Duration = Duration::from_millis(250);
 /// The state of the background task.
 pub(crate) struct BackgroundTask<H: Host> {
     pub raft: Node<H>,
-    pub log: LogStore<H::Runtime>,
+    pub log: LogStore<H>,
     pub shared: Arc<EngineState>,
     pub snapshots: Arc<Snapshots>,
     pub mark: Option<Arc<Mark>>,
@@ -130,7 +130,7 @@ impl<H: Host> BackgroundTask<H> {
             if !self.sleep(MARK_EVERY).await {
                 break;
             }
-            if let Err(error) = self.log.write_out() {
+            if let Err(error) = self.log.write_out().await {
                 debug!(%error, "cannot write the commit index");
             }
             let now = started.elapsed();

@@ -136,7 +136,10 @@ impl Identity {
 pub(crate) struct IdentityFile {
     /// `None` if the server has no data directory.
     disk: Option<Arc<dyn Disk>>,
+    /// Each message between servers reads it, so it is never locked during a sync.
     held: Mutex<Identity>,
+    /// Locked for the whole of a change.
+    changing: Mutex<()>,
     /// A copy of the format, which is compared with that of each entry.
     format: AtomicU32,
     /// The latest format that this program reads.
@@ -151,7 +154,13 @@ impl IdentityFile {
 
     fn new(disk: Option<Arc<dyn Disk>>, identity: Identity, newest: u32) -> Arc<IdentityFile> {
         let format = AtomicU32::new(identity.format);
-        Arc::new(IdentityFile { disk, held: Mutex::new(identity), format, newest })
+        Arc::new(IdentityFile {
+            disk,
+            held: Mutex::new(identity),
+            changing: Mutex::default(),
+            format,
+            newest,
+        })
     }
 
     pub(crate) fn get(&self) -> Identity {
@@ -169,9 +178,14 @@ impl IdentityFile {
         if has_several { FORMAT_OF_SEVERAL_SERVERS.min(self.newest) } else { FIRST_FORMAT }
     }
 
+    /// Whether data in this format can be written without raising the directory's format.
+    pub(crate) fn has_format(&self, format: u32) -> bool {
+        format <= self.format.load(Relaxed)
+    }
+
     /// Called before data in a format is written. Returns an error if this program does not read it.
     pub(crate) fn raise_format(&self, format: u32) -> io::Result<()> {
-        if format <= self.format.load(Relaxed) {
+        if self.has_format(format) {
             return Ok(());
         }
         if format > self.newest {
@@ -180,10 +194,9 @@ impl IdentityFile {
                 self.newest
             )));
         }
-        let mut held = self.lock();
-        let raised = Identity { format: format.max(held.format), ..*held };
-        self.replace(&mut held, raised)?;
-        self.format.store(raised.format, Relaxed);
+
+        self.change(|held| Identity { format: format.max(held.format), ..held })?;
+        self.format.fetch_max(format, Relaxed);
 
         if self.disk.is_some() {
             info!(format, "the data directory has a new format, which older programs do not read");
@@ -193,9 +206,7 @@ impl IdentityFile {
 
     /// Makes the server a member of a cluster.
     pub(crate) fn set_cluster(&self, cluster: u128) -> io::Result<()> {
-        let mut held = self.lock();
-        let member = Identity { cluster, is_waiting: false, ..*held };
-        self.replace(&mut held, member)
+        self.change(|held| Identity { cluster, is_waiting: false, ..held })
     }
 
     /// Makes the server the first member of a new cluster.
@@ -205,18 +216,18 @@ impl IdentityFile {
 
     /// The same for a cluster that continues the present one.
     pub(crate) fn succeed_cluster(&self) -> io::Result<()> {
-        let mut held = self.lock();
-        let cluster = if is_marked(held.cluster) { cluster_id()? } else { random_id()? };
-        let former = Some(held.cluster);
-        let first = Identity { cluster, former, is_waiting: false, ..*held };
-        self.replace(&mut held, first)
+        let cluster = if is_marked(self.get().cluster) { cluster_id()? } else { random_id()? };
+        self.change(|held| Identity {
+            cluster,
+            former: Some(held.cluster),
+            is_waiting: false,
+            ..held
+        })
     }
 
     /// Gives a directory without an owner this one. After a failure, as on a full disk, the next start does it.
     pub(crate) fn set_owner(&self, owner: Option<u128>) {
-        let mut held = self.lock();
-        let owned = Identity { owner: held.owner.or(owner), ..*held };
-        if let Err(error) = self.replace(&mut held, owned) {
+        if let Err(error) = self.change(|held| Identity { owner: held.owner.or(owner), ..held }) {
             warn!(%error, "the node's ID was not recorded in the file `identity`");
         }
     }
@@ -227,13 +238,19 @@ impl IdentityFile {
         self.lock().is_waiting = true;
     }
 
-    fn replace(&self, held: &mut Identity, new: Identity) -> io::Result<()> {
+    /// Stores a changed identity, and then publishes it.
+    fn change(&self, change: impl FnOnce(Identity) -> Identity) -> io::Result<()> {
+        let _one_at_a_time = lock(&self.changing);
+        let held = self.get();
+        let new = change(held);
+
         if let Some(disk) = self.disk.as_deref()
-            && *held != new
+            && held != new
         {
             disk::replace(disk, FILE, new.to_text().as_bytes())?;
         }
-        *held = new;
+
+        *self.lock() = new;
         Ok(())
     }
 

@@ -5,7 +5,6 @@
 
 use std::fmt::Display;
 use std::future::Future;
-use std::marker::PhantomData;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -82,7 +81,7 @@ pub(crate) struct Parts {
 /// A running server.
 pub(crate) struct Running<H: Host> {
     pub raft: Node<H>,
-    pub log: LogStore<H::Runtime>,
+    pub log: LogStore<H>,
     pub identity: Arc<IdentityFile>,
     /// This server's ID.
     pub node: u64,
@@ -120,7 +119,7 @@ pub(crate) async fn run<H: Host>(parts: Parts) -> Result<Consensus, StartError> 
     let node = identity.get().node;
     let shared = Arc::new(parts.shared);
     let formats = Formats { identity: identity.clone(), format_of: parts.format_of };
-    let log = LogStore::<H::Runtime>::new(parts.wal, shared.clone(), formats);
+    let log = LogStore::<H>::new(parts.wal, shared.clone(), formats);
     let (meta, size) = parts.recovered.map(|found| (found.meta, found.bytes)).unwrap_or_default();
     shared.schedule_snapshot(size, limits.snapshot_log_bytes);
     let snapshots = Arc::new(parts.snapshots);
@@ -133,7 +132,7 @@ pub(crate) async fn run<H: Host>(parts: Parts) -> Result<Consensus, StartError> 
         snapshots: snapshots.clone(),
         identity: identity.clone(),
         timing,
-        host: PhantomData,
+        log: log.clone(),
     };
     let raft = Raft::new(node, config, peers, log.clone(), machine).await;
     let raft = raft.map_err(|error| refused(error.to_string()))?;
@@ -280,8 +279,7 @@ impl<H: Host> Running<H> {
         if let Err(error) = self.raft.shutdown().await {
             warn!(%error, "the engine did not stop cleanly");
         }
-        let log = self.log.clone();
-        if let Err(error) = H::offload(move || log.close()).await {
+        if let Err(error) = self.log.close().await {
             warn!(%error, "the log was not closed cleanly");
         }
         self.stop.send_replace(true);

@@ -136,6 +136,8 @@ pub struct Status {
     pub log_bytes: u64,
     /// How many times the log was synced since the start.
     pub log_syncs: u64,
+    /// How long a sync of the log takes, if the disk is slow enough to need attention.
+    pub slow_sync: Option<Duration>,
     /// Number of appends since the start, and their total duration including the sync.
     pub appends: (u64, Duration),
     /// Number of snapshots since the start, and their total duration.

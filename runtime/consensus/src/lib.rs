@@ -18,6 +18,7 @@
 //! | messages between servers | `network`, `answer`, `wire` |
 //! | background work: the mark, snapshots, purging | `background` |
 //! | the log for openraft, based on raft-log | `log` |
+//! | slow disks: not waiting for them; noticing them | `log/access`; `log/latency` |
 //! | going on with the only server that is left | `recover` |
 //! | detection of a corrupt log | `log/inspect`, `log/mark` |
 //! | the format of snapshots | `snapshot` |

@@ -8,7 +8,6 @@
 use std::fmt;
 use std::future::Future;
 use std::io::{self, Read};
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +25,7 @@ use crate::codec::invalid;
 use crate::data_directory::IdentityFile;
 use crate::engine::Host;
 use crate::handle::Server;
+use crate::log::LogStore;
 use crate::options::Timing;
 use crate::shared::EngineState;
 use crate::snapshot::Snapshots;
@@ -35,6 +35,10 @@ use crate::wire::{Extent, Receiver, Request, Response, SNAPSHOT_CHUNK_BYTES, Sna
 /// The time for the response to a small request. It grows for a server that needs more.
 const ANSWER_WAIT: Duration = Duration::from_millis(500);
 const MAX_ANSWER_WAIT: Duration = Duration::from_secs(2);
+
+/// The time for a response that needs syncs, and for which a retry would begin from the start: a vote, or the
+/// installation of a snapshot. A retry of entries only waits for the sync that is already in progress.
+const SYNCED_ANSWER_WAIT: Duration = Duration::from_secs(10);
 
 /// The slowest transfer that is waited for.
 const SLOWEST_BYTES_PER_MS: usize = 1 << 10;
@@ -50,17 +54,17 @@ pub trait Transport: fmt::Debug + Send + Sync {
 }
 
 /// Creates clients for the other servers.
-pub(crate) struct Peers<H> {
+pub(crate) struct Peers<H: Host> {
     pub transport: Option<Arc<dyn Transport>>,
     pub shared: Arc<EngineState>,
     pub snapshots: Arc<Snapshots>,
     pub identity: Arc<IdentityFile>,
     pub timing: Timing,
-    pub host: PhantomData<fn() -> H>,
+    pub log: LogStore<H>,
 }
 
 /// A client for one server.
-pub(crate) struct Peer<H> {
+pub(crate) struct Peer<H: Host> {
     server: Server,
     /// The time for its response to a small request.
     wait: Duration,
@@ -69,7 +73,7 @@ pub(crate) struct Peer<H> {
     snapshots: Arc<Snapshots>,
     identity: Arc<IdentityFile>,
     timing: Timing,
-    host: PhantomData<fn() -> H>,
+    log: LogStore<H>,
 }
 
 type Config<H> = Types<<H as Host>::Runtime>;
@@ -81,9 +85,12 @@ fn transfer_time(bytes: usize) -> Duration {
 }
 
 impl<H: Host> Peer<H> {
+    fn receiver(&self) -> Receiver {
+        Receiver { cluster: self.identity.get().cluster, node: self.server.id }
+    }
+
     async fn call(&mut self, request: Request<H::Runtime>) -> Result<Response<H::Runtime>, Rpc<H>> {
-        let request =
-            request.encode(Receiver { cluster: self.identity.get().cluster, node: self.server.id });
+        let request = request.encode(self.receiver());
         let limit = self.wait + transfer_time(request.len());
         let sent = <H::Runtime as AsyncRuntime>::Instant::now();
         let response = self.call_within(request, limit).await;
@@ -145,12 +152,14 @@ impl<H: Host> Peer<H> {
             let length = chunk.len();
             let is_last = chunk.len() < SNAPSHOT_CHUNK_BYTES;
             let chunk = SnapshotChunk { vote, meta: meta.clone(), offset, bytes: chunk, is_last };
-            let to = Receiver { cluster: self.identity.get().cluster, node: self.server.id };
-            let request = Request::<H::Runtime>::Snapshot(chunk).encode(to);
+            let request = Request::<H::Runtime>::Snapshot(chunk).encode(self.receiver());
             // After the last chunk, the receiver installs the whole snapshot. If the response is lost,
             // it is sent again.
-            let installed = if is_last { offset as usize } else { 0 };
-            let limit = self.wait.max(MAX_ANSWER_WAIT) + transfer_time(request.len() + installed);
+            let limit = if is_last {
+                SYNCED_ANSWER_WAIT + transfer_time(request.len() + offset as usize)
+            } else {
+                self.wait.max(MAX_ANSWER_WAIT) + transfer_time(request.len())
+            };
             match self.call_within(request, limit).await {
                 Ok(Response::Snapshot(Some(vote))) => return Ok(vote),
                 Ok(Response::Snapshot(None)) if !is_last => offset += length as u64,
@@ -181,7 +190,7 @@ impl<H: Host> RaftNetworkFactory<Config<H>> for Peers<H> {
             shared: self.shared.clone(),
             snapshots: self.snapshots.clone(),
             identity: self.identity.clone(),
-            host: PhantomData,
+            log: self.log.clone(),
         }
     }
 }
@@ -209,7 +218,9 @@ impl<H: Host> RaftNetworkV2<Config<H>> for Peer<H> {
         request: VoteRequest<Config<H>>,
         _option: RPCOption,
     ) -> Result<VoteResponse<Config<H>>, Rpc<H>> {
-        match self.call(Request::Vote(request.into())).await? {
+        let request = Request::<H::Runtime>::Vote(request.into()).encode(self.receiver());
+
+        match self.call_within(request, SYNCED_ANSWER_WAIT).await? {
             Response::Vote(response) => Ok(response),
             other => Err(unexpected(&other).into()),
         }
@@ -221,6 +232,13 @@ impl<H: Host> RaftNetworkV2<Config<H>> for Peer<H> {
         request: VoteRequest<Config<H>>,
         _option: RPCOption,
     ) -> Result<VoteResponse<Config<H>>, Rpc<H>> {
+        // openraft's election timer runs while a vote is synced. On slow disks, each election would therefore be
+        // overtaken by the next. No election begins without this round, which openraft retries.
+        if self.log.awaits_election(&self.timing) {
+            let reason = io::Error::other("the last election may still be waiting for slow disks");
+            return Err(Unreachable::new(&reason).into());
+        }
+
         match self.call(Request::PreVote(request.into())).await? {
             Response::Vote(response) => Ok(response),
             other => Err(unexpected(&other).into()),

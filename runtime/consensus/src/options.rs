@@ -92,6 +92,19 @@ impl Timing {
         self.longest_election * 6
     }
 
+    /// How long a server gives the election in which it has just voted, if a sync takes this long.
+    ///
+    /// The voters, the winner and its followers each sync a vote before the first heartbeat is answered. A winner that
+    /// has to wait for that believes that it has lost its majority, and pauses its heartbeats once.
+    pub(crate) fn election_with_syncs_of(&self, sync: Duration) -> Duration {
+        let syncs = sync * 3;
+        if sync < self.shortest_election {
+            return syncs;
+        }
+
+        syncs + self.pause_without_quorum() + self.longest_election
+    }
+
     /// The default times multiplied, for slow machines and networks.
     ///
     /// A heartbeat is sent only after the response to the previous heartbeat. So the heartbeat interval grows

@@ -61,6 +61,7 @@ impl<H: Host> Running<H> {
             first_log_index: data.purged.map_or(0, |id| id.index + 1),
             log_bytes: log.bytes,
             log_syncs: log.syncs,
+            slow_sync: self.log.slow_sync(),
             appends: totals(&self.shared.counts.appends, &self.shared.counts.append_us),
             snapshots: totals(&self.shared.counts.snapshots, &self.shared.counts.snapshot_us),
             queued,

@@ -2,6 +2,8 @@
 //!
 //! The faults that happen at random are in `sim/cluster`.
 
+mod slow_disks;
+
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -70,7 +72,11 @@ impl Simulated for Running {
 }
 
 fn fleet(seed: u64) -> Fleet<Running> {
-    let start_one = |machine: Machine| {
+    fleet_with(seed, small_limits())
+}
+
+fn fleet_with(seed: u64, limits: Limits) -> Fleet<Running> {
+    let start_one = move |machine: Machine| {
         let Machine { address, disk, port, origin, .. } = machine;
         let options = Options {
             data: None,
@@ -81,7 +87,7 @@ fn fleet(seed: u64) -> Fleet<Running> {
             origin,
             transport: Some(Arc::new(port.clone())),
             timing: Timing::default(),
-            limits: small_limits(),
+            limits: limits.clone(),
         };
         let started = start(disk, options, Box::new(Counter::default()));
         Box::pin(async move {

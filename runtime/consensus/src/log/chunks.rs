@@ -324,6 +324,11 @@ impl Wal for Chunks {
         WalFigures { bytes: log.on_disk_size(), syncs }
     }
 
+    fn may_start_file(&self, bytes: usize) -> bool {
+        // The end of a log that was just opened is not known until its first record is added.
+        self.end == 0 || self.end + bytes as u64 >= self.next_chunk
+    }
+
     fn write_out(&mut self) -> io::Result<()> {
         if self.log.is_none() || self.sent == self.end {
             return Ok(());

@@ -4,8 +4,11 @@
 //! raft-log's files, memory, and the simulation's disk. Votes and entries are in one ordered
 //! stream. `done` is called after the sync that includes the write, never before.
 
+mod access;
 mod chunks;
+mod completion;
 mod inspect;
+mod latency;
 mod mark;
 mod memory;
 #[cfg(test)]
@@ -15,18 +18,24 @@ use algorithms::sync::lock;
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
-use std::marker::PhantomData;
 use std::ops::{Bound, Range, RangeBounds};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use futures_util::{Stream, stream};
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::{AsyncRuntime, EntryPayload, Instant, LogState, OptionalSend};
 use tokio::sync::{Semaphore, oneshot};
 
+use crate::codec::encode_payload;
 use crate::data_directory::IdentityFile;
+use crate::engine::Host;
+use crate::options::Timing;
 use crate::shared::EngineState;
 use crate::types::{Entry, LogId, Types, Vote};
+use access::{Access, Effect};
+use completion::Completion;
+use latency::Latency;
 
 pub(crate) use chunks::Chunks;
 pub(crate) use inspect::inspect;
@@ -39,6 +48,10 @@ const READ_BYTES: usize = 1 << 20;
 /// would block the runtime's thread when full. An append needs one request, and two more for each
 /// file that it fills.
 const APPENDS: usize = 256;
+/// More than the size of a record without its payload.
+const RECORD_BYTES: usize = 64;
+/// The effect of a record that has no payload.
+const SMALL_RECORD: Effect = Effect::Adds { bytes: RECORD_BYTES };
 
 /// Called once, with the result of syncing the write.
 pub(crate) type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
@@ -75,6 +88,10 @@ pub(crate) trait Wal: Send + 'static {
     /// The first entries of a range: at least one, and about `most` bytes.
     fn read(&self, range: Range<u64>, most: usize) -> io::Result<Vec<Entry>>;
     fn figures(&self) -> WalFigures;
+    /// Whether records of this size may start a new file, for which the caller would wait for a sync.
+    fn may_start_file(&self, _bytes: usize) -> bool {
+        false
+    }
     /// Passes everything to the operating system without syncing it, so that it survives the end of the
     /// process.
     fn write_out(&mut self) -> io::Result<()> {
@@ -92,87 +109,143 @@ pub(crate) struct Formats {
 }
 
 impl Formats {
-    fn raise_for(&self, entries: &[Entry]) -> io::Result<()> {
+    fn needed_for(&self, entries: &[Entry]) -> u32 {
         let needed = entries.iter().map(|entry| match &entry.payload {
             EntryPayload::Normal(proposal) => (self.format_of)(&proposal.bytes),
             EntryPayload::Membership(members) => self.identity.format_of_members(members),
             EntryPayload::Blank => 0,
         });
-        self.identity.raise_format(needed.max().unwrap_or_default())
+        needed.max().unwrap_or_default()
     }
 }
 
+/// When a vote was synced, and how long that took.
+#[derive(Debug, Clone, Copy, Default)]
+struct SavedVote {
+    at: Duration,
+    took: Duration,
+}
+
 /// A log store as openraft uses it.
-pub(crate) struct LogStore<Rt> {
-    wal: Arc<Mutex<Box<dyn Wal>>>,
+pub(crate) struct LogStore<H: Host> {
+    wal: Arc<Access<H>>,
     formats: Formats,
     shared: Arc<EngineState>,
     appends: Arc<Semaphore>,
-    runtime: PhantomData<fn() -> Rt>,
+    /// The moments in the next two fields count from here.
+    started: <H::Runtime as AsyncRuntime>::Instant,
+    latency: Arc<Mutex<Latency>>,
+    last_vote: Arc<Mutex<SavedVote>>,
 }
 
-impl<Rt> Clone for LogStore<Rt> {
+impl<H: Host> Clone for LogStore<H> {
     fn clone(&self) -> Self {
         LogStore {
             wal: self.wal.clone(),
             formats: self.formats.clone(),
             shared: self.shared.clone(),
             appends: self.appends.clone(),
-            runtime: PhantomData,
+            started: self.started,
+            latency: self.latency.clone(),
+            last_vote: self.last_vote.clone(),
         }
     }
 }
 
-impl<Rt> LogStore<Rt> {
+impl<H: Host> LogStore<H> {
     pub(crate) fn new(wal: Box<dyn Wal>, shared: Arc<EngineState>, formats: Formats) -> Self {
-        let appends = Arc::new(Semaphore::new(APPENDS));
         shared.set_synced(wal.state().last.map_or(0, |id| id.index));
-        let wal = Arc::new(Mutex::new(wal));
-        LogStore { wal, formats, shared, appends, runtime: PhantomData }
+
+        LogStore {
+            wal: Access::new(wal, shared.clone()),
+            formats,
+            shared,
+            appends: Arc::new(Semaphore::new(APPENDS)),
+            started: Instant::now(),
+            latency: Arc::default(),
+            last_vote: Arc::default(),
+        }
     }
 
     pub(crate) fn figures(&self) -> WalFigures {
-        self.wal().figures()
+        self.wal.figures()
+    }
+
+    /// How long a sync takes, if the disk is slow.
+    pub(crate) fn slow_sync(&self) -> Option<Duration> {
+        lock(&self.latency).slow_sync(self.started.elapsed())
+    }
+
+    /// Whether the election in which this server has last voted may still be waiting for disks as slow as its own.
+    pub(crate) fn awaits_election(&self, timing: &Timing) -> bool {
+        let SavedVote { at, took } = *lock(&self.last_vote);
+        self.started.elapsed() < at + timing.election_with_syncs_of(took)
     }
 
     /// Writes the latest commit index, which the log would otherwise write with the next entry.
-    pub(crate) fn write_out(&self) -> io::Result<()> {
-        self.wal().write_out()
+    pub(crate) async fn write_out(&self) -> io::Result<()> {
+        self.wal.call(Effect::None, |wal| wal.write_out()).await
     }
 
-    pub(crate) fn close(&self) -> io::Result<()> {
-        self.wal().close()
+    pub(crate) async fn close(&self) -> io::Result<()> {
+        self.wal.call(Effect::Syncs, |wal| wal.close()).await
     }
 
-    fn wal(&self) -> MutexGuard<'_, Box<dyn Wal>> {
-        lock(&self.wal)
+    async fn state(&self) -> io::Result<WalState> {
+        self.wal.call(Effect::None, |wal| Ok(wal.state())).await
     }
 
-    /// Executes a write and waits until it is synced.
+    /// Starts a write. After its sync, `then` receives the time that it took. Any error is fatal for the server.
+    fn write(
+        &self,
+        effect: Effect,
+        write: impl FnOnce(&mut dyn Wal, Done) -> io::Result<()> + Send + 'static,
+        then: impl FnOnce(io::Result<Duration>) + Send + 'static,
+    ) -> io::Result<()> {
+        let started = self.started;
+        let latency = self.latency.clone();
+        let shared = self.shared.clone();
+        let done: Done = Box::new(move |result| {
+            let took = lock(&latency).end(started.elapsed());
+            if let Err(error) = &result {
+                shared.fail_log("write", error);
+            }
+            then(result.map(|()| took));
+        });
+
+        lock(&self.latency).begin(started.elapsed());
+        let completion = Arc::new(Completion::new(done));
+
+        self.wal.submit(effect, move |wal| {
+            let after_sync = completion.clone();
+            let written = write(wal, Box::new(move |result| after_sync.finish(result)));
+
+            if let Err(error) = &written {
+                completion.finish(Err(io::Error::new(error.kind(), error.to_string())));
+            }
+            written
+        })
+    }
+
+    /// Writes a small record, waits until it is synced, and returns how long that took.
     async fn synced(
         &self,
-        doing: &'static str,
-        write: impl FnOnce(&mut dyn Wal, Done) -> io::Result<()>,
-    ) -> io::Result<()> {
+        write: impl FnOnce(&mut dyn Wal, Done) -> io::Result<()> + Send + 'static,
+    ) -> io::Result<Duration> {
         let (sender, receiver) = oneshot::channel();
-        let done: Done = Box::new(move |result| {
+        self.write(SMALL_RECORD, write, move |result| {
             let _nobody_waits_any_more = sender.send(result);
-        });
-        let started = write(self.wal().as_mut(), done);
-        let result = match started {
-            Ok(()) => {
-                receiver.await.unwrap_or_else(|_| Err(io::Error::other("the log was closed")))
-            }
-            failed => failed,
-        };
-        result.inspect_err(|error| self.shared.fail_log(doing, error))
+        })?;
+
+        receiver.await.expect("each write reports its end")
     }
 
-    fn read(&self, range: Range<u64>, most: usize) -> io::Result<Vec<Entry>> {
+    async fn read(&self, range: Range<u64>, most: usize) -> io::Result<Vec<Entry>> {
         if range.is_empty() {
             return Ok(Vec::new());
         }
-        let entries = self.wal().read(range, most);
+
+        let entries = self.wal.call(Effect::None, move |wal| wal.read(range, most)).await;
         entries.inspect_err(|error| self.shared.fail_log("read", error))
     }
 }
@@ -191,7 +264,7 @@ fn bounds(range: &impl RangeBounds<u64>) -> Range<u64> {
     start..end
 }
 
-impl<Rt: AsyncRuntime> RaftLogReader<Types<Rt>> for LogStore<Rt> {
+impl<H: Host> RaftLogReader<Types<H::Runtime>> for LogStore<H> {
     /// Reads in slices, so that a long range is never completely in memory.
     async fn entries_stream<RB>(
         &mut self,
@@ -203,7 +276,7 @@ impl<Rt: AsyncRuntime> RaftLogReader<Types<Rt>> for LogStore<Rt> {
         let start = (self.clone(), bounds(&range), VecDeque::new());
         stream::unfold(start, |(log, mut range, mut slice)| async move {
             if slice.is_empty() {
-                match log.read(range.clone(), READ_BYTES) {
+                match log.read(range.clone(), READ_BYTES).await {
                     Ok(entries) => slice = entries.into(),
                     Err(error) => return Some((Err(error), (log, 0..0, slice))),
                 }
@@ -218,23 +291,23 @@ impl<Rt: AsyncRuntime> RaftLogReader<Types<Rt>> for LogStore<Rt> {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        self.read(bounds(&range), usize::MAX)
+        self.read(bounds(&range), usize::MAX).await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start..end, READ_BYTES)
+        self.read(start..end, READ_BYTES).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(self.wal().state().vote)
+        Ok(self.state().await?.vote)
     }
 }
 
-impl<Rt: AsyncRuntime> RaftLogStorage<Types<Rt>> for LogStore<Rt> {
+impl<H: Host> RaftLogStorage<Types<H::Runtime>> for LogStore<H> {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> io::Result<LogState<Types<Rt>>> {
-        let state = self.wal().state();
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types<H::Runtime>>> {
+        let state = self.state().await?;
         Ok(LogState { last_purged_log_id: state.purged, last_log_id: state.last })
     }
 
@@ -243,55 +316,75 @@ impl<Rt: AsyncRuntime> RaftLogStorage<Types<Rt>> for LogStore<Rt> {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        self.synced("write", |wal, done| wal.save_vote(vote, done)).await
+        let vote = *vote;
+        let took = self.synced(move |wal, done| wal.save_vote(&vote, done)).await?;
+
+        *lock(&self.last_vote) = SavedVote { at: self.started.elapsed(), took };
+        Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let Some(committed) = committed else { return Ok(()) };
-        let result = self.wal().commit(&committed);
+        let result = self.wal.submit(SMALL_RECORD, move |wal| wal.commit(&committed));
         // The background task writes it, even if no entry follows.
         self.shared.wake.notify_one();
         result.inspect_err(|error| self.shared.fail_log("write", error))
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        Ok(self.wal().state().committed)
+        Ok(self.state().await?.committed)
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types<Rt>>) -> io::Result<()>
+    async fn append<I>(
+        &mut self,
+        entries: I,
+        callback: IOFlushed<Types<H::Runtime>>,
+    ) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let last = entries.last().map(|entry| entry.log_id.index);
-        let raised = self.formats.raise_for(&entries);
-        raised.inspect_err(|error| self.shared.fail_log("write", error))?;
+
+        let format = self.formats.needed_for(&entries);
+        let identity = self.formats.identity.clone();
+        let effect = if identity.has_format(format) {
+            let sizes =
+                entries.iter().map(|entry| RECORD_BYTES + encode_payload(&entry.payload).1.len());
+            Effect::Adds { bytes: sizes.sum() }
+        } else {
+            Effect::Syncs
+        };
+
         let shared = self.shared.clone();
-        let began = Rt::Instant::now();
         let turn = self.appends.clone().acquire_owned().await.expect("it is never closed");
-        let done: Done = Box::new(move |result| {
-            drop(turn);
-            match &result {
-                Ok(()) => {
-                    shared.counts.appended(began.elapsed());
+        self.write(
+            effect,
+            move |wal, done| {
+                identity.raise_format(format)?;
+                wal.append(entries, done)
+            },
+            move |result| {
+                drop(turn);
+                if let Ok(took) = result {
+                    shared.counts.appended(took);
                     last.into_iter().for_each(|index| shared.set_synced(index));
                 }
-                Err(error) => shared.fail_log("write", error),
-            }
-            callback.io_completed(result);
-        });
-        let result = self.wal().append(entries, done);
-        result.inspect_err(|error| self.shared.fail_log("write", error))
+                callback.io_completed(result.map(drop));
+            },
+        )
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        self.synced("write", |wal, done| wal.truncate(last.as_ref(), done)).await?;
+        self.synced(move |wal, done| wal.truncate(last.as_ref(), done)).await?;
         self.shared.set_synced(last.map_or(0, |id| id.index));
         Ok(())
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
-        self.synced("write", |wal, done| wal.purge(&upto, done)).await
+        // The engine would answer no heartbeat while it waits for this sync. It need not wait: the snapshot is durable,
+        // so a lost purge only leaves a longer log.
+        self.write(SMALL_RECORD, move |wal, done| wal.purge(&upto, done), drop)
     }
 }

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Cursor, Read, Write};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use tokio::sync::Notify;
 
@@ -49,6 +50,8 @@ struct Held {
     cut_in: String,
     survived: BTreeMap<String, Vec<u8>>,
     free: u64,
+    /// How much longer than usual each sync of the log takes.
+    sync_delay: Duration,
     /// How many times a torn tail was removed.
     repairs: u64,
 }
@@ -175,6 +178,7 @@ impl SimDisk {
             cut_in: String::new(),
             survived: BTreeMap::new(),
             free: u64::MAX,
+            sync_delay: Duration::ZERO,
             repairs: 0,
         };
         SimDisk { held: Arc::new(Mutex::new(held)), failure: Arc::default() }
@@ -215,10 +219,21 @@ impl SimDisk {
         self.held().free = free;
     }
 
-    /// Lets the disk have free space, and cancels a failure that has not occurred yet.
+    /// Makes each sync of the log take this much longer.
+    pub fn slow_down(&self, delay: Duration) {
+        self.held().sync_delay = delay;
+    }
+
+    /// How much longer than usual each sync of the log takes.
+    pub fn sync_delay(&self) -> Duration {
+        self.held().sync_delay
+    }
+
+    /// Lets the disk be fast and have free space, and cancels a failure that has not occurred yet.
     pub fn heal(&self) {
         let mut held = self.held();
         held.free = u64::MAX;
+        held.sync_delay = Duration::ZERO;
         held.at = None;
     }
 
@@ -234,7 +249,10 @@ impl SimDisk {
         if held.begun != Some(Failure::PowerFails) {
             held.lose_power();
         }
-        SimDisk::holding(held.random.split(), std::mem::take(&mut held.survived))
+
+        let next = SimDisk::holding(held.random.split(), std::mem::take(&mut held.survived));
+        next.slow_down(held.sync_delay);
+        next
     }
 
     /// The disk for the next run after the process was killed: nothing is lost, but what was not
@@ -255,6 +273,7 @@ impl SimDisk {
             cut_in: String::new(),
             survived: BTreeMap::new(),
             free: held.free,
+            sync_delay: held.sync_delay,
             repairs: 0,
         };
         held.begun = Some(Failure::PowerFails);

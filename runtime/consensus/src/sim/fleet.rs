@@ -72,6 +72,8 @@ pub struct Events {
     pub removals: u64,
     /// Servers that lost their disk.
     pub wipes: u64,
+    /// Times that disks became slow.
+    pub slow_disks: u64,
     /// Jumps of wall clocks.
     pub clock_jumps: u64,
 }
@@ -85,11 +87,12 @@ impl Events {
         self.full_disks += other.full_disks;
         self.removals += other.removals;
         self.wipes += other.wipes;
+        self.slow_disks += other.slow_disks;
         self.clock_jumps += other.clock_jumps;
     }
 
     /// Each event with its name.
-    pub fn all(&self) -> [(&'static str, u64); 7] {
+    pub fn all(&self) -> [(&'static str, u64); 8] {
         [
             ("terms", self.terms),
             ("lost messages", self.lost_messages),
@@ -97,6 +100,7 @@ impl Events {
             ("full disks", self.full_disks),
             ("removals", self.removals),
             ("wipes", self.wipes),
+            ("slow disks", self.slow_disks),
             ("clock jumps", self.clock_jumps),
         ]
     }
@@ -446,7 +450,7 @@ impl<S: Simulated> Fleet<S> {
             Some(leader) if self.random.one_in(3) => leader,
             _ => any,
         };
-        let fault = self.random.below(15);
+        let fault = self.random.below(16);
         note(|| format!("fault {fault} for server {nth}"));
         match fault {
             0 => self.cut(nth, true, true),
@@ -462,6 +466,7 @@ impl<S: Simulated> Fleet<S> {
             11 => self.replace(nth).await,
             12 => self.restart_without(nth).await,
             13 => self.lose_responses(nth).await,
+            14 => self.slow_down(nth),
             _ => self.transfer(any).await,
         }
         sleep(Duration::from_millis(self.random.below(2000))).await;
@@ -471,6 +476,17 @@ impl<S: Simulated> Fleet<S> {
         if self.random.one_in(2) {
             self.restart_all().await;
         }
+    }
+
+    /// Slows the disk of a machine down, and perhaps others that share its storage.
+    fn slow_down(&mut self, nth: usize) {
+        for (other, disk) in self.disks.iter().enumerate() {
+            if other == nth || self.random.one_in(2) {
+                disk.slow_down(Duration::from_millis(50 + self.random.below(1200)));
+            }
+        }
+
+        self.events.slow_disks += 1;
     }
 
     /// Cuts a server off while the others restart, so that they forget when they last had contact with it.

@@ -195,6 +195,12 @@ impl SimWal {
         loop {
             let pause = 20 + self.held().random.below(400);
             SimRuntime::sleep(Duration::from_micros(pause)).await;
+
+            // A record that arrives during a slow sync has to wait for the next one.
+            let batch = self.held().waiting.len();
+            let delay = self.held().sync_delay();
+            SimRuntime::sleep(delay).await;
+
             let (result, waiting) = {
                 let mut held = self.held();
                 if held.waiting.is_empty() {
@@ -202,7 +208,7 @@ impl SimWal {
                     return;
                 }
                 let result = held.flush();
-                (result, std::mem::take(&mut held.waiting))
+                (result, Vec::from_iter(held.waiting.drain(..batch)))
             };
             for done in waiting {
                 let again = |error: &io::Error| io::Error::new(error.kind(), error.to_string());
@@ -216,6 +222,11 @@ impl SimWal {
 }
 
 impl Held {
+    /// How much longer than usual the next batch takes.
+    fn sync_delay(&self) -> Duration {
+        if self.waiting.is_empty() { Duration::ZERO } else { self.disk.sync_delay() }
+    }
+
     fn recover(&mut self) -> io::Result<()> {
         let mut starts: Vec<u64> = Vec::new();
         for file in self.disk.list("log")? {
@@ -396,6 +407,11 @@ impl Wal for SimWal {
     fn figures(&self) -> WalFigures {
         let held = self.held();
         WalFigures { bytes: held.length as u64, syncs: held.syncs }
+    }
+
+    fn may_start_file(&self, bytes: usize) -> bool {
+        let held = self.held();
+        held.length + held.pending.len() + bytes >= CHUNK
     }
 
     fn close(&mut self) -> io::Result<()> {

@@ -1,7 +1,7 @@
 //! The leader's periodic duties, one file each. One task runs them all while this server is the leader.
 //!
-//! Each duty reads the newest view and returns the commands that correct the catalog. When leadership
-//! is lost, all timers are dropped; a new leader starts them again. While another server leads, the task only
+//! Each duty reads the newest view and returns the commands that correct the catalog. A new leader starts all
+//! timers again; those of sessions go on within a term. While another server leads, the task only
 //! keeps this server's own node up to date.
 
 pub(crate) mod acl;
@@ -33,7 +33,7 @@ use member_sync::{MemberSync, SyncState};
 use model::{Author, Origin, Owner, Tenant};
 use rutter_core::{CatalogAccess, Consistency, Proposal, Restores, Subscription};
 use servers::LogServers;
-use sessions::SessionTimers;
+use sessions::{Epoch, SessionTimers};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -172,17 +172,17 @@ impl Runner {
         mut stopped: watch::Receiver<bool>,
     ) {
         loop {
-            let leads = leadership.borrow_and_update().is_leader;
+            let Leadership { is_leader: leads, term, .. } = *leadership.borrow_and_update();
             tokio::select! {
                 _ = stopped.wait_for(|stop| *stop) => return,
                 changed = leadership.changed() => if changed.is_err() { return },
-                () = self.lead(), if leads => {}
+                () = self.lead(term), if leads => {}
                 () = self.follow_reloads(), if leads => {}
                 () = self.follow(), if !leads => {}
             }
 
             if leads {
-                self.sessions.pause();
+                self.sessions.interrupt(Instant::now());
                 self.board.clear();
                 self.damping.count(0, 0);
             }
@@ -190,7 +190,7 @@ impl Runner {
     }
 
     /// Runs the duties until the future is dropped, when leadership ends.
-    async fn lead(&self) {
+    async fn lead(&self, term: u64) {
         info!(node = %self.member_sync.own.node.name, "leadership taken up");
 
         // A new leader may not have applied all entries of the last one yet.
@@ -219,7 +219,7 @@ impl Runner {
                 tokio::select! {
                     biased;
                     () = restores.next() => {}
-                    () = self.run_schedule() => {}
+                    () = self.run_schedule(term) => {}
                     () = self.follow_flapping() => {}
                     () = self.follow_leases() => {}
                 }
@@ -235,9 +235,9 @@ impl Runner {
     }
 
     /// Sleeps until a session expires, a duty is due or the members change, and does what is due. Never returns.
-    async fn run_schedule(&self) {
-        // Reset the timers, because a renewal that arrived between two terms may have started one.
-        self.sessions.pause();
+    async fn run_schedule(&self, term: u64) {
+        let restored = self.access.reader.view().tables().restored;
+        self.sessions.resume(Epoch { term, restored }, Instant::now());
 
         let subscription = self.access.reader.subscribe(&[Watch::Sessions(Tenant::DEFAULT)]);
         let mut members = self.member_sync.members.clone();

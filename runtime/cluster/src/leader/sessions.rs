@@ -2,12 +2,12 @@
 //!
 //! A renewal resets the timer and writes nothing to the log; other servers forward it to the leader
 //! (`forward/renewals`). A new leader gives every session its full time again, so sessions survive a change of
-//! leader, and without a leader no session expires. The clock is monotonic: a jump of the wall clock ends no
-//! session.
+//! leader, and without a leader no session expires. A leader that only loses its majority for a while keeps its timers.
+//! The clock is monotonic: a jump of the wall clock ends no session.
 
 use algorithms::sync::lock;
 use catalog::View;
-use model::{Row, Session, SessionId, Tenant};
+use model::{Index, Row, Session, SessionId, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -28,9 +28,20 @@ const PAUSE_PER_THOUSAND: Duration = Duration::from_millis(20);
 #[derive(Debug, Default)]
 pub(crate) struct SessionTimers(Mutex<Timers>);
 
+/// The period in which timers stay valid: no other server can have accepted a renewal, and no backup was restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Epoch {
+    pub term: u64,
+    /// The index of the last restore.
+    pub restored: Index,
+}
+
 /// The deadlines of sessions; reads no clock.
 #[derive(Debug, Default)]
 struct Timers {
+    epoch: Option<Epoch>,
+    /// Since when this server has not been able to accept renewals.
+    interrupted_at: Option<Instant>,
     deadlines: BTreeMap<SessionId, Instant>,
     /// The same deadlines, the earliest first.
     order: BTreeSet<(Instant, SessionId)>,
@@ -83,9 +94,14 @@ impl SessionTimers {
         self.lock().retry(id, at);
     }
 
-    /// Drops all timers, when this server is no longer the leader.
-    pub fn pause(&self) {
-        *self.lock() = Timers::default();
+    /// Notes that this server has lost its majority or its leadership.
+    pub fn interrupt(&self, now: Instant) {
+        self.lock().interrupted_at.get_or_insert(now);
+    }
+
+    /// Lets the timers go on if they belong to this epoch, and drops them otherwise.
+    pub fn resume(&self, epoch: Epoch, now: Instant) {
+        self.lock().resume(epoch, now);
     }
 
     fn lock(&self) -> MutexGuard<'_, Timers> {
@@ -94,6 +110,27 @@ impl SessionTimers {
 }
 
 impl Timers {
+    fn resume(&mut self, epoch: Epoch, now: Instant) {
+        if self.epoch != Some(epoch) {
+            *self = Timers { epoch: Some(epoch), ..Timers::default() };
+            return;
+        }
+
+        // Holders could not renew meanwhile, so each gets as long as the interruption lasted to catch up. Nobody gets
+        // more than was left before it, or repeated interruptions would keep a dead holder's lock for ever.
+        if let Some(since) = self.interrupted_at.take() {
+            for (id, deadline) in self.deadlines.clone() {
+                let grace = deadline.min(now).saturating_duration_since(since);
+                self.set(id, Some(deadline.max(now + grace)));
+            }
+        }
+
+        // The writes that were to end these sessions have been cancelled.
+        for id in self.ending.clone() {
+            self.retry(id, now);
+        }
+    }
+
     fn update(&mut self, sessions: &[&Arc<Row<Session>>], now: Instant) {
         let alive: BTreeSet<SessionId> = sessions.iter().map(|row| row.id).collect();
 
@@ -211,6 +248,54 @@ mod tests {
         assert_eq!(timers.expired(start + 40 * second), vec![short.id]);
         timers.update(&[&endless], start + 41 * second);
         assert!(timers.ending.is_empty() && timers.deadlines.is_empty());
+    }
+
+    const FIRST: Epoch = Epoch { term: 1, restored: Index(0) };
+
+    /// When a session expires that has 20 s at second 0, if the leader is interrupted during these seconds.
+    fn expiry(interruptions: impl IntoIterator<Item = std::ops::Range<u64>>, then: Epoch) -> u64 {
+        let start = Instant::now();
+        let at = |second| start + Duration::from_secs(second);
+        let row = session(1, 10);
+
+        let mut timers = Timers::default();
+        timers.resume(FIRST, start);
+        timers.update(&[&row], start);
+
+        for interruption in interruptions {
+            if timers.next() <= Some(at(interruption.start)) {
+                break;
+            }
+            timers.interrupted_at = Some(at(interruption.start));
+            timers.resume(then, at(interruption.end));
+            timers.update(&[&row], at(interruption.end));
+        }
+
+        (timers.next().unwrap() - start).as_secs()
+    }
+
+    #[test]
+    fn timers_go_on_within_a_term_and_start_again_in_the_next() {
+        assert_eq!(expiry(Some(5..6), FIRST), 20);
+        assert_eq!(expiry((0..100).map(|nth| 3 * nth + 1..3 * nth + 3), FIRST), 22);
+        assert_eq!(expiry(Some(5..300), FIRST), 315, "a living holder can still renew");
+        assert_eq!(expiry(Some(5..6), Epoch { term: 2, ..FIRST }), 26);
+        assert_eq!(expiry(Some(5..6), Epoch { restored: Index(9), ..FIRST }), 26);
+    }
+
+    #[test]
+    fn the_end_of_a_session_is_written_again_after_an_interruption() {
+        let start = Instant::now();
+        let later = start + Duration::from_secs(20);
+        let row = session(1, 10);
+
+        let mut timers = Timers::default();
+        timers.resume(FIRST, start);
+        timers.update(&[&row], start);
+        assert_eq!(timers.expired(later), [row.id]);
+
+        timers.resume(FIRST, later);
+        assert_eq!(timers.expired(later), [row.id]);
     }
 
     #[test]

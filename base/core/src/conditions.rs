@@ -138,6 +138,10 @@ kinds! {
     SlowLink = "link-slow", Problem,
         "raise performance.raft_multiplier on all servers, by 1 for each 100 ms";
 
+    /// A server's disk takes long to sync the log.
+    SlowDisk = "disk-slow", Problem,
+        "stop what else loads that disk, or move the data directory to a faster disk";
+
     /// A node advertises a loopback address to other machines.
     Loopback = "loopback-advertised", Problem,
         "start it with -advertise and an address of its machine";

@@ -57,6 +57,7 @@ pub(crate) async fn of_this(members: &Members) -> Vec<Condition> {
     let (of_links, of_root) = tokio::join!(join_all(links), members.signer.condition());
     let mut conditions: Vec<_> = of_links.into_iter().flatten().chain(of_root).collect();
     conditions.extend(members.clock.conditions(own, status.is_leader));
+    conditions.extend(status.slow_sync.map(|sync| of_slow_disk(own, sync)));
 
     let listed = members.watch().borrow().clone();
     conditions.extend(members.agents.conditions(&listed, status.cluster_id));
@@ -111,6 +112,12 @@ async fn of_link(
         "a round trip from {own} to {name} takes {took} ms, and a heartbeat has {allowed} ms"
     );
     Some(ConditionKind::SlowLink.about(&name, text))
+}
+
+fn of_slow_disk(own: &str, sync: Duration) -> Condition {
+    let text =
+        format!("server {own} has a slow disk: a write to its log takes {} ms", sync.as_millis());
+    ConditionKind::SlowDisk.about(own, text)
 }
 
 /// The client agents that have published a fault of their disk.

@@ -121,6 +121,8 @@ pub enum Trouble {
     CutFromServers(Node),
     CutFromOrchestrators(Node),
     DiskFull(Node),
+    /// Syncs are slow. The server stays a working member, so this excuses no wrong answer.
+    SlowDisk(Node),
     /// The node starts with an earlier copy of its data.
     RolledBack(Node),
     WrongClock(Node),
@@ -145,6 +147,7 @@ impl Trouble {
             | Trouble::CutFromServers(node)
             | Trouble::CutFromOrchestrators(node)
             | Trouble::DiskFull(node)
+            | Trouble::SlowDisk(node)
             | Trouble::RolledBack(node)
             | Trouble::WrongClock(node) => Some(node),
             Trouble::Unreachable(_)

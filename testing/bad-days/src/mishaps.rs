@@ -13,6 +13,7 @@ mod disk_full;
 mod disk_read_only;
 mod disk_rolled_back;
 mod disk_wiped;
+mod disks_slow;
 mod kill_agent;
 mod kill_all_servers;
 mod kill_server;
@@ -65,6 +66,7 @@ pub static ALL: &[&Mishap] = &[
     &disk_read_only::MISHAP,
     &disk_wiped::MISHAP,
     &disk_rolled_back::MISHAP,
+    &disks_slow::MISHAP,
     &restore::MISHAP,
     &recover::MISHAP,
     &replace_server::MISHAP,

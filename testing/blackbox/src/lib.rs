@@ -33,6 +33,7 @@ pub mod rng;
 pub mod server;
 pub mod shim;
 pub mod stories;
+pub mod sync_delay;
 pub mod tasks;
 pub mod tmpfs;
 pub mod tools;

@@ -25,6 +25,12 @@ pub fn clock() -> Result<&'static Path> {
     once(&BUILT, "clock")
 }
 
+/// The shared object of `testing/shim/slow_sync.c`, which delays syncs.
+pub fn slow_sync() -> Result<&'static Path> {
+    static BUILT: Built = OnceLock::new();
+    once(&BUILT, "slow_sync")
+}
+
 fn once(built: &'static Built, name: &str) -> Result<&'static Path> {
     let built = built.get_or_init(|| compile(name).map_err(|e| format!("{e:#}")));
     built.as_deref().map_err(|e| anyhow::anyhow!("{e}"))

@@ -128,6 +128,11 @@ fn of_no_leader(servers: &[Server], seen: &[Condition]) -> Condition {
             .with_remedy("start the others; if they are lost, see `rutter operator raft recover`");
     }
 
+    if seen.iter().any(|it| it.kind == ConditionKind::SlowDisk) {
+        return finding(": the election waits for a slow disk")
+            .with_remedy(ConditionKind::SlowDisk.advice());
+    }
+
     finding("")
 }
 
@@ -183,6 +188,12 @@ fn with_cause(finding: Condition, seen: &mut Vec<Condition>) -> Condition {
     match position(ConditionKind::Unreachable) {
         Some(at) => {
             Condition { text: format!("{} ({})", finding.text, seen.remove(at).text), ..finding }
+        }
+        // The usual remedy would send the operator to the network.
+        None if finding.kind != ConditionKind::ServerDown
+            && position(ConditionKind::SlowDisk).is_some() =>
+        {
+            finding.with_remedy(ConditionKind::SlowDisk.advice())
         }
         None => finding,
     }

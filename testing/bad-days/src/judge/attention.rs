@@ -30,6 +30,7 @@ fn keyword(trouble: Trouble) -> Option<&'static str> {
         | Trouble::CutFromServers(node)
         | Trouble::DiskFull(node)
         | Trouble::WrongClock(node) => Some(node.name()),
+        Trouble::SlowDisk(_) => Some("slow disk"),
         Trouble::Unreachable(orchestrator) => Some(orchestrator.name()),
         Trouble::DnsTokenDeleted | Trouble::ServiceTokenDeleted(_) => Some("token"),
         // Another server can take over, and open connections need no DNS. So these can be harmless.

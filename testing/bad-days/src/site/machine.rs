@@ -14,6 +14,7 @@ use blackbox::cluster::CLIENT;
 use blackbox::http::Http;
 use blackbox::netns::{Host, Network};
 use blackbox::server::{Launch, Process};
+use blackbox::sync_delay::SyncDelay;
 use blackbox::tools::run;
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -40,6 +41,7 @@ const READY: &str = "agent running";
 pub struct Machine {
     pub host: Host,
     pub clock: WallClock,
+    pub sync_delay: SyncDelay,
     node: Node,
     directory: PathBuf,
     launch: Launch,
@@ -84,6 +86,7 @@ impl Machine {
         host.resolv_conf(&format!("nameserver {CLIENT}\noptions timeout:1 attempts:1\n"))?;
 
         let clock = WallClock::new()?;
+        let sync_delay = SyncDelay::new()?;
         let mut launch = Launch::bare(&["agent", "-config-dir"])
             .args(&[directory.join("config")])
             .under(&host.enter())
@@ -93,14 +96,30 @@ impl Machine {
             .env("AWS_SHARED_CREDENTIALS_FILE", "/dev/null")
             // A debug build of the SDK requires a root certificate.
             .env("SSL_CERT_FILE", "/etc/ssl/cert.pem");
-        for (name, value) in clock.env()? {
-            launch = launch.env(name, value);
+
+        let mut libraries = Vec::new();
+        for (name, value) in clock.env()?.into_iter().chain(sync_delay.env()?) {
+            if name == "LD_PRELOAD" {
+                libraries.push(value);
+            } else {
+                launch = launch.env(name, value);
+            }
         }
+        let launch = launch.env("LD_PRELOAD", std::env::join_paths(libraries)?);
 
         let state =
             State { process: None, outages: 1, needs_reload: false, earlier_output: String::new() };
         let directory = directory.to_owned();
-        Ok(Machine { host, clock, node, directory, launch, state: Mutex::new(state), diary })
+        Ok(Machine {
+            host,
+            clock,
+            sync_delay,
+            node,
+            directory,
+            launch,
+            state: Mutex::new(state),
+            diary,
+        })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -14,6 +14,7 @@ mod operating;
 mod outage;
 mod partitions;
 mod reads;
+mod slow_disks;
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::{Node, eventually};

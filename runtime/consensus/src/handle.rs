@@ -172,7 +172,7 @@ impl Consensus {
     /// Completes when this server's state contains everything that was acknowledged before the
     /// call. Returns its index.
     ///
-    /// This is confirmed by the leader's lease or, if that has expired, by a quorum.
+    /// A majority of the servers confirms this.
     pub fn consistent(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
         self.engine.consistent()
     }

@@ -1,6 +1,6 @@
 //! Deliberate faults, with which the simulation proves that it finds such faults.
 //!
-//! Each is a line next to the correct code: `if planted::is(Bug::LeaseReads) { … }`. Without the
+//! Each is a line next to the correct code: `if planted::is(Bug::EarlyReadiness) { … }`. Without the
 //! feature `simulation`, [`is`] is always false and the line is not in the program. A test selects a
 //! fault for its thread, because a simulated world runs on a single thread.
 
@@ -9,8 +9,6 @@
 pub enum Bug {
     /// A server acknowledges votes and entries before they are synced.
     EarlyAcknowledgement,
-    /// A consistent read relies on the leader's lease, which a restarted follower has forgotten.
-    LeaseReads,
     /// Each server with an empty disk creates a cluster.
     EveryoneFounds,
     /// A server serves clients before it has caught up with the log.
@@ -43,9 +41,8 @@ pub enum Bug {
 
 impl Bug {
     /// All faults.
-    pub const ALL: [Bug; 16] = [
+    pub const ALL: [Bug; 15] = [
         Bug::EarlyAcknowledgement,
-        Bug::LeaseReads,
         Bug::EveryoneFounds,
         Bug::EarlyReadiness,
         Bug::SlowClock,

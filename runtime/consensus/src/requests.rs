@@ -19,7 +19,6 @@ use crate::engine::{Host, Running};
 use crate::error::{ChangeError, ProposeError, ReadError};
 use crate::handle::Applied;
 use crate::leadership::is_only_voter;
-use crate::planted::{self, Bug};
 use crate::queue::{Priority, Ticket};
 use crate::types::Proposal;
 
@@ -146,7 +145,7 @@ impl<H: Host> Running<H> {
     }
 
     /// Confirms with a majority that this server is still the leader. The leader's lease is not sufficient:
-    /// a restarted server has forgotten the lease that it granted, and may elect another leader.
+    /// it relies on clocks, and a server of an earlier release forgets at a restart that it granted one.
     ///
     /// Limited to `leader_wait`, because the engine may not respond while the disk is stalled.
     pub(crate) async fn consistent(&self) -> Result<u64, ReadError> {
@@ -173,10 +172,7 @@ impl<H: Host> Running<H> {
             }
 
             let term = self.leader_term();
-            // A planted bug is a deliberate fault that exists only in the simulation.
-            let by_lease = planted::is(Bug::LeaseReads);
-            let policy = if by_lease { ReadPolicy::LeaseRead } else { ReadPolicy::ReadIndex };
-            let error = match self.raft.ensure_linearizable(policy).await {
+            let error = match self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
                 Ok(read) => {
                     // Terms only increase: if it is the same before and after, it did not change in
                     // between.

@@ -16,7 +16,6 @@ const SEARCHED: u64 = 2000;
 fn recorded(bug: Bug) -> u64 {
     match bug {
         Bug::EarlyAcknowledgement => 24,
-        Bug::LeaseReads => 351,
         Bug::EveryoneFounds => 0,
         Bug::EarlyReadiness => 0,
         Bug::SlowClock => 253,

@@ -7,6 +7,7 @@ use rutter_http::Listener;
 use rutter_http::dialect::Dialect;
 use std::net::TcpListener;
 use std::sync::Arc;
+use supervisor::Task;
 use tokio::task::JoinSet;
 
 /// The extensions of all integrations.
@@ -76,7 +77,9 @@ impl Extensions {
             let own = ports.iter().filter(|it| it.of.name == of.name);
             let addresses = own.flat_map(|it| it.port.addresses.clone()).collect();
             let parts = Parts { access, sources, agent, addresses, for_sinks: &mut shared };
-            extension.start(&self.setup, parts)
+            let work = extension.start(&self.setup, parts)?;
+
+            Some(Task::reported("integration").supervise(work))
         });
         (tasks.collect(), shared)
     }
@@ -103,7 +106,7 @@ impl Extensions {
             if let Some((task, subscribers)) =
                 extension.serve(own).with_context(|| format!("cannot serve {}", of.name))?
             {
-                tasks.spawn(task);
+                tasks.spawn(Task::fatal("integration-listener").supervise(task));
                 all.push(subscribers);
             }
         }

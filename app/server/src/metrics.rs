@@ -10,6 +10,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::{Registry, Unit};
 use rutter_http::Exposition;
 use std::fmt;
+use supervisor::Task;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The metrics of all parts, and their registry.
@@ -35,10 +36,12 @@ impl Default for Numbers {
 /// Makes the metrics available: for HTTP, to statsd, and on standard error at SIGUSR1.
 pub fn expose(registry: Registry, config: &config::Config) -> std::io::Result<Exposition> {
     let exposition = Exposition::new(registry).with(config.telemetry.clone());
-    tokio::spawn(consul_api::metrics::push(exposition.clone()));
+    Task::reported("metrics-push")
+        .may_finish()
+        .spawn(consul_api::metrics::push(exposition.clone()));
     let mut requests = signal(SignalKind::user_defined1())?;
     let metrics = exposition.clone();
-    tokio::spawn(async move {
+    Task::reported("metrics-dump").spawn(async move {
         while requests.recv().await.is_some() {
             client::output::eprint(&consul_api::metrics::dump(&metrics));
         }

@@ -14,6 +14,7 @@ use net::client::connection::exchange_over;
 use rutter_core::{ExistingChecks, Registrar};
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use supervisor::Task;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::time::{sleep, timeout};
 
@@ -28,7 +29,7 @@ const PAUSE: std::time::Duration = std::time::Duration::from_millis(20);
 pub async fn listen(ip: IpAddr) -> anyhow::Result<SocketAddr> {
     let listener = TcpListener::bind((ip, 0)).await.context("sample service")?;
     let address = listener.local_addr()?;
-    tokio::spawn(serve(listener));
+    Task::reported("sample-service").may_finish().spawn(serve(listener));
     Ok(address)
 }
 

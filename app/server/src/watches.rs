@@ -89,7 +89,11 @@ impl Running {
 
     fn spawn(&self, watch: &Watch) -> Task {
         let stop = CancellationToken::new();
-        let ended = tokio::spawn(run(self.api.clone(), watch.clone(), stop.clone()));
+        let ended = supervisor::Task::reported("watch").may_finish().spawn(run(
+            self.api.clone(),
+            watch.clone(),
+            stop.clone(),
+        ));
         Task { watch: watch.clone(), stop, ended }
     }
 

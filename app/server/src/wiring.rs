@@ -35,6 +35,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::{Supervision, Task};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
@@ -67,6 +68,7 @@ const TRIM_PERIOD: Duration = Duration::from_secs(5);
 pub fn run(plan: Plan) -> anyhow::Result<()> {
     let Plan { loaded, inputs, sample, invoked_as } = plan;
     pages::keep_small();
+    let supervision = Supervision::begin();
     let level = logs::start(&loaded.config, &invoked_as)?;
     for warning in &loaded.warnings {
         warn!(warning, "configuration");
@@ -80,15 +82,19 @@ pub fn run(plan: Plan) -> anyhow::Result<()> {
         .thread_keep_alive(THREAD_KEEP_ALIVE)
         .enable_all()
         .build()?;
-    runtime.spawn(async {
-        loop {
-            tokio::time::sleep(TRIM_PERIOD).await;
-            os::trim_memory();
-        }
-    });
-    let done = runtime.block_on(run_until_stopped(loaded, process, sample, invoked_as));
+    runtime.spawn(Task::reported("memory-trim").supervise(trim_memory()));
+
+    let done =
+        runtime.block_on(run_until_stopped(loaded, process, supervision, sample, invoked_as));
     runtime.shutdown_background();
     done
+}
+
+async fn trim_memory() {
+    loop {
+        tokio::time::sleep(TRIM_PERIOD).await;
+        os::trim_memory();
+    }
 }
 
 /// The number of worker threads: one for each processor, and at least two, because one may be busy with a large
@@ -112,12 +118,14 @@ fn shares() -> nofile::Shares {
 async fn run_until_stopped(
     loaded: Loaded,
     process: Arc<Process>,
+    supervision: Supervision,
     sample: bool,
     invoked_as: String,
 ) -> anyhow::Result<()> {
     let mut signals = signals::Stop::listen()?;
     signals::survive_others()?;
     let mut hangups = signals::Reload::listen()?;
+
     let mut config = loaded.config.clone();
     let sockets = Sockets::bind(&config)?;
     let added = process.extensions.bind(&config.tls.dialects)?;
@@ -125,7 +133,10 @@ async fn run_until_stopped(
     config.node.id = Some(config.node_id);
     process.extensions.add_names(&process.extensions.setup, &mut config.dns)?;
     process.load_tokens(&mut config)?;
+
     let running = tokio::select! {
+        biased;
+        failure = supervision.fatal() => return Err(failure.into()),
         running = start(&config, &loaded, sockets, added, &process) => running?,
         signal = signals.next() => {
             info!(signal, "stopped before it was ready");
@@ -133,17 +144,19 @@ async fn run_until_stopped(
             return Ok(());
         }
     };
+
     let _pid = pid::File::write(config.pid_file.as_deref())?;
     if config.auto_reload {
         let process = Arc::clone(&process);
         let files = loaded.files.clone();
-        tokio::spawn(async move { process.follow_files(files).await });
+        Task::reported("auto-reload").spawn(async move { process.follow_files(files).await });
     }
     announce(&config, &running.bound, &invoked_as);
     process.manager.ready();
     if sample {
         show_sample(&config, &running).await?;
     }
+
     let mut leaves = false;
     let ended = loop {
         tokio::select! {
@@ -160,8 +173,11 @@ async fn run_until_stopped(
             () = hangups.next() => drop(process.reload().await),
             error = running.cluster.fatal() => break Err(error.into()),
             error = running.agent.fatal() => break Err(error.into()),
+            failure = supervision.fatal() => break Err(failure.into()),
         }
     };
+
+    drop(supervision);
     process.manager.stopping();
     let membership = running.cluster.membership();
     let leave = async {
@@ -275,7 +291,9 @@ async fn start(
     {
         let access = running.cluster.access().clone();
         let node = config.node.name.clone();
-        tokio::spawn(cluster::publish_coordinate(&gossip, access, node));
+        Task::reported("coordinates")
+            .may_finish()
+            .spawn(cluster::publish_coordinate(&gossip, access, node));
     }
     running.joining = Some(complete(is_complete, &running.cluster, process));
     Ok(running)
@@ -349,7 +367,7 @@ fn serve(
 
     let settings = dns_settings(config, &shares);
     let dns = dns::start(sockets.dns, &settings, &table, Arc::clone(&access.reader), &numbers.dns)?;
-    tokio::spawn(datacenters::follow(cluster.wan(), dns.live()));
+    Task::reported("dns-datacenters").spawn(datacenters::follow(cluster.wan(), dns.live()));
     process.runs(Parts {
         role: cluster.clone(),
         files: agent.files(),
@@ -426,7 +444,7 @@ fn complete(is_complete: bool, cluster: &Role, process: &Arc<Process>) -> AbortO
     }
     let cluster = cluster.clone();
     let process = Arc::clone(process);
-    AbortOnDropHandle::new(tokio::spawn(async move {
+    AbortOnDropHandle::new(Task::fatal("readiness").may_finish().spawn(async move {
         if !is_complete {
             cluster.ready().await;
             info!("the catalog is complete");

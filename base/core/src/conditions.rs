@@ -166,6 +166,10 @@ kinds! {
     AgentDisk = "agent-disk", Problem,
         "free space on the file system of its data directory, or mount that for writing";
 
+    /// A long-lived task of a node has died, and the node goes on without it.
+    TaskFailed = "task-failed", Problem,
+        "restart that node, and report the bug with its log";
+
     /// A node uses a token that was deleted or has expired.
     TokenGone = "token-gone", Problem,
         "put a valid token into the configuration and run `rutter reload` on that node, or repeat a registration over \

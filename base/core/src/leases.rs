@@ -6,6 +6,7 @@ use crate::{BoxFuture, Credential, Diagnostic, ReadError, Writer};
 use model::{Index, NodeName, Owner};
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Task;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
@@ -237,7 +238,10 @@ impl Candidacy {
     {
         let (sender, receiver) = oneshot::channel();
 
-        Candidacy { task: tokio::spawn(compete(receiver)), resignation: Some(sender) }
+        Candidacy {
+            task: Task::reported("lease").may_finish().spawn(compete(receiver)),
+            resignation: Some(sender),
+        }
     }
 
     /// Stops the job and lets another node take the lease at once.

@@ -51,6 +51,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 use stream::Stream;
+use supervisor::Task;
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -257,7 +258,11 @@ pub fn serve(
     for (listener, service) in listeners {
         let (listener, address) = Listener::new(listener.into())?;
         addresses.extend(address);
-        tasks.spawn(accept(listener, service, Arc::clone(&shared)));
+        tasks.spawn(Task::fatal("http-listener").may_finish().supervise(accept(
+            listener,
+            service,
+            Arc::clone(&shared),
+        )));
     }
 
     Ok(Server { addresses, ending, tasks, grace, shared })

@@ -74,6 +74,7 @@ use rutter_http::dialect::{Call, Dialect, Routing, WebPage};
 use rutter_http::problem::Problem;
 use rutter_http::routes::Routes;
 use std::sync::Arc;
+use supervisor::Task;
 
 pub use ca::settings::is_known as is_authority_setting;
 pub use ca::settings::of_file as authority_settings;
@@ -106,11 +107,15 @@ impl Dialect for Consul {
 
     fn start(&self, shared: &Arc<HttpState>) {
         if let Some(pool) = shared.context.pool.clone() {
-            tokio::spawn(event::receive(Arc::clone(shared), pool));
+            Task::reported("user-events")
+                .may_finish()
+                .spawn(event::receive(Arc::clone(shared), pool));
         }
 
         for task in &self.tasks {
-            tokio::spawn(shared.ending.clone().run_until_cancelled_owned(task(Arc::clone(shared))));
+            let work =
+                Task::reported("api-upkeep").may_finish().supervise(task(Arc::clone(shared)));
+            tokio::spawn(shared.ending.clone().run_until_cancelled_owned(work));
         }
     }
 

@@ -21,6 +21,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
+use supervisor::Task;
 use tokio::runtime::{Builder, Handle};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -169,12 +170,20 @@ impl Proxy {
         let close: Box<dyn Fn() + Send> = match front.protocol {
             Protocol::Tcp => {
                 let listener = Listener::new(tcp::bind(front.address)?);
-                tasks.spawn(tcp::serve(listener.clone(), pool.clone(), shared));
+                tasks.spawn(Task::reported("vip-listener").may_finish().supervise(tcp::serve(
+                    listener.clone(),
+                    pool.clone(),
+                    shared,
+                )));
                 Box::new(move || listener.close())
             }
             Protocol::Udp => {
                 let listener = Listener::new(udp::bind(front.address)?);
-                tasks.spawn(udp::serve(listener.clone(), pool.clone(), shared));
+                tasks.spawn(Task::reported("vip-listener").may_finish().supervise(udp::serve(
+                    listener.clone(),
+                    pool.clone(),
+                    shared,
+                )));
                 Box::new(move || listener.close())
             }
         };

@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use supervisor::Task;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -125,9 +126,6 @@ pub enum FatalError {
          restart"
     )]
     Store(String),
-    /// Its task has panicked with this message.
-    #[error("the agent ended: {0}")]
-    Panicked(String),
 }
 
 /// Starts an agent: reads its store, then runs checks and updates the catalog until it is shut
@@ -181,15 +179,12 @@ fn launch(
     let outputs = Outputs::default();
     let fatal = outputs.fatal.subscribe();
     let standing = outputs.standing.subscribe();
-    let died = outputs.fatal.clone();
     let counted = Arc::clone(&metrics);
     let event_loop = EventLoop::new(config, access, local, store, publish, counted, outputs);
-    let work = tokio::spawn(event_loop.run(request_receiver, report_receiver, done, stop.clone()));
-    let task = tokio::spawn(async move {
-        if let Err(lost) = work.await {
-            died.send_replace(Some(FatalError::Panicked(lost.to_string())));
-        }
-    });
+    let work = event_loop.run(request_receiver, report_receiver, done, stop.clone());
+    // It returns when its store fails, and reports that itself.
+    let task = Task::fatal("agent").may_finish().spawn(work);
+
     let registrar = Arc::new(Handle { requests, reports, published });
     Agent { registrar, metrics, stop, fatal, standing, task: Mutex::new(Some(task)) }
 }
@@ -243,7 +238,7 @@ impl Agent {
             self.stop.cancel();
             let task = lock(&self.task).take();
             if let Some(task) = task {
-                // A panic of the agent was already reported by `fatal`.
+                // The supervisor reports a panic.
                 let _ = task.await;
             }
         })

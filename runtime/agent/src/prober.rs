@@ -15,6 +15,7 @@ use rutter_core::BoxFuture;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Task;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
@@ -58,7 +59,7 @@ pub fn start(config: &Config) -> Prober {
         jitter: Jitter::default(),
         started: Instant::now(),
     };
-    tokio::spawn(runner.run(requests));
+    Task::reported("prober").may_finish().spawn(runner.run(requests));
     Prober { scripts: config.scripts, desired, results }
 }
 

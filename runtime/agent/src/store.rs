@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc;
 use std::thread::JoinHandle;
+use supervisor::Task;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 pub use writer::Disk;
 use writer::{Job, StoreFile, Writer};
@@ -155,7 +156,9 @@ impl Store {
         let (answers, done) = unbounded_channel();
         let thread = std::thread::Builder::new()
             .name("agent-store".to_owned())
-            .spawn(move || writer.run(&waiting, &answers))
+            .spawn(move || {
+                Task::fatal("agent-store").may_finish().run(|| writer.run(&waiting, &answers))
+            })
             .map_err(failed)?;
         let store =
             Store { jobs: Some(jobs), thread: Some(thread), answers: Answers::Thread, metrics };

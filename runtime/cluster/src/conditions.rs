@@ -65,6 +65,8 @@ pub(crate) async fn of_this(members: &Members) -> Vec<Condition> {
     conditions.extend(silence::conditions(members));
     conditions.extend(of_disks(&listed));
     conditions.extend(of_agent_clocks(&listed));
+    conditions.extend(of_own_tasks(own));
+    conditions.extend(of_agent_tasks(&listed));
 
     conditions.extend(of_tls(members));
     conditions.extend(members.clones.as_ref().and_then(|clones| clones.condition()));
@@ -146,6 +148,24 @@ fn of_agent_clocks(listed: &[gossip::Member]) -> impl Iterator<Item = Condition>
         );
         ConditionKind::Clock.about(name, text)
     })
+}
+
+/// Reports the failed tasks of this process.
+pub(crate) fn of_own_tasks(own: &str) -> Option<Condition> {
+    let failed = Vec::from_iter(supervisor::failed_tasks().borrow().iter().copied());
+    (!failed.is_empty()).then(|| of_tasks(own, &failed.join(", ")))
+}
+
+/// The client agents that have published a failed task.
+fn of_agent_tasks(listed: &[gossip::Member]) -> impl Iterator<Item = Condition> {
+    let alive = listed.iter().filter(|member| member.status == gossip::Status::Alive);
+
+    alive.filter_map(|member| Some(of_tasks(&member.name, crate::tags::failed_task(member)?)))
+}
+
+fn of_tasks(node: &str, tasks: &str) -> Condition {
+    let text = format!("a bug in rutter has ended a background task of {node} ({tasks})");
+    ConditionKind::TaskFailed.about(node, text)
 }
 
 /// Reports a reachable server that uses ACLs without verifying the certificates of other servers.

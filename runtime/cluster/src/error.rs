@@ -41,9 +41,6 @@ pub enum FatalError {
     /// The log takes no more entries.
     #[error(transparent)]
     Log(#[from] consensus::FatalError),
-    /// The task of the leader's duties has panicked with this message. Without it, nothing would expire any more.
-    #[error("the leader's duties ended: {0}")]
-    DutiesPanicked(String),
     /// All the attempts that `-retry-max` allows have failed.
     #[error(
         "no node could be joined in {attempts} attempts (-retry-max{flag_suffix}): {reason}; check -retry-join{flag_suffix}"

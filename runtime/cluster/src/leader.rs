@@ -23,7 +23,6 @@ pub(crate) mod tombstones;
 mod unconfirmed;
 
 use crate::clock::{COMPARISON_WAIT, Clock};
-use crate::error::FatalError;
 use crate::leases::board::Board;
 use catalog::{Command, Watch};
 use consensus::Leadership;
@@ -37,6 +36,7 @@ use sessions::{Epoch, SessionTimers};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Task;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
@@ -66,7 +66,6 @@ const RENAMED_AT_ONCE: usize = 256;
 pub(crate) struct Duties {
     stop: watch::Sender<bool>,
     ready: watch::Receiver<bool>,
-    failure: watch::Receiver<Option<FatalError>>,
     task: tokio::sync::Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -83,7 +82,6 @@ impl Duties {
     ) -> Duties {
         let (stop, stopped) = watch::channel(false);
         let (ready_now, ready) = watch::channel(false);
-        let (failed, failure) = watch::channel(None);
 
         let runner = Runner {
             access,
@@ -95,21 +93,9 @@ impl Duties {
             doubted: DoubtedNodes::default(),
             ready: ready_now,
         };
-        let work = tokio::spawn(runner.run(leadership, stopped));
+        let task = Task::fatal("leader-duties").may_finish().spawn(runner.run(leadership, stopped));
 
-        // A second task waits for the first, in order to report its panic.
-        let task = tokio::spawn(async move {
-            if let Err(error) = work.await {
-                failed.send_replace(Some(FatalError::DutiesPanicked(error.to_string())));
-            }
-        });
-
-        Duties { stop, ready, failure, task: tokio::sync::Mutex::new(Some(task)) }
-    }
-
-    /// Waits until the task panics, and returns the error. Without the task nothing expires any more.
-    pub fn failure(&self) -> impl Future<Output = FatalError> + Send + 'static {
-        rutter_core::first_failure(self.failure.clone())
+        Duties { stop, ready, task: tokio::sync::Mutex::new(Some(task)) }
     }
 
     /// Waits until this server's own rows are in the catalog.
@@ -124,7 +110,7 @@ impl Duties {
     pub async fn stop(&self) {
         self.stop.send_replace(true);
         if let Some(task) = self.task.lock().await.take() {
-            // `failure` reports a panic of the task.
+            // The supervisor reports a panic.
             let _ = task.await;
         }
     }

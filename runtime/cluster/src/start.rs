@@ -39,6 +39,7 @@ use rutter_core::{
 };
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Release;
+use supervisor::Task;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use uuid::Uuid;
@@ -219,7 +220,9 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let Started { wan, mut tasks, failure } = transport.start(network, &connected, &feeds)?;
     let members = Arc::clone(&wan.members);
     connected.leading.format.follow(consensus.clone(), members.watch(), format);
-    tasks.extend(comparison.map(|it| tokio::spawn(it.run())));
+    tasks.extend(
+        comparison.map(|it| Task::reported("clock-comparison").may_finish().spawn(it.run())),
+    );
     tasks.extend(start_upkeep(&core, &members, &feeds));
     let surroundings = follow_nodes(&members, &access, &server.node, &mut tasks);
 
@@ -268,11 +271,15 @@ fn start_duties(
 /// up, and count elections.
 fn start_upkeep(core: &Core, members: &Arc<Members>, feeds: &Arc<Feeds>) -> [JoinHandle<()>; 5] {
     [
-        tokio::spawn(Arc::clone(feeds).forget_idle()),
-        tokio::spawn(Arc::clone(feeds).dispatch()),
-        tokio::spawn(Arc::clone(&members.signer).maintain()),
-        tokio::spawn(end_recovery(Arc::clone(members), Arc::clone(&core.published))),
-        tokio::spawn(core.metrics.clone().count_leaders(members.consensus.leadership())),
+        Task::reported("feed-expiry").spawn(Arc::clone(feeds).forget_idle()),
+        Task::fatal("feed-dispatcher").spawn(Arc::clone(feeds).dispatch()),
+        Task::reported("certificate-authority").spawn(Arc::clone(&members.signer).maintain()),
+        Task::fatal("catching-up")
+            .may_finish()
+            .spawn(end_recovery(Arc::clone(members), Arc::clone(&core.published))),
+        Task::reported("leader-metrics")
+            .may_finish()
+            .spawn(core.metrics.clone().count_leaders(members.consensus.leadership())),
     ]
 }
 
@@ -286,9 +293,17 @@ fn follow_nodes(
     let (publish, surroundings) = watch::channel(Surroundings::default());
     let reader = || Arc::clone(&access.reader);
 
-    tasks.push(tokio::spawn(own_node::follow_registration(reader(), own.clone(), publish)));
-    tasks.push(tokio::spawn(silence::follow(Arc::clone(members), reader())));
-    tasks.push(tokio::spawn(room::follow(Arc::clone(members))));
+    tasks.push(Task::fatal("own-node").spawn(own_node::follow_registration(
+        reader(),
+        own.clone(),
+        publish,
+    )));
+    tasks.push(
+        Task::reported("silent-agents")
+            .may_finish()
+            .spawn(silence::follow(Arc::clone(members), reader())),
+    );
+    tasks.push(Task::reported("disk-space").may_finish().spawn(room::follow(Arc::clone(members))));
 
     surroundings
 }
@@ -457,13 +472,11 @@ impl Cluster {
     /// Waits for an error after which the process must exit.
     pub fn fatal(&self) -> BoxFuture<'static, FatalError> {
         let engine = self.consensus.fatal();
-        let duties = self.duties.failure();
         let joining = rutter_core::first_failure(self.failure.clone());
 
         Box::pin(async move {
             tokio::select! {
                 error = engine => FatalError::Log(error),
-                error = duties => error,
                 error = joining => error,
             }
         })

@@ -133,6 +133,18 @@ pub(crate) fn vouched(member: &Member) -> Option<Index> {
     number(&member.tags, "rutter_vouched").map(Index)
 }
 
+/// Adds that a task of this client agent has failed. The tags have room for only one name.
+pub(crate) fn add_failed_task(tags: &mut Tags, failed: &supervisor::TaskNames) {
+    if let Some(task) = failed.first() {
+        tags.insert("rutter_task".to_owned(), (*task).to_owned());
+    }
+}
+
+/// The name of a task that has failed on a client agent.
+pub(crate) fn failed_task(member: &Member) -> Option<&str> {
+    member.tags.get("rutter_task").map(String::as_str)
+}
+
 /// Why a client agent cannot write its data directory.
 pub(crate) fn disk_fault(member: &Member) -> Option<&str> {
     member.tags.get("rutter_disk").map(String::as_str)

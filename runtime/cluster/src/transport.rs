@@ -29,6 +29,7 @@ use gossip::{Gossip, Member, Status, Tags};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
+use supervisor::Task;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tracing::{error, info, warn};
@@ -189,7 +190,7 @@ impl Transport<'_> {
         members.publish();
 
         let stopping = stop_as_clone(Arc::clone(&members), Arc::clone(&clones), failed.clone());
-        let mut tasks = vec![tokio::spawn(stopping)];
+        let mut tasks = vec![Task::fatal("clone-guard").may_finish().spawn(stopping)];
 
         members.port.set(network.listener, secrets, network.connections, answers)?;
         if is_open {
@@ -206,9 +207,18 @@ impl Transport<'_> {
             if is_open {
                 tasks.extend(start_joining(&members, gossip.clone(), network.join, failed));
             }
-            tasks.push(tokio::spawn(clones.follow_gossip(gossip.clone())));
-            tasks.push(tokio::spawn(follow_exclusions(Arc::clone(&access.reader), gossip.clone())));
-            tasks.push(tokio::spawn(follow(members, gossip, addresses)));
+            tasks.push(
+                Task::reported("clone-detection")
+                    .may_finish()
+                    .spawn(clones.follow_gossip(gossip.clone())),
+            );
+            tasks.push(
+                Task::reported("exclusions")
+                    .spawn(follow_exclusions(Arc::clone(&access.reader), gossip.clone())),
+            );
+            tasks.push(
+                Task::fatal("members").may_finish().spawn(follow(members, gossip, addresses)),
+            );
         }
 
         Ok(Started { wan, tasks, failure })
@@ -284,7 +294,10 @@ fn start_joining(
         }
     };
 
-    [tokio::spawn(searching), tokio::spawn(joining)]
+    [
+        Task::reported("search").may_finish().spawn(searching),
+        Task::fatal("join").may_finish().spawn(joining),
+    ]
 }
 
 /// Waits until this server loses to another server with the same identity (see `clones`). Then stops the log at once,

@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use openraft::{AsyncRuntime, Config, Instant, Raft, SnapshotPolicy};
+use supervisor::Task;
 use tokio::sync::watch;
 use tracing::{debug, warn};
 
@@ -199,7 +200,8 @@ async fn join_cluster<H: Host>(running: Running<H>) -> Result<Consensus, StartEr
 /// Starts the background task. Returns a future that completes when it has ended.
 fn start_background<H: Host>(task: BackgroundTask<H>) -> BoxFuture<'static, ()> {
     let shared = task.shared.clone();
-    let running = or_fail(H::Runtime::spawn(task.run()), shared, "the background task");
+    let running = Task::fatal("log-upkeep").may_finish().supervise(task.run());
+    let running = or_fail(H::Runtime::spawn(running), shared, "the background task");
     let running = H::Runtime::spawn(running);
     Box::pin(async move {
         let _done = running.await;
@@ -213,8 +215,9 @@ fn start_submitting<H: Host>(
     shared: &Arc<EngineState>,
 ) -> Arc<Batcher> {
     let batcher = Batcher::new(limits);
+    let submitting = submit_batches::<H>(raft.clone(), batcher.clone(), limits.leader_wait);
     let submitting =
-        H::Runtime::spawn(submit_batches::<H>(raft.clone(), batcher.clone(), limits.leader_wait));
+        H::Runtime::spawn(Task::fatal("log-batches").may_finish().supervise(submitting));
     let submitting = or_fail(submitting, shared.clone(), "submitting proposals");
     let closed = batcher.clone();
     let _ends_when_closed = H::Runtime::spawn(async move {
@@ -224,7 +227,8 @@ fn start_submitting<H: Host>(
     batcher
 }
 
-/// Waits for a task that the engine cannot work without, and reports a failure as fatal.
+/// Waits for a task that the engine cannot work without, and marks the engine as failed if it panics, so that no
+/// further proposal is accepted while the process exits.
 async fn or_fail<E: Display>(
     task: impl Future<Output = Result<(), E>>,
     shared: Arc<EngineState>,

@@ -13,6 +13,7 @@ use std::time::Duration;
 use futures_util::future::select;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{AsyncRuntime, Instant, ServerState};
+use supervisor::Task;
 use tokio::sync::watch;
 use tracing::info;
 
@@ -109,7 +110,8 @@ impl<H: Host> Observer<H> {
     /// Starts the task, which ends with the engine.
     pub(crate) fn start(self) -> watch::Receiver<Leadership> {
         let (sender, leadership) = watch::channel(Leadership::default());
-        let _detached = H::Runtime::spawn(self.run(sender));
+        let observing = Task::fatal("leadership").may_finish().supervise(self.run(sender));
+        let _detached = H::Runtime::spawn(observing);
         leadership
     }
 

@@ -21,9 +21,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
+use supervisor::Task;
 use tokio::net::TcpListener;
-use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
+
+/// Accepts the connections of one port, with or without TLS.
+const TCP_LISTENER: Task = Task::fatal("dns-tcp");
 
 /// Why the DNS server did not start. Nothing keeps running.
 #[derive(Debug, thiserror::Error)]
@@ -122,7 +125,7 @@ pub fn start(
     let (jobs, taken) = mpsc::channel(limits.slow_questions);
     let tally = metrics.tally(Transport::Udp, Path::Slow);
     let run = Arc::clone(&slow).run(taken, limits.slow_questions, tally);
-    spawn_until(stopped.clone(), run);
+    spawn_until(stopped.clone(), Task::fatal("dns-slow-path").may_finish().supervise(run));
     let acceptor = Arc::new(Acceptor {
         slow,
         connections: Connections::new(limits.tcp_connections_per_client, limits.tcp_connections),
@@ -133,11 +136,11 @@ pub fn start(
     });
     for (listener, tls) in with_tls {
         listener.set_nonblocking(true)?;
-        tokio::spawn(Arc::clone(&acceptor).run(TcpListener::from_std(listener)?, Some(tls)));
+        TCP_LISTENER.spawn(Arc::clone(&acceptor).run(TcpListener::from_std(listener)?, Some(tls)));
     }
     for Bound { address, tcp, udp } in bound {
         let listener = TcpListener::from_std(tcp)?;
-        Handle::current().spawn(Arc::clone(&acceptor).run(listener, None));
+        TCP_LISTENER.spawn(Arc::clone(&acceptor).run(listener, None));
         let threads = udp.len();
         for (nth, socket) in udp.into_iter().enumerate() {
             let responder = Responder::with(Arc::clone(&live.settings), Arc::clone(table));
@@ -168,7 +171,7 @@ fn slow(
 }
 
 fn spawn_until(mut stop: watch::Receiver<bool>, work: impl Future<Output = ()> + Send + 'static) {
-    Handle::current().spawn(async move {
+    tokio::spawn(async move {
         tokio::select! {
             () = work => {}
             _ = stop.wait_for(|stop| *stop) => {}
@@ -194,7 +197,8 @@ impl Server {
             stop: Arc::clone(&self.stop),
         };
         let name = format!("dns-{nth}");
-        self.threads.push(std::thread::Builder::new().name(name).spawn(|| worker.run())?);
+        let serve = || Task::fatal("dns-udp").run(|| worker.run());
+        self.threads.push(std::thread::Builder::new().name(name).spawn(serve)?);
         self.sockets.push(socket);
         Ok(())
     }

@@ -37,6 +37,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use supervisor::Task;
 use tokio::net::UdpSocket;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Notify, Semaphore, watch};
@@ -158,7 +159,7 @@ impl Shell {
         let (has_ended, ended) = watch::channel(false);
         let node = Arc::clone(&shell);
         std::thread::Builder::new().name("gossip".into()).spawn(move || {
-            runtime.block_on(async {
+            let gossiping = async {
                 tokio::select! {
                     biased;
                     // An error means that the last `Gossip` was dropped.
@@ -167,7 +168,9 @@ impl Shell {
                     () = node.publish_at_a_pace() => {}
                     () = exchange::accept(&node, tcp) => {}
                 }
-            });
+            };
+            Task::fatal("gossip").may_finish().run(|| runtime.block_on(gossiping));
+
             drop(node);
             drop(runtime);
             has_ended.send_replace(true);

@@ -15,6 +15,7 @@ use rutter_core::{Certificates, Datacenters, Diagnostic};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Task;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -190,7 +191,8 @@ impl Follows {
             if self.tasks.get(need).is_none_or(|(old, _)| old != rows) {
                 let slot = Slot { need: need.clone(), found: self.found.clone() };
                 let follow = self.outside.clone().follow(slot, rows.clone());
-                let task = AbortOnDropHandle::new(tokio::spawn(follow));
+                let task =
+                    AbortOnDropHandle::new(Task::reported("sink-input").may_finish().spawn(follow));
 
                 self.tasks.insert(need.clone(), (rows.clone(), task));
             }

@@ -21,6 +21,7 @@ use rutter_core::{
 };
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
+use supervisor::Task;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -159,7 +160,7 @@ impl Running {
         };
 
         let first_reads = self.sources.first_reads();
-        let task = AbortOnDropHandle::new(tokio::spawn(async move {
+        let task = AbortOnDropHandle::new(Task::reported("sink").spawn(async move {
             if let Some(previous) = previous {
                 // It was cancelled or has panicked, and neither matters here.
                 drop(previous.await);

@@ -16,6 +16,7 @@ use rutter_core::{
 use std::future::pending;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
+use supervisor::Task;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -192,7 +193,9 @@ impl Job for SourceJob {
 
             let mut tasks = JoinSet::new();
             tasks.spawn(read((self.open)(), runner.publisher.clone()));
-            tasks.spawn(runner.follower().run());
+            tasks.spawn(
+                Task::reported("source-writer").may_finish().supervise(runner.follower().run()),
+            );
 
             pending().await
         })
@@ -269,7 +272,7 @@ impl Drop for Run<'_> {
 /// Reads a source. If that ever ends, its last set stays, and operators are informed.
 async fn read(source: Box<dyn Source>, publisher: Publisher) {
     let mut task = JoinSet::new();
-    task.spawn(source.run(publisher.clone()));
+    task.spawn(Task::reported("source").may_finish().supervise(source.run(publisher.clone())));
     task.join_next().await;
 
     let detail = "restart the agent".to_owned();

@@ -14,6 +14,7 @@ use rutter_core::{
     NoLeases, Prober, Published, RunsOn, Set, SourceReport, Sources, sink_of,
 };
 use std::sync::{Arc, Mutex, MutexGuard};
+use supervisor::Task;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
@@ -132,7 +133,9 @@ impl Running {
         };
 
         let Some(Configured { factory, settings, name }) = configured else {
-            followed._withdrawal = Some(AbortOnDropHandle::new(tokio::spawn(runner.withdraw())));
+            followed._withdrawal = Some(AbortOnDropHandle::new(
+                Task::reported("source-withdrawal").may_finish().spawn(runner.withdraw()),
+            ));
             return followed;
         };
 

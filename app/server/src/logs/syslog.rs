@@ -5,6 +5,7 @@
 use std::io::{self, Write};
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use supervisor::Task;
 use tracing::Level;
 
 const SOCKET: &str = "/dev/log";
@@ -27,7 +28,7 @@ impl Syslog {
         let socket = UnixDatagram::unbound()?;
         std::thread::Builder::new()
             .name("syslog".to_owned())
-            .spawn(move || send_all(&socket, waiting))?;
+            .spawn(move || Task::reported("syslog").run(|| send_all(&socket, waiting)))?;
         Ok(Syslog { facility, program, lines })
     }
 

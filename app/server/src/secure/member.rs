@@ -9,6 +9,7 @@ use gossip::{Keys, Plain};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use supervisor::Task;
 use tokio::sync::{Mutex, watch};
 use tracing::info;
 
@@ -106,7 +107,7 @@ impl Member {
             self.switches.acl.send_replace(Some(settings));
         }
         if certificate.is_some() && !self.config.tls.auto.requests {
-            tokio::spawn(self.renewal.clone().run(certificate));
+            Task::reported("certificate-renewal").spawn(self.renewal.clone().run(certificate));
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use config::Config;
 use model::{Author, ConfigEntry, Index, Origin, Owner};
 use rutter_core::{CatalogAccess, Proposal};
 use std::time::Duration;
+use supervisor::Task;
 use tracing::{debug, warn};
 
 /// How often the server checks whether it has become the leader.
@@ -19,7 +20,7 @@ pub(super) async fn start(config: &Config, access: &CatalogAccess) {
     let mut bootstrap =
         Bootstrap { entries: config.connect.entries.clone(), access: access.clone(), done: None };
     bootstrap.create_if_due().await;
-    tokio::spawn(async move {
+    Task::reported("initial-config-entries").spawn(async move {
         loop {
             tokio::time::sleep(PERIOD).await;
             bootstrap.create_if_due().await;

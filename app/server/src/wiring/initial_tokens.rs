@@ -12,6 +12,7 @@ use model::acl::{Kind, Links, Object, Policy, Token};
 use model::{Author, Index, Origin, Owner, Tenant, Timestamp};
 use rutter_core::{CatalogAccess, Consistency, Proposal};
 use std::time::Duration;
+use supervisor::Task;
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
@@ -35,7 +36,7 @@ pub(super) fn start(config: &Config, access: &CatalogAccess) {
         return;
     }
 
-    tokio::spawn(follow_restores(tokens, access.clone()));
+    Task::reported("initial-tokens").spawn(follow_restores(tokens, access.clone()));
 }
 
 async fn follow_restores(tokens: Vec<InitialToken>, access: CatalogAccess) {

@@ -10,6 +10,7 @@ use config::steps::Step;
 use rutter_core::Securing;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use supervisor::Task;
 
 /// What exists before the node reaches any other.
 #[derive(Clone)]
@@ -37,12 +38,13 @@ impl Secrets {
     /// Keeps them current from now on. Returns what takes the steps, unless the node has no gossip.
     pub fn maintain(&self, config: &Config, cluster: &Role) -> Option<Arc<dyn Securing>> {
         let Secrets { keys, tls: protection, switches } = self.clone();
-        tokio::spawn(Arc::clone(&protection).follow_files(Arc::clone(&cluster.access().reader)));
+        Task::reported("certificate-files")
+            .spawn(Arc::clone(&protection).follow_files(Arc::clone(&cluster.access().reader)));
         let renewal = Renewal::new(config, Arc::clone(&protection), cluster.certificates());
         if Renewal::is_needed(config) {
-            tokio::spawn(renewal.clone().run(None));
+            Task::reported("certificate-renewal").spawn(renewal.clone().run(None));
         } else if config.tls.auto.allows {
-            tokio::spawn(renewal.clone().follow_roots());
+            Task::reported("certificate-roots").spawn(renewal.clone().follow_roots());
         }
         let steps = config.secured.clone().into();
         let member = Member { config: config.clone(), steps, protection, renewal, keys, switches };

@@ -16,6 +16,7 @@ use rutter_http::Identity;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Task;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
@@ -259,7 +260,11 @@ impl Role {
         let Role::Server(server) = self else { return agent.registrar() };
 
         let guests = agent.with_guests(server.access().clone());
-        tasks.spawn(Arc::clone(&guests).run(server.membership()));
+        tasks.spawn(
+            Task::reported("agentless-instances")
+                .may_finish()
+                .supervise(Arc::clone(&guests).run(server.membership())),
+        );
         guests
     }
 
@@ -288,7 +293,8 @@ impl Role {
             // A client agent presents its tokens to its server anyway.
             Role::Client(client) => client.publish_standing(agent.standing()),
             Role::Server(server) => {
-                _ = tokio::spawn(name_tokens(Arc::clone(&server.access().reader), tokens))
+                _ = Task::reported("tokens-in-use")
+                    .spawn(name_tokens(Arc::clone(&server.access().reader), tokens))
             }
         }
     }
@@ -321,7 +327,7 @@ impl Role {
         let scheduled = Scheduled::new(schedule, config.node.name.as_str(), registry);
         let this = self.clone();
         let run = async move { scheduled.run(this.backups(), this.ready()).await };
-        Some(AbortOnDropHandle::new(tokio::spawn(run)))
+        Some(AbortOnDropHandle::new(Task::reported("scheduled-backups").spawn(run)))
     }
 
     /// The certificate authority.

@@ -183,7 +183,7 @@ impl Shared {
         peers.insert(target.clone(), peer.clone());
         let task =
             Task { shared: Arc::clone(self), target, address, commands: received, last: None };
-        tokio::spawn(task.run());
+        supervisor::Task::reported("server-connection").may_finish().spawn(task.run());
         peer
     }
 }

@@ -15,6 +15,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use supervisor::Task;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
@@ -75,7 +76,12 @@ pub fn serve(
         further,
         rejected: Mutex::default(),
     });
-    tasks.spawn(accept(listener, shared, ending.clone(), tasks.clone()));
+    tasks.spawn(Task::fatal("server-listener").may_finish().supervise(accept(
+        listener,
+        shared,
+        ending.clone(),
+        tasks.clone(),
+    )));
     Ok(Server { address, ending, tasks })
 }
 

@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Task;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
@@ -66,7 +67,9 @@ async fn follow(config: Arc<Config>, publisher: Publisher) {
                     part: part.clone(),
                     sender: sender.clone(),
                 };
-                AbortOnDropHandle::new(tokio::spawn(reader.run()))
+                AbortOnDropHandle::new(
+                    Task::reported("kubernetes-watch").may_finish().spawn(reader.run()),
+                )
             });
         }
 

@@ -16,6 +16,7 @@ use sources::upstream::{Upstream, UpstreamError};
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Task;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
@@ -62,7 +63,12 @@ impl Leaders {
     ) -> Leaders {
         let followed = directory.map(|directory| {
             let (sender, found) = watch::channel(Found::default());
-            (found, AbortOnDropHandle::new(tokio::spawn(directory.follow(sender))))
+            (
+                found,
+                AbortOnDropHandle::new(
+                    Task::reported("zookeeper-watch").may_finish().spawn(directory.follow(sender)),
+                ),
+            )
         });
         let (zookeeper, following) = followed.unzip();
         Leaders {

@@ -183,6 +183,7 @@ impl Membership for ClientMembers {
             // `false` says that this node does not lead. Only the leader reports that the cluster's time is wrong.
             conditions.extend(self.shared.published.clock.conditions(own, false));
             conditions.extend(crate::conditions::of_disks(&self.now()));
+            conditions.extend(crate::conditions::of_own_tasks(own));
             if contact.server.is_some() {
                 conditions.extend(self.log.conditions(credential).await);
                 return conditions;

@@ -55,7 +55,7 @@ use crate::machine::Published;
 use crate::network::OwnIdentity;
 use crate::network::secrets;
 use crate::options::ClientOptions;
-use crate::tags::{add_wrong_clock, with_standing};
+use crate::tags::{add_failed_task, add_wrong_clock, with_standing};
 use cache::Cache;
 use catalog::{Interest, Interests, NodeKey};
 use consensus::DirectoryLock;
@@ -72,6 +72,7 @@ use rutter_core::{
 use saved::Saved;
 use std::path::Path;
 use std::sync::Arc;
+use supervisor::Task;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
@@ -162,16 +163,29 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let (own_node, desired_node) = watch::channel(shared.node.clone());
     let gossip = members.gossip.clone();
     let mut tasks = vec![
-        tokio::spawn(replicator.run()),
-        tokio::spawn(crate::pool::follow_exclusions(Arc::clone(&access.reader), gossip.clone())),
-        tokio::spawn(Arc::clone(&wan).run()),
-        tokio::spawn(follow_own_node(Arc::clone(&shared), access.clone(), desired_node)),
-        tokio::spawn(Arc::clone(&members).follow(changed)),
-        tokio::spawn(Arc::clone(&members).search(options.join.clone(), remembered)),
-        tokio::spawn(join_configured(gossip, options.join, failed)),
+        Task::fatal("client-replicator").spawn(replicator.run()),
+        Task::reported("client-exclusions")
+            .spawn(crate::pool::follow_exclusions(Arc::clone(&access.reader), gossip.clone())),
+        Task::reported("client-datacenters").spawn(Arc::clone(&wan).run()),
+        Task::reported("client-node").may_finish().spawn(follow_own_node(
+            Arc::clone(&shared),
+            access.clone(),
+            desired_node,
+        )),
+        Task::fatal("client-members").may_finish().spawn(Arc::clone(&members).follow(changed)),
+        Task::reported("client-search")
+            .may_finish()
+            .spawn(Arc::clone(&members).search(options.join.clone(), remembered)),
+        Task::fatal("client-join").may_finish().spawn(join_configured(
+            gossip,
+            options.join,
+            failed,
+        )),
     ];
     if let Some(saved) = &saved {
-        tasks.push(tokio::spawn(Arc::clone(saved).keep(Arc::clone(&shared))));
+        tasks.push(
+            Task::reported("client-cache-file").spawn(Arc::clone(saved).keep(Arc::clone(&shared))),
+        );
     }
 
     let restorer = Restorer::new(Arc::clone(&access.writer));
@@ -306,20 +320,22 @@ impl Client {
         self.surroundings.clone()
     }
 
-    /// Keeps this node's gossip tags up to date with the state of its registrations (its *standing*), and with whether its
-    /// clock is wrong. The task ends when the sender of `standing` is dropped.
+    /// Keeps this node's gossip tags up to date with the state of its registrations (its *standing*), its clock and its
+    /// failed tasks. The task ends when the sender of `standing` is dropped.
     pub fn publish_standing(&self, mut standing: watch::Receiver<Standing>) {
         let gossip = self.gossip();
         let configured = self.tags.clone();
         let mut has_wrong_clock = self.shared.published.clock.is_wrong();
+        let mut failed_tasks = supervisor::failed_tasks();
         let mut published = with_standing(&configured, &Standing::default());
 
-        tokio::spawn(async move {
+        Task::fatal("client-tags").may_finish().spawn(async move {
             loop {
                 let mut tags = with_standing(&configured, &standing.borrow_and_update());
                 if *has_wrong_clock.borrow_and_update() {
                     add_wrong_clock(&mut tags);
                 }
+                add_failed_task(&mut tags, &failed_tasks.borrow_and_update());
 
                 if tags != published {
                     if let Err(error) = gossip.set_tags(tags.clone()) {
@@ -331,6 +347,7 @@ impl Client {
                 let changed = tokio::select! {
                     changed = standing.changed() => changed,
                     changed = has_wrong_clock.changed() => changed,
+                    changed = failed_tasks.changed() => changed,
                 };
                 if changed.is_err() {
                     return;

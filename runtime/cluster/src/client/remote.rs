@@ -27,6 +27,7 @@ use rutter_core::{
 };
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Task;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -117,7 +118,7 @@ impl Followed {
 
         let (servers, members) = watch::channel(Arc::default());
         let replicator = Replicator::new(Arc::clone(&shared), members.clone(), options.idle_time);
-        let replicator = tokio::spawn(replicator.run());
+        let replicator = Task::reported("datacenter-replicator").spawn(replicator.run());
 
         let access = access(&shared);
         let signer = authority::Remote {

@@ -28,6 +28,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use supervisor::Task;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -92,8 +93,12 @@ impl ServerWan {
         self.refresh(&wan);
 
         let mut tasks = vec![
-            tokio::spawn(Arc::clone(self).follow(wan.clone())),
-            tokio::spawn(join_own_servers(lan, wan.clone(), self.members.own.id)),
+            Task::reported("wan-members").may_finish().spawn(Arc::clone(self).follow(wan.clone())),
+            Task::reported("wan-own-servers").may_finish().spawn(join_own_servers(
+                lan,
+                wan.clone(),
+                self.members.own.id,
+            )),
         ];
 
         let searching = {
@@ -104,9 +109,9 @@ impl ServerWan {
                 search::run(&wan, this.own_name(), configured, remembered, &this.search).await;
             }
         };
-        tasks.push(tokio::spawn(searching));
+        tasks.push(Task::reported("wan-search").may_finish().spawn(searching));
 
-        tasks.push(tokio::spawn(async move {
+        tasks.push(Task::reported("wan-join").may_finish().spawn(async move {
             if let Err(reason) = join(&wan, &configured, joining::Pool::Wan).await {
                 failed.send_replace(Some(reason));
             }
@@ -114,7 +119,7 @@ impl ServerWan {
 
         if let Some(primary) = self.remotes.options.primary.clone() {
             let this = Arc::clone(self);
-            tasks.push(tokio::spawn(async move {
+            tasks.push(Task::reported("acl-replication").spawn(async move {
                 replication::run(&this.access, &this.remotes, &this.replication, primary).await
             }));
         }

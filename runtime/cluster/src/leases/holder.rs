@@ -12,6 +12,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
+use supervisor::Task;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -70,11 +71,13 @@ impl Holder {
         // The deadline is checked before each poll of the job. When a suspended process resumes, all its tasks wake at
         // once, and the job could otherwise run on an expired lease before it is stopped.
         let mut unguarded = Arc::clone(job).work();
-        let mut work = JoinSet::new();
-        work.spawn(poll_fn(move |context| {
+        let guarded = poll_fn(move |context| {
             let is_valid = Instant::now() < *until.borrow();
             if is_valid { unguarded.as_mut().poll(context) } else { Poll::Pending }
-        }));
+        });
+
+        let mut work = JoinSet::new();
+        work.spawn(Task::reported("leased-job").may_finish().supervise(guarded));
 
         Holder {
             grant,

@@ -121,6 +121,7 @@ mod stopped_process;
 mod stories;
 mod storm;
 mod streams;
+mod supervised_tasks;
 mod templates;
 mod tls;
 mod tour;

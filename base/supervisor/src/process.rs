@@ -1,0 +1,83 @@
+//! The failed tasks of this process.
+//!
+//! The state is global, because its subject is the process: any task can end it, and it is one node to its operator.
+
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use tokio::sync::watch;
+use tracing::error;
+
+use crate::task::Consequence;
+
+/// Names of tasks. They are constants of the program, so the set is bounded.
+pub type TaskNames = BTreeSet<&'static str>;
+
+static IS_SUPERVISED: AtomicBool = AtomicBool::new(false);
+static FATAL: LazyLock<watch::Sender<Option<Failure>>> = LazyLock::new(watch::Sender::default);
+static REPORTED: LazyLock<watch::Sender<TaskNames>> = LazyLock::new(watch::Sender::default);
+
+/// The death of a task that the process cannot work without.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the task {task} has failed because of a bug in rutter; acknowledged writes are kept: start rutter again, and report the bug with its log"
+)]
+pub struct Failure {
+    /// The name of the task.
+    pub task: &'static str,
+}
+
+/// Failures of tasks count for as long as this value exists.
+///
+/// Drop it before an orderly stop, in which tasks end because their neighbours do.
+#[derive(Debug)]
+#[must_use]
+pub struct Supervision(());
+
+impl Supervision {
+    /// Begins to supervise the tasks of this process. Call it once, before the first task starts.
+    pub fn begin() -> Supervision {
+        IS_SUPERVISED.store(true, Relaxed);
+        Supervision(())
+    }
+
+    /// Waits for the first failure after which the process must exit.
+    pub async fn fatal(&self) -> Failure {
+        let mut fatal = FATAL.subscribe();
+
+        loop {
+            if let Some(failure) = *fatal.borrow_and_update() {
+                return failure;
+            }
+            fatal.changed().await.expect("the sender is static");
+        }
+    }
+}
+
+impl Drop for Supervision {
+    fn drop(&mut self) {
+        IS_SUPERVISED.store(false, Relaxed);
+    }
+}
+
+/// The tasks without which this process goes on, and the changes of that set.
+pub fn failed_tasks() -> watch::Receiver<TaskNames> {
+    REPORTED.subscribe()
+}
+
+/// Logs the failure of a task, and applies its consequence.
+pub(crate) fn record(task: &'static str, consequence: Consequence, cause: &'static str) {
+    if !IS_SUPERVISED.load(Relaxed) {
+        return;
+    }
+
+    error!(task, cause, "task failed");
+    match consequence {
+        // Later failures are usually caused by the first.
+        Consequence::Exit => FATAL.send_modify(|first| *first = first.or(Some(Failure { task }))),
+        Consequence::Report => REPORTED.send_modify(|failed| {
+            failed.insert(task);
+        }),
+    }
+}

@@ -2,14 +2,13 @@
 //!
 //! Source: Consul, "ACL parameters".
 
+use crate::audit::AuditFile;
 use crate::initial_tokens::{self, InitialToken};
-use crate::log::Rotation;
 use crate::values::{Setting, Values, duration, is_off, scalar};
 use catalog::Acl;
 use model::acl::{Secret, Settings};
 use rutter_core::TokenUse;
 use rutter_http::DownPolicy;
-use std::path::PathBuf;
 use std::time::Duration;
 
 const DEFAULT_TOKEN_TTL: Duration = Duration::from_secs(30);
@@ -32,7 +31,7 @@ pub struct AccessControl {
     /// The agent's tokens, in the order of [`TokenUse::ALL`]; empty for those that are not set.
     pub tokens: [Secret; TokenUse::ALL.len()],
     /// The audit files.
-    pub audit: Vec<(PathBuf, Rotation)>,
+    pub audit: Vec<AuditFile>,
 }
 
 /// Resolves the keys. Returns the errors, and adds the warnings.

@@ -26,6 +26,18 @@ const KEYS_OF_SINK: [&str; 9] = [
 
 const DEFAULT_ROTATION: Duration = Duration::from_secs(24 * 60 * 60);
 
+/// A file of the audit log.
+#[derive(Debug, Clone)]
+pub struct AuditFile {
+    /// The file, or the directory for it.
+    pub path: PathBuf,
+    /// When a new file begins.
+    pub rotation: Rotation,
+    /// Whether the agent must not start without it. Released versions read only the last block, so they start without
+    /// a file that an earlier block contributes to.
+    pub is_required: bool,
+}
+
 /// A sink as the blocks so far define it. A limit of zero counts as unset.
 #[derive(Default)]
 struct Sink {
@@ -37,9 +49,20 @@ struct Sink {
 }
 
 /// Returns the files to write, and adds the warnings.
-pub(super) fn resolve(keys: &[Setting], warnings: &mut Vec<String>) -> Vec<(PathBuf, Rotation)> {
+pub(super) fn resolve(keys: &[Setting], warnings: &mut Vec<String>) -> Vec<AuditFile> {
+    let blocks = Vec::from_iter(keys.iter().filter(|setting| setting.key == "audit"));
+    let of_last_block = merge(blocks.last().copied().as_slice(), &mut Vec::new());
+
+    let mut files = merge(&blocks, warnings);
+    for file in &mut files {
+        file.is_required = of_last_block.iter().any(|required| required.path == file.path);
+    }
+    files
+}
+
+fn merge(blocks: &[&Setting], warnings: &mut Vec<String>) -> Vec<AuditFile> {
     let mut reader = Reader { place: "", warnings, is_enabled: None, sinks: Vec::new() };
-    for block in keys.iter().filter(|setting| setting.key == "audit") {
+    for block in blocks {
         reader.read_block(block);
     }
     reader.finish()
@@ -112,7 +135,7 @@ impl<'r> Reader<'r> {
         sink
     }
 
-    fn finish(mut self) -> Vec<(PathBuf, Rotation)> {
+    fn finish(mut self) -> Vec<AuditFile> {
         if self.is_enabled.is_none() && !self.sinks.is_empty() {
             self.warn("audit records nothing without audit.enabled; set that to true or false");
         }
@@ -120,7 +143,7 @@ impl<'r> Reader<'r> {
             return Vec::new();
         }
 
-        let mut files: Vec<(PathBuf, Rotation)> = Vec::new();
+        let mut files: Vec<AuditFile> = Vec::new();
         for sink in std::mem::take(&mut self.sinks) {
             let Some(path) = sink.path else {
                 self.warn(&format!("audit.sink.{} has no path, so it records nothing", sink.name));
@@ -133,8 +156,8 @@ impl<'r> Reader<'r> {
             };
 
             // Two sinks with one path would rotate each other's files away.
-            files.retain(|(earlier, _)| *earlier != path);
-            files.push((path, rotation));
+            files.retain(|earlier| earlier.path != path);
+            files.push(AuditFile { path, rotation, is_required: true });
         }
 
         if files.is_empty() {

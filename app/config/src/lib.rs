@@ -53,6 +53,7 @@ pub mod watches;
 
 pub use acl::AccessControl;
 pub use addresses::InvalidHttpsAddresses;
+pub use audit::AuditFile;
 pub use blocks::Own;
 pub use config::Config;
 pub use format::{Format, UnknownFormat};

@@ -5,7 +5,7 @@ use algorithms::sync::lock;
 use anyhow::Context;
 use catalog::{Acl, Token};
 use cluster::Client;
-use config::{AccessControl, Config};
+use config::{AccessControl, AuditFile, Config};
 use model::acl::Secret;
 use rutter_core::{AgentTokens, TokenUse};
 use rutter_http::{AccessSettings, AuditLog};
@@ -102,17 +102,32 @@ impl AuditLog for AuditFiles {
     }
 }
 
+fn open_audit_files(configured: &[AuditFile]) -> anyhow::Result<Vec<RotatingFile>> {
+    let mut files = Vec::new();
+
+    for AuditFile { path, rotation, is_required } in configured {
+        match RotatingFile::open_private(path, "audit.json", *rotation) {
+            Ok(file) => files.push(file),
+            Err(error) if *is_required => {
+                return Err(error)
+                    .context(format!("cannot create the audit file {}", path.display()));
+            }
+            Err(error) => {
+                warn!(path = %path.display(), %error, "audit file cannot be created, so it records nothing")
+            }
+        }
+    }
+
+    Ok(files)
+}
+
 /// The settings for the HTTP APIs. Opens the audit files.
 pub fn settings(
     access: &AccessControl,
     tokens: AgentTokens,
     client: Option<&Client>,
 ) -> anyhow::Result<AccessSettings> {
-    let open = |(path, rotation): &(PathBuf, _)| {
-        let file = RotatingFile::open_private(path, "audit.json", *rotation);
-        file.with_context(|| format!("cannot create the audit file {}", path.display()))
-    };
-    let files = access.audit.iter().map(open).collect::<anyhow::Result<Vec<_>>>()?;
+    let files = open_audit_files(&access.audit)?;
     let audit =
         (!files.is_empty()).then(|| Arc::new(AuditFiles(files.into())) as Arc<dyn AuditLog>);
     Ok(AccessSettings {

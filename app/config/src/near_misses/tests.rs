@@ -213,8 +213,13 @@ fn audit_is_merged_across_files() {
         r#"audit { sink "a" { rotate_bytes = 7 } sink "b" { path = "b" } sink "b" { path = "c" } }"#,
     ];
     let audit = load(&files).unwrap().config.access.audit;
-    let found: Vec<_> = audit.iter().map(|(path, it)| (path.to_str().unwrap(), it.bytes)).collect();
+    let found: Vec<_> =
+        audit.iter().map(|it| (it.path.to_str().unwrap(), it.rotation.bytes)).collect();
     assert_eq!(found, [("a", Some(7)), ("b", None), ("c", None)]);
+
+    files.push(r#"audit { enabled = true sink "d" { path = "d" } }"#);
+    let audit = load(&files).unwrap().config.access.audit;
+    assert_eq!(Vec::from_iter(audit.iter().map(|it| it.is_required)), [false, false, false, true]);
 
     files.push("audit { enabled = false }");
     assert!(load(&files).unwrap().config.access.audit.is_empty());

@@ -40,9 +40,9 @@ externalServers:
   autoEncrypt: true
 
 # Lets the API server refuse a `kubectl scale` or `helm rollback` that would leave no leader or restore a replaced secret.
-# Turn this off if you may not create ValidatingAdmissionPolicies, which belong to no namespace.
-admissionPolicies:
-  enabled: true
+# ValidatingAdmissionPolicies belong to no namespace. So `enabled` defaults to `source.enabled`, with which the chart needs
+# cluster-wide permissions anyway.
+admissionPolicies: {}
 
 server:
   # 1, 3, 5 or 7. Before you lower it, read "Scaling" in the manual.

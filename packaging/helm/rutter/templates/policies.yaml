@@ -57,7 +57,7 @@ message: >-
 {{- end -}}
 
 {{- /* After --reuse-values from an earlier chart, the value is missing. */ -}}
-{{- $isEnabled := .Values.admissionPolicies | default dict | dig "enabled" true }}
+{{- $isEnabled := .Values.admissionPolicies | default dict | dig "enabled" .Values.source.enabled }}
 
 {{- if and $isEnabled (not .Values.externalServers.join) }}
 {{- $name := include "rutter.name" . }}

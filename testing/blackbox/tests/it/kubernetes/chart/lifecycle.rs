@@ -5,6 +5,7 @@ use super::*;
 const VALUES: &str = "
 image: { repository: rutter }
 source: { enabled: false }
+admissionPolicies: { enabled: true }
 agent: { replicas: 1 }
 server:
   replicas: 1
@@ -61,7 +62,7 @@ fn upgrade_from_ordinary_secrets(cluster: &ControlPlane) -> Result<()> {
     )?;
     let manifests = Vec::from_iter(rendered.lines().filter(|line| !line.contains("helm.sh/")));
     let defaults = fs::read_to_string(chart().join("values.yaml"))?;
-    let defaults = defaults.replace("admissionPolicies:\n  enabled: true\n", "");
+    let defaults = defaults.replace("admissionPolicies: {}\n", "");
 
     fs::create_dir_all(cluster.file("earlier/templates"))?;
     fs::copy(chart().join("Chart.yaml"), cluster.file("earlier/Chart.yaml"))?;

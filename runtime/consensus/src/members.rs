@@ -17,7 +17,7 @@ use tracing::{debug, info};
 use crate::engine::{Host, Node, Running};
 use crate::error::ChangeError;
 use crate::handle::{Progress, Server};
-use crate::types::{StoredMembership, Types};
+use crate::types::{StoredMembership, Types, term_of};
 
 /// The delay before a change is tried again while another one is in progress.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -43,9 +43,12 @@ pub(crate) async fn complete_change<H: Host>(raft: Node<H>) {
     let is_joint = |members: &StoredMembership| members.get_joint_config().len() > 1;
     let is_decided = |seen: &RaftMetrics<Config<H>>| {
         let members = &seen.membership_config;
+        // openraft refuses a change until the leader has committed an entry of its own term.
+        let is_established = seen.last_applied.as_ref().map(term_of) == Some(seen.current_term);
+
         seen.state != ServerState::Leader
             || !is_joint(members)
-            || seen.committed_membership_config == *members
+            || (is_established && seen.committed_membership_config == *members)
     };
     let wait = raft.wait(None);
     let Ok(seen) = wait.metrics(is_decided, "the membership is committed").await else { return };
@@ -58,7 +61,7 @@ pub(crate) async fn complete_change<H: Host>(raft: Node<H>) {
 }
 
 /// Changes the servers. Retries for at most `limit` while an earlier change is not committed, of which a
-/// new leader is not certain at first, and until a new leader has its first response.
+/// new leader is not certain at first, and until a new leader has committed an entry of its own term.
 async fn change_when_possible<H: Host>(
     raft: Node<H>,
     change: Change,
@@ -70,7 +73,11 @@ async fn change_when_possible<H: Host>(
         let may_succeed = match &error {
             RaftError::APIError(ClientWriteError::ForwardToLeader(to)) => to.leader_id.is_none(),
             RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => {
-                matches!(error, ChangeMembershipError::InProgress(_))
+                matches!(
+                    error,
+                    ChangeMembershipError::InProgress(_)
+                        | ChangeMembershipError::UncommittedLeaderLog(_)
+                )
             }
             _ => false,
         };

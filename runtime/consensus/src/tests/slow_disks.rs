@@ -37,6 +37,10 @@ fn with_slow_disks(seed: u64, slow: Slow, sync: Duration, test: impl AsyncFnOnce
         .expect("it takes less than five minutes");
 }
 
+fn has_purged(server: &Consensus) -> bool {
+    server.status().first_log_index > 0
+}
+
 #[test]
 fn the_leader_stays_while_it_writes_and_purges_and_only_slow_disks_are_reported() {
     for slow in [Slow::Leader, Slow::Followers, Slow::All] {
@@ -46,7 +50,8 @@ fn the_leader_stays_while_it_writes_and_purges_and_only_slow_disks_are_reported(
                 let mut leadership = leader.leadership();
                 leadership.mark_unchanged();
 
-                for _ in 0..12 {
+                let until = now() + sync * 8;
+                while now() < until || !servers(&fleet).iter().all(has_purged) {
                     let written = leader.propose(vec![0; 2500].into()).await;
                     assert_eq!(written.err(), None, "{slow:?} {sync:?}");
                     sleep(sync / 2).await;
@@ -56,7 +61,6 @@ fn the_leader_stays_while_it_writes_and_purges_and_only_slow_disks_are_reported(
                 for (nth, server) in servers(&fleet).iter().enumerate() {
                     let is_slow = !fleet.disk(nth).sync_delay().is_zero();
                     assert_eq!(server.status().slow_sync.is_some(), is_slow, "{slow:?} {sync:?}");
-                    assert!(server.status().first_log_index > 0, "nothing was purged");
                 }
             });
         }

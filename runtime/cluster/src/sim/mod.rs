@@ -23,6 +23,7 @@ mod bugs;
 mod churn;
 mod clients;
 mod cloud;
+mod coincidences;
 mod invariants;
 mod server;
 mod world;

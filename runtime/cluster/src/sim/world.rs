@@ -2,6 +2,7 @@
 
 use super::clients::{Client, write_last};
 use super::cloud::Cloud;
+use super::coincidences;
 use super::invariants::Invariants;
 use super::server::{Server, Setup, start};
 use consensus::planted::{Bug, select};
@@ -103,6 +104,13 @@ async fn one_world(seed: u64, mut random: Random, violations: Violations) -> Cou
         fleet.start_all().await;
         sleep(Duration::from_millis(random.below(500))).await;
         fleet.join().await;
+
+        match seed % 12 {
+            1 => coincidences::hand_over_unheard(&fleet).await,
+            7 => coincidences::retry_after_a_jump(&mut fleet).await,
+            _ => {}
+        }
+
         for _ in faults {
             fleet.disturb().await;
         }

@@ -132,7 +132,7 @@ async fn check(seed: u64, need_tokens: bool) -> (usize, usize) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: slow"]
 async fn an_agent_reads_and_changes_only_what_its_tokens_allow_and_its_own_node() {
-    for seed in 0..4 {
+    for seed in 0..testkit::scheduled::size(2, 4) {
         let (changes, shown) = check(seed, seed % 2 == 1).await;
         assert!(changes > 10 && shown > 30, "{changes} changes, {shown} responses with rows");
     }

@@ -275,7 +275,7 @@ mod tests {
     /// it, and every other one is soon after its limit.
     #[test]
     fn exactly_the_instances_over_their_limit_are_deregistered_at_any_time() {
-        for seed in 1..=200 {
+        for seed in testkit::scheduled::seeds(1..41, 400) {
             history(seed);
         }
     }

@@ -10,10 +10,12 @@ use consensus::sim::{
     Events, Fleet, Random, SERVERS, Violations, in_parallel, now, number, run, sleep, spawn, within,
 };
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
+use std::task::Poll;
 use std::time::Duration;
 use testkit::scheduled;
 
@@ -154,7 +156,15 @@ pub(super) fn run_seed(seed: u64, bug: Option<Bug>) -> Result<Counts, String> {
     let _selected = select(bug);
     let mut random = Random(seed);
     let violations = Violations::default();
-    let world = one_world(seed, random.split(), violations.clone());
+    let mut whole = Box::pin(one_world(seed, random.split(), violations.clone()));
+
+    // Only the first violation is reported, and a broken cluster can take minutes to give up.
+    let seen = violations.clone();
+    let world = poll_fn(move |context| match seen.first() {
+        Some(_) => Poll::Ready(Counts::default()),
+        None => whole.as_mut().poll(context),
+    });
+
     let result = catch_unwind(AssertUnwindSafe(|| run(&mut random, LONGEST, world)));
     match (violations.first(), result) {
         (Some(problem), _) => Err(problem),

@@ -13,6 +13,7 @@ use blackbox::expect::contains;
 use blackbox::findings::{Finding, entries};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
+use blackbox::tools::printed;
 use blackbox::wait::{SOON, until};
 
 const PANIC: &str = "RUTTER_PANIC_IN_TASK";
@@ -51,7 +52,6 @@ fn configuration(task: &str, directory: &Path) -> String {
     let text = match task {
         "acl-replication" => &format!(r#"{ACLS} primary_datacenter = "main""#),
         "auto-reload" => "auto_reload_config = true",
-        "certificate-roots" => "auto_encrypt { allow_tls = true }",
         "initial-config-entries" => {
             r#"config_entries { bootstrap = [{ kind = "service-defaults" name = "web" }] }"#
         }
@@ -79,6 +79,17 @@ fn configuration(task: &str, directory: &Path) -> String {
     text.replace("HERE", &directory.to_string_lossy())
 }
 
+/// Creates a CA, which the node trusts, and a server's certificate in the node's directory.
+fn with_certificates(launch: Launch) -> Result<Launch> {
+    for words in [&["tls", "ca", "create"][..], &["tls", "cert", "create", "-server"]] {
+        let mut command = Cli::new().command(words);
+        command.current_dir(launch.dir());
+        printed(command)?;
+    }
+
+    Ok(launch.hcl(r#"ca_file = "consul-agent-ca.pem""#))
+}
+
 /// A node that starts this task. `peer` is the server of the datacenter `main`.
 fn node_with(task: &str, peer: &Server) -> Result<Launch> {
     let client = Launch::client_of(peer, task).args(&["-datacenter=main"]);
@@ -92,7 +103,12 @@ fn node_with(task: &str, peer: &Server) -> Result<Launch> {
     let server = server.args(&["-config-file"]).args(&[file]);
 
     Ok(match task {
-        "certificate-renewal" => client.hcl("auto_encrypt { tls = true }"),
+        "certificate-renewal" => with_certificates(client)?.hcl("auto_encrypt { tls = true }"),
+        "certificate-roots" => with_certificates(server)?.hcl(
+            r#"auto_encrypt { allow_tls = true }
+               cert_file = "dc1-server-consul-0.pem"
+               key_file = "dc1-server-consul-0-key.pem""#,
+        ),
         "datacenter-replicator" => server.args(&["-retry-join-wan=127.0.0.1:18302"]),
         "sample-service" => Launch::bare(&["dev"]),
         _ => server,

@@ -127,13 +127,13 @@ impl Machine {
 impl Fsm for Machine {
     fn apply(&mut self, batch: Vec<Command>) -> Result<Vec<Bytes>, FsmError> {
         let mut entries = Vec::with_capacity(batch.len());
-        for command in batch {
-            entries.push((Index(command.index), self.entry(&command)?));
+        for command in &batch {
+            entries.push((Index(command.index), self.entry(command)?));
         }
 
         if let Some(state) = self.published.replaying().as_mut() {
             let outcomes = replay(state, entries);
-            return Ok(outcomes.iter().map(format::encode_outcome).collect());
+            return Ok(responses(&batch, &outcomes));
         }
 
         self.metrics.batch.observe(entries.len() as f64);
@@ -154,7 +154,7 @@ impl Fsm for Machine {
         self.metrics.publish.observe(began.elapsed().as_secs_f64());
         self.published.waiters.wake(&applied.touched);
 
-        Ok(applied.outcomes.iter().map(format::encode_outcome).collect())
+        Ok(responses(&batch, &applied.outcomes))
     }
 
     fn snapshot(&self) -> Box<dyn FsmSnapshot> {
@@ -182,6 +182,22 @@ impl Fsm for Machine {
         self.published.waiters.wake(&Touched::everything());
         Ok(())
     }
+}
+
+/// Encodes the outcomes that a proposer waits for.
+///
+/// An outcome shares its rows with the catalog, but its encoding copies them. A follower or a restart applies many
+/// transactions in one batch, and could not hold all their results.
+fn responses(batch: &[Command], outcomes: &[catalog::Outcome]) -> Vec<Bytes> {
+    let mut responses = Vec::with_capacity(batch.len());
+    for (command, outcome) in batch.iter().zip(outcomes) {
+        responses.push(if command.is_awaited {
+            format::encode_outcome(outcome)
+        } else {
+            Bytes::new()
+        });
+    }
+    responses
 }
 
 /// Runs work that may take seconds. This thread's other tasks, such as Raft heartbeats, move to other threads
@@ -234,7 +250,7 @@ mod tests {
     fn put_node(index: u64) -> Command {
         let node = Node { name: format!("n{index}").as_str().into(), ..Node::default() };
         let entry = Entry::new(Timestamp(index), vec![Change::PutNode(node)]);
-        Command { index, bytes: format::encode_entry(&entry) }
+        Command { index, bytes: format::encode_entry(&entry), is_awaited: true }
     }
 
     /// If a view was visible before its change is recorded, a reader in between would take the consumer for up to date.

@@ -13,6 +13,8 @@ pub struct Command {
     pub index: u64,
     /// The bytes given to [`Consensus::propose`](crate::Consensus::propose).
     pub bytes: Bytes,
+    /// Whether it was proposed on this server, in this run. Otherwise nobody reads its response, which may be empty.
+    pub is_awaited: bool,
 }
 
 /// The replicated state machine. Its state must only depend on the commands and their order.

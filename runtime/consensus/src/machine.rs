@@ -73,7 +73,11 @@ impl<Rt: AsyncRuntime> Batch<Rt> {
             EntryPayload::Normal(proposal) => {
                 is_command = true;
                 self.bytes += proposal.bytes.len();
-                self.commands.push(Command { index: entry.log_id.index, bytes: proposal.bytes });
+                self.commands.push(Command {
+                    index: entry.log_id.index,
+                    bytes: proposal.bytes,
+                    is_awaited: responder.is_some(),
+                });
             }
             EntryPayload::Membership(members) => self.set_members(entry.log_id, members),
         }

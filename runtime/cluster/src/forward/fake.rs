@@ -160,7 +160,7 @@ impl TestServer {
         let rest = lock(&self.network.entries)[from..].to_vec();
         let mut last = Bytes::new();
         for (index, bytes) in (from as u64 + 1..).zip(rest) {
-            let command = consensus::Command { index, bytes };
+            let command = consensus::Command { index, bytes, is_awaited: true };
             last = machine.apply(vec![command]).expect("the entry is readable").remove(0);
             self.applied.send_replace(index);
         }

@@ -1,6 +1,7 @@
 //! What only the leader does: it appends entries, confirms reads, and renews sessions and leases, for itself and for
 //! the other servers.
 
+use super::results::ResultSpace;
 use super::rounds::Rounds;
 use crate::clock::COMPARISON_WAIT;
 use crate::formats::ClusterFormat;
@@ -34,6 +35,7 @@ pub(crate) struct Leading {
     pub stamping: RwLock<()>,
     pub published: Arc<Published>,
     pub in_flight: Arc<InFlight>,
+    pub results: ResultSpace,
     pub timers: Arc<SessionTimers>,
     /// What the leader remembers about leases outside the log.
     pub board: Arc<Board>,
@@ -107,9 +109,19 @@ impl Leading {
             return (bytes, Err(LeaderFailure::Unreadable(why)));
         }
 
+        let space = match self.results.reserve(&self.published.view.load(), &entry) {
+            Ok(space) => space,
+            Err(error) => return (bytes, Err(LeaderFailure::Log(error))),
+        };
+
         // While this guard lives, the state machine can apply the entry without decoding its bytes.
         let _in_flight = self.in_flight.insert(entry, &bytes);
         let applied = self.log.propose(priority, bytes.clone()).await;
+        let applied = applied.map(|Applied { index, response }| Applied {
+            index,
+            response: space.hold_with(response),
+        });
+
         (bytes, applied.map_err(LeaderFailure::Log))
     }
 

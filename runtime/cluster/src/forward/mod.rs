@@ -15,6 +15,7 @@
 
 pub(crate) mod leading;
 mod renewals;
+mod results;
 pub(crate) mod rounds;
 pub(crate) mod route;
 
@@ -80,6 +81,7 @@ pub(crate) fn connect(parts: Parts) -> Connected {
     let route = Arc::new(Route::new(Arc::clone(&log), messenger, own));
     let leading = Arc::new(Leading {
         stamping: Default::default(),
+        results: Default::default(),
         in_flight,
         own,
         published,

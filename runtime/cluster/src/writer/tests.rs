@@ -41,7 +41,7 @@ impl Log for LossyLog {
             let response = format::encode_outcome(&Outcome::Refused(Rejection::TooLateToKnow));
             return Box::pin(std::future::ready(Ok(Applied { index, response })));
         }
-        let command = consensus::Command { index, bytes: command };
+        let command = consensus::Command { index, bytes: command, is_awaited: true };
         let mut machine = self.machine.lock().expect("no test panics inside");
         let response = machine.apply(vec![command]).expect("the entry is readable").remove(0);
         let lost = !index.is_multiple_of(self.losses + 1);
@@ -249,8 +249,11 @@ async fn a_writer_whose_clock_is_slow_continues_from_the_time_of_the_catalog() {
         ..Entry::new(Timestamp(ahead.0 + sequence), vec![node("n")])
     });
     let commands = (1..).zip(entries);
-    let commands = commands
-        .map(|(index, entry)| consensus::Command { index, bytes: format::encode_entry(&entry) });
+    let commands = commands.map(|(index, entry)| consensus::Command {
+        index,
+        bytes: format::encode_entry(&entry),
+        is_awaited: true,
+    });
     {
         let mut machine = bench.log.machine.lock().expect("no test panics inside");
         machine.apply(commands.collect()).expect("readable");

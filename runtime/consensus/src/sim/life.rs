@@ -120,7 +120,7 @@ impl Fsm for Recorder {
     fn apply(&mut self, batch: Vec<Command>) -> Result<Vec<Bytes>, FsmError> {
         let state = Arc::make_mut(&mut self.state);
         let mut answers = Vec::new();
-        for Command { index, bytes } in batch {
+        for Command { index, bytes, .. } in batch {
             let number = u64::from_be_bytes(bytes[..8].try_into().expect("eight bytes at least"));
             assert_eq!(bytes, command(number), "half a command");
             self.same.check(index, number);

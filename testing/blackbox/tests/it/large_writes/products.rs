@@ -9,6 +9,9 @@ use serde_json::{Value, json};
 const AGENT: &str = "/v1/agent/service/register";
 const CATALOG: &str = "/v1/catalog/register";
 
+/// The secret of a token that may not read the keys below `tree/`.
+const NARROW: &str = "11111111-1111-4111-8111-111111111111";
+
 /// So many checks fit beside [`tags`].
 const MOST_CHECKS: usize = 83;
 
@@ -152,4 +155,41 @@ fn a_file_with_such_a_product_is_refused() -> Result<()> {
         ensure!(!status.success() && output.contains("use fewer checks"), "{output:.2000}");
     }
     Ok(())
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn transactions_that_return_whole_trees_end_neither_a_server_nor_its_restart() -> Result<()> {
+    require(&["prlimit"]);
+    let launch = capped(Launch::durable()).hcl(&format!(
+        r#"acl {{ enabled = true initial_token "narrow" {{ secret = "{NARROW}" rules = "key_prefix \"tree/\" {{ policy = \"deny\" }}" }} }}"#
+    ));
+    let server = launch.start()?;
+    eventually("the token", || {
+        server.client().get_json(&format!("/v1/acl/token/self?token={NARROW}"))
+    })?;
+    server.client().put_ok("/v1/kv/tree/large", "x".repeat(500_000))?;
+
+    // Each result has 60 MB. The token may not read it, which spares the test the time for rendering it.
+    let mut operations = vec![json!({ "KV": { "Verb": "get-tree", "Key": "tree/" } }); 120];
+    operations.push(json!({ "KV": { "Verb": "set", "Key": "mine" } }));
+    let body = Value::from(operations).to_string();
+    let send = || {
+        server.client().send_with("PUT", "/v1/txn", &[("X-Consul-Token", NARROW)], body.as_bytes())
+    };
+
+    std::thread::scope(|scope| {
+        for request in Vec::from_iter((0..24).map(|_| scope.spawn(send))) {
+            let response = request.join().expect("a client does not panic")?;
+            ensure!([200, 429, 503].contains(&response.status), "{}", response.text());
+        }
+        Ok(())
+    })?;
+
+    // A restart applies all of these in one batch.
+    for _ in 0..18 {
+        send()?.expect_status(200)?;
+    }
+    server.kill()?;
+    launch.start()?.client().get("/v1/kv/mine")?.expect_status(200).map(drop)
 }

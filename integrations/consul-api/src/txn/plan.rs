@@ -10,6 +10,7 @@ use crate::names::{check_check, check_instance, check_key, check_node};
 use crate::register::node_id;
 use crate::services::validation::{is_unspecified, validation_error};
 use crate::types::to_text;
+use catalog::acl::{Access, Resource};
 use catalog::{
     Authorizer, Cause, Command, Condition, Expectation, KvCondition, KvWrite, MAX_SHOWN, NodeKey,
     Operation, Rejection, RowName, Selection, View,
@@ -193,6 +194,8 @@ pub fn check_names(op: &Op, settings: &Settings) -> Result<(), String> {
 pub fn is_hidden(op: &Op, auth: &Authorizer) -> bool {
     match (&op.subject, op.verb.as_str()) {
         (Subject::Kv(kv), "get" | "get-or-empty") => !auth.key_read(&kv.key),
+        // Filtering the result would reveal which prefixes have keys, and the limit on its size how large they are.
+        (Subject::Kv(_), "get-tree") => !auth.allows_any(Resource::Key, Access::Read),
         (Subject::Node { node, .. }, "get") => !auth.node_read(node.name.as_str()),
         (Subject::Service(instance), "get") => !auth.node_read(instance.node.as_str()),
         (Subject::Check(check), "get") => !auth.node_read(check.node.as_str()),

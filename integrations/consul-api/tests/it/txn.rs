@@ -527,3 +527,13 @@ async fn without_read_permissions_the_results_are_empty() {
     assert_eq!((status, &body["Results"], &body["Errors"]), (200, &json!([]), &Value::Null));
     assert_eq!(body["ResultsFilteredByACLs"], true);
 }
+
+#[tokio::test]
+async fn without_read_permissions_a_prefix_with_keys_looks_like_one_without() {
+    let face = deny_all();
+
+    let with_keys = txn(&face, &json!([kv("get-tree", "k")])).await;
+    let without_keys = txn(&face, &json!([kv("get-tree", "none")])).await;
+
+    assert_eq!(with_keys, without_keys);
+}

@@ -129,9 +129,14 @@ impl Call {
         }
     }
 
-    /// The server's response. `None` if this agent must respond itself: its server is of an older version and has sent it
-    /// all rows, or none responds and the request accepts what is last known.
+    /// The server's response. `None` if this agent must respond itself: it denies more than its server, its server is of an
+    /// older version and has sent it all rows, or none responds and the request accepts what is last known.
     pub async fn forward(&mut self, is_read: bool) -> Result<Option<Answer>, Problem> {
+        // The server would apply its own default policy, and return what this agent denies.
+        if when(self) == Some(When::Requested) && has_stricter_acl(&self.here().reader.view()) {
+            return Ok(None);
+        }
+
         let accepts_last_known = is_read
             && (self.query.has("stale") || self.query.has("cached"))
             && !matches!(when(self), Some(When::Always | When::Filtered));

@@ -14,6 +14,7 @@ mod protocols;
 mod quotas;
 mod restores;
 mod securing;
+mod stricter_agent;
 mod templates;
 mod untrusted;
 mod upgrade;

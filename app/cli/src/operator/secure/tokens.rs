@@ -136,7 +136,7 @@ impl<'s> Session<'s> {
     /// Tells the operator how to end the transition.
     pub fn transition_notice(&self) -> String {
         format!(
-            "Requests without a token can still read and write services, nodes and keys.\nWhen all programs have \
+            "Requests without a token keep the access to services, nodes and keys that they had.\nWhen all programs have \
              tokens, end that with `rutter acl policy delete -name={POLICY}{}`.",
             self.flags.for_shell(self.uses_file.then_some(self.file))
         )

@@ -341,10 +341,8 @@ fn explanations_match_responses_and_an_instance_is_served_once_its_causes_are_un
             "{cause}: {reached:?}"
         );
     }
-    assert!(
-        served > scheduled::size(25, 100) && mended > scheduled::size(50, 200),
-        "{served} {mended}"
-    );
+    assert!(served > scheduled::size(25, 100), "{served}");
+    assert!(mended > scheduled::size(50, 200), "{mended}");
 }
 
 #[test]

@@ -35,7 +35,7 @@ pub(super) fn rows_have_a_test(checkout: &Checkout) -> Vec<Diagnostic> {
 }
 
 /// Our macros that make a test of each function that they name.
-const OF_SCENARIOS: &str = "dev_and_durable";
+const OF_SCENARIOS: [&str; 2] = ["dev_and_durable", "for_both_versions"];
 const OF_STORIES: &str = "stories";
 
 /// The tests that a row may name.
@@ -77,7 +77,9 @@ impl<'ast> Visit<'ast> for Tests {
         let tokens = call.tokens.clone();
         let named = |name| call.path.is_ident(name);
         match () {
-            () if named(OF_SCENARIOS) => self.0.extend(tokens.into_iter().filter_map(word)),
+            () if OF_SCENARIOS.into_iter().any(named) => {
+                self.0.extend(tokens.into_iter().filter_map(word))
+            }
             () if named(OF_STORIES) => self.0.extend(left_of_equals(tokens)),
             // `proptest!` and similar macros contain functions in the usual form.
             () => self.0.extend(marked(tokens)),

@@ -55,6 +55,7 @@ use crate::machine::Published;
 use crate::network::OwnIdentity;
 use crate::network::secrets;
 use crate::options::ClientOptions;
+use crate::pool::follow_exclusions;
 use crate::tags::{add_failed_task, add_wrong_clock, with_standing};
 use cache::Cache;
 use catalog::{Interest, Interests, NodeKey};
@@ -161,31 +162,23 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let replicator =
         Replicator::new(Arc::clone(&shared), members.gossip.members(), options.idle_time);
     let (own_node, desired_node) = watch::channel(shared.node.clone());
-    let gossip = members.gossip.clone();
+    let exclusions = follow_exclusions(Arc::clone(&access.reader), members.gossip.clone());
+    let updating = follow_own_node(Arc::clone(&shared), access.clone(), desired_node);
+    let searching = Arc::clone(&members).search(options.join.clone(), remembered);
+    let joining = join_configured(members.gossip.clone(), options.join, failed);
+
     let mut tasks = vec![
         Task::fatal("client-replicator").spawn(replicator.run()),
-        Task::reported("client-exclusions")
-            .spawn(crate::pool::follow_exclusions(Arc::clone(&access.reader), gossip.clone())),
+        Task::reported("client-exclusions").spawn(exclusions),
         Task::reported("client-datacenters").spawn(Arc::clone(&wan).run()),
-        Task::reported("client-node").may_finish().spawn(follow_own_node(
-            Arc::clone(&shared),
-            access.clone(),
-            desired_node,
-        )),
+        Task::reported("client-node").may_finish().spawn(updating),
         Task::fatal("client-members").may_finish().spawn(Arc::clone(&members).follow(changed)),
-        Task::reported("client-search")
-            .may_finish()
-            .spawn(Arc::clone(&members).search(options.join.clone(), remembered)),
-        Task::fatal("client-join").may_finish().spawn(join_configured(
-            gossip,
-            options.join,
-            failed,
-        )),
+        Task::reported("client-search").may_finish().spawn(searching),
+        Task::fatal("client-join").may_finish().spawn(joining),
     ];
     if let Some(saved) = &saved {
-        tasks.push(
-            Task::reported("client-cache-file").spawn(Arc::clone(saved).keep(Arc::clone(&shared))),
-        );
+        let saving = Arc::clone(saved).keep(Arc::clone(&shared));
+        tasks.push(Task::reported("client-cache-file").spawn(saving));
     }
 
     let restorer = Restorer::new(Arc::clone(&access.writer));

@@ -22,7 +22,7 @@ use crate::handle::Consensus;
 use crate::options::{Limits, Options, Timing};
 
 /// The number of seeds in `make test-full`.
-const SEEDS: u64 = 70;
+const SEEDS: u64 = 72;
 
 /// Statistics over all seeds, so that a change that no longer covers a case is noticed.
 #[derive(Debug, Default)]

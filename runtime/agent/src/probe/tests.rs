@@ -87,7 +87,7 @@ async fn the_request_is_as_defined() {
         ..http(&url)
     };
     let observation = observe(definition).await;
-    assert_eq!(observation.output, format!("HTTP POST {url}: 200 OK Output: "));
+    assert_eq!(observation.output, format!("HTTP POST http://{address}/p?***: 200 OK Output: "));
     let request = requests.recv().await.unwrap();
     assert!(
         request.starts_with("POST /p?q=1 HTTP/1.1\r\n") && request.ends_with("\r\n\r\nb"),
@@ -308,7 +308,7 @@ async fn http2_is_used_if_the_server_offers_it() {
     {
         let definition = CheckDefinition { header, tls_skip_verify: true, ..http(&url) };
         let body = format!("GET https://{host}/p?q=1 Consul Health Check");
-        let output = format!("HTTP GET {url}: 200 OK Output: {body}");
+        let output = format!("HTTP GET https://localhost:{port}/p?***: 200 OK Output: {body}");
         assert_observed(&observe(definition).await, Status::Passing, &output);
     }
     let target = format!("localhost:{port}");

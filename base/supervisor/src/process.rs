@@ -19,13 +19,15 @@ static FATAL: LazyLock<watch::Sender<Option<Failure>>> = LazyLock::new(watch::Se
 static REPORTED: LazyLock<watch::Sender<TaskNames>> = LazyLock::new(watch::Sender::default);
 
 /// The death of a task that the process cannot work without.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the task {task} has failed because of a bug in rutter; acknowledged writes are kept: start rutter again, and report the bug with its log"
+    "the task {task} has failed because of a bug in rutter ({detail}); acknowledged writes are kept: start rutter again, and report the bug with its log"
 )]
 pub struct Failure {
     /// The name of the task.
     pub task: &'static str,
+    /// The message of its panic, or that it has returned.
+    pub detail: String,
 }
 
 /// Failures of tasks count for as long as this value exists.
@@ -47,7 +49,7 @@ impl Supervision {
         let mut fatal = FATAL.subscribe();
 
         loop {
-            if let Some(failure) = *fatal.borrow_and_update() {
+            if let Some(failure) = fatal.borrow_and_update().clone() {
                 return failure;
             }
             fatal.changed().await.expect("the sender is static");
@@ -67,15 +69,18 @@ pub fn failed_tasks() -> watch::Receiver<TaskNames> {
 }
 
 /// Logs the failure of a task, and applies its consequence.
-pub(crate) fn record(task: &'static str, consequence: Consequence, cause: &'static str) {
+pub(crate) fn record(task: &'static str, consequence: Consequence, detail: &str) {
     if !IS_SUPERVISED.load(Relaxed) {
         return;
     }
 
-    error!(task, cause, "task failed");
+    // A panic can quote any data. `rutter debug` leaves the field `detail` out of its archive.
+    error!(task, detail, "task failed");
     match consequence {
         // Later failures are usually caused by the first.
-        Consequence::Exit => FATAL.send_modify(|first| *first = first.or(Some(Failure { task }))),
+        Consequence::Exit => FATAL.send_modify(|first| {
+            first.get_or_insert_with(|| Failure { task, detail: detail.to_owned() });
+        }),
         Consequence::Report => REPORTED.send_modify(|failed| {
             failed.insert(task);
         }),

@@ -1,5 +1,6 @@
 //! One supervised task: its name, and what its end means.
 
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use futures_util::FutureExt;
@@ -103,12 +104,19 @@ impl Task {
             Ok(()) if self.may_finish => debug!("task finished"),
             Ok(()) => process::record(self.name, self.consequence, "it has returned"),
             Err(panic) => {
-                // The message can quote any data, so it stays out of the log that clients can follow.
-                process::record(self.name, self.consequence, "a panic; see standard error");
+                process::record(self.name, self.consequence, message_of(panic.as_ref()));
                 // Whoever joins the task must not take it for finished.
                 resume_unwind(panic);
             }
         }
+    }
+}
+
+/// `panic!` carries a `String` if it formats its message, and otherwise a `&str`.
+fn message_of(panic: &(dyn Any + Send)) -> &str {
+    match panic.downcast_ref::<String>() {
+        Some(formatted) => formatted,
+        None => panic.downcast_ref::<&str>().copied().unwrap_or("a panic without a message"),
     }
 }
 
@@ -135,7 +143,7 @@ mod tests {
 
         std::thread::spawn(|| Task::fatal("first").run(|| panic!("planted"))).join().unwrap_err();
         Task::fatal("second").spawn(async {}).await.unwrap();
-        assert_eq!(supervision.fatal().await, Failure { task: "first" });
+        assert_eq!(supervision.fatal().await, Failure { task: "first", detail: "planted".into() });
 
         drop(supervision);
         Task::reported("stops").spawn(async {}).await.unwrap();

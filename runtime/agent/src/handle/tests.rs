@@ -58,14 +58,18 @@ async fn an_agent_that_ends_in_order_is_not_fatal() {
 
 #[tokio::test]
 async fn an_agent_that_panics_ends_the_process_with_a_message() {
+    let supervision = supervisor::Supervision::begin();
     let (store, done) = Store::memory();
     let catalog = FakeCatalog::new(Acl::default());
     let access =
         CatalogAccess { reader: Arc::new(Panics(Arc::clone(&catalog))), ..catalog.access() };
     let agent = launch(Config::new("n1".into()), access, Local::new("n1".into()), store, done);
     assert!(register(&agent).await.is_err());
-    let message = agent.fatal().await.to_string();
-    assert!(message.contains("the agent ended") && message.contains("nobody knows"), "{message}");
+    let message = supervision.fatal().await.to_string();
+    assert!(
+        message.contains("task agent has failed") && message.contains("nobody knows"),
+        "{message}"
+    );
     agent.shutdown().await;
 }
 

@@ -39,12 +39,15 @@ pub async fn tcp_within(
 pub async fn addresses(network: &str, target: &str) -> Result<Vec<SocketAddr>, String> {
     let lacks_brackets = !target.starts_with('[') && target.matches(':').count() > 1;
     let why = if lacks_brackets { "too many colons" } else { "missing port" };
+    let malformed = || format!("dial {network}: address {}: {why} in address", UrlText(target));
 
     // Users paste connection strings such as `postgres://user:password@host`. No part of one may reach a resolver or
     // the errors below.
-    let (host, port) = split(target)
-        .filter(|_| !target.contains(['@', '?', ';']))
-        .ok_or_else(|| format!("dial {network}: address {}: {why} in address", UrlText(target)))?;
+    if target.contains(['@', '?', ';']) {
+        return Err(malformed());
+    }
+
+    let (host, port) = split(target).ok_or_else(malformed)?;
     let port: u16 = port
         .parse()
         .map_err(|_| format!("dial {network}: lookup {network}/{port}: unknown port"))?;

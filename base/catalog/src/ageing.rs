@@ -3,7 +3,7 @@
 //! The check belongs to the leader and not to the source. So it needs no holder of the source's lease, and a holder that
 //! starts without reading anything does not undo it.
 
-use crate::{Command, Health, Held, NodeKey, View};
+use crate::{Command, Health, IfCached, NodeKey, View};
 use model::{Check, CheckId, Instance, Owner, Status, Tenant, Text};
 
 /// Follows the id of the instance in the id of its check.
@@ -32,7 +32,7 @@ pub fn corrections(
     view: &View,
     source: &Owner,
     age_of: impl Fn(&Owner) -> Option<Age>,
-) -> Held<Vec<Command>> {
+) -> IfCached<Vec<Command>> {
     let tenant = Tenant::DEFAULT;
     let age_of_source = age_of(source);
     let mut commands = Vec::new();

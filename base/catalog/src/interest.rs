@@ -70,13 +70,13 @@ pub enum Holdings {
     Only(Interests),
 }
 
-/// The view does not hold the requested rows; they may exist.
+/// The view has not cached the requested rows; they may exist.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not held here: {0}")]
-pub struct NotHeld(pub Interest);
+pub struct NotCached(pub Interest);
 
-/// The result of a lookup.
-pub type Held<T> = Result<T, NotHeld>;
+/// The result of a lookup, which fails on a client agent that has not cached the rows.
+pub type IfCached<T> = Result<T, NotCached>;
 
 /// A set of interests. Cloning is free.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -55,7 +55,7 @@ pub use apply::{Applied, apply, replay};
 pub use entry::{
     Claim, Command, Entry, HistoryLimits, KvCondition, KvWrite, Outcome, Reply, TakeLease,
 };
-pub use interest::{Held, Holdings, Interest, Interests, NotHeld};
+pub use interest::{Holdings, IfCached, Interest, Interests, NotCached};
 pub use keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 pub use past::{PastView, ValueDigest, Window};
 pub use rejection::{REFUSAL_TEXT, Rejection};

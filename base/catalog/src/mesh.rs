@@ -3,7 +3,7 @@
 //! rutter does not run a mesh. It only evaluates the registrations of a mesh that others run. A proxy has
 //! its own service name, so all instances of the mesh are searched.
 
-use crate::{Held, Interest, Offer, ServiceKey, View};
+use crate::{IfCached, Interest, Offer, ServiceKey, View};
 use gocompat::json::{Json, parse};
 use model::{Folded, Instance, Opaque};
 use std::collections::BTreeSet;
@@ -49,7 +49,10 @@ pub(crate) fn serves(instance: &Instance, service: &Folded) -> bool {
 impl View {
     /// The instances that serve a service in a mesh, by folded node name and id, and the services under
     /// which they are registered.
-    pub fn mesh_service(&self, key: &ServiceKey) -> Held<(Vec<Offer<'_>>, BTreeSet<ServiceKey>)> {
+    pub fn mesh_service(
+        &self,
+        key: &ServiceKey,
+    ) -> IfCached<(Vec<Offer<'_>>, BTreeSet<ServiceKey>)> {
         self.require(Interest::Services(key.tenant))?;
         let candidates = self.state().mesh_instances.of(key.tenant);
         let serving: Vec<_> = candidates.filter(|row| serves(row, &key.service)).collect();

@@ -17,7 +17,7 @@ pub use criteria::Criteria;
 pub use template::{TemplateError, check_template};
 
 use crate::why::Causes;
-use crate::{Health, Held, Interest, Offer, ServiceKey, Token, View};
+use crate::{Health, IfCached, Interest, Offer, ServiceKey, Token, View};
 use model::Failover;
 use model::{Folded, NodeName, PreparedQuery, Row, ServiceQuery, Tenant, Text};
 use std::borrow::Cow;
@@ -97,7 +97,7 @@ pub fn resolve<'v>(
     view: &'v View,
     tenant: Tenant,
     name: &str,
-) -> Held<Result<Resolved<'v>, Unresolved>> {
+) -> IfCached<Result<Resolved<'v>, Unresolved>> {
     view.holds(|| Interest::Queries(tenant))?;
     view.holds_query(tenant, name)?;
     let Some(row) = find(view, tenant, name) else { return Ok(Err(Unresolved::NotFound)) };
@@ -169,7 +169,7 @@ impl<'v> Resolved<'v> {
     }
 
     /// Executes the query.
-    pub fn execute(&self, caller: &Caller<'_>) -> Held<Execution<'v>> {
+    pub fn execute(&self, caller: &Caller<'_>) -> IfCached<Execution<'v>> {
         let (judged, filtered) = self.judge(caller)?;
         let mut served = Vec::new();
         let mut withheld = Vec::new();
@@ -199,7 +199,7 @@ impl<'v> Resolved<'v> {
     }
 
     /// All instances of the service that the caller may read, by node and id, and whether there are others.
-    pub fn judge(&self, caller: &Caller<'_>) -> Held<(Vec<Judged<'v>>, bool)> {
+    pub fn judge(&self, caller: &Caller<'_>) -> IfCached<(Vec<Judged<'v>>, bool)> {
         let view = self.view;
         let key = self.service_key();
         let offers = match self.service.connect || caller.connect {
@@ -228,7 +228,7 @@ impl<'v> Resolved<'v> {
     }
 
     /// What decides about each instance for a caller with this token.
-    pub fn criteria(&self, caller: &Token) -> Held<Criteria> {
+    pub fn criteria(&self, caller: &Token) -> IfCached<Criteria> {
         let mut own = Token::new(&self.row.token);
         if self.view.is_filtered() && !own.is_anonymous() {
             self.view.holds_query(self.tenant, &self.name)?;
@@ -240,7 +240,7 @@ impl<'v> Resolved<'v> {
     }
 
     /// The node by whose distance the result is sorted.
-    fn near(&self, caller: &Caller<'_>) -> Held<Option<NodeName>> {
+    fn near(&self, caller: &Caller<'_>) -> IfCached<Option<NodeName>> {
         let near = if caller.near.is_empty() { self.service.near.as_str() } else { caller.near };
         Ok(match (near, caller.address) {
             ("", _) | ("_ip", None) => None,

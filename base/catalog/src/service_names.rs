@@ -6,7 +6,7 @@
 use crate::state::State;
 use crate::tables::Before;
 use crate::tables::history::PastRow;
-use crate::{Held, Indexed, Interest, ServiceKey, View};
+use crate::{IfCached, Indexed, Interest, ServiceKey, View};
 use imbl::OrdMap;
 use model::{Index, Instance, Tenant, Text};
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +44,7 @@ impl ServiceTags {
 
 impl View {
     /// The names of all services, in byte order. The index is that of the services table.
-    pub fn service_names(&self, tenant: Tenant) -> Held<Indexed<Vec<ServiceTags>>> {
+    pub fn service_names(&self, tenant: Tenant) -> IfCached<Indexed<Vec<ServiceTags>>> {
         self.holds(|| Interest::ServiceNames(tenant))?;
         let mut value: Vec<_> = self.listings(tenant).flat_map(|(_, all)| all.to_vec()).collect();
         value.sort_unstable_by(|one, other| one.name.cmp(&other.name));

@@ -9,7 +9,7 @@ pub use version::Version;
 
 use crate::tables::history::PastRow;
 use crate::tables::{Before, RowKey};
-use crate::{Held, HistoryEntry, InstanceKey, Interest, KvRowKey, NodeKey, ServiceKey, View};
+use crate::{HistoryEntry, IfCached, InstanceKey, Interest, KvRowKey, NodeKey, ServiceKey, View};
 use model::{Folded, Index, Instance, NodeName, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -116,7 +116,7 @@ impl View {
         &self,
         subject: &Subject,
         since: Index,
-    ) -> Held<impl Iterator<Item = Change> + use<'_>> {
+    ) -> IfCached<impl Iterator<Item = Change> + use<'_>> {
         self.walk(subject, since, None)
     }
 
@@ -125,7 +125,7 @@ impl View {
         &self,
         service: &ServiceKey,
         since: Index,
-    ) -> Held<impl Iterator<Item = Change> + use<'_>> {
+    ) -> IfCached<impl Iterator<Item = Change> + use<'_>> {
         let all = Subject::Registry(service.tenant);
         self.walk(&Subject::Service(service.clone(), None), since, Some(all))
     }
@@ -136,7 +136,7 @@ impl View {
         subject: &Subject,
         since: Index,
         wider: Option<Subject>,
-    ) -> Held<impl Iterator<Item = Change> + use<'_>> {
+    ) -> IfCached<impl Iterator<Item = Change> + use<'_>> {
         self.require(subject.interest())?;
         self.require(Interest::History)?;
         let since = since.max(self.state().window().oldest);
@@ -148,7 +148,7 @@ impl View {
     }
 
     /// An index after which a subject has not changed.
-    pub fn last_change(&self, subject: &Subject) -> Held<Index> {
+    pub fn last_change(&self, subject: &Subject) -> IfCached<Index> {
         let tables = self.tables();
         Ok(match subject {
             Subject::Service(key, _) => self.service_mark(key)?.health,
@@ -163,7 +163,7 @@ impl View {
 
     /// The rows of a subject that differ from those at the index `since`, each with its last change. `before` is the
     /// row at that index.
-    pub fn difference(&self, subject: &Subject, since: Index) -> Held<Vec<Change>> {
+    pub fn difference(&self, subject: &Subject, since: Index) -> IfCached<Vec<Change>> {
         let mut rows: BTreeMap<RowId, Change> = BTreeMap::new();
         for change in self.changes_of(subject, since)? {
             match rows.get_mut(&change.row) {
@@ -179,7 +179,7 @@ impl View {
     }
 
     /// The present rows of a subject; none for those that have all instances.
-    pub fn rows_in(&self, subject: &Subject) -> Held<Vec<(RowId, Version)>> {
+    pub fn rows_in(&self, subject: &Subject) -> IfCached<Vec<(RowId, Version)>> {
         self.require(subject.interest())?;
         let instance = |tenant, row: &Instance| NodeKey::new(tenant, &row.node).instance(&row.id);
         let check = |tenant, node: &NodeName, id| NodeKey::new(tenant, node).check(id);

@@ -5,7 +5,7 @@
 //! failure would bring dead instances back. So they get this check first, and lose it when their source is current again.
 
 use crate::why::{LIVENESS, is_agent_down};
-use crate::{Command, Held, NodeKey, View};
+use crate::{Command, IfCached, NodeKey, View};
 use model::{Check, CheckId, Instance, NodeName, Owner, Row, Status, Tenant, Text};
 
 /// Why an instance may have ended. It decides how long the instance waits for its source.
@@ -69,7 +69,7 @@ pub fn doubts(
     node: &NodeName,
     doubt: Doubt,
     is_current: impl Fn(&Owner) -> bool,
-) -> Held<Vec<Command>> {
+) -> IfCached<Vec<Command>> {
     let key = NodeKey::new(Tenant::DEFAULT, node);
     let liveness = view.check(&key.check(&CheckId::from(LIVENESS)))?;
     if !liveness.is_some_and(|check| is_agent_down(check)) {
@@ -97,7 +97,7 @@ pub fn review(
     node: &NodeName,
     has_waited: bool,
     is_current: impl Fn(&Owner) -> bool,
-) -> Held<Review> {
+) -> IfCached<Review> {
     let key = NodeKey::new(Tenant::DEFAULT, node);
     let mut review = Review::default();
 
@@ -117,7 +117,7 @@ pub fn review(
 }
 
 /// The node of each such check. A new leader continues from these.
-pub fn nodes(view: &View) -> Held<impl Iterator<Item = &NodeName>> {
+pub fn nodes(view: &View) -> IfCached<impl Iterator<Item = &NodeName>> {
     let failing = view.failing_checks(Tenant::DEFAULT)?;
 
     Ok(failing.filter(|check| of_leader(check).is_some()).map(|check| &check.node))

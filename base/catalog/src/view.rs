@@ -2,12 +2,12 @@
 //!
 //! A lookup has three possible results: found, absent, and *not held here*. A server holds all rows. A
 //! client agent holds only the rows that were requested from it (invariant 5), so every lookup can return
-//! [`NotHeld`]; the caller then fetches the rows with `CatalogReader::hold`.
+//! [`NotCached`]; the caller then fetches the rows with `CatalogReader::hold`.
 
 mod kv;
 
 use crate::acl::Acl;
-use crate::interest::{Held, Holdings, Interest, NotHeld};
+use crate::interest::{Holdings, IfCached, Interest, NotCached};
 use crate::keys::{CheckKey, InstanceKey, KvRowKey, NodeKey, ServiceKey, ServiceKeyRef};
 use crate::past::ValueDigest;
 use crate::replica::Omitted;
@@ -170,7 +170,7 @@ impl View {
     }
 
     /// The number of instances of the services whose folded name has a prefix.
-    pub fn instances_with_prefix(&self, tenant: Tenant, prefix: &str) -> Held<u64> {
+    pub fn instances_with_prefix(&self, tenant: Tenant, prefix: &str) -> IfCached<u64> {
         self.holds(|| Interest::Services(tenant))?;
         let marks =
             self.state.services.range(ServiceKey { tenant, service: Folded::new(prefix) }..);
@@ -180,15 +180,15 @@ impl View {
         Ok(marks.map(|(_, mark)| mark.count).sum())
     }
 
-    pub(crate) fn holds(&self, interest: impl FnOnce() -> Interest) -> Held<()> {
+    pub(crate) fn holds(&self, interest: impl FnOnce() -> Interest) -> IfCached<()> {
         let Holdings::Only(held) = &self.holdings else { return Ok(()) };
         let interest = interest();
         let is_held = Omitted::cover(self.omitted.as_deref(), held, &interest);
-        if is_held { Ok(()) } else { Err(NotHeld(interest)) }
+        if is_held { Ok(()) } else { Err(NotCached(interest)) }
     }
 
     /// Checks that the view holds these rows, for a reader that will read many of them.
-    pub fn require(&self, interest: Interest) -> Held<()> {
+    pub fn require(&self, interest: Interest) -> IfCached<()> {
         self.holds(|| interest)
     }
 
@@ -198,7 +198,7 @@ impl View {
     }
 
     /// All nodes, by folded name.
-    pub fn nodes(&self, tenant: Tenant) -> Held<Indexed<Vec<&Arc<Row<Node>>>>> {
+    pub fn nodes(&self, tenant: Tenant) -> IfCached<Indexed<Vec<&Arc<Row<Node>>>>> {
         self.holds(|| Interest::Nodes(tenant))?;
         let first = NodeKey { tenant, node: Folded::default() };
         let nodes = self
@@ -212,7 +212,7 @@ impl View {
     }
 
     /// A node. The index is that of the last change of the node or of one of its instances.
-    pub fn node(&self, key: &NodeKey) -> Held<Indexed<Option<&Arc<Row<Node>>>>> {
+    pub fn node(&self, key: &NodeKey) -> IfCached<Indexed<Option<&Arc<Row<Node>>>>> {
         self.holds(|| Interest::Node(key.clone()))?;
         let row = self.state.nodes.get(key);
         let mark = self.state.node_marks.get(key).copied();
@@ -220,14 +220,14 @@ impl View {
     }
 
     /// A node without an index, which the list of all nodes has too.
-    pub fn node_row(&self, key: &NodeKey) -> Held<Option<&Arc<Row<Node>>>> {
+    pub fn node_row(&self, key: &NodeKey) -> IfCached<Option<&Arc<Row<Node>>>> {
         let listed = self.holds(|| Interest::Nodes(key.tenant));
         listed.or_else(|_| self.holds(|| Interest::Node(key.clone())))?;
         Ok(self.state.nodes.get(key))
     }
 
     /// The nodes with this address, and the instances with it with their nodes.
-    pub fn at_address(&self, tenant: Tenant, ip: IpAddr) -> Held<AtAddress<'_>> {
+    pub fn at_address(&self, tenant: Tenant, ip: IpAddr) -> IfCached<AtAddress<'_>> {
         self.holds(|| Interest::Address(tenant, ip))?;
         let instances = self.state.by_address.instances(tenant, ip);
         let offers = instances.filter_map(|row| self.offer(tenant, row));
@@ -254,45 +254,45 @@ impl View {
     }
 
     /// The key of the node with this id.
-    pub fn node_by_id(&self, tenant: Tenant, id: NodeId) -> Held<Option<&NodeKey>> {
+    pub fn node_by_id(&self, tenant: Tenant, id: NodeId) -> IfCached<Option<&NodeKey>> {
         self.holds(|| Interest::Nodes(tenant))?;
         Ok(self.state.node_ids.get(&(tenant, id)))
     }
 
     /// The instances on a node, by folded id. For the index, see [`View::node`].
-    pub fn instances_on(&self, key: &NodeKey) -> Held<Vec<&Arc<Row<Instance>>>> {
+    pub fn instances_on(&self, key: &NodeKey) -> IfCached<Vec<&Arc<Row<Instance>>>> {
         self.holds(|| Interest::Node(key.clone()))?;
         Ok(self.state.instances_of(key).collect())
     }
 
     /// All checks on a node, by folded id. The index is that of the checks table.
-    pub fn checks_on(&self, key: &NodeKey) -> Held<Indexed<Vec<&Arc<Row<Check>>>>> {
+    pub fn checks_on(&self, key: &NodeKey) -> IfCached<Indexed<Vec<&Arc<Row<Check>>>>> {
         self.holds(|| Interest::Node(key.clone()))?;
         let checks = self.state.checks_of(key).collect();
         Ok(at(checks, self.state.tables.checks))
     }
 
     /// An instance.
-    pub fn instance(&self, key: &InstanceKey) -> Held<Option<&Arc<Row<Instance>>>> {
+    pub fn instance(&self, key: &InstanceKey) -> IfCached<Option<&Arc<Row<Instance>>>> {
         self.holds(|| Interest::Node(key.node_key()))?;
         Ok(self.state.instance(key))
     }
 
     /// A check.
-    pub fn check(&self, key: &CheckKey) -> Held<Option<&Arc<Row<Check>>>> {
+    pub fn check(&self, key: &CheckKey) -> IfCached<Option<&Arc<Row<Check>>>> {
         self.holds(|| Interest::Node(key.node_key()))?;
         Ok(self.state.check(key))
     }
 
     /// The instances of all services, by folded service name. The index is that of the services table.
-    pub fn services(&self, tenant: Tenant) -> Held<Indexed<Vec<&Arc<Row<Instance>>>>> {
+    pub fn services(&self, tenant: Tenant) -> IfCached<Indexed<Vec<&Arc<Row<Instance>>>>> {
         self.holds(|| Interest::Services(tenant))?;
         let rows = self.state.service_instances.of(tenant).collect();
         Ok(at(rows, self.state.tables.services))
     }
 
     /// The keys of all services that have instances.
-    pub fn service_keys(&self, tenant: Tenant) -> Held<impl Iterator<Item = &ServiceKey>> {
+    pub fn service_keys(&self, tenant: Tenant) -> IfCached<impl Iterator<Item = &ServiceKey>> {
         self.holds(|| Interest::Services(tenant))?;
         let first = ServiceKey { tenant, service: Folded::default() };
         let keys = self.state.services.range(first..).map(|(key, _)| key);
@@ -301,14 +301,14 @@ impl View {
 
     /// All instances of a service with their nodes, by folded node name, then folded id. Unhealthy
     /// instances are included. Empty if the service does not exist.
-    pub fn service(&self, key: &ServiceKey) -> Held<Vec<Offer<'_>>> {
+    pub fn service(&self, key: &ServiceKey) -> IfCached<Vec<Offer<'_>>> {
         self.holds(|| Interest::Service(key.clone()))?;
         let rows = self.state.instances_of_service(key);
         Ok(rows.filter_map(|row| self.offer(key.tenant, row)).collect())
     }
 
     /// The instances of a service on a node.
-    pub fn service_on(&self, key: &ServiceKey, node: &NodeName) -> Held<Vec<Offer<'_>>> {
+    pub fn service_on(&self, key: &ServiceKey, node: &NodeName) -> IfCached<Vec<Offer<'_>>> {
         self.holds(|| Interest::Service(key.clone()))?;
         let rows = self.state.instances_of_service_on(key, node);
         Ok(rows.filter_map(|row| self.offer(key.tenant, row)).collect())
@@ -328,7 +328,7 @@ impl View {
 
     /// The indexes of a service. For one without instances, it is the index at which any service
     /// last lost its last instance, or if that never happened, the index of the services table.
-    pub fn service_mark(&self, key: &ServiceKey) -> Held<ServiceMark> {
+    pub fn service_mark(&self, key: &ServiceKey) -> IfCached<ServiceMark> {
         self.holds(|| Interest::Service(key.clone()))?;
         let tables = &self.state.tables;
         Ok(self.state.services.get(key).copied().unwrap_or_else(|| {
@@ -406,7 +406,7 @@ impl View {
     }
 
     /// The number of rows that a source owns.
-    pub fn owned(&self, tenant: Tenant, source: &Owner) -> Held<Owned> {
+    pub fn owned(&self, tenant: Tenant, source: &Owner) -> IfCached<Owned> {
         self.holds(|| Interest::Owner(tenant, source.clone()))?;
         let nodes = self.state.by_source.nodes(tenant, source);
         Ok(nodes.fold(Owned::default(), |sum, (_, here)| Owned {
@@ -417,7 +417,7 @@ impl View {
     }
 
     /// Whether an owner has more than this number of instances on a node.
-    pub fn owns_more_on(&self, key: &NodeKey, owner: &Owner, count: usize) -> Held<bool> {
+    pub fn owns_more_on(&self, key: &NodeKey, owner: &Owner, count: usize) -> IfCached<bool> {
         self.holds(|| Interest::Node(key.clone()))?;
         Ok(self.state.instances_of(key).filter(|row| row.owner == *owner).nth(count).is_some())
     }
@@ -426,7 +426,7 @@ impl View {
     ///
     /// For agents and sources this reads only the nodes with their rows, for other owners it scans
     /// the whole catalog.
-    pub fn rows_of(&self, tenant: Tenant, owner: &Owner) -> Held<OwnedRows<'_>> {
+    pub fn rows_of(&self, tenant: Tenant, owner: &Owner) -> IfCached<OwnedRows<'_>> {
         let mut rows = OwnedRows::default();
         if let Some(node) = owner.as_agent() {
             self.holds(|| Interest::Node(NodeKey { tenant, node: node.clone() }))?;
@@ -455,20 +455,23 @@ impl View {
     }
 
     /// All checks, by node, then folded id.
-    pub fn checks(&self, tenant: Tenant) -> Held<Indexed<Vec<&Arc<Row<Check>>>>> {
+    pub fn checks(&self, tenant: Tenant) -> IfCached<Indexed<Vec<&Arc<Row<Check>>>>> {
         self.holds(|| Interest::Checks(tenant))?;
         let rows = self.state.checks.of(tenant).collect();
         Ok(at(rows, self.state.tables.checks))
     }
 
     /// The checks that do not pass.
-    pub fn failing_checks(&self, tenant: Tenant) -> Held<impl Iterator<Item = &Arc<Row<Check>>>> {
+    pub fn failing_checks(
+        &self,
+        tenant: Tenant,
+    ) -> IfCached<impl Iterator<Item = &Arc<Row<Check>>>> {
         self.holds(|| Interest::Checks(tenant))?;
         Ok(self.state.failing_checks.of(tenant))
     }
 
     /// The checks with a status, by node, then folded id.
-    pub fn checks_in_state(&self, tenant: Tenant, status: &str) -> Held<Vec<&Arc<Row<Check>>>> {
+    pub fn checks_in_state(&self, tenant: Tenant, status: &str) -> IfCached<Vec<&Arc<Row<Check>>>> {
         self.holds(|| Interest::Checks(tenant))?;
         let table = match status == Status::Passing.as_str() {
             true => &self.state.checks,
@@ -483,7 +486,7 @@ impl View {
         &self,
         tenant: Tenant,
         operations: &[Operation],
-    ) -> Held<Result<Vec<Shown>, Vec<OperationFailure>>> {
+    ) -> IfCached<Result<Vec<Shown>, Vec<OperationFailure>>> {
         for interest in operations.iter().flat_map(|operation| operation.interests(tenant)) {
             self.holds(|| interest)?;
         }
@@ -491,7 +494,7 @@ impl View {
     }
 
     /// All sessions, by id.
-    pub fn sessions(&self, tenant: Tenant) -> Held<Indexed<Vec<&Arc<Row<Session>>>>> {
+    pub fn sessions(&self, tenant: Tenant) -> IfCached<Indexed<Vec<&Arc<Row<Session>>>>> {
         self.holds(|| Interest::Sessions(tenant))?;
         let rows = self
             .state
@@ -504,7 +507,7 @@ impl View {
     }
 
     /// The sessions of a node, by id. The index is that of the sessions table.
-    pub fn sessions_on(&self, node: &NodeKey) -> Held<Indexed<Vec<&Arc<Row<Session>>>>> {
+    pub fn sessions_on(&self, node: &NodeKey) -> IfCached<Indexed<Vec<&Arc<Row<Session>>>>> {
         self.holds(|| Interest::Sessions(node.tenant))?;
         let ids = self.state.node_sessions.range((node.clone(), SessionId::nil())..);
         let ids = ids.take_while(|(key, _)| key == node);
@@ -517,7 +520,7 @@ impl View {
         &self,
         tenant: Tenant,
         id: SessionId,
-    ) -> Held<Indexed<Option<&Arc<Row<Session>>>>> {
+    ) -> IfCached<Indexed<Option<&Arc<Row<Session>>>>> {
         self.holds(|| Interest::Session(tenant, id))?;
         Ok(at(self.state.sessions.get(&(tenant, id)), self.state.tables.sessions))
     }
@@ -567,7 +570,7 @@ mod tests {
         check(&[Interest::Kv(kv_key(""))], [n, n, n, n, y, y, n]);
         check(&[Interest::Sessions(tenant)], [n, n, n, n, n, n, y]);
         let missing = agents_view(&[]).service(&service_key("web")).expect_err("not held");
-        assert_eq!(missing, NotHeld(Interest::Service(service_key("web"))));
+        assert_eq!(missing, NotCached(Interest::Service(service_key("web"))));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use crate::{CatalogReader, Following, evaluate_async};
 use catalog::query::Resolved;
-use catalog::{Held, View};
+use catalog::{IfCached, View};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ const LIMIT: Duration = Duration::from_secs(2);
 /// the query's own, the nearest first. Returns the result, and the names of those that were tried.
 ///
 /// A datacenter that does not respond is passed over: its last known instances are probably out of reach as well.
-pub async fn fail_over<T, F: Future<Output = Held<Option<T>>>>(
+pub async fn fail_over<T, F: Future<Output = IfCached<Option<T>>>>(
     query: &Resolved<'_>,
     others: &[(&str, &Arc<dyn CatalogReader>)],
     execute: impl Fn(usize, Arc<View>) -> F,

@@ -1,7 +1,7 @@
 //! Reads the catalog.
 
 use crate::{BoxFuture, Consumers, KeyVersions, Subscription, TokenInUse};
-use catalog::{Held, Interest, NotHeld, Token, View, Watch};
+use catalog::{IfCached, Interest, NotCached, Token, View, Watch};
 use model::Index;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub enum ReadError {
     NoLeader,
     /// This agent does not hold the requested rows, and no server sent them in time. Retry.
     #[error("this agent does not hold {0}, and no server responded in time")]
-    NotHeld(Interest),
+    NotCached(Interest),
     /// The rows are more than this agent may hold, or than [`CatalogReader::hold_small`] fetches.
     #[error(
         "this agent has no room for {0}; send the request to a server, or raise replica_max_bytes"
@@ -183,14 +183,14 @@ pub async fn evaluate<T>(
     reader: &dyn CatalogReader,
     view: Arc<View>,
     limit: Duration,
-    mut function: impl FnMut(&View) -> Held<T>,
+    mut function: impl FnMut(&View) -> IfCached<T>,
 ) -> Result<T, ReadError> {
     evaluate_async(reader, view, limit, 0, |view| std::future::ready(function(&view))).await
 }
 
 /// The same for a function that waits, and that may need `extra_fetches` more single rows than others. A reader that needs
 /// one node or service after the other gets all of them.
-pub async fn evaluate_async<T, F: Future<Output = Held<T>>>(
+pub async fn evaluate_async<T, F: Future<Output = IfCached<T>>>(
     reader: &dyn CatalogReader,
     mut view: Arc<View>,
     limit: Duration,
@@ -201,9 +201,9 @@ pub async fn evaluate_async<T, F: Future<Output = Held<T>>>(
     loop {
         let interest = match (function(view).await, fetches.saturating_sub(extra_fetches)) {
             (Ok(value), _) => return Ok(value),
-            (Err(NotHeld(rows)), ..NARROW_FETCHES) => rows,
-            (Err(NotHeld(rows)), NARROW_FETCHES..MAX_FETCHES) => rows.widened(),
-            (Err(NotHeld(rows)), _) => return Err(ReadError::NotHeld(rows)),
+            (Err(NotCached(rows)), ..NARROW_FETCHES) => rows,
+            (Err(NotCached(rows)), NARROW_FETCHES..MAX_FETCHES) => rows.widened(),
+            (Err(NotCached(rows)), _) => return Err(ReadError::NotCached(rows)),
         };
         view = reader.hold(interest, limit).await?;
         fetches += 1;

@@ -11,7 +11,7 @@ pub use merges::{can_merge, merges};
 pub use symptoms::Symptom;
 
 use catalog::timeline::{Subject, Version};
-use catalog::{Authorizer, Held, Interest, Offer, View};
+use catalog::{Authorizer, IfCached, Interest, Offer, View};
 use model::{Check, Folded, Index, Instance, Nanos, Owner, Row, Status, Tenant, Timestamp};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,7 +70,7 @@ impl Finding {
 }
 
 /// Examines the instances and checks that a token may read.
-pub fn examine(view: &View, permissions: &Authorizer, now: Timestamp) -> Held<Vec<Finding>> {
+pub fn examine(view: &View, permissions: &Authorizer, now: Timestamp) -> IfCached<Vec<Finding>> {
     let tenant = permissions.tenant();
     view.require(Interest::Registry(tenant))?;
     let nodes = view.nodes(tenant)?.value;
@@ -217,7 +217,7 @@ fn checks(
     tenant: Tenant,
     permissions: &Authorizer,
     now: Timestamp,
-) -> Held<Vec<Finding>> {
+) -> IfCached<Vec<Finding>> {
     let mut findings = Vec::new();
     let all = view.checks(tenant)?.value.into_iter();
     let readable = all.filter(|check| {
@@ -286,7 +286,7 @@ fn is_new(view: &View, check: &Row<Check>, now: Timestamp) -> bool {
 }
 
 /// For the checks whose registration is in the history: whether they have been critical ever since.
-fn always_critical(view: &View, tenant: Tenant) -> Held<BTreeMap<(Folded, Folded), bool>> {
+fn always_critical(view: &View, tenant: Tenant) -> IfCached<BTreeMap<(Folded, Folded), bool>> {
     let mut has_passed = BTreeSet::new();
     let mut found = BTreeMap::new();
     for change in view.changes_of(&Subject::Registry(tenant), Index(0))? {

@@ -20,7 +20,7 @@
 
 use crate::Difference;
 use catalog::Command;
-use catalog::{Held, View};
+use catalog::{IfCached, View};
 use catalog::{InstanceKey, NodeKey};
 use model::{Folded, InstanceId, Owner, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,7 +102,12 @@ impl Guard {
     /// does not hold the rows), nothing was changed.
     ///
     /// Call it in every pass, also without a new read, so that holds end in time.
-    pub fn filter(&mut self, view: &View, found: &mut Difference, read: Read<'_>) -> Held<usize> {
+    pub fn filter(
+        &mut self,
+        view: &View,
+        found: &mut Difference,
+        read: Read<'_>,
+    ) -> IfCached<usize> {
         let mut missing = BTreeMap::new();
         for command in &found.removals {
             if let Command::RemoveInstance(node, id) = command
@@ -129,7 +134,7 @@ impl Guard {
         view: &View,
         missing: &BTreeMap<InstanceKey, Folded>,
         writes: &[Command],
-    ) -> Held<BTreeSet<InstanceKey>> {
+    ) -> IfCached<BTreeSet<InstanceKey>> {
         let mut new: BTreeMap<Folded, BTreeSet<(Folded, Folded)>> = BTreeMap::new();
         let writes = if missing.is_empty() { &[] } else { writes };
         for command in writes {

@@ -12,7 +12,7 @@ mod marked;
 
 use catalog::Command;
 use catalog::{CheckKey, InstanceKey, NodeKey};
-use catalog::{Held, View};
+use catalog::{IfCached, View};
 use marked::Marked;
 use model::{Check, Folded, Instance, Node, NodeName, Owner, Row, Tenant, Text};
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,7 +91,7 @@ pub fn reconcile(
     tenant: Tenant,
     owner: &Owner,
     desired: &Desired,
-) -> Held<Difference> {
+) -> IfCached<Difference> {
     let mut comparison = Comparison::new(view, tenant, owner, Lookups::Nodes);
     comparison.add(desired)?;
     comparison.remove()?;
@@ -105,7 +105,7 @@ pub fn additions(
     tenant: Tenant,
     owner: &Owner,
     desired: &Desired,
-) -> Held<Difference> {
+) -> IfCached<Difference> {
     let mut comparison = Comparison::new(view, tenant, owner, Lookups::Rows);
     comparison.add(desired)?;
     Ok(comparison.difference)
@@ -144,7 +144,7 @@ impl<'v, 'w> Comparison<'v, 'w> {
         Comparison { view, tenant, owner, lookups, desired: BTreeMap::new(), difference }
     }
 
-    fn add(&mut self, desired: &'w Desired) -> Held<()> {
+    fn add(&mut self, desired: &'w Desired) -> IfCached<()> {
         for node in &desired.nodes {
             // A node is only created for its instances and checks.
             if node.instances.is_empty() && node.checks.is_empty() {
@@ -169,7 +169,7 @@ impl<'v, 'w> Comparison<'v, 'w> {
         Ok(())
     }
 
-    fn existing_on(&self, key: &NodeKey) -> Held<OnNode<'v, 'w>> {
+    fn existing_on(&self, key: &NodeKey) -> IfCached<OnNode<'v, 'w>> {
         if self.lookups == Lookups::Rows {
             return Ok(OnNode::default());
         }
@@ -179,7 +179,7 @@ impl<'v, 'w> Comparison<'v, 'w> {
 
     /// A source creates its nodes with an address and owns them. An agent only makes sure that its
     /// node exists; the address is registered elsewhere.
-    fn add_node(&mut self, key: &NodeKey, desired: &DesiredNode) -> Held<()> {
+    fn add_node(&mut self, key: &NodeKey, desired: &DesiredNode) -> IfCached<()> {
         let existing = self.view.node(key)?.value;
         if !self.owner.is_source() {
             if existing.is_none() {
@@ -208,7 +208,7 @@ impl<'v, 'w> Comparison<'v, 'w> {
         node: &NodeKey,
         here: &mut OnNode<'v, 'w>,
         desired: &'w Instance,
-    ) -> Held<()> {
+    ) -> IfCached<()> {
         let place = here.instances.place(desired.id.as_str());
         if here.instances.mark(&place).is_some() {
             return self.conflict(Contested::Instance(node.instance(&desired.id)), self.owner);
@@ -238,7 +238,7 @@ impl<'v, 'w> Comparison<'v, 'w> {
         node: &NodeKey,
         here: &mut OnNode<'v, 'w>,
         desired: &'w Check,
-    ) -> Held<()> {
+    ) -> IfCached<()> {
         let watched = here.instances.place(desired.instance.as_str());
         let watched = match (here.instances.mark(&watched), self.lookups) {
             (Some(None), _) => return Ok(()),
@@ -270,7 +270,7 @@ impl<'v, 'w> Comparison<'v, 'w> {
     }
 
     /// Adds the commands that remove the owner's rows that are not desired.
-    fn remove(&mut self) -> Held<()> {
+    fn remove(&mut self) -> IfCached<()> {
         let rows = self.view.rows_of(self.tenant, self.owner)?;
         let removals = &mut self.difference.removals;
         let mut gone = BTreeSet::new();
@@ -301,7 +301,7 @@ impl<'v, 'w> Comparison<'v, 'w> {
         owner != self.owner && owner.reconciles()
     }
 
-    fn conflict(&mut self, row: Contested, owner: &Owner) -> Held<()> {
+    fn conflict(&mut self, row: Contested, owner: &Owner) -> IfCached<()> {
         self.difference.conflicts.push(Conflict { row, owner: owner.clone() });
         Ok(())
     }

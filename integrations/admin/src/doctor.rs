@@ -5,7 +5,7 @@
 mod resolvers;
 
 use super::findings::{self, Viewer};
-use catalog::{Authorizer, Held, View};
+use catalog::{Authorizer, IfCached, View};
 use consul_api::{blocking::with_meta, params};
 use reconcile::doctor::{Finding, Severity, examine};
 use rutter_core::{Condition, ConditionKind, MemberError, NameQuestion, Names, Urgency};
@@ -109,7 +109,7 @@ fn shape(mut findings: Vec<Finding>, skipped: &[&str]) -> Value {
     json!({ "Problems": problems, "Notes": notes, "Skipped": skipped, "Findings": shapes })
 }
 
-fn of_dns(names: &dyn Names, view: &View, permissions: &Authorizer) -> Held<Vec<Finding>> {
+fn of_dns(names: &dyn Names, view: &View, permissions: &Authorizer) -> IfCached<Vec<Finding>> {
     let mut findings = Vec::from_iter(resolvers::of_port(names));
     for key in view.service_keys(permissions.tenant())? {
         let offers = view.service(key)?;

@@ -81,7 +81,7 @@ pub fn history(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let subject = subject::of(input)?;
     // A time before the history means all of it. The response says how far that reaches.
     let since = match since(input)?.map(|since| since.index(input.view)) {
-        Some(Err(Stop::NotHeld(missing))) => return Err(missing.into()),
+        Some(Err(Stop::NotCached(missing))) => return Err(missing.into()),
         Some(Err(Stop::Problem(problem @ Problem::Bad(_)))) => return Err(problem.into()),
         Some(Ok(index)) => index,
         Some(Err(_)) | None => Index(0),

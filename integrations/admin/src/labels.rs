@@ -4,7 +4,7 @@
 //! and gets the names that match a search, with `word`.
 
 use crate::response::{of_view, shortened};
-use catalog::{Held, Interest, NodeKey, ServiceKey};
+use catalog::{IfCached, Interest, NodeKey, ServiceKey};
 use consul_api::catalog::may_read;
 use model::{Folded, Owner, Text, TextMap};
 use rutter_http::problem::{Problem, Stop};
@@ -93,7 +93,7 @@ pub fn labels(input: &ReadInput) -> Result<ReadOutput, Stop> {
 }
 
 /// Those of each instance that the token may read.
-fn of_service<'v>(input: &'v ReadInput, name: &Folded) -> Held<Vec<Labels<'v>>> {
+fn of_service<'v>(input: &'v ReadInput, name: &Folded) -> IfCached<Vec<Labels<'v>>> {
     let offers =
         input.view.service(&ServiceKey { tenant: input.tenant(), service: name.clone() })?;
     let rows = offers.into_iter().filter(|offer| may_read(input, offer)).map(|it| it.instance);
@@ -106,7 +106,7 @@ fn of_service<'v>(input: &'v ReadInput, name: &Folded) -> Held<Vec<Labels<'v>>> 
 }
 
 /// Those of the node, if the token may read it.
-fn of_node<'v>(input: &'v ReadInput, name: &Folded) -> Held<Vec<Labels<'v>>> {
+fn of_node<'v>(input: &'v ReadInput, name: &Folded) -> IfCached<Vec<Labels<'v>>> {
     let row = input.view.node(&NodeKey { tenant: input.tenant(), node: name.clone() })?.value;
     let row = row.filter(|row| input.auth.node_read(row.name.as_str()));
     Ok(Vec::from_iter(row.map(|row| Labels {

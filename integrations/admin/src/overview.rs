@@ -6,7 +6,7 @@
 use crate::overviews::{List, Overviews, Request};
 use bytes::Bytes;
 use catalog::timeline::{Subject, Version};
-use catalog::{Authorizer, Health, Held, Interest, NodeKey, ServiceKey, View};
+use catalog::{Authorizer, Health, IfCached, Interest, NodeKey, ServiceKey, View};
 use consul_api::{blocking::with_meta, params};
 use http::StatusCode;
 use model::{Folded, Index};
@@ -188,7 +188,7 @@ fn make(
 }
 
 /// The names of the rows that may have changed.
-fn changed(view: &View, request: &Request) -> Held<BTreeSet<Folded>> {
+fn changed(view: &View, request: &Request) -> IfCached<BTreeSet<Folded>> {
     let tenant = request.permissions.tenant();
     let mut services = BTreeSet::new();
     let mut nodes = BTreeSet::new();
@@ -219,7 +219,7 @@ fn changed(view: &View, request: &Request) -> Held<BTreeSet<Folded>> {
 }
 
 /// `[folded name, passing, warning, critical]`, and the name as it is spelled if that differs.
-fn service(view: &View, permissions: &Authorizer, name: &Folded) -> Held<Option<Value>> {
+fn service(view: &View, permissions: &Authorizer, name: &Folded) -> IfCached<Option<Value>> {
     let counts = health_counts(view, permissions, name)?;
 
     Ok(counts.map(|counts| row(name, counts.by_health.map(Value::from), counts.name)))
@@ -244,7 +244,7 @@ fn health_counts<'v>(
     view: &'v View,
     permissions: &Authorizer,
     name: &Folded,
-) -> Held<Option<HealthCounts<'v>>> {
+) -> IfCached<Option<HealthCounts<'v>>> {
     let tenant = permissions.tenant();
     let offers = view.service(&ServiceKey { tenant, service: name.clone() })?;
 
@@ -261,7 +261,7 @@ fn health_counts<'v>(
 }
 
 /// `[folded name, address, instances, health of its own checks from 0 to 2]`, and the name as for a service.
-fn node(view: &View, permissions: &Authorizer, name: &Folded) -> Held<Option<Value>> {
+fn node(view: &View, permissions: &Authorizer, name: &Folded) -> IfCached<Option<Value>> {
     let key = NodeKey { tenant: permissions.tenant(), node: name.clone() };
     let Some(node) = view.node(&key)?.value else { return Ok(None) };
     let instances =

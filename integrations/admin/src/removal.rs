@@ -3,7 +3,7 @@
 
 use super::leases;
 use catalog::acl::{Access, Resource};
-use catalog::{Command, Held, Outcome, Reply, TakeLease, View};
+use catalog::{Command, IfCached, Outcome, Reply, TakeLease, View};
 use model::{Folded, Index, InstanceId, NodeName, Owner, Tenant};
 use reconcile::{Desired, reconcile};
 use rutter_core::{Consistency, HolderState, LeaseReport, Reconciler, WriteError, sink_owner};
@@ -122,7 +122,7 @@ fn taken_meanwhile() -> Problem {
 }
 
 /// The commands that remove all rows of a source.
-fn removals(view: &View, owner: &Owner) -> Held<Vec<Command>> {
+fn removals(view: &View, owner: &Owner) -> IfCached<Vec<Command>> {
     let tenant = Tenant::DEFAULT;
     let mut commands = reconcile(view, tenant, owner, &Desired::default())?.removals;
 

@@ -45,7 +45,7 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
         view = reader.hold(one, FETCH_LIMIT).await.map_err(Problem::Read)?;
     }
     if let Some(one) = missing(&view) {
-        return Err(Problem::Read(rutter_core::ReadError::NotHeld(one)));
+        return Err(Problem::Read(rutter_core::ReadError::NotCached(one)));
     }
     let changes = move || {
         view.visible_to(&permissions).changes(

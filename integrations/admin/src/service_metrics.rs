@@ -3,7 +3,7 @@
 //! They are not among the agent's own metrics, because those are not filtered by what a token may read.
 
 use crate::overview::HealthCounts;
-use catalog::{Authorizer, Held, Interest, View};
+use catalog::{Authorizer, IfCached, Interest, View};
 use http::StatusCode;
 use model::Folded;
 use rutter_core::Consistency;
@@ -47,7 +47,7 @@ pub async fn service_metrics(call: Call) -> Result<Answer, Problem> {
 }
 
 /// Counts the instances that a token may read.
-fn count<'v>(view: &'v View, permissions: &Authorizer) -> Held<Vec<HealthCounts<'v>>> {
+fn count<'v>(view: &'v View, permissions: &Authorizer) -> IfCached<Vec<HealthCounts<'v>>> {
     let tenant = permissions.tenant();
 
     let mut services: Vec<HealthCounts<'v>> = Vec::new();

@@ -5,7 +5,7 @@
 
 use super::weights::{steer, writable_service};
 use catalog::steering::{Change, MAX_SERVICES};
-use catalog::{Authorizer, Held, ServiceKey, View};
+use catalog::{Authorizer, IfCached, ServiceKey, View};
 use http::StatusCode;
 use model::{Folded, Tenant, is_haproxy_label};
 use rutter_core::Consistency;
@@ -129,7 +129,7 @@ fn choose(requested: u16, users: &Users, permissions: &Authorizer) -> Result<Non
 }
 
 /// The ports of all services and apps except one.
-fn other_users(view: &View, except: &Folded) -> Held<Users> {
+fn other_users(view: &View, except: &Folded) -> IfCached<Users> {
     let mut users = Users::new();
     let mut add = |port: u16, service: &str| {
         if !Folded::same(service, except.as_str()) {

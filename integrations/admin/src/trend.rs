@@ -5,7 +5,7 @@
 
 use crate::response::of_view;
 use catalog::timeline::Version;
-use catalog::{Health, Held, Interest, NodeKey, ServiceKey};
+use catalog::{Health, IfCached, Interest, NodeKey, ServiceKey};
 use model::{Folded, Index, Phase, ServiceName};
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{ReadInput, ReadOutput};
@@ -87,7 +87,7 @@ struct Tally<'i, 'c> {
 
 impl Tally<'_, '_> {
     /// Counts the present checks of a node, unless that was done or the token may not read it.
-    fn track(&mut self, node: Folded) -> Held<()> {
+    fn track(&mut self, node: Folded) -> IfCached<()> {
         if self.nodes.contains_key(&node) || !self.input.auth.node_read(node.as_str()) {
             return Ok(());
         }

@@ -3,7 +3,7 @@
 use catalog::steering::{
     Change, MAX_SERVICES, MAX_WEIGHT, MAX_WEIGHTS, Selector, Steer, WeightRule,
 };
-use catalog::{Authorizer, Command, Held, ServiceKey, View};
+use catalog::{Authorizer, Command, IfCached, ServiceKey, View};
 use model::Folded;
 use rutter_core::Consistency;
 use rutter_http::answer::Answer;
@@ -35,7 +35,11 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
     call.evaluate(view, |view| Ok(Answer::json(&rules(view, &permissions, &only)?))).await
 }
 
-fn rules<'v>(view: &'v View, permissions: &Authorizer, only: &Folded) -> Held<Vec<RuleShape<'v>>> {
+fn rules<'v>(
+    view: &'v View,
+    permissions: &Authorizer,
+    only: &Folded,
+) -> IfCached<Vec<RuleShape<'v>>> {
     let mut shapes = Vec::new();
 
     for (service, steering) in view.all_steering(permissions.tenant())? {

@@ -9,7 +9,7 @@
 mod data_hosts;
 
 use catalog::why::{Cause, Family};
-use catalog::{Held, Interest, NodeKey, Offer, Touched, View, Watch};
+use catalog::{IfCached, Interest, NodeKey, Offer, Touched, View, Watch};
 use data_hosts::DataHosts;
 use dns::Soa;
 use dns::{Apex, Audience, BadDomain};
@@ -191,7 +191,7 @@ impl Scheme for Namespaces {
         view: &'v View,
         key: &Folded,
         on: Option<&str>,
-    ) -> Option<Held<Vec<Offer<'v>>>> {
+    ) -> Option<IfCached<Vec<Offer<'v>>>> {
         let offers = || {
             view.cloud_map(TENANT)?;
             let mut nodes: Vec<_> =

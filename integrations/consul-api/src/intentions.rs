@@ -14,7 +14,7 @@ use super::config::{decode, may_read, schema};
 use super::{error, filter, params};
 use crate::mesh_guards;
 use base64::Engine;
-use catalog::{Authorizer, ConfigEntryKey, Held, Indexed, View, Watch};
+use catalog::{Authorizer, ConfigEntryKey, IfCached, Indexed, View, Watch};
 use gocompat::quote;
 use model::{ConfigEntry, PreparedQuery, Row, Tenant};
 use rutter_core::{CatalogAccess, CatalogReader};
@@ -67,7 +67,7 @@ fn of_entry(row: &Row<ConfigEntry>) -> Vec<Value> {
 }
 
 /// The intentions that a token may read, those that take precedence first, and whether there are others.
-fn all(view: &View, auth: &Authorizer) -> Held<Indexed<(Vec<Value>, bool)>> {
+fn all(view: &View, auth: &Authorizer) -> IfCached<Indexed<(Vec<Value>, bool)>> {
     let Indexed { value: rows, index } = view.config_entries(auth.tenant(), INTENTIONS)?;
     let (readable, hidden): (Vec<_>, Vec<_>) =
         rows.into_iter().partition(|row| may_read(auth, INTENTIONS, &row.name));
@@ -81,7 +81,7 @@ fn all(view: &View, auth: &Authorizer) -> Held<Indexed<(Vec<Value>, bool)>> {
 }
 
 /// The intentions with exactly this destination, whether or not the caller may read them.
-fn of_destination(view: &View, tenant: Tenant, destination: &str) -> Held<Vec<Value>> {
+fn of_destination(view: &View, tenant: Tenant, destination: &str) -> IfCached<Vec<Value>> {
     let entry = view.config_entry(&ConfigEntryKey::new(tenant, INTENTIONS, destination))?.value;
     let entry = entry.filter(|row| row.name == destination);
     Ok(entry.into_iter().flat_map(|row| of_entry(row)).collect())

@@ -4,12 +4,12 @@
 //! As in Consul, a change of coordinates does not end a blocking query.
 
 use super::catalog::datacenter;
-use catalog::{Held, Offer};
+use catalog::{IfCached, Offer};
 use model::{Index, Node, NodeName};
 use rutter_http::read::ReadInput;
 
 /// Sorts rows by the distance of their nodes, if the request has `near` and that node has a coordinate.
-pub fn sort<T>(input: &ReadInput, rows: &mut [T], node: impl Fn(&T) -> &NodeName) -> Held<()> {
+pub fn sort<T>(input: &ReadInput, rows: &mut [T], node: impl Fn(&T) -> &NodeName) -> IfCached<()> {
     let context = &input.call.context;
     let from = match input.call.query.given("near") {
         None => return Ok(()),
@@ -22,7 +22,7 @@ pub fn sort<T>(input: &ReadInput, rows: &mut [T], node: impl Fn(&T) -> &NodeName
 }
 
 /// Sorts instances in the same way; with `_zone`, those in the agent's availability zone come first.
-pub fn sort_instances(input: &ReadInput, offers: &mut [&Offer<'_>]) -> Held<()> {
+pub fn sort_instances(input: &ReadInput, offers: &mut [&Offer<'_>]) -> IfCached<()> {
     let context = &input.call.context;
     if input.call.query.given("near") != Some("_zone") {
         return sort(input, offers, |offer| &offer.node.name);

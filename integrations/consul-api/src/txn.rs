@@ -16,7 +16,7 @@ use crate::InputError;
 use bytes::Bytes;
 use catalog::acl::{Access, Resource};
 use catalog::{
-    AnyRow, Authorizer, Command, Held, Operation, OperationFailure, Outcome, Rejection, Reply,
+    AnyRow, Authorizer, Command, IfCached, Operation, OperationFailure, Outcome, Rejection, Reply,
     Shown, View,
 };
 use http::StatusCode;
@@ -227,7 +227,9 @@ async fn read_only(call: &Call, mut ops: Vec<Op>, fingerprint: u64) -> Result<An
     let operations = &operations;
     let tenant = auth.tenant();
     let attempt = |view: Arc<View>| async move {
-        Stop::held(renderer.evaluate(call, fingerprint, || view.evaluate(tenant, operations)).await)
+        Stop::if_cached(
+            renderer.evaluate(call, fingerprint, || view.evaluate(tenant, operations)).await,
+        )
     };
     Ok(meta.headers(
         rutter_core::evaluate_async(&*access.reader, view, limit, extra_fetches, attempt).await??,
@@ -249,7 +251,7 @@ impl Renderer<'_> {
         &self,
         call: &Call,
         fingerprint: u64,
-        find: impl FnOnce() -> Held<Result<Vec<Shown>, Vec<OperationFailure>>>,
+        find: impl FnOnce() -> IfCached<Result<Vec<Shown>, Vec<OperationFailure>>>,
     ) -> Result<Answer, Stop> {
         if !self.ops.iter().any(|op| op.verb == "get-tree") {
             let outcome = find()?;

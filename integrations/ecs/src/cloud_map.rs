@@ -4,7 +4,7 @@
 //! records first, or update it later. It deletes only services that it has created, which it finds by their description.
 
 use catalog::cloud_map::{Change, Directory};
-use catalog::{Command, Held, NodeKey, View};
+use catalog::{Command, IfCached, NodeKey, View};
 use model::cloud_map::{DnsConfig, HealthConfig, Namespace, NamespaceKind, Routing, Service, Vpc};
 use model::{Check, CheckId, Instance, Owner, Phase, Status, Tenant, Text};
 use reconcile::DesiredNode;
@@ -92,7 +92,7 @@ impl Provisioner for CloudMap {
         services: &[JoinedService<'_>],
         coverage: Coverage,
         random: [u8; 32],
-    ) -> Held<Vec<Command>> {
+    ) -> IfCached<Vec<Command>> {
         let directory = view.cloud_map(Tenant::DEFAULT)?;
         let existing = Namespaces::of(directory, &self.region);
 
@@ -161,7 +161,7 @@ impl Provisioner for CloudMap {
         services: &[JoinedService<'_>],
         nodes: &mut Vec<DesiredNode>,
         diagnostics: &mut Vec<Diagnostic>,
-    ) -> Held<()> {
+    ) -> IfCached<()> {
         let directory = view.cloud_map(Tenant::DEFAULT)?;
         let namespaces = Namespaces::of(directory, &self.region);
         for JoinedService { service: reference, members } in services {

@@ -22,7 +22,7 @@ use super::labels;
 use super::settings::Options;
 use crate::diagnostic::EdgeDiagnostic;
 use catalog::steering::MAX_WEIGHT;
-use catalog::{Held, NodeKey, View};
+use catalog::{IfCached, NodeKey, View};
 use endpoints::Host;
 use model::{
     DefinedApp, Index, Instance, Mesos, Owner, Row, Tenant, Text, TextMap, is_haproxy_label,
@@ -44,7 +44,7 @@ pub struct Apps {
 }
 
 /// The apps of a view. If it does not hold them, the configuration must stay as it is.
-pub fn apps(view: &View, options: &Options) -> Held<Apps> {
+pub fn apps(view: &View, options: &Options) -> IfCached<Apps> {
     let tenant = Tenant::DEFAULT;
     let mut drafts: BTreeMap<Key, Draft<'_>> = BTreeMap::new();
     let mut diagnostics = Vec::new();

@@ -1,7 +1,7 @@
 //! All virtual IPs with their endpoints. Following a new view costs as much as the services that changed.
 
 use crate::endpoints::{Endpoint, Service};
-use catalog::{Held, Interest, ServiceKey, ServiceMark, View};
+use catalog::{IfCached, Interest, ServiceKey, ServiceMark, View};
 use model::vip::Key;
 use model::{Folded, Tenant, Text};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +38,7 @@ impl Table {
     }
 
     /// Reads the services that differ from the view before. Returns whether the table has changed.
-    pub fn follow(&mut self, view: &View, tenant: Tenant) -> Held<bool> {
+    pub fn follow(&mut self, view: &View, tenant: Tenant) -> IfCached<bool> {
         view.require(Interest::Registry(tenant))?;
         let mut keys = BTreeSet::new();
         let mut has_changed = false;

@@ -4,7 +4,7 @@
 //! client agent holds only the rows that the tokens in that view may read.
 
 use crate::topics::Turn;
-use catalog::{Authorizer, Interest, NotHeld, Token, View};
+use catalog::{Authorizer, Interest, NotCached, Token, View};
 use model::Text;
 use rutter_core::{CatalogReader, Datacenters, LeaderContact, TokenUse};
 use rutter_http::access::{AccessSettings, DownPolicy};
@@ -78,7 +78,7 @@ impl Lack {
 
 impl CallerView {
     /// What is lacking if the view does not hold some rows.
-    pub fn lack(&self, NotHeld(rows): NotHeld) -> Lack {
+    pub fn lack(&self, NotCached(rows): NotCached) -> Lack {
         Lack::Rows(Arc::clone(&self.reader), rows)
     }
 }

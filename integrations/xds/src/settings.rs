@@ -4,7 +4,7 @@
 //!
 //! Source: Consul, "Service defaults", "Proxy defaults", "Service resolver" and "Service router".
 
-use catalog::{ConfigEntryKey, Held, View};
+use catalog::{ConfigEntryKey, IfCached, View};
 use model::{Folded, Tenant};
 use serde_json::Value;
 use std::time::Duration;
@@ -46,8 +46,8 @@ pub struct RouteSettings {
 
 impl Settings {
     /// The settings of a service in a catalog.
-    pub fn of(view: &View, service: &str) -> Held<Settings> {
-        let entry = |kind: &str, name: &str| -> Held<Value> {
+    pub fn of(view: &View, service: &str) -> IfCached<Settings> {
+        let entry = |kind: &str, name: &str| -> IfCached<Value> {
             let row = view.config_entry(&ConfigEntryKey::new(Tenant::DEFAULT, kind, name))?.value;
             Ok(row.and_then(|row| serde_json::from_str(&row.body).ok()).unwrap_or_default())
         };

@@ -17,7 +17,7 @@ pub use follow::Aliases;
 
 use crate::probe::{self, Observation};
 use catalog::damping::is_damping;
-use catalog::{Held, NodeKey, View};
+use catalog::{IfCached, NodeKey, View};
 use model::{Check, CheckDefinition, CheckId, InstanceId, NodeName, Status, Tenant};
 
 /// The target of an alias check.
@@ -101,7 +101,7 @@ pub fn evaluate_in_catalog(
     here: &NodeName,
     alias: &CheckId,
     target: &Target,
-) -> Held<Option<Observation>> {
+) -> IfCached<Option<Observation>> {
     let node = NodeKey::new(Tenant::DEFAULT, &target.node);
     let instance = node.instance(&target.instance);
     let found = view.instance(&instance)?.is_some();

@@ -10,7 +10,7 @@ pub use zone_name::{Undecided, ZoneName};
 use crate::encoded::{Draft, Encoder, port_of};
 use crate::live::Live;
 use catalog::query::{Caller, Resolved};
-use catalog::{Authorizer, Held, InstanceKey, NodeKey, Offer, ServiceKey, Token, View};
+use catalog::{Authorizer, IfCached, InstanceKey, NodeKey, Offer, ServiceKey, Token, View};
 use model::{Folded, Node, Tenant, Text};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -41,7 +41,7 @@ impl Live {
         service: &ServiceKey,
         tag: &str,
         permissions: &Authorizer,
-    ) -> Held<Vec<Endpoint>> {
+    ) -> IfCached<Vec<Endpoint>> {
         let encoder = self.encoder_of(datacenter);
         let rows = encoder.rows_for(view, view.service(service)?, &service.service, permissions);
         let port = port_of(tag.as_bytes()).map(|name| Folded::new(&String::from_utf8_lossy(name)));
@@ -73,7 +73,7 @@ impl Live {
         datacenter: Option<&str>,
         query: &Resolved<'_>,
         token: &Token,
-    ) -> Held<Vec<Endpoint>> {
+    ) -> IfCached<Vec<Endpoint>> {
         // Judging does not sort, so it needs nothing but the token.
         let caller = Caller {
             token,

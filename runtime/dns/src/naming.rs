@@ -23,7 +23,7 @@ pub use rules::ResponseRules;
 
 use crate::answer::Cut;
 use crate::zone::Apex;
-use catalog::{Held, Interest, Offer, Touched, View, Watch};
+use catalog::{IfCached, Interest, Offer, Touched, View, Watch};
 use dnswire::Name;
 use model::{Folded, Tenant};
 use std::any::Any;
@@ -96,7 +96,7 @@ pub trait Scheme: Any + fmt::Debug + Send + Sync {
         view: &'v View,
         key: &Folded,
         on: Option<&str>,
-    ) -> Option<Held<Vec<Offer<'v>>>> {
+    ) -> Option<IfCached<Vec<Offer<'v>>>> {
         let _ = (view, key, on);
         None
     }

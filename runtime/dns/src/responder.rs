@@ -63,7 +63,7 @@ impl Responder {
         let table = Arc::clone(&self.table);
         let mut round = self.round();
         let outcome = round.answer_from(client, channel, packet, out);
-        let (Outcome::Detour(DetourReason::NotHeld), Ok(question)) =
+        let (Outcome::Detour(DetourReason::NotCached), Ok(question)) =
             (outcome, Question::parse(packet))
         else {
             return outcome;
@@ -113,7 +113,7 @@ impl Round<'_> {
         let viewer = Viewer::Client(client);
         let context = context(&self.options, &self.encoded, channel, &viewer, self.now, self.age_s);
         match answer::packet(context, packet, out, self.scratch) {
-            Outcome::Reply(_) if self.needs_leader => Outcome::Detour(DetourReason::NotHeld),
+            Outcome::Reply(_) if self.needs_leader => Outcome::Detour(DetourReason::NotCached),
             outcome => outcome,
         }
     }

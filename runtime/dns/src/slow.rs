@@ -161,7 +161,7 @@ impl Slow {
         let context = Context { forwards: options.recurses, viewer, ..context };
         self.pool.with(|buffers| {
             match answer::packet(context, packet, &mut buffers.out, &mut buffers.scratch) {
-                Outcome::Reply(_) if needs_leader => Err(DetourReason::NotHeld),
+                Outcome::Reply(_) if needs_leader => Err(DetourReason::NotCached),
                 Outcome::Reply(reply) => Ok(Some((reply, buffers.out[..reply.length].to_vec()))),
                 Outcome::Ignored => Ok(None),
                 Outcome::Detour(reason) => Err(reason),

@@ -215,7 +215,9 @@ impl Call {
         let function = &function;
         let attempt = |view: Arc<View>| async move {
             let make = |_| function(&view);
-            Stop::held(self.scheduler.evaluate(work, OnOverload::Reject, find_made, make).await)
+            Stop::if_cached(
+                self.scheduler.evaluate(work, OnOverload::Reject, find_made, make).await,
+            )
         };
         let limit = self.context.settings.hold_limit;
         rutter_core::evaluate_async(&*self.here().reader, view, limit, 0, attempt).await?

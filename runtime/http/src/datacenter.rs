@@ -26,7 +26,7 @@ impl Call {
         view: Arc<View>,
         mut function: impl FnMut(&View) -> Result<T, Stop>,
     ) -> Result<T, Problem> {
-        let held = |view: &View| Stop::held(function(view));
+        let held = |view: &View| Stop::if_cached(function(view));
         rutter_core::evaluate(&*self.here().reader, view, self.context.settings.hold_limit, held)
             .await?
     }

@@ -3,7 +3,7 @@
 use catalog::acl::quotas::Exceeded;
 use catalog::acl::{Forbidden, Lack};
 use catalog::copies::TooManyCopies;
-use catalog::{NotHeld, Rejection};
+use catalog::{NotCached, Rejection};
 use http::StatusCode;
 use net::http::BodyError;
 use rutter_core::{BackupError, CertificateError};
@@ -125,7 +125,7 @@ pub enum Overload {
 /// Why the evaluation of a read stopped.
 pub enum Stop {
     /// This node does not have the data. Obtain it and evaluate the read again.
-    NotHeld(NotHeld),
+    NotCached(NotCached),
     /// The request fails.
     Problem(Problem),
 }
@@ -171,11 +171,11 @@ impl Problem {
 
 impl Stop {
     /// Separates missing rows from the other results, for [`rutter_core::evaluate`].
-    pub fn held<T>(result: Result<T, Stop>) -> catalog::Held<Result<T, Problem>> {
+    pub fn if_cached<T>(result: Result<T, Stop>) -> catalog::IfCached<Result<T, Problem>> {
         match result {
             Ok(value) => Ok(Ok(value)),
             Err(Stop::Problem(problem)) => Ok(Err(problem)),
-            Err(Stop::NotHeld(missing)) => Err(missing),
+            Err(Stop::NotCached(missing)) => Err(missing),
         }
     }
 
@@ -183,14 +183,14 @@ impl Stop {
     pub fn into_problem(self) -> Problem {
         match self {
             Stop::Problem(problem) => problem,
-            Stop::NotHeld(missing) => missing.into(),
+            Stop::NotCached(missing) => missing.into(),
         }
     }
 }
 
-impl From<NotHeld> for Problem {
-    fn from(NotHeld(rows): NotHeld) -> Problem {
-        ReadError::NotHeld(rows).into()
+impl From<NotCached> for Problem {
+    fn from(NotCached(rows): NotCached) -> Problem {
+        ReadError::NotCached(rows).into()
     }
 }
 
@@ -200,9 +200,9 @@ impl From<TooManyCopies> for Problem {
     }
 }
 
-impl From<NotHeld> for Stop {
-    fn from(not_held: NotHeld) -> Stop {
-        Stop::NotHeld(not_held)
+impl From<NotCached> for Stop {
+    fn from(not_held: NotCached) -> Stop {
+        Stop::NotCached(not_held)
     }
 }
 
@@ -256,7 +256,7 @@ impl From<Forbidden> for Stop {
     fn from(forbidden: Forbidden) -> Stop {
         match forbidden {
             Forbidden::Lacks(lack) => Stop::Problem(lack.into()),
-            Forbidden::NotHeld(rows) => rows.into(),
+            Forbidden::NotCached(rows) => rows.into(),
         }
     }
 }

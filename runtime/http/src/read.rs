@@ -22,7 +22,7 @@ use crate::problem::{Problem, Stop, Unverified};
 use crate::scheduler::{Execution, OnOverload, Work};
 use crate::streaming::LongList;
 use bytes::Bytes;
-use catalog::{Authorizer, NotHeld, View, Watch};
+use catalog::{Authorizer, NotCached, View, Watch};
 use http::StatusCode;
 use model::{Index, Tenant};
 use pace::Pace;
@@ -192,7 +192,7 @@ pub async fn answer(mut call: Box<Call>, read: &Read) -> Answer {
     }
     request.holds_only_small = request.prefers_server();
     match request.wait(&*access.reader).await {
-        Err(problem @ Problem::Read(ReadError::TooLarge(_) | ReadError::NotHeld(_)))
+        Err(problem @ Problem::Read(ReadError::TooLarge(_) | ReadError::NotCached(_)))
             if request.call.may_forward() =>
         {
             let answered = Box::pin(request.answer_remotely(problem, &*access.reader)).await;
@@ -312,12 +312,12 @@ impl<'d> ReadRequest<'d> {
             let auth = view.authorizer(&self.call.token);
             let evaluation =
                 scheduler.evaluate(self.work(&auth), self.on_overload, find_made, make);
-            Stop::held(evaluation.await.map(|found| (found, view.index())))
+            Stop::if_cached(evaluation.await.map(|found| (found, view.index())))
         };
         for _ in 0..if self.holds_only_small { SMALL_FETCHES } else { 0 } {
             match attempt(view).await {
                 Ok(result) => return result,
-                Err(NotHeld(rows)) => view = reader.hold_small(rows, limit).await?,
+                Err(NotCached(rows)) => view = reader.hold_small(rows, limit).await?,
             }
         }
         rutter_core::evaluate_async(reader, view, limit, 0, attempt).await?

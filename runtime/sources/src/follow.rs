@@ -21,7 +21,7 @@ use crate::desired::desired_rows;
 use crate::place::{Places, ThisNode};
 use crate::tokens;
 use algorithms::Backoff;
-use catalog::{Command, Held, InstanceKey, NodeKey, TableIndexes, View};
+use catalog::{Command, IfCached, InstanceKey, NodeKey, TableIndexes, View};
 use diagnostics::{diagnostics, unwritten};
 use handover::Handover;
 use model::{Author, Check, InstanceId, NodeName, Origin, Owner, Tenant};
@@ -365,7 +365,7 @@ impl SetWriter {
         set: &Set,
         items: impl Iterator<Item = &'s Item>,
         services: &[JoinedService<'_>],
-    ) -> Held<(Desired, Vec<Diagnostic>)> {
+    ) -> IfCached<(Desired, Vec<Diagnostic>)> {
         let local = Places::local(&self.this);
         let mut gate = self.limit.gate(view, &self.owner);
         let admitted = items.flat_map(|item| &item.instances).filter(|listed| gate.admits(listed));

@@ -6,7 +6,7 @@
 //! | the address or the name of a node that an agent serves | that node |
 //! | any other | one of its own: `ip-10-0-0-5`, `ip-fd00--5`, `db1-example-com` |
 
-use catalog::{Held, View};
+use catalog::{IfCached, View};
 use model::{NodeName, Owner, Tenant, Text};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -40,7 +40,7 @@ pub struct Place {
 
 impl Places {
     /// Those that a view shows.
-    pub fn new(this: &ThisNode, view: &View) -> Held<Places> {
+    pub fn new(this: &ThisNode, view: &View) -> IfCached<Places> {
         let mut served = BTreeMap::new();
         for node in view.nodes(Tenant::DEFAULT)?.value {
             if node.owner == Owner::leader() {

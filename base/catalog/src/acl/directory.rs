@@ -3,7 +3,7 @@
 
 use super::{Change, Rules, Token};
 use crate::tables::acl::Tables;
-use crate::{Held, Interest, View};
+use crate::{IfCached, Interest, View};
 use model::acl::{AgentRules, Enabled, Enrolment, Exclusion, Key, Kind, Object, Secret};
 use model::{Index, Row, Tenant, Timestamp};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ impl View {
     }
 
     /// The secret of a token.
-    pub fn secret_of(&self, tenant: Tenant, accessor: Uuid) -> Held<Option<&Secret>> {
+    pub fn secret_of(&self, tenant: Tenant, accessor: Uuid) -> IfCached<Option<&Secret>> {
         self.holds(|| Interest::Secrets(tenant))?;
         Ok(self.state().acl.secrets.get(&(tenant, accessor)))
     }

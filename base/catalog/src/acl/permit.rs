@@ -4,7 +4,7 @@
 //! default, so a new command does not compile without its rule.
 
 use super::{Access, Authorizer, Change, Resource, config_entries};
-use crate::{Command, NodeKey, NotHeld, Operation, RowName, Selection, View, cloud_map};
+use crate::{Command, NodeKey, NotCached, Operation, RowName, Selection, View, cloud_map};
 use model::acl::Kind;
 use model::{Check, Folded, Instance, Node, NodeName, PreparedQuery, QueryId, SessionId, Text};
 use std::sync::LazyLock;
@@ -29,7 +29,7 @@ pub enum Forbidden {
     Lacks(#[from] Lack),
     /// The decision needs rows that must be fetched first.
     #[error(transparent)]
-    NotHeld(#[from] NotHeld),
+    NotCached(#[from] NotCached),
 }
 
 impl Lack {

@@ -2,7 +2,7 @@
 
 use super::{Authorizer, Quota};
 use crate::cloud_map::Change;
-use crate::{Command, Held, Interest, KvRowKey, NodeKey, View};
+use crate::{Command, IfCached, Interest, KvRowKey, NodeKey, View};
 use model::{Instance, KvKey, Tenant, Text};
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ pub fn check_all(
     view: &View,
     permissions: &Authorizer,
     commands: &[Command],
-) -> Held<Result<(), Exceeded>> {
+) -> IfCached<Result<(), Exceeded>> {
     for quota in permissions.quotas() {
         let added = growth(view, permissions.tenant(), quota, commands)?;
         if let Err(exceeded) = check(view, permissions.tenant(), quota, added, added)? {
@@ -46,7 +46,7 @@ pub fn check(
     quota: &Quota,
     added: Amounts,
     running: Amounts,
-) -> Held<Result<(), Exceeded>> {
+) -> IfCached<Result<(), Exceeded>> {
     let used = usage(view, tenant, quota, added.map(|amount| amount > 0))?;
     for (at, most) in limits(quota).into_iter().enumerate() {
         if let Some(most) = most.filter(|most| added[at] > 0 && used[at] + running[at] > *most) {
@@ -80,7 +80,7 @@ pub fn exceeded(quota: &Quota, limit: &'static str, most: u64, used: Option<u64>
 }
 
 /// What a quota counts in a view; 0 for the amounts that are not wanted.
-pub fn usage(view: &View, tenant: Tenant, quota: &Quota, desired: [bool; 3]) -> Held<Amounts> {
+pub fn usage(view: &View, tenant: Tenant, quota: &Quota, desired: [bool; 3]) -> IfCached<Amounts> {
     let mut used = Amounts::default();
     if desired[0] || desired[1] {
         let prefix = KvRowKey::new(tenant, quota.key_prefix.as_bytes());
@@ -97,7 +97,12 @@ pub fn usage(view: &View, tenant: Tenant, quota: &Quota, desired: [bool; 3]) -> 
 }
 
 /// What commands add at most to the amounts that a quota limits. Removals count for nothing, because they may fail.
-pub fn growth(view: &View, tenant: Tenant, quota: &Quota, commands: &[Command]) -> Held<Amounts> {
+pub fn growth(
+    view: &View,
+    tenant: Tenant,
+    quota: &Quota,
+    commands: &[Command],
+) -> IfCached<Amounts> {
     let mut values = BTreeMap::new();
     let mut instances = Vec::new();
     commands.iter().for_each(|command| collect(command, &mut values, &mut instances));

@@ -4,7 +4,7 @@ use super::{change_index, service_id, variant_id};
 use crate::drain::is_drain;
 use crate::keys::{InstanceKey, NodeKey};
 use crate::state::State;
-use crate::{Health, Held, Interest, View};
+use crate::{Health, IfCached, Interest, View};
 use model::cloud_map::{HealthConfig, HealthStatus, Namespace, NamespaceKind, Operation, Service};
 use model::{Folded, Index, Instance, InstanceId, Phase, Row, Tenant, Text, Timestamp};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub struct Revision {
 
 impl View {
     /// Cloud Map's resources.
-    pub fn cloud_map(&self, tenant: Tenant) -> Held<Directory<'_>> {
+    pub fn cloud_map(&self, tenant: Tenant) -> IfCached<Directory<'_>> {
         self.holds(|| Interest::CloudMap(tenant))?;
         Ok(Directory::new(self.state(), tenant))
     }

@@ -1,7 +1,7 @@
 //! On an agent: what it knows about the rows that its server has left out.
 
 use crate::acl::{Access, Resource};
-use crate::{Authorizer, Held, Interest, Interests, View, Watch};
+use crate::{Authorizer, IfCached, Interest, Interests, View, Watch};
 use model::Tenant;
 use std::sync::Arc;
 
@@ -102,7 +102,7 @@ impl View {
     }
 
     /// Checks that the server has sent what the query of this name needs.
-    pub(crate) fn holds_query(&self, tenant: Tenant, name: &str) -> Held<()> {
+    pub(crate) fn holds_query(&self, tenant: Tenant, name: &str) -> IfCached<()> {
         match self.is_filtered() && !name.is_empty() {
             true => self.holds(|| Interest::Query(tenant, name.into())),
             false => Ok(()),

@@ -5,7 +5,7 @@
 
 use super::rows::{Name, Rows, Visible, stored_in};
 use crate::state::{State, Tx};
-use crate::{Held, Interest, View, Watch};
+use crate::{IfCached, Interest, View, Watch};
 use model::{DefinedApp, Owner, Row, Tenant, Text};
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ impl Rows for Apps {
 
 impl View {
     /// The apps of all sources, by source and id.
-    pub fn apps(&self, tenant: Tenant) -> Held<impl Iterator<Item = &Arc<Row<DefinedApp>>>> {
+    pub fn apps(&self, tenant: Tenant) -> IfCached<impl Iterator<Item = &Arc<Row<DefinedApp>>>> {
         self.holds(|| Interest::Services(tenant))?;
 
         let own = self.state().apps.iter().filter(move |(((of, _), _), _)| *of == tenant);
@@ -47,7 +47,7 @@ impl View {
         &'v self,
         tenant: Tenant,
         source: &'v Owner,
-    ) -> Held<impl Iterator<Item = &'v Arc<Row<DefinedApp>>>> {
+    ) -> IfCached<impl Iterator<Item = &'v Arc<Row<DefinedApp>>>> {
         Ok(self.apps(tenant)?.filter(move |row| row.owner == *source))
     }
 
@@ -57,7 +57,7 @@ impl View {
         tenant: Tenant,
         source: &Owner,
         id: &Text,
-    ) -> Held<Option<&Arc<Row<DefinedApp>>>> {
+    ) -> IfCached<Option<&Arc<Row<DefinedApp>>>> {
         self.holds(|| Interest::Services(tenant))?;
 
         Ok(self.state().apps.get(&((tenant, source.clone()), id.clone())))

@@ -6,7 +6,7 @@ use super::rows::{Name, Rows, Visible, stored_in};
 use crate::entry::Reply;
 use crate::replica::Readable;
 use crate::state::{State, Tx};
-use crate::{Held, Interest, RestoredAuthority, View, Watch};
+use crate::{IfCached, Interest, RestoredAuthority, View, Watch};
 use model::authority::{Authority, Root};
 use model::{Index, Row, Tenant};
 use std::sync::Arc;
@@ -66,7 +66,7 @@ pub(crate) fn restore(running: &State, backup: &mut State, choice: RestoredAutho
 
 impl View {
     /// The certificate authority; `None` before its first use.
-    pub fn authority(&self) -> Held<Option<&Arc<Row<Authority>>>> {
+    pub fn authority(&self) -> IfCached<Option<&Arc<Row<Authority>>>> {
         self.holds(|| Interest::Authority)?;
         Ok(self.state().authority.get(&()))
     }

@@ -9,7 +9,7 @@ use crate::entry::Reply;
 use crate::keys::ConfigEntryKey;
 use crate::replica::Readable;
 use crate::state::{State, Tx};
-use crate::{Held, Indexed, Interest, View, Watch};
+use crate::{IfCached, Indexed, Interest, View, Watch};
 use model::{ConfigEntry, Index, Row, Tenant};
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ impl Rows for ConfigEntries {
 
 impl View {
     /// The config entries of a kind, or with an empty one all; by folded kind, then folded name.
-    pub fn config_entries(&self, tenant: Tenant, kind: &str) -> Held<Indexed<Vec<&Stored>>> {
+    pub fn config_entries(&self, tenant: Tenant, kind: &str) -> IfCached<Indexed<Vec<&Stored>>> {
         self.holds(|| Interest::ConfigEntries(tenant))?;
         let first = ConfigEntryKey::new(tenant, kind, "");
         let rows = self.state().config_entries.range(first.clone()..).take_while(|(key, _)| {
@@ -45,7 +45,7 @@ impl View {
     }
 
     /// A config entry. The index is that of the table.
-    pub fn config_entry(&self, key: &ConfigEntryKey) -> Held<Indexed<Option<&Stored>>> {
+    pub fn config_entry(&self, key: &ConfigEntryKey) -> IfCached<Indexed<Option<&Stored>>> {
         self.holds(|| Interest::ConfigEntries(key.tenant))?;
         let value = self.state().config_entries.get(key);
         Ok(Indexed { value, index: self.tables().config_entries.max(Index(1)) })

@@ -7,7 +7,7 @@
 use super::rows::{Rows, Visible, stored_in};
 use crate::keys::NodeKey;
 use crate::state::{State, Tx};
-use crate::{Held, Indexed, Interest, View, Watch};
+use crate::{IfCached, Indexed, Interest, View, Watch};
 use model::{Folded, Index, NodeCoordinate, NodeName, Tenant, Text};
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,7 @@ impl Rows for Coordinates {
 
 impl View {
     /// All coordinates, by folded node name, then segment.
-    pub fn coordinates(&self, tenant: Tenant) -> Held<Indexed<Vec<&NodeCoordinate>>> {
+    pub fn coordinates(&self, tenant: Tenant) -> IfCached<Indexed<Vec<&NodeCoordinate>>> {
         self.holds(|| Interest::Coordinates(tenant))?;
         let first = (NodeKey { tenant, node: Folded::default() }, Text::EMPTY);
         let rows = self.state().coordinates.range(first..);
@@ -40,7 +40,7 @@ impl View {
     }
 
     /// The coordinates of a node, one for each segment. The index is that of the table.
-    pub fn coordinates_of(&self, node: &NodeKey) -> Held<Indexed<Vec<&NodeCoordinate>>> {
+    pub fn coordinates_of(&self, node: &NodeKey) -> IfCached<Indexed<Vec<&NodeCoordinate>>> {
         self.holds(|| Interest::Coordinates(node.tenant))?;
         let value = self.state().coordinates_of(node).collect();
         Ok(Indexed { value, index: self.tables().coordinates.max(Index(1)) })
@@ -54,7 +54,7 @@ impl View {
         from: &NodeName,
         rows: &mut [T],
         node: impl Fn(&T) -> &NodeName,
-    ) -> Held<()> {
+    ) -> IfCached<()> {
         let own = self.coordinates_of(&NodeKey::new(tenant, from))?.value;
         if !own.is_empty() {
             rows.sort_by_cached_key(|row| {

@@ -7,7 +7,7 @@
 use super::rows::{Needed, Rows, Visible, stored_in};
 use crate::keys::{InstanceKey, NodeKey};
 use crate::state::{State, Tx};
-use crate::{Held, Interest, View};
+use crate::{IfCached, Interest, View};
 use model::{InstanceId, NodeName, Owner, Tenant, Timestamp};
 
 /// The maximum duration of a hold, in milliseconds of log time.
@@ -37,7 +37,7 @@ impl Rows for Holds {
 
 impl View {
     /// The hold on an instance; `None` if it is not held.
-    pub fn hold(&self, key: &InstanceKey) -> Held<Option<Hold>> {
+    pub fn hold(&self, key: &InstanceKey) -> IfCached<Option<Hold>> {
         let Some(row) = self.instance(key)? else { return Ok(None) };
         Ok(self.state().holds.get(key).map(|since| Hold {
             source: row.owner.clone(),

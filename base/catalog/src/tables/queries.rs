@@ -4,7 +4,7 @@ use super::rows::{Name, Rows, Visible, replace, stored_in};
 use crate::entry::Reply;
 use crate::replica::Readable;
 use crate::state::{State, Tx};
-use crate::{Held, Indexed, Interest, Rejection, View, Watch};
+use crate::{IfCached, Indexed, Interest, Rejection, View, Watch};
 use model::{Folded, Index, PreparedQuery, QueryId, Row, SessionId, Tenant, Text};
 use std::sync::Arc;
 
@@ -19,14 +19,14 @@ fn reversed(name: &str) -> Vec<u8> {
 
 impl View {
     /// Whether any prepared query exists.
-    pub fn has_queries(&self, tenant: Tenant) -> Held<bool> {
+    pub fn has_queries(&self, tenant: Tenant) -> IfCached<bool> {
         self.holds(|| Interest::Queries(tenant))?;
         let first = self.state().queries.get_next(&(tenant, QueryId::nil()));
         Ok(first.is_some_and(|((found, _), _)| *found == tenant))
     }
 
     /// Whether the name of any prepared query ends with this text, in any case.
-    pub fn has_query_ending_with(&self, tenant: Tenant, end: &str) -> Held<bool> {
+    pub fn has_query_ending_with(&self, tenant: Tenant, end: &str) -> IfCached<bool> {
         self.holds(|| Interest::Queries(tenant))?;
         let end = reversed(end);
         let first = self.state().query_name_ends.get_next(&(tenant, end.clone(), QueryId::nil()));
@@ -89,7 +89,7 @@ impl Rows for Queries {
 
 impl View {
     /// All prepared queries, by id.
-    pub fn queries(&self, tenant: Tenant) -> Held<Indexed<Vec<&Stored>>> {
+    pub fn queries(&self, tenant: Tenant) -> IfCached<Indexed<Vec<&Stored>>> {
         self.holds(|| Interest::Queries(tenant))?;
         let rows = self.state().queries.range((tenant, QueryId::nil())..);
         let value = rows.take_while(|((of, _), _)| *of == tenant).map(|(_, row)| row).collect();
@@ -97,7 +97,7 @@ impl View {
     }
 
     /// A prepared query. The index is that of the table.
-    pub fn query(&self, tenant: Tenant, id: QueryId) -> Held<Indexed<Option<&Stored>>> {
+    pub fn query(&self, tenant: Tenant, id: QueryId) -> IfCached<Indexed<Option<&Stored>>> {
         self.holds(|| Interest::Queries(tenant))?;
         let value = self.state().queries.get(&(tenant, id));
         Ok(Indexed { value, index: self.tables().queries.max(Index(1)) })

@@ -4,7 +4,7 @@ use super::rows::{Name, Rows, Visible, stored_in};
 use crate::keys::{InstanceKey, NodeKey};
 use crate::state::{State, Tx};
 use crate::steering::{Change, MAX_SERVICES, MAX_WEIGHTS, Selector, Steer, Steering};
-use crate::{Held, Interest, Reply, ServiceKey, View};
+use crate::{IfCached, Interest, Reply, ServiceKey, View};
 use model::{Check, Folded, Instance, Row, Steered, Tenant};
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -31,14 +31,17 @@ impl Rows for Table {
 
 impl View {
     /// The settings of a service, if it has any.
-    pub fn steering(&self, key: &ServiceKey) -> Held<Option<&Steering>> {
+    pub fn steering(&self, key: &ServiceKey) -> IfCached<Option<&Steering>> {
         self.holds(|| Interest::Services(key.tenant))?;
 
         Ok(self.state().steering.get(key).map(|row| &row.claim))
     }
 
     /// The settings of all services, by folded name.
-    pub fn all_steering(&self, tenant: Tenant) -> Held<impl Iterator<Item = (&Folded, &Steering)>> {
+    pub fn all_steering(
+        &self,
+        tenant: Tenant,
+    ) -> IfCached<impl Iterator<Item = (&Folded, &Steering)>> {
         self.holds(|| Interest::Services(tenant))?;
 
         let own = self.state().steering.iter().filter(move |(key, _)| key.tenant == tenant);

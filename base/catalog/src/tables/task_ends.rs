@@ -8,7 +8,7 @@ use super::rows::{Rows, Visible, stored_in};
 use crate::keys::{InstanceKey, NodeKey};
 use crate::same_task::other_id;
 use crate::state::{State, Tx};
-use crate::{Held, Interest, View};
+use crate::{IfCached, Interest, View};
 use model::{Instance, InstanceId, NodeName, Owner, Tenant};
 
 /// The source that must not write each of these instances again.
@@ -29,7 +29,7 @@ impl View {
         &'v self,
         tenant: Tenant,
         source: &'v Owner,
-    ) -> Held<impl Iterator<Item = &'v InstanceKey>> {
+    ) -> IfCached<impl Iterator<Item = &'v InstanceKey>> {
         self.holds(|| Interest::Services(tenant))?;
 
         let ends = self.state().task_ends.iter();
@@ -38,7 +38,7 @@ impl View {
     }
 
     /// Whether this instance is one of them, for any source.
-    pub fn has_task_ended(&self, key: &InstanceKey) -> Held<bool> {
+    pub fn has_task_ended(&self, key: &InstanceKey) -> IfCached<bool> {
         self.holds(|| Interest::Services(key.tenant))?;
 
         Ok(self.state().task_ends.contains_key(key))

@@ -6,7 +6,7 @@ use crate::entry::Outcome;
 use crate::tables::rig::{
     HELD, Rig, delete_kv, kv_key, put_check, put_instance, put_kv, put_node, session_id,
 };
-use crate::{Holdings, Interest, NotHeld, Watch, apply};
+use crate::{Holdings, Interest, NotCached, Watch, apply};
 use model::{Nanos, Session, Timestamp};
 
 fn kv(key: &str) -> RowName {
@@ -299,9 +299,9 @@ fn evaluating_operations_on_rows_that_are_not_held_returns_an_error() {
     assert!(evaluate(Operation::default().showing(tree)).is_ok());
     let n1 = crate::tables::rig::node_key("n1");
     let missing = |name| evaluate(Operation::default().showing(Selection::Row(name)));
-    assert_eq!(missing(kv("u")), Err(NotHeld(Interest::Key(kv_key("u")))));
+    assert_eq!(missing(kv("u")), Err(NotCached(Interest::Key(kv_key("u")))));
     let check = RowName::Check("n1".into(), "c".into());
-    assert_eq!(missing(check), Err(NotHeld(Interest::Node(n1))));
+    assert_eq!(missing(check), Err(NotCached(Interest::Node(n1))));
     let by_id = RowName::NodeId(NodeId::nil());
-    assert_eq!(missing(by_id), Err(NotHeld(Interest::Nodes(Tenant::DEFAULT))));
+    assert_eq!(missing(by_id), Err(NotCached(Interest::Nodes(Tenant::DEFAULT))));
 }

@@ -1,7 +1,7 @@
 //! The lookups of the KV store.
 
 use super::{Indexed, KvRows, View, at};
-use crate::interest::{Held, Holdings, Interest};
+use crate::interest::{Holdings, IfCached, Interest};
 use crate::keys::KvRowKey;
 use crate::tables::folders::folder_within;
 use imbl::OrdMap;
@@ -11,14 +11,14 @@ use std::sync::Arc;
 
 impl View {
     /// A key of the KV store. If it does not exist, the index is that of the table.
-    pub fn kv(&self, key: &KvRowKey) -> Held<Indexed<Option<&Arc<Row<KvEntry>>>>> {
+    pub fn kv(&self, key: &KvRowKey) -> IfCached<Indexed<Option<&Arc<Row<KvEntry>>>>> {
         self.holds(|| Interest::Key(key.clone()))?;
         let row = self.state.kv.get(key);
         Ok(at(row, row.map_or(self.state.tables.kv, |row| row.modified)))
     }
 
     /// All keys with this prefix, in byte order. For the index, see [`View::kv_index`].
-    pub fn kv_list(&self, prefix: &KvRowKey) -> Held<Indexed<KvRows<'_>>> {
+    pub fn kv_list(&self, prefix: &KvRowKey) -> IfCached<Indexed<KvRows<'_>>> {
         let index = self.kv_index(prefix)?;
         Ok(at(self.kv_below(prefix, None).collect(), index))
     }
@@ -26,7 +26,7 @@ impl View {
     /// The index of the list of keys with this prefix: that of their last change or deletion.
     ///
     /// If there was none, it is the index of the table.
-    pub fn kv_index(&self, prefix: &KvRowKey) -> Held<Index> {
+    pub fn kv_index(&self, prefix: &KvRowKey) -> IfCached<Index> {
         self.holds(|| Interest::Kv(prefix.clone()))?;
         let table = self.state.tables.kv.max(Index(1));
         if prefix.key.as_bytes().is_empty() {
@@ -71,7 +71,7 @@ impl View {
     /// Spring Cloud Consul depends on this: it queries one prefix after another, most of them
     /// without keys, and would otherwise block on each until the timeout. Source: the watches of
     /// Consul's radix tree.
-    pub fn kv_nearest(&self, prefix: &KvRowKey) -> Held<KvRowKey> {
+    pub fn kv_nearest(&self, prefix: &KvRowKey) -> IfCached<KvRowKey> {
         self.holds(|| Interest::Kv(prefix.clone()))?;
         Ok(match &self.holdings {
             // The agent does not have the other keys; its server reports when one that is near changes.

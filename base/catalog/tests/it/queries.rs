@@ -6,7 +6,7 @@ use crate::golden::check_bytes;
 use crate::samples::{self, entry};
 use catalog::format::{decode_entry, decode_outcome, encode_entry, encode_outcome, format_of};
 use catalog::{
-    Command, Entry, Holdings, Interest, NotHeld, Outcome, Rejection, Reply, View, Watch, apply,
+    Command, Entry, Holdings, Interest, NotCached, Outcome, Rejection, Reply, View, Watch, apply,
 };
 use model::{
     ConfigEntry, Coordinate, Failover, FailoverTarget, Index, NodeCoordinate, PreparedQuery,
@@ -112,7 +112,7 @@ fn refusals_keep_their_bytes() {
 fn a_view_that_does_not_hold_a_table_names_it() {
     let view = View::default().restricted(Holdings::Only(Default::default()));
     let tenant = Tenant::DEFAULT;
-    assert_eq!(view.queries(tenant), Err(NotHeld(Interest::Queries(tenant))));
-    assert_eq!(view.config_entries(tenant, ""), Err(NotHeld(Interest::ConfigEntries(tenant))));
-    assert_eq!(view.coordinates(tenant), Err(NotHeld(Interest::Coordinates(tenant))));
+    assert_eq!(view.queries(tenant), Err(NotCached(Interest::Queries(tenant))));
+    assert_eq!(view.config_entries(tenant, ""), Err(NotCached(Interest::ConfigEntries(tenant))));
+    assert_eq!(view.coordinates(tenant), Err(NotCached(Interest::Coordinates(tenant))));
 }

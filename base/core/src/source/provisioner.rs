@@ -1,7 +1,7 @@
 //! The hook for a source whose services must exist in the catalog before they can have instances (decision 0061).
 
 use super::{Diagnostic, Item, JoinedService};
-use catalog::{Command, Held, View};
+use catalog::{Command, IfCached, View};
 use model::Owner;
 use reconcile::DesiredNode;
 use std::any::Any;
@@ -24,7 +24,7 @@ pub trait Provisioner: Any + Debug + Send + Sync {
         services: &[JoinedService<'_>],
         coverage: Coverage,
         random: [u8; 32],
-    ) -> Held<Vec<Command>>;
+    ) -> IfCached<Vec<Command>>;
 
     /// What a command from [`prepare`](Provisioner::prepare) is about, for the diagnostic if it cannot be written.
     fn subject(&self, command: &Command) -> String;
@@ -36,7 +36,7 @@ pub trait Provisioner: Any + Debug + Send + Sync {
         services: &[JoinedService<'_>],
         nodes: &mut Vec<DesiredNode>,
         diagnostics: &mut Vec<Diagnostic>,
-    ) -> Held<()>;
+    ) -> IfCached<()>;
 
     /// Whether `other` has the same type and settings. A set whose provisioner has changed needs a full pass.
     fn equals(&self, other: &dyn Any) -> bool;

@@ -3,7 +3,7 @@
 use super::{DrainShape, InstanceShape, write_for_subject};
 use crate::weights::steer;
 use catalog::steering::{Change, Selector};
-use catalog::{Held, View, drain};
+use catalog::{IfCached, View, drain};
 use consul_api::params;
 use model::{Check, Folded, Instance, Tenant};
 use rutter_core::WriteError;
@@ -63,7 +63,7 @@ pub(super) async fn end(call: &mut Call) -> Result<Option<Answer>, Problem> {
     Ok(Some(Answer::json(&DrainShape { instances, uses: Vec::new(), are_last: false })))
 }
 
-fn find(call: &Call, view: &View) -> Held<Vec<InstanceShape>> {
+fn find(call: &Call, view: &View) -> IfCached<Vec<InstanceShape>> {
     let subject = call.name();
     let (name, node) = subject.rsplit_once('@').unwrap_or_default();
     let permissions = call.authorizer();

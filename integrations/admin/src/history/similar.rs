@@ -5,7 +5,7 @@
 use super::fields::may_read;
 use catalog::timeline::{Subject, Version};
 use catalog::why::nearest;
-use catalog::{Held, Interest, KvRowKey};
+use catalog::{IfCached, Interest, KvRowKey};
 use model::Index;
 use rutter_http::blocked::Data;
 use rutter_http::read::ReadInput;
@@ -17,7 +17,7 @@ const MAX_ROWS: usize = 50_000;
 type Names = BTreeSet<String>;
 
 /// The most similar name, as the path of a request would have it.
-pub fn name(input: &ReadInput, subject: &Subject) -> Held<Option<String>> {
+pub fn name(input: &ReadInput, subject: &Subject) -> IfCached<Option<String>> {
     let typed = input.call.name();
     Ok(match subject {
         Subject::Service(key, Some(node)) => {
@@ -64,7 +64,7 @@ fn corrected<'n>(typed: &'n str, names: &'n Names) -> Option<&'n str> {
 }
 
 /// The folded names of services, and those of nodes.
-fn registry(input: &ReadInput) -> Held<[Names; 2]> {
+fn registry(input: &ReadInput) -> IfCached<[Names; 2]> {
     let view = input.view;
     let tenant = input.tenant();
     let mut services: Names =
@@ -90,7 +90,7 @@ fn registry(input: &ReadInput) -> Held<[Names; 2]> {
 }
 
 /// The keys and folders that are as deep as `typed`.
-fn keys(input: &ReadInput, typed: &str) -> Held<Names> {
+fn keys(input: &ReadInput, typed: &str) -> IfCached<Names> {
     let view = input.view;
     let path = typed.trim_end_matches('/');
     let below = |prefix: &str| KvRowKey::new(input.tenant(), prefix.as_bytes());

@@ -2,7 +2,7 @@
 //! the clients of this agent's proxies.
 
 use catalog::acl::{Access, Resource};
-use catalog::{Authorizer, Held, ServiceKey};
+use catalog::{Authorizer, IfCached, ServiceKey};
 use rutter_core::TokenUse;
 use rutter_http::read::ReadInput;
 use serde::Serialize;
@@ -79,7 +79,7 @@ impl Needs<'_> {
 
 /// The permissions that are lacking for a service which the caller may read. Without the right to read ACLs, the caller does
 /// not learn of nodes that are hidden from it.
-pub fn of(input: &ReadInput, key: &ServiceKey) -> Held<Denials> {
+pub fn of(input: &ReadInput, key: &ServiceKey) -> IfCached<Denials> {
     let mut denials = Denials::default();
     if !input.auth.is_enforced() {
         return Ok(denials);

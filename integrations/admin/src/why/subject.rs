@@ -3,7 +3,7 @@
 use super::ServiceQuery;
 use super::options::Options;
 use catalog::query::{self, Caller};
-use catalog::{Held, NodeKey, ServiceKey};
+use catalog::{IfCached, NodeKey, ServiceKey};
 use gocompat::quote;
 use model::{Folded, NodeName, ServiceName};
 use rutter_core::{Meaning, Names};
@@ -73,7 +73,7 @@ pub fn of(input: &ReadInput, options: &Options) -> Result<Subject, Stop> {
 }
 
 /// Fails until this node holds the rows of a prepared query. DNS does not obtain rows for an explanation.
-fn hold_rows_of(input: &ReadInput, name: &str) -> Held<()> {
+fn hold_rows_of(input: &ReadInput, name: &str) -> IfCached<()> {
     let Ok(found) = query::resolve(input.view, input.tenant(), name)? else { return Ok(()) };
     let caller = Caller {
         token: &input.call.token,

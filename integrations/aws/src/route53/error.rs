@@ -36,7 +36,7 @@ fn status_and_code(problem: &Problem) -> (StatusCode, &'static str) {
         problem if problem.is_temporary() => (StatusCode::BAD_REQUEST, "Throttling"),
         problem if problem.is_about_token() => (StatusCode::FORBIDDEN, "AccessDenied"),
         Problem::Bad(_) | Problem::Body(_) => (StatusCode::BAD_REQUEST, "InvalidInput"),
-        Problem::Read(ReadError::NoLeader | ReadError::NotHeld(_))
+        Problem::Read(ReadError::NoLeader | ReadError::NotCached(_))
         | Problem::Write(WriteError::NoLeader) => {
             (StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable")
         }

@@ -21,7 +21,7 @@ use rutter_http::context::Settings;
 use rutter_http::problem::Problem;
 
 /// Checks that a view holds the rows whose permissions an operation needs.
-pub fn holds_replaced(op: &Op, view: &View, auth: &Authorizer) -> catalog::Held<()> {
+pub fn holds_replaced(op: &Op, view: &View, auth: &Authorizer) -> catalog::IfCached<()> {
     let on = |node| view.node(&NodeKey::new(auth.tenant(), node)).map(drop);
     match &op.subject {
         Subject::Node { id, .. } if !id.is_empty() => {

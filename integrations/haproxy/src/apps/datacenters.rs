@@ -3,7 +3,7 @@
 use super::Apps;
 use crate::app::{App, Condition};
 use crate::settings::{DATACENTERS, Options};
-use catalog::{Held, Interest, View};
+use catalog::{IfCached, Interest, View};
 use gocompat::settings::Settings;
 use model::{Folded, Tenant, Text};
 use rutter_core::Diagnostic;
@@ -74,7 +74,7 @@ pub fn distant(node: &Folded, datacenter: &str) -> Folded {
 }
 
 /// The apps of all these.
-pub fn apps(places: &[Place], options: &Options) -> Held<Apps> {
+pub fn apps(places: &[Place], options: &Options) -> IfCached<Apps> {
     let mut all = Apps::default();
     for (distance, (name, view)) in places.iter().enumerate() {
         let Apps { mut apps, diagnostics } = super::apps(view, options)?;

@@ -9,7 +9,7 @@ use crate::diagnostic::EdgeDiagnostic;
 use crate::render::{RefusedApp, Rendered, render, update};
 use crate::routes::{Memory, Routed, routes};
 use crate::settings::Options;
-use catalog::Held;
+use catalog::IfCached;
 use model::Text;
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ pub struct Built {
 
 impl Inputs {
     /// Reads the apps of these datacenters.
-    pub fn read(views: &[Place], options: Arc<Options>, memory: Arc<Memory>) -> Held<Inputs> {
+    pub fn read(views: &[Place], options: Arc<Options>, memory: Arc<Memory>) -> IfCached<Inputs> {
         let mut apps = datacenters::apps(views, &options)?;
         namesakes::rename(&mut apps.apps, &options, &memory);
 

@@ -272,7 +272,7 @@ impl Edge {
         let (inputs, mut built) = tokio::task::spawn_blocking(build)
             .await
             .map_err(|error| failed(error.to_string()))?
-            .map_err(|catalog::NotHeld(interest)| {
+            .map_err(|catalog::NotCached(interest)| {
                 failed(format!("this agent does not hold {interest:?}"))
             })?;
 

@@ -1,7 +1,7 @@
 //! All records of the zone, by task or by name.
 
 use super::{MesosDns, pretty, serial};
-use catalog::{Held, Interest};
+use catalog::{IfCached, Interest};
 use catalog::{InstanceKey, Watch};
 use model::Mesos;
 use rutter_core::{RecordData, ZoneRecord};
@@ -118,7 +118,7 @@ pub fn axfr(input: &ReadInput) -> Result<ReadOutput, Stop> {
 }
 
 /// All records of the zone, each once.
-fn records(input: &ReadInput) -> Held<Vec<ZoneRecord>> {
+fn records(input: &ReadInput) -> IfCached<Vec<ZoneRecord>> {
     input.view.require(Interest::Registry(input.tenant()))?;
     let settings = input.call.dialect_as::<MesosDns>().settings.load();
     let names = input.call.context.names.as_ref();

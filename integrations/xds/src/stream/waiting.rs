@@ -4,7 +4,7 @@
 
 use crate::catalogs::Lack;
 use crate::hub::Hub;
-use catalog::NotHeld;
+use catalog::NotCached;
 use futures_util::future::join_all;
 use model::Text;
 use rutter_core::{BoxFuture, CatalogReader, Consistency};
@@ -168,7 +168,7 @@ async fn encode(hub: &Hub, name: dns::ZoneName) -> bool {
 
     match encoded.await {
         Ok(Ok(())) => true,
-        Ok(Err(NotHeld(rows))) => hub.topics.catalogs.own().hold(rows, TIMEOUT).await.is_ok(),
+        Ok(Err(NotCached(rows))) => hub.topics.catalogs.own().hold(rows, TIMEOUT).await.is_ok(),
         Err(_) => false,
     }
 }

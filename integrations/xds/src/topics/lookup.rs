@@ -7,7 +7,7 @@ use crate::resources::{Origin, Source};
 use crate::target::{Selector, Target};
 use catalog::acl::{Access, Resource};
 use catalog::query::{self, Resolved};
-use catalog::{Authorizer, Interest, NodeKey, NotHeld, ServiceKey, Watch};
+use catalog::{Authorizer, Interest, NodeKey, NotCached, ServiceKey, Watch};
 use dns::{Endpoint, Undecided, ZoneName};
 use model::{Index, Tenant, Text};
 use rutter_core::{CatalogReader, Following};
@@ -260,7 +260,7 @@ impl Topics {
             Ok(endpoints) => found.endpoints = endpoints,
             // Nobody could send these rows, so there is no point in waiting for them.
             Err(_) if is_lost => found.origin.unread.extend(datacenter.clone()),
-            Err(NotHeld(rows)) => return Err(Lack::Rows(reader, rows)),
+            Err(NotCached(rows)) => return Err(Lack::Rows(reader, rows)),
         }
 
         if !found.endpoints.is_empty() {

@@ -57,7 +57,7 @@ impl PassFailure {
     /// registrations are in the catalog shortly after an election.
     pub fn longest_retry(&self) -> Duration {
         match self {
-            PassFailure::Read(ReadError::NoLeader | ReadError::NotHeld(_))
+            PassFailure::Read(ReadError::NoLeader | ReadError::NotCached(_))
             | PassFailure::Write(WriteError::NoLeader) => FRESH_RETRY,
             _ => MAX_RETRY,
         }
@@ -139,7 +139,7 @@ fn judge_tokens(
     tokens: Tokens<'_>,
     owner: &Owner,
     scope: &Scope,
-) -> catalog::Held<Refused> {
+) -> catalog::IfCached<Refused> {
     let node = NodeKey::new(Tenant::DEFAULT, tokens.local.node());
     let mut frozen = Frozen::default();
     let mut left_out = Vec::new();

@@ -5,7 +5,7 @@
 
 use crate::local::{Local, LocalCheck};
 use catalog::why::{LIVENESS, is_agent_down};
-use catalog::{CheckKey, Command, Held, InstanceKey, NodeKey, View};
+use catalog::{CheckKey, Command, IfCached, InstanceKey, NodeKey, View};
 use model::{Check, CheckDefinition, Folded, Index, Instance, Owner, Tenant, Text, empty_tags};
 use reconcile::{Conflict, Contested, Desired, DesiredNode, additions, reconcile};
 use std::collections::BTreeSet;
@@ -62,7 +62,7 @@ pub struct Plan {
 }
 
 /// Compares registrations with a view. Returns an error if rows must be fetched first.
-pub fn plan(view: &View, local: &Local, owner: &Owner, scope: &Scope) -> Held<Plan> {
+pub fn plan(view: &View, local: &Local, owner: &Owner, scope: &Scope) -> IfCached<Plan> {
     let node = NodeKey::new(Tenant::DEFAULT, local.node());
     let liveness = view.check(&node.check(&LIVENESS.into()))?;
     let failed_at = liveness.filter(|row| is_agent_down(row)).map(|row| row.modified);
@@ -102,7 +102,7 @@ struct Planner<'p> {
 
 impl Planner<'_> {
     /// The instances in scope as they should be in the catalog. Collects overridden tags in `self.tags`.
-    fn desired_instances(&mut self) -> Held<Vec<Instance>> {
+    fn desired_instances(&mut self) -> IfCached<Vec<Instance>> {
         let ids: BTreeSet<Folded> = if self.scope.everything {
             self.local.instances().map(|(id, _)| id.clone()).collect()
         } else {
@@ -139,7 +139,7 @@ impl Planner<'_> {
     }
 
     /// The checks in scope as they should be in the catalog.
-    fn desired_checks(&mut self) -> Held<Vec<Check>> {
+    fn desired_checks(&mut self) -> IfCached<Vec<Check>> {
         let ids: Vec<Folded> = if self.scope.everything {
             self.local.checks().map(|(id, _)| id.clone()).collect()
         } else {
@@ -184,7 +184,7 @@ impl Planner<'_> {
     }
 
     /// Removes rows that this agent owns and that are no longer registered.
-    fn add_removals(&self, commands: &mut Vec<Command>) -> Held<()> {
+    fn add_removals(&self, commands: &mut Vec<Command>) -> IfCached<()> {
         let NodeKey { tenant, node } = self.node.clone();
         let name = self.local.node();
 

@@ -11,7 +11,7 @@
 use super::Scope;
 use crate::local::{Local, Operation};
 use catalog::acl::{Access, Lack, Resource};
-use catalog::{Authorizer, Command, Held, NodeKey, Token, View};
+use catalog::{Authorizer, Command, IfCached, NodeKey, Token, View};
 use model::acl::Secret;
 use model::{Check, Folded, Owner, Tenant};
 use rutter_core::{Denied, TokenInUse};
@@ -49,7 +49,7 @@ impl Frozen {
         node: &NodeKey,
         owner: &Owner,
         candidate: &LeftOut,
-    ) -> Held<bool> {
+    ) -> IfCached<bool> {
         if candidate.why != Denied::UnknownToken {
             return Ok(false);
         }
@@ -80,7 +80,7 @@ impl Frozen {
     }
 
     /// Reduces the commands about frozen rows to the results of their checks.
-    pub fn restrict(&self, view: &View, commands: Vec<Command>) -> Held<Vec<Command>> {
+    pub fn restrict(&self, view: &View, commands: Vec<Command>) -> IfCached<Vec<Command>> {
         let mut allowed = Vec::with_capacity(commands.len());
 
         for command in commands {
@@ -148,7 +148,7 @@ impl<'t> Tokens<'t> {
     }
 
     /// The registrations in a scope that must not be in the catalog.
-    pub fn left_out(self, view: &View, owner: &Owner, scope: &Scope) -> Held<Vec<LeftOut>> {
+    pub fn left_out(self, view: &View, owner: &Owner, scope: &Scope) -> IfCached<Vec<LeftOut>> {
         let node = NodeKey::new(Tenant::DEFAULT, self.local.node());
         let (instances, checks) = self.ids(scope);
         let mut found = Vec::new();

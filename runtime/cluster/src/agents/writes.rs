@@ -94,7 +94,7 @@ fn permit(
 
     view.permit(permissions, earlier, command).map_err(|forbidden| match forbidden {
         Forbidden::Lacks(lack) => lack.into(),
-        Forbidden::NotHeld(rows) => Denied::Agent(rows.to_string()),
+        Forbidden::NotCached(rows) => Denied::Agent(rows.to_string()),
     })
 }
 

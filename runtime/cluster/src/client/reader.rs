@@ -79,14 +79,14 @@ impl ClientState {
                     if Instant::now() >= deadline
                         || !self.link.rounds(Reached::Server, deadline, request).await
                     {
-                        return Err(ReadError::NotHeld(asked));
+                        return Err(ReadError::NotCached(asked));
                     }
                 }
                 Some(LargeState::Found | LargeState::Requested)
                     if if_large == IfLarge::Transfer =>
                 {
                     if transfers >= MAX_TRANSFERS {
-                        return Err(ReadError::NotHeld(asked));
+                        return Err(ReadError::NotCached(asked));
                     }
 
                     self.fetch_large(&interest);

@@ -6,7 +6,7 @@
 use super::Datacenters;
 use algorithms::sync::lock;
 use catalog::acl::Change;
-use catalog::{Command, Held, Outcome, Reply, View, Watch};
+use catalog::{Command, IfCached, Outcome, Reply, View, Watch};
 use model::acl::{Kind, Object, Token};
 use model::{Author, Index, Origin, Owner, Tenant, Text, Timestamp};
 use rutter_core::{CatalogAccess, Replication};
@@ -188,7 +188,7 @@ fn name(object: &Object) -> &str {
 
 /// The changes that make this datacenter's copies equal to the primary's objects. Removals come
 /// first, so that their names and secrets are free for other objects.
-fn differences(primary: &View, own: &View, now: Timestamp) -> Held<Vec<Change>> {
+fn differences(primary: &View, own: &View, now: Timestamp) -> IfCached<Vec<Change>> {
     let there = primary.acl(TENANT);
     let here = own.acl(TENANT);
     let mut removals = Vec::new();

@@ -259,7 +259,7 @@ fn only_withdraws(commands: &[Command]) -> bool {
 fn read_error(error: ReadError) -> LeaderFailure {
     match error {
         ReadError::Stopped => ProposeError::Stopped.into(),
-        ReadError::NoLeader | ReadError::NotHeld(_) | ReadError::TooLarge(_) => {
+        ReadError::NoLeader | ReadError::NotCached(_) | ReadError::TooLarge(_) => {
             ProposeError::NoLeader.into()
         }
     }

@@ -103,7 +103,7 @@ impl BoardAccess for Renewals {
 fn write_error(error: ReadError) -> WriteError {
     match error {
         ReadError::Stopped => WriteError::Stopped,
-        ReadError::NoLeader | ReadError::NotHeld(_) | ReadError::TooLarge(_) => {
+        ReadError::NoLeader | ReadError::NotCached(_) | ReadError::TooLarge(_) => {
             WriteError::NoLeader
         }
     }

@@ -15,7 +15,7 @@
 //! period are those of Consul's agent. Consul's own leader leaves such rows to `consul-esm`.
 
 use catalog::why::LIVENESS;
-use catalog::{CheckKey, Held, InstanceKey, NodeKey, View, Watch};
+use catalog::{CheckKey, IfCached, InstanceKey, NodeKey, View, Watch};
 use model::{Check, CheckId, InstanceId, NodeName, Owner, Row, Status, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -88,7 +88,7 @@ impl Critical {
 }
 
 /// The checks that can count as critical: the failing ones, and all checks of a failed node. Some may be repeated.
-fn candidates(view: &View) -> Held<Vec<&Arc<Row<Check>>>> {
+fn candidates(view: &View) -> IfCached<Vec<&Arc<Row<Check>>>> {
     let mut candidates = Vec::new();
 
     for row in view.failing_checks(Tenant::DEFAULT)? {
@@ -104,7 +104,7 @@ fn candidates(view: &View) -> Held<Vec<&Arc<Row<Check>>>> {
 
 /// How long the instance of this check may stay critical, and its owner. `None` if the check has no
 /// limit or is not critical, or if the owner of the check or of the instance is a reconciler that still runs.
-fn limit_of(view: &View, row: &Row<Check>) -> Held<Option<(Duration, Owner)>> {
+fn limit_of(view: &View, row: &Row<Check>) -> IfCached<Option<(Duration, Owner)>> {
     let definition = row.definition.as_deref();
     let limit =
         definition.and_then(|definition| definition.deregister_critical_service_after.positive());

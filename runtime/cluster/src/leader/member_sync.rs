@@ -27,7 +27,7 @@ use crate::autopilot::Settings;
 use crate::members::Members;
 use crate::tags::{ServerTags, is_client, vouched};
 use catalog::why::LIVENESS;
-use catalog::{Command, Held, NodeKey, ServiceKey, View};
+use catalog::{Command, IfCached, NodeKey, ServiceKey, View};
 use consensus::Consensus;
 use gossip::{Member, Status};
 use model::{Check, CheckId, Folded, Node, NodeName, Owner, Row, ServiceName, Tenant, Text};
@@ -203,7 +203,7 @@ impl MemberSync {
     }
 
     /// Compares the catalog with the members.
-    pub fn expected(&self, view: &View, state: &mut SyncState, now: Instant) -> Held<Expected> {
+    pub fn expected(&self, view: &View, state: &mut SyncState, now: Instant) -> IfCached<Expected> {
         let members = self.now();
         let cluster = self.log.as_ref().and_then(|log| log.status().cluster_id);
         let silent = self.silent.borrow().clone();
@@ -261,7 +261,7 @@ fn compare<'m>(
     knowledge: Knowledge<'_>,
     cluster: Option<u128>,
     view: &View,
-) -> Held<Expected> {
+) -> IfCached<Expected> {
     let mut expected = Expected { alive: vec![own.clone()], ..Expected::default() };
     let own = own.node.name.fold();
 
@@ -295,7 +295,7 @@ fn compare<'m>(
 }
 
 /// What is to be written for a client agent that is alive, if anything.
-fn agent(member: &Member, knowledge: Knowledge<'_>, view: &View) -> Held<Option<Agent>> {
+fn agent(member: &Member, knowledge: Knowledge<'_>, view: &View) -> IfCached<Option<Agent>> {
     let node = node_of(member, view)?;
     let liveness = liveness_of(member, &node, knowledge.silent, view)?;
     if agent_rows(&node, liveness.as_ref(), view)?.is_empty() {
@@ -326,7 +326,7 @@ fn liveness_of(
     node: &Node,
     silent: Option<&Silent>,
     view: &View,
-) -> Held<Option<Check>> {
+) -> IfCached<Option<Check>> {
     let passing = liveness(&node.name, model::Status::Passing);
     let key = NodeKey::new(Tenant::DEFAULT, &node.name).check(&passing.id);
     let old = view.check(&key)?.filter(|row| row.owner == Owner::leader());
@@ -361,7 +361,7 @@ fn add_unknown(
     state: &mut SyncState,
     now: Instant,
     forgotten_after: Duration,
-) -> Held<()> {
+) -> IfCached<()> {
     let servers = ServiceKey::new(Tenant::DEFAULT, &ServiceName::from(SERVERS));
     let servers = view.service(&servers)?.into_iter();
     let servers = servers.filter(|offer| offer.instance.owner == Owner::leader());
@@ -392,7 +392,7 @@ fn add_unknown(
 
 /// The node row for another member. The existing row is kept if its ID and address still match,
 /// because the member itself writes the fields that gossip does not carry.
-fn node_of(member: &Member, view: &View) -> Held<Node> {
+fn node_of(member: &Member, view: &View) -> IfCached<Node> {
     let name = NodeName::from(member.name.as_str());
     let id = member.tags.get("id").and_then(|id| id.parse().ok());
     let address = member.address.ip().to_string();
@@ -406,7 +406,7 @@ fn node_of(member: &Member, view: &View) -> Held<Node> {
 }
 
 /// Whether a node has a liveness check that is not critical.
-fn is_passing(name: &NodeName, view: &View) -> Held<bool> {
+fn is_passing(name: &NodeName, view: &View) -> IfCached<bool> {
     let key = NodeKey::new(Tenant::DEFAULT, name).check(&CheckId::from(LIVENESS));
     Ok(view.check(&key)?.is_some_and(|row| row.status != model::Status::Critical))
 }

@@ -3,7 +3,7 @@
 //! Source: Consul, "Servers register themselves"; shapes observed on Consul 1.21 (story 01).
 
 use catalog::why::LIVENESS;
-use catalog::{Command, Held, NodeKey, View};
+use catalog::{Command, IfCached, NodeKey, View};
 use model::{
     Check, CheckId, Instance, InstanceId, Node, NodeName, Owner, ServiceName, Status, Tenant, Text,
     TextMap,
@@ -57,7 +57,7 @@ impl ServerRow {
     }
 
     /// Whether the catalog has exactly this server's node, with this instance and this check.
-    fn is_registered(&self, service: &Instance, check: &Check, view: &View) -> Held<bool> {
+    fn is_registered(&self, service: &Instance, check: &Check, view: &View) -> IfCached<bool> {
         let key = NodeKey::new(Tenant::DEFAULT, &self.node.name);
         let node = view.node(&key)?.value;
         let instance = view.instance(&key.instance(&service.id))?;
@@ -99,7 +99,11 @@ impl ServerRow {
 }
 
 /// The commands that register a client agent, with this liveness check if any; none if its rows are up to date.
-pub(super) fn agent_rows(node: &Node, liveness: Option<&Check>, view: &View) -> Held<Vec<Command>> {
+pub(super) fn agent_rows(
+    node: &Node,
+    liveness: Option<&Check>,
+    view: &View,
+) -> IfCached<Vec<Command>> {
     let key = NodeKey::new(Tenant::DEFAULT, &node.name);
     let mut commands = Vec::new();
 
@@ -125,7 +129,7 @@ pub(super) fn agent_rows(node: &Node, liveness: Option<&Check>, view: &View) -> 
 }
 
 /// Whether a member with this node's name but another ID is registered in the catalog.
-pub(super) fn has_predecessor(node: &Node, view: &View) -> Held<bool> {
+pub(super) fn has_predecessor(node: &Node, view: &View) -> IfCached<bool> {
     let row = view.node_row(&NodeKey::new(Tenant::DEFAULT, &node.name))?;
     let has_other_id =
         row.is_some_and(|row| row.id.is_some() && node.id.is_some() && row.id != node.id);
@@ -136,7 +140,7 @@ pub(super) fn has_predecessor(node: &Node, view: &View) -> Held<bool> {
 /// The command that frees a member's name, if a node with another ID reserves it by a liveness
 /// check that an API client wrote, as after an import from Consul. Making that check critical ends
 /// the reservation. The same entry must then write the member's node and its passing check.
-fn release_name(node: &Node, view: &View) -> Held<Option<Command>> {
+fn release_name(node: &Node, view: &View) -> IfCached<Option<Command>> {
     let key = NodeKey::new(Tenant::DEFAULT, &node.name);
     let has_other_id =
         view.node_row(&key)?.is_some_and(|row| row.id.is_some() && row.id != node.id);
@@ -170,7 +174,7 @@ pub(super) fn liveness(node: &NodeName, status: Status) -> Check {
 }
 
 /// Whether the catalog has the node as a server.
-pub(crate) fn is_server(name: &NodeName, view: &View) -> Held<bool> {
+pub(crate) fn is_server(name: &NodeName, view: &View) -> IfCached<bool> {
     let key = NodeKey::new(Tenant::DEFAULT, name).instance(&InstanceId::from(SERVERS));
     Ok(view.instance(&key)?.is_some_and(|row| row.owner == Owner::leader()))
 }

@@ -18,7 +18,7 @@
 
 use super::members::{SERVERS, ServerRow};
 use catalog::why::LIVENESS;
-use catalog::{Command, Held, NodeKey, ServiceKey, View};
+use catalog::{Command, IfCached, NodeKey, ServiceKey, View};
 use model::{CheckId, InstanceId, Node, NodeName, Owner, Row, ServiceName, Tenant};
 use reconcile::{Desired, reconcile};
 
@@ -31,7 +31,7 @@ impl FormerName {
     pub fn all(
         view: &View,
         mut is_former: impl FnMut(&Row<Node>) -> bool,
-    ) -> Held<Vec<FormerName>> {
+    ) -> IfCached<Vec<FormerName>> {
         let servers = ServiceKey::new(Tenant::DEFAULT, &ServiceName::from(SERVERS));
         let offers = view.service(&servers)?.into_iter();
         let former =
@@ -51,7 +51,7 @@ impl FormerName {
     /// The commands that remove what was registered under this name, grouped by the owner that must write them.
     ///
     /// The owners are the agent, and the sources that the server read on its own under this name.
-    pub fn registrations(&self, view: &View) -> Held<Vec<(Owner, Vec<Command>)>> {
+    pub fn registrations(&self, view: &View) -> IfCached<Vec<(Owner, Vec<Command>)>> {
         let sources =
             view.sources(Tenant::DEFAULT).filter(|owner| self.is_local_source(owner)).cloned();
         let removed = |owner: Owner| {
@@ -69,7 +69,7 @@ impl FormerName {
     }
 
     /// The commands that end the sessions of this name.
-    pub fn sessions(&self, view: &View) -> Held<Vec<Command>> {
+    pub fn sessions(&self, view: &View) -> IfCached<Vec<Command>> {
         let name = self.0.fold();
         let sessions = view.sessions(Tenant::DEFAULT)?.value.into_iter();
         let ended = sessions.filter(|row| row.node.fold() == name);
@@ -88,7 +88,7 @@ impl FormerName {
 
     /// The commands that remove the node itself, if it has no other rows. A node that still has the id of
     /// the renamed server is renamed instead.
-    pub fn node(&self, renamed: Option<&ServerRow>, view: &View) -> Held<Vec<Command>> {
+    pub fn node(&self, renamed: Option<&ServerRow>, view: &View) -> IfCached<Vec<Command>> {
         let key = NodeKey::new(Tenant::DEFAULT, &self.0);
         let Some(row) = view.node(&key)?.value else { return Ok(Vec::new()) };
 

@@ -46,7 +46,7 @@ impl Detour<'_> {
     /// Why the packet takes the slow path.
     pub fn reason(&self) -> DetourReason {
         match self {
-            Detour::Service(..) | Detour::Node(_) | Detour::Address(_) => DetourReason::NotHeld,
+            Detour::Service(..) | Detour::Node(_) | Detour::Address(_) => DetourReason::NotCached,
             Detour::Query(_) => DetourReason::Query,
             Detour::Datacenter(_) => DetourReason::Datacenter,
             Detour::Foreign => DetourReason::Foreign,
@@ -77,7 +77,7 @@ pub enum DetourReason {
     /// The name is not ASCII: folding its case allocates memory.
     NotAscii,
     /// The rows are not encoded yet, or a client agent does not hold them.
-    NotHeld,
+    NotCached,
     /// The name is in another datacenter.
     Datacenter,
     /// The name is for the recursors.
@@ -94,7 +94,7 @@ impl DetourReason {
         DetourReason::Compressed,
         DetourReason::Extras,
         DetourReason::NotAscii,
-        DetourReason::NotHeld,
+        DetourReason::NotCached,
         DetourReason::Datacenter,
         DetourReason::Foreign,
         DetourReason::HostName,
@@ -107,7 +107,7 @@ impl DetourReason {
             DetourReason::Compressed => "compressed",
             DetourReason::Extras => "extras",
             DetourReason::NotAscii => "not_ascii",
-            DetourReason::NotHeld => "not_held",
+            DetourReason::NotCached => "not_held",
             DetourReason::Datacenter => "datacenter",
             DetourReason::Foreign => "foreign",
             DetourReason::HostName => "host_name",

@@ -25,7 +25,7 @@ use crate::naming::consul::{self, Consul};
 use crate::naming::{RowInput, Rows, Scheme, Selection, Subject, Ttl};
 use crate::zone::{Zone, Zones};
 use catalog::why::{Judge, Terms};
-use catalog::{Authorizer, Held, InstanceKey, Interest, NodeKey, Offer, Token, View};
+use catalog::{Authorizer, IfCached, InstanceKey, Interest, NodeKey, Offer, Token, View};
 use foldhash::quality::RandomState;
 use model::{Folded, Instance, Node, Row, Tenant, Text};
 use shared_facts::SharedFacts;
@@ -98,7 +98,7 @@ impl<'v> From<Offer<'v>> for Entity<'v> {
 pub(super) const TENANT: Tenant = Tenant::DEFAULT;
 
 /// All entities: nodes by name, each followed by its instances by id.
-fn all_entities(view: &View) -> Held<Vec<Entity<'_>>> {
+fn all_entities(view: &View) -> IfCached<Vec<Entity<'_>>> {
     view.require(Interest::Registry(TENANT))?;
     let mut entities = vec![Entity::default()];
     for node in view.nodes(TENANT)?.value {
@@ -281,7 +281,7 @@ impl Encoder {
         scheme: usize,
         key: &Folded,
         on: Option<&str>,
-    ) -> Held<Vec<Entity<'v>>> {
+    ) -> IfCached<Vec<Entity<'v>>> {
         if let Some(offers) = self.schemes[scheme].offers(view, key, on) {
             return Ok(offers?.into_iter().map(Entity::from).collect());
         }

@@ -10,7 +10,7 @@ use crate::live::Live;
 use crate::naming::Lookup;
 use crate::pick::RecordChoice;
 use crate::zone::{Viewer, ZoneMatch};
-use catalog::{Authorizer, Held, Watch};
+use catalog::{Authorizer, IfCached, Watch};
 use dnswire::rtype;
 use model::{Folded, Index};
 use std::net::IpAddr;
@@ -62,7 +62,7 @@ impl Live {
     }
 
     /// Has the table encode the rows of a name. This takes as long as the name's zone is large.
-    pub fn encode(&self, name: &ZoneName) -> Held<()> {
+    pub fn encode(&self, name: &ZoneName) -> IfCached<()> {
         self.table.with_part(&name.part()).map(drop)
     }
 

@@ -2,7 +2,7 @@
 
 use crate::encoded::{EncodedView, Encoder, Part, QueryRequest};
 use crate::table::Table;
-use catalog::{Held, View};
+use catalog::{IfCached, View};
 use model::Folded;
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ impl RowSource<'_> {
     }
 
     /// The result of a prepared query, from an execution in this view.
-    pub fn of_query(&self, request: &QueryRequest) -> Held<EncodedView> {
+    pub fn of_query(&self, request: &QueryRequest) -> IfCached<EncodedView> {
         let view = &self.view;
         let result = match request.resolve(view)? {
             Ok(query) => Ok(self.encoder.encode_execution(view, &query, request)?),

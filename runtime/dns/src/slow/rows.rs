@@ -1,6 +1,6 @@
 //! Obtains the rows that a query lacks: a client agent fetches them, and the table encodes them.
 //!
-//! A *part* is a set of rows that are encoded together, such as the instances of one service. A `Held` result is an
+//! A *part* is a set of rows that are encoded together, such as the instances of one service. An `IfCached` result is an
 //! error if a client agent has not fetched the necessary rows yet.
 //!
 //! The slow path runs on the threads that also replicate the log. So work that grows with the catalog runs on another
@@ -11,7 +11,7 @@ use crate::encoded::{EncodedView, Part, QueryRequest};
 use crate::other::Other;
 use crate::table::Table;
 use catalog::query::Resolved;
-use catalog::{Held, View};
+use catalog::{IfCached, View};
 use rutter_core::CatalogReader;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -73,14 +73,14 @@ impl Cost {
         }
     }
 
-    fn of_query(table: &Table, view: &View, request: &QueryRequest) -> Held<Cost> {
+    fn of_query(table: &Table, view: &View, request: &QueryRequest) -> IfCached<Cost> {
         match request.resolve(view)? {
             Ok(query) => Cost::of_resolved(table, view, &query),
             Err(_) => Ok(Cost::Small),
         }
     }
 
-    fn of_resolved(table: &Table, view: &View, query: &Resolved<'_>) -> Held<Cost> {
+    fn of_resolved(table: &Table, view: &View, query: &Resolved<'_>) -> IfCached<Cost> {
         if let Some(part) = table.encoder().query_part(query)? {
             return Ok(Cost::of_part(table, view, &part));
         }
@@ -132,7 +132,7 @@ impl Slow {
 
     /// Calls `attempt`, and again after fetching the rows that it lacked, until it has a result.
     /// Returns `None` if that fails or takes too long.
-    async fn in_time<T, F: Future<Output = Held<Option<T>>>>(
+    async fn in_time<T, F: Future<Output = IfCached<Option<T>>>>(
         &self,
         reader: &dyn CatalogReader,
         attempt: impl FnMut(Arc<View>) -> F,

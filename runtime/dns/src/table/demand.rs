@@ -6,7 +6,7 @@
 use super::Table;
 use crate::encoded::{EncodedView, Encoder, Part, QueryRequest, QueryResult};
 use catalog::query::Resolved;
-use catalog::{Held, Touched, View};
+use catalog::{IfCached, Touched, View};
 use std::sync::Arc;
 
 /// The most changed rows with which a part catches up under the lock.
@@ -39,7 +39,7 @@ impl Table {
     /// An encoded view that has a part. The table keeps the part for later queries.
     ///
     /// It may take as long as the part is large.
-    pub(crate) fn with_part(&self, part: &Part) -> Held<Arc<EncodedView>> {
+    pub(crate) fn with_part(&self, part: &Part) -> IfCached<Arc<EncodedView>> {
         let current = self.current.load_full();
         if current.has(part) {
             return Ok(current);
@@ -54,7 +54,7 @@ impl Table {
     }
 
     /// The same for a view that the table may not show, such as a past one. The part is not kept then.
-    pub(crate) fn with_part_of(&self, view: &Arc<View>, part: &Part) -> Held<Arc<EncodedView>> {
+    pub(crate) fn with_part_of(&self, view: &Arc<View>, part: &Part) -> IfCached<Arc<EncodedView>> {
         let privately = || self.encoder().build(view, part).map(Arc::new);
         if view.is_past() {
             return privately();
@@ -69,7 +69,7 @@ impl Table {
         view: &Arc<View>,
         query: &Resolved<'_>,
         request: &QueryRequest,
-    ) -> Held<QueryResult> {
+    ) -> IfCached<QueryResult> {
         let encoder = self.encoder();
         if let Some(part @ Part::Query(selection)) = &encoder.query_part(query)?
             && let Some(rows) = self.with_part_of(view, part)?.query_rows(selection)
@@ -86,7 +86,7 @@ impl Table {
         view: &Arc<View>,
         base: &EncodedView,
         request: &QueryRequest,
-    ) -> Held<EncodedView> {
+    ) -> IfCached<EncodedView> {
         let result = match request.resolve(view)? {
             Ok(query) => Ok(self.query_result(view, &query, request)?),
             Err(absence) => Err(absence),

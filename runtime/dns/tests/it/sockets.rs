@@ -282,7 +282,7 @@ fn rows_that_are_not_held_are_obtained_and_returned() {
     // Once the table has the view with the rows, it keeps them and the hot path answers.
     running.world.table.publish(&running.world.catalog.view(), &catalog::Touched::everything());
     running.udp(&query("web.service.consul", "A")).expect("an answer");
-    let before = running.server().counters().detoured(DetourReason::NotHeld, Transport::Udp);
+    let before = running.server().counters().detoured(DetourReason::NotCached, Transport::Udp);
     let node = model::Node { name: "n1".into(), address: "10.0.0.9".into(), ..Default::default() };
     let entry = catalog::Entry {
         time: model::Timestamp(0),
@@ -300,7 +300,10 @@ fn rows_that_are_not_held_are_obtained_and_returned() {
     running.world.table.publish(&Arc::new(applied.view), &applied.touched);
     let answer = running.udp(&query("web.service.consul", "SRV")).expect("an answer");
     assert_eq!(answer["additional"][0]["rdata"], "10.0.0.9");
-    assert_eq!(running.server().counters().detoured(DetourReason::NotHeld, Transport::Udp), before);
+    assert_eq!(
+        running.server().counters().detoured(DetourReason::NotCached, Transport::Udp),
+        before
+    );
 }
 
 /// A reader that never obtains any rows.

@@ -2,7 +2,7 @@
 //!
 //! An app that a set lacks is removed at once. So a source keeps publishing an app until it is sure of its deletion.
 
-use catalog::{Command, Held, View};
+use catalog::{Command, IfCached, View};
 use model::{DefinedApp, Owner, Tenant, Text};
 use rutter_core::{Item, Set};
 
@@ -12,7 +12,7 @@ pub(super) fn changes(
     source: &Owner,
     earlier: Option<&Set>,
     set: &Set,
-) -> Held<Vec<Command>> {
+) -> IfCached<Vec<Command>> {
     let mut commands = Vec::new();
     let mut compare = |id: &Text, item: Option<&Item>| {
         let desired = item.and_then(|item| item.app.as_deref());

@@ -9,7 +9,7 @@
 //! - A node's address has changed, or its agent has left.
 
 use super::{Failure, HOLD_LIMIT, SetWriter, join_services, removed_id, removed_instances};
-use catalog::{Command, Held, NodeKey, View};
+use catalog::{Command, IfCached, NodeKey, View};
 use model::Tenant;
 use reconcile::{Desired, additions};
 use rutter_core::{Consistency, Coverage, Item, JoinedService, Listed, Set, evaluate};
@@ -138,7 +138,7 @@ impl SetWriter {
         old: Items<'_>,
         new: Items<'_>,
         services: &[JoinedService<'_>],
-    ) -> Held<Option<(Desired, Vec<Command>)>> {
+    ) -> IfCached<Option<(Desired, Vec<Command>)>> {
         let old = old.iter().map(Cow::as_ref);
         let new = new.iter().map(Cow::as_ref);
         let (before, _) = self.rows(view, set, old.clone(), &join_services(set, old))?;
@@ -164,7 +164,7 @@ impl SetWriter {
     }
 
     /// The commands that remove the source's rows of `before` that are not desired, and the nodes that are empty then.
-    fn removals(&self, view: &View, before: &Desired, desired: &Desired) -> Held<Vec<Command>> {
+    fn removals(&self, view: &View, before: &Desired, desired: &Desired) -> IfCached<Vec<Command>> {
         let mut nodes = BTreeSet::new();
         let mut instances = BTreeSet::new();
         let mut checks = BTreeSet::new();

@@ -2,7 +2,7 @@
 
 use super::SetWriter;
 use crate::alias;
-use catalog::{Command, Held, InstanceKey, NodeKey, View};
+use catalog::{Command, IfCached, InstanceKey, NodeKey, View};
 use model::{Check, Tenant};
 use reconcile::Desired;
 use rutter_core::Diagnostic;
@@ -47,7 +47,7 @@ impl SetWriter {
 
     /// Sets the status of each check that is run here to its last result, or to the status in the catalog if it has not
     /// been run since the start. The status of a check without a definition comes from the source.
-    pub(super) fn fill_in(&self, view: &View, desired: &mut Desired) -> Held<()> {
+    pub(super) fn fill_in(&self, view: &View, desired: &mut Desired) -> IfCached<()> {
         for node in &mut desired.nodes {
             let key = NodeKey::new(Tenant::DEFAULT, &node.name);
             for check in node.checks.iter_mut().filter(|check| check.definition.is_some()) {

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::place::Places;
 use crate::tokens;
-use catalog::{Command, Held, NodeKey, View};
+use catalog::{Command, IfCached, NodeKey, View};
 use model::Tenant;
 use reconcile::guard::Read;
 use reconcile::{Desired, Difference, reconcile};
@@ -190,7 +190,7 @@ impl SetWriter {
         set: &Set,
         services: &[JoinedService<'_>],
         reads: u64,
-    ) -> Held<Compared> {
+    ) -> IfCached<Compared> {
         let has_hosts = set.instances().any(|listed| !listed.host.is_empty());
         self.places = has_hosts.then(|| Places::new(&self.this, view)).transpose()?;
 

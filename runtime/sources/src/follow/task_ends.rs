@@ -3,7 +3,7 @@
 //! The catalog then keeps a marker in place of the other source's row (`catalog/tables/task_ends`).
 
 use super::SetWriter;
-use catalog::{Command, Held, NodeKey, View};
+use catalog::{Command, IfCached, NodeKey, View};
 use model::{InstanceId, NodeName, Tenant};
 use reconcile::Desired;
 use rutter_core::Set;
@@ -29,7 +29,7 @@ impl SetWriter {
     }
 
     /// The commands that remove this source's markers of tasks that it no longer lists either.
-    pub(super) fn obsolete_task_ends(&self, view: &View, set: &Set) -> Held<Vec<Command>> {
+    pub(super) fn obsolete_task_ends(&self, view: &View, set: &Set) -> IfCached<Vec<Command>> {
         let mut commands = Vec::new();
 
         for key in view.ended_tasks(Tenant::DEFAULT, &self.owner)? {
@@ -47,7 +47,7 @@ impl SetWriter {
 }
 
 /// Removes the tasks from the desired rows whose end the other source has confirmed.
-pub(super) fn leave_out_ended(view: &View, desired: &mut Desired) -> Held<()> {
+pub(super) fn leave_out_ended(view: &View, desired: &mut Desired) -> IfCached<()> {
     for node in &mut desired.nodes {
         let key = NodeKey::new(Tenant::DEFAULT, &node.name);
 

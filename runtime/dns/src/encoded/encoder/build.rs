@@ -5,7 +5,7 @@ use crate::encoded::service::ServiceDraft;
 use crate::encoded::view::{CONSUL, EncodedView, Pointer};
 use crate::encoded::{Draft, Part};
 use crate::naming::Rows;
-use catalog::{Held, NodeKey, Offer, View};
+use catalog::{IfCached, NodeKey, Offer, View};
 use foldhash::quality::RandomState;
 use model::Folded;
 use std::collections::{BTreeSet, HashMap};
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 impl Encoder {
     /// An encoded view that has only this part.
-    pub fn build(&self, view: &Arc<View>, part: &Part) -> Held<EncodedView> {
+    pub fn build(&self, view: &Arc<View>, part: &Part) -> IfCached<EncodedView> {
         let mut encoded = self.empty(view);
         let readable = ReadableView::new(view, self);
 
@@ -29,7 +29,12 @@ impl Encoder {
     }
 
     /// An encoded view in which a scheme has only the rows under one key. It costs less than the whole scheme.
-    pub fn build_key(&self, view: &Arc<View>, scheme: usize, key: &Folded) -> Held<EncodedView> {
+    pub fn build_key(
+        &self,
+        view: &Arc<View>,
+        scheme: usize,
+        key: &Folded,
+    ) -> IfCached<EncodedView> {
         let mut encoded = self.empty(view);
         self.add_key(&mut encoded, &ReadableView::new(view, self), scheme, key)?;
         encoded.rows[scheme].is_complete = scheme != CONSUL;
@@ -49,7 +54,7 @@ impl Encoder {
         readable: &ReadableView<'_>,
         scheme: usize,
         key: &Folded,
-    ) -> Held<()> {
+    ) -> IfCached<()> {
         let entities = self.entities(readable.view, scheme, key, None)?;
 
         let mut drafts = Vec::with_capacity(entities.len());
@@ -68,7 +73,7 @@ impl Encoder {
         encoded: &mut EncodedView,
         readable: &ReadableView<'_>,
         scheme: usize,
-    ) -> Held<()> {
+    ) -> IfCached<()> {
         let mut by_key: HashMap<Folded, Vec<Draft>, RandomState> =
             HashMap::with_hasher(self.hasher.clone());
 
@@ -94,7 +99,7 @@ impl Encoder {
         Ok(())
     }
 
-    fn add_node(&self, encoded: &mut EncodedView, view: &View, node: &Folded) -> Held<()> {
+    fn add_node(&self, encoded: &mut EncodedView, view: &View, node: &Folded) -> IfCached<()> {
         let row = view.node_row(&NodeKey { tenant: TENANT, node: node.clone() })?;
         if let Some(facts) = row.and_then(|row| self.readable_node(encoded, row)) {
             encoded.put_node(facts);
@@ -110,7 +115,7 @@ impl Encoder {
         Ok(())
     }
 
-    fn add_address(&self, encoded: &mut EncodedView, view: &View, ip: IpAddr) -> Held<()> {
+    fn add_address(&self, encoded: &mut EncodedView, view: &View, ip: IpAddr) -> IfCached<()> {
         let (nodes, offers) = view.at_address(TENANT, ip)?;
         let permissions = &encoded.permissions;
 

@@ -13,7 +13,7 @@ use crate::encoded::{Draft, Part, QuerySelection, ServiceRow};
 use crate::naming::{RowInput, Rows, Selection, Subject};
 use catalog::query::{self, Caller, Execution, Judged, Resolved, Unresolved};
 use catalog::why::Cause;
-use catalog::{Health, Held, Offer, ServiceKey, View};
+use catalog::{Health, IfCached, Offer, ServiceKey, View};
 use dnswire::Edns;
 use model::Folded;
 use rutter_core::Absence;
@@ -55,7 +55,7 @@ pub(crate) struct QueryResult {
 
 impl QueryRequest {
     /// Finds the query for its name.
-    pub fn resolve<'v>(&self, view: &'v View) -> Held<Result<Resolved<'v>, Absence>> {
+    pub fn resolve<'v>(&self, view: &'v View) -> IfCached<Result<Resolved<'v>, Absence>> {
         let absence = |unresolved| match unresolved {
             Unresolved::NotFound => Absence::NoSuchQuery,
             _ => Absence::UnusableTemplate,
@@ -69,7 +69,7 @@ impl QueryRequest {
         base: &EncodedView,
         view: &View,
         result: Result<QueryResult, Absence>,
-    ) -> Held<EncodedView> {
+    ) -> IfCached<EncodedView> {
         let mut encoded = base.clone();
         let mut facts = QueryFacts { absence: None, is_sorted: false, edns: None, is_empty: false };
 
@@ -106,7 +106,7 @@ impl Encoder {
     }
 
     /// The part with the rows of a query; `None` if it must be executed for each response.
-    pub fn query_part(&self, query: &Resolved<'_>) -> Held<Option<Part>> {
+    pub fn query_part(&self, query: &Resolved<'_>) -> IfCached<Option<Part>> {
         if !query.is_plain() {
             return Ok(None);
         }
@@ -120,7 +120,11 @@ impl Encoder {
     }
 
     /// Executes a prepared query as DNS clients do.
-    pub fn execute<'v>(&self, query: &Resolved<'v>, request: &QueryRequest) -> Held<Execution<'v>> {
+    pub fn execute<'v>(
+        &self,
+        query: &Resolved<'v>,
+        request: &QueryRequest,
+    ) -> IfCached<Execution<'v>> {
         let subnet = request.edns.and_then(|edns| edns.subnet);
         query.execute(&Caller {
             token: &self.config.token,
@@ -139,7 +143,7 @@ impl Encoder {
         view: &View,
         query: &Resolved<'_>,
         request: &QueryRequest,
-    ) -> Held<QueryResult> {
+    ) -> IfCached<QueryResult> {
         let Execution { served, withheld, is_sorted, .. } = self.execute(query, request)?;
 
         // Withheld instances are only needed as the reason for an empty response.
@@ -159,7 +163,7 @@ impl Encoder {
         encoded: &mut EncodedView,
         view: &View,
         selection: &Arc<QuerySelection>,
-    ) -> Held<()> {
+    ) -> IfCached<()> {
         let key = ServiceKey { tenant: TENANT, service: selection.service.clone() };
         let drafts = self.query_drafts(encoded, selection, view.service(&key)?);
 
@@ -213,7 +217,7 @@ impl Encoder {
 }
 
 /// Whether names of queries end in a dot and this name (RFC 8020). `_tcp` is the parent of `_NAME._tcp`.
-fn has_names_below(view: &View, name: &str) -> Held<bool> {
+fn has_names_below(view: &View, name: &str) -> IfCached<bool> {
     if name.starts_with('_') && !name.contains('.') {
         return view.has_queries(TENANT);
     }

@@ -7,7 +7,7 @@ use crate::encoded::node::by_family;
 use crate::encoded::{Addresses, NodeFacts, RecordKinds, Target, labels};
 use crate::naming::{Entry, Lookup, RowInput, Rows, Scheme, Served, Subject, Ttl};
 use crate::zone::{Apex, BadDomain};
-use catalog::{Health, Held, Offer, ServiceKey, View};
+use catalog::{Health, IfCached, Offer, ServiceKey, View};
 use dnswire::Name;
 use model::{Folded, Instance, Node, NodeName, Tenant, Text};
 use std::net::IpAddr;
@@ -84,7 +84,7 @@ impl Scheme for Consul {
         view: &'v View,
         key: &Folded,
         on: Option<&str>,
-    ) -> Option<Held<Vec<Offer<'v>>>> {
+    ) -> Option<IfCached<Vec<Offer<'v>>>> {
         let key = ServiceKey { tenant: Tenant::DEFAULT, service: key.clone() };
         Some(match on {
             Some(node) => view.service_on(&key, &NodeName::new(node)),

@@ -30,7 +30,7 @@ impl Condition {
 }
 
 /// How soon an operator must act.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
     /// Clients are affected, or will be without a further fault.
     Problem,

@@ -53,11 +53,11 @@ pub struct Lookup {
     /// Its name in messages, without secrets.
     pub name: String,
     /// Queries once.
-    pub find: Arc<dyn Fn() -> Finding + Send + Sync>,
+    pub find: Arc<dyn Fn() -> PendingLookup + Send + Sync>,
 }
 
 /// Addresses like [`Join::addresses`], or why there are none.
-pub type Finding = crate::BoxFuture<'static, Result<Vec<String>, LookupError>>;
+pub type PendingLookup = crate::BoxFuture<'static, Result<Vec<String>, LookupError>>;
 
 /// Why a [`Lookup`] has failed. The text is logged, so it must not contain a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

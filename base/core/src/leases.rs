@@ -2,7 +2,7 @@
 //!
 //! The job is handed to the lease, which starts and stops it. So no source or sink can forget to stop (decision 0049).
 
-use crate::{BoxFuture, Credential, Diagnostic, ReadError, Writer};
+use crate::{BoxFuture, Credential, Finding, ReadError, Writer};
 use model::{Index, NodeName, Owner};
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,12 +30,12 @@ pub enum RunsOn {
     /// On this other node.
     Other(NodeName),
     /// Not on this node, which may not take the lease for this reason.
-    Barred(Diagnostic),
+    Barred(Finding),
 }
 
 impl RunsOn {
     /// Why this node may not take the lease, if that is so.
-    pub fn obstacle(&self) -> Option<&Diagnostic> {
+    pub fn obstacle(&self) -> Option<&Finding> {
         match self {
             RunsOn::Barred(obstacle) => Some(obstacle),
             _ => None,
@@ -105,8 +105,8 @@ pub struct JobStatus {
 
 impl JobStatus {
     /// The first few diagnostics, each as one text of a limited length.
-    pub fn excerpt<'d>(diagnostics: impl IntoIterator<Item = &'d Diagnostic>) -> Vec<String> {
-        let as_text = |diagnostic: &Diagnostic| {
+    pub fn excerpt<'d>(diagnostics: impl IntoIterator<Item = &'d Finding>) -> Vec<String> {
+        let as_text = |diagnostic: &Finding| {
             let mut text = format!("{}: {}", diagnostic.cause, diagnostic.detail);
             text.truncate(text.floor_char_boundary(MAX_DIAGNOSTIC_BYTES));
             text

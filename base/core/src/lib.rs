@@ -18,6 +18,7 @@ mod credential;
 mod datacenters;
 mod failover;
 mod fatal;
+mod finding;
 mod join;
 mod key_versions;
 mod leases;
@@ -56,7 +57,8 @@ pub use datacenters::{
 };
 pub use failover::fail_over;
 pub use fatal::first_failure;
-pub use join::{Expect, Finding, Join, Lookup, LookupError};
+pub use finding::Finding;
+pub use join::{Expect, Join, Lookup, LookupError, PendingLookup};
 pub use key_versions::KeyVersions;
 pub use leases::{
     Application, Candidacy, HolderState, Job, JobStatus, LeaseReport, Leases, NoLeases, RunsOn,
@@ -88,10 +90,9 @@ pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;
 pub use sink::{Applied, AtEdge, Page, ProxyToken, Sink, SinkAccess, SinkReport, Sinks};
 pub use source::{
-    CachedInstances, CloudMapInstance, ConsulName, Coverage, Diagnostic, Earlier, Ends, EventError,
-    Inbox, Item, JoinedService, Listed, NamedService, Part, PartReport, Provisioner, Published,
-    Publisher, Recipe, ServiceInstances, ServiceRef, Set, Source, SourceReport, Sources, Unread,
-    publishing,
+    CachedInstances, CloudMapInstance, ConsulName, Coverage, Earlier, Ends, EventError, Inbox,
+    Item, JoinedService, Listed, NamedService, Part, PartReport, Provisioner, Published, Publisher,
+    Recipe, ServiceInstances, ServiceRef, Set, Source, SourceReport, Sources, Unread, publishing,
 };
 pub use subscribers::{Subscriber, Subscribers};
 pub use tokens::{AgentTokens, TokenInUse, TokenUse};

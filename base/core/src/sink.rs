@@ -3,7 +3,7 @@
 //! A sink gets the newest view after each change of the keys that it watches. It is not called for every view, so it must
 //! compare the view with what it has applied, not with the previous view.
 
-use crate::{BoxFuture, Diagnostic, Job, Position};
+use crate::{BoxFuture, Finding, Job, Position};
 use catalog::{InstanceKey, Token, View, Watch};
 use model::Index;
 use std::any::Any;
@@ -30,7 +30,7 @@ pub trait Sink: Send {
 
     /// Called once, before the first view: the catalog may not be complete yet. A sink that controls a program can start
     /// it in its last state. Returns what is wrong.
-    fn begin(&mut self) -> BoxFuture<'_, Vec<Diagnostic>> {
+    fn begin(&mut self) -> BoxFuture<'_, Vec<Finding>> {
         Box::pin(std::future::ready(Vec::new()))
     }
 
@@ -64,7 +64,7 @@ pub struct Applied {
     /// Whether the outside matches the view now. Otherwise a part is still being applied, or failed.
     pub is_complete: bool,
     /// What is wrong: with the rows that cannot be applied, or with the outside.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
 }
 
 /// What others can request from a running sink.
@@ -72,7 +72,7 @@ pub struct Applied {
 /// An integration that needs more from its own sink downcasts this to its own type.
 pub trait SinkAccess: Any + Send + Sync {
     /// The number of connections that the outside has open to an instance; `None` if it does not use the instance.
-    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>>;
+    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>>;
 
     /// Whether clients reach services through the sink's target, so that they miss each service that the sink cannot read.
     fn is_proxy(&self) -> bool {
@@ -89,7 +89,7 @@ pub trait SinkAccess: Any + Send + Sync {
     }
 
     /// Answers a request to `/v1/rutter/sinks/KIND/NAME/PAGE`; `None` if there is no such page.
-    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Diagnostic>>>;
+    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Finding>>>;
 
     /// The prefix of the keys that a page shows, if it shows any.
     fn keys_of_page(&self, _page: &str) -> Option<&'static str> {
@@ -133,7 +133,7 @@ pub struct SinkReport {
     /// How long the outside has been behind the catalog; `None` if it matches.
     pub behind: Option<Duration>,
     /// The current errors, by cause.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
 }
 
 /// A sink that [is a proxy](SinkAccess::is_proxy), and the token with which it reads the catalog at the moment.

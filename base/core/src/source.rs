@@ -9,6 +9,7 @@ mod publisher;
 mod recipe;
 mod set;
 
+use crate::Finding;
 use crate::{BoxFuture, SystemIdentity};
 use model::{Registration, Text};
 use std::sync::Arc;
@@ -76,15 +77,6 @@ pub struct Listed {
     pub registration: Registration,
 }
 
-/// An error in the input of a source.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Diagnostic {
-    /// The kind of error, the same text for all errors of a kind, such as `file cannot be parsed`.
-    pub cause: &'static str,
-    /// The location and the fix, such as `web.hcl:3: …`.
-    pub detail: String,
-}
-
 /// The state of a source, for operators.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct SourceReport {
@@ -105,7 +97,7 @@ pub struct SourceReport {
     /// The parts that have a state of their own.
     pub parts: Vec<PartReport>,
     /// Those of its diagnostics that are about the name or the address of a service, each with that service.
-    pub faults: Vec<(Text, Diagnostic)>,
+    pub faults: Vec<(Text, Finding)>,
     /// Number of instances in the latest set.
     pub listed: usize,
     /// Number of its instances in the catalog.
@@ -113,7 +105,7 @@ pub struct SourceReport {
     /// Number of instances in the catalog that only the loss guard keeps.
     pub held: usize,
     /// The current errors, by cause.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
 }
 
 /// The state of a [`Part`], for operators.

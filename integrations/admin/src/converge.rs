@@ -6,7 +6,7 @@ use super::leases;
 use super::response::seconds;
 use consul_api::params;
 use model::Index;
-use rutter_core::{Consistency, Diagnostic, Position, SinkReport, Subscriber};
+use rutter_core::{Consistency, Finding, Position, SinkReport, Subscriber};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::diagnostics::{DiagnosticJson, by_cause};
@@ -112,7 +112,7 @@ struct Lagging {
     name: String,
     index: Option<Index>,
     behind: Option<Duration>,
-    diagnostics: Vec<Diagnostic>,
+    diagnostics: Vec<Finding>,
 }
 
 async fn behind_elsewhere(call: &Call, index: Index) -> Vec<Lagging> {
@@ -128,8 +128,7 @@ async fn behind_elsewhere(call: &Call, index: Index) -> Vec<Lagging> {
 }
 
 fn behind_clients(call: &Call, index: Index) -> Vec<Lagging> {
-    let diagnostic =
-        |it: &Subscriber| Diagnostic { cause: "client is behind", detail: it.to_string() };
+    let diagnostic = |it: &Subscriber| Finding::failure("client is behind", it.to_string());
 
     let mut lagging = Vec::new();
     for protocol in &call.context.subscribers {
@@ -149,7 +148,7 @@ fn behind_clients(call: &Call, index: Index) -> Vec<Lagging> {
     lagging
 }
 
-fn diagnostics_of<'r>(reports: &'r [SinkReport], name: &str) -> &'r [Diagnostic] {
+fn diagnostics_of<'r>(reports: &'r [SinkReport], name: &str) -> &'r [Finding] {
     let is_it = |report: &&SinkReport| name.split_once('/') == Some((report.kind, &report.name));
     reports.iter().find(is_it).map_or(&[], |report| &report.diagnostics)
 }

@@ -13,7 +13,7 @@ use catalog::{Command, InstanceKey, NodeKey, ServiceKey, View, drain};
 use consul_api::params;
 use jiff::Timestamp;
 use model::{Check, Folded, Index, Instance, NodeName, Row, Tenant};
-use rutter_core::{Consistency, Diagnostic, Position};
+use rutter_core::{Consistency, Finding, Position};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -248,7 +248,7 @@ fn is_applied(position: &Position, check: Option<&Arc<Row<Check>>>) -> bool {
 fn sink_use(
     by: String,
     id: &str,
-    connections: Option<Result<Option<u64>, Diagnostic>>,
+    connections: Option<Result<Option<u64>, Finding>>,
 ) -> Option<Use> {
     let (state, connections, text) = match connections {
         None => return Some(unapplied(by)),
@@ -257,7 +257,7 @@ fn sink_use(
         Some(Ok(Some(count))) => {
             ("connections", Some(count), format!("{by} has {count} connections to {id}"))
         }
-        Some(Err(Diagnostic { cause, detail })) => {
+        Some(Err(Finding { cause, detail, .. })) => {
             let text = format!("the connections of {by} are not known: {cause}: {detail}");
             ("unknown", None, text)
         }

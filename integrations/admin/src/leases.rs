@@ -5,9 +5,9 @@
 use crate::findings::Viewer;
 use catalog::View;
 use model::{Index, NodeName, Owner, Tenant};
-use reconcile::doctor::Finding;
+use reconcile::doctor;
 use rutter_core::{
-    Condition, ConditionKind, Diagnostic, HolderState, JobStatus, LeaseReport, sink_of,
+    Condition, ConditionKind, Finding, HolderState, JobStatus, LeaseReport, sink_of,
 };
 use rutter_http::call::Call;
 
@@ -111,7 +111,7 @@ pub(super) fn name(owner: &Owner) -> String {
 }
 
 /// What is wrong with the job of a lease, for a node that does not run it.
-pub(super) fn diagnostics(report: &LeaseReport) -> Vec<Diagnostic> {
+pub(super) fn diagnostics(report: &LeaseReport) -> Vec<Finding> {
     let holder = report.holder.as_ref().map_or("a node", NodeName::as_str);
 
     let mut diagnostics = match &report.state {
@@ -124,29 +124,26 @@ pub(super) fn diagnostics(report: &LeaseReport) -> Vec<Diagnostic> {
                 texts.push("its request has no response".to_owned());
             }
 
-            texts
-                .iter()
-                .map(|text| Diagnostic { cause, detail: format!("{holder}: {text}") })
-                .collect()
+            texts.iter().map(|text| Finding::failure(cause, format!("{holder}: {text}"))).collect()
         }
         HolderState::Silent => {
             let detail = format!(
                 "{holder} has not renewed its lease, or this node does not reach the leader"
             );
-            vec![Diagnostic { cause: "its holder is silent", detail }]
+            vec![Finding::failure("its holder is silent", detail)]
         }
         HolderState::Vacant => {
-            vec![Diagnostic {
-                cause: "no node runs it",
-                detail: format!("{}; {}", left_behind(report), remedy_of_vacancy(report)),
-            }]
+            vec![Finding::failure(
+                "no node runs it",
+                format!("{}; {}", left_behind(report), remedy_of_vacancy(report)),
+            )]
         }
     };
 
     if report.has_aged {
         let detail =
             "it was not read for its stale_after, so its instances are critical".to_owned();
-        diagnostics.push(Diagnostic { cause: "its instances have aged", detail });
+        diagnostics.push(Finding::failure("its instances have aged", detail));
     }
 
     diagnostics
@@ -207,7 +204,7 @@ pub(super) fn condition(report: &LeaseReport) -> Option<Condition> {
 }
 
 /// The sources and sinks that fail on another node, and those that no node runs, for `doctor`.
-pub(super) async fn findings(call: &Call) -> Vec<Finding> {
+pub(super) async fn findings(call: &Call) -> Vec<doctor::Finding> {
     if call.remote.is_some() || call.must_read_agent().is_err() {
         return Vec::new();
     }
@@ -227,8 +224,12 @@ pub(super) async fn findings(call: &Call) -> Vec<Finding> {
         } else {
             ("source", "see `rutter sources`")
         };
-        findings.extend(diagnostics(&report).first().map(|Diagnostic { cause, detail }| {
-            Finding::new(kind, format!("{}: {cause}: {detail}", name(&report.owner)), advice)
+        findings.extend(diagnostics(&report).first().map(|Finding { cause, detail, .. }| {
+            doctor::Finding::new(
+                kind,
+                format!("{}: {cause}: {detail}", name(&report.owner)),
+                advice,
+            )
         }));
     }
 

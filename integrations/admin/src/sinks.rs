@@ -5,7 +5,7 @@ use super::response::seconds;
 use consul_api::permissions::must_write_agent;
 use http::{Method, StatusCode};
 use model::Index;
-use rutter_core::{Diagnostic, HolderState, LeaseReport, Page, SinkReport, Sinks};
+use rutter_core::{Finding, HolderState, LeaseReport, Page, SinkReport, Sinks};
 use rutter_http::answer::{Answer, Content};
 use rutter_http::call::Call;
 use rutter_http::diagnostics::{DiagnosticJson, by_cause, failure};
@@ -44,7 +44,7 @@ struct Sink {
     label: String,
     index: Option<Index>,
     behind: Option<Duration>,
-    diagnostics: Vec<Diagnostic>,
+    diagnostics: Vec<Finding>,
     lease: Option<LeaseReport>,
 }
 

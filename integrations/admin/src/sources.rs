@@ -3,8 +3,8 @@
 
 use super::leases;
 use super::response::seconds;
-use reconcile::doctor::Finding;
-use rutter_core::{Diagnostic, HolderState, LeaseReport, SourceReport};
+use reconcile::doctor;
+use rutter_core::{Finding, HolderState, LeaseReport, SourceReport};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::diagnostics::{DiagnosticJson, by_cause};
@@ -45,7 +45,7 @@ struct SourceShape<'r> {
 struct Source {
     own: Option<SourceReport>,
     lease: Option<LeaseReport>,
-    diagnostics: Vec<Diagnostic>,
+    diagnostics: Vec<Finding>,
 }
 
 #[derive(Serialize)]
@@ -165,7 +165,7 @@ fn state(age: Option<Duration>, is_failing: bool, is_stale: bool) -> &'static st
 }
 
 /// What only the sources of this agent know: the names and addresses that they could not use, and that they are not current.
-pub(super) fn findings(call: &Call) -> Vec<Finding> {
+pub(super) fn findings(call: &Call) -> Vec<doctor::Finding> {
     const ADVICE: &str = "see `rutter sources`";
     if call.remote.is_some() || call.must_read_agent().is_err() {
         return Vec::new();
@@ -175,15 +175,19 @@ pub(super) fn findings(call: &Call) -> Vec<Finding> {
     let mut findings = Vec::new();
     let node = call.context.identity.node_name.as_str();
     for report in sources.map(|sources| sources.reports()).unwrap_or_default() {
-        let finding = |text: String| Finding {
+        let finding = |text: String| doctor::Finding {
             node: node.to_owned(),
-            ..Finding::new("source", format!("{}/{}: {text}", report.kind, report.name), ADVICE)
+            ..doctor::Finding::new(
+                "source",
+                format!("{}/{}: {text}", report.kind, report.name),
+                ADVICE,
+            )
         };
         findings.extend(
             (report.is_failing || report.is_stale).then(|| finding("it is not current".to_owned())),
         );
         // A container may have ports that are not meant for clients.
-        findings.extend(report.faults.iter().map(|(service, it)| Finding {
+        findings.extend(report.faults.iter().map(|(service, it)| doctor::Finding {
             service: service.to_string(),
             ..finding(format!("{}: {}", it.cause, it.detail)).note_if(true)
         }));
@@ -199,7 +203,7 @@ mod tests {
 
     #[test]
     fn diagnostics_are_counted_by_cause() {
-        let diagnostic = |cause, n| Diagnostic { cause, detail: format!("{n}") };
+        let diagnostic = |cause, n| Finding::failure(cause, format!("{n}"));
         let mut diagnostics: Vec<_> =
             (0..12).map(|n| diagnostic("line cannot be read", n)).collect();
         diagnostics.push(diagnostic("file is no text", 12));

@@ -11,7 +11,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use net::client::Limits;
 use net::docker::{Daemon, DockerError};
-use rutter_core::{BoxFuture, Diagnostic, Publisher, Source};
+use rutter_core::{BoxFuture, Finding, Publisher, Source};
 use serde_json::Value;
 use sources::upstream::Backoff;
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,7 +75,7 @@ struct Work {
     /// Whether a read of all was published.
     is_complete: bool,
     /// Why there are no events.
-    silence: Option<Diagnostic>,
+    silence: Option<Finding>,
 }
 
 impl Source for Containers {
@@ -91,7 +91,7 @@ impl Source for Containers {
             loop {
                 let Err(error) = self.follow(&mut known, &publisher, &mut backoff, began).await;
                 let detail = format!("{}: {error}", self.daemon);
-                publisher.fail(Diagnostic { cause: "daemon cannot be read", detail });
+                publisher.fail(Finding::failure("daemon cannot be read", detail));
 
                 let wait = backoff.next_wait().min(MAX_WAIT);
                 debug!(daemon = %self.daemon, %error, ?wait, "Docker source starts over");
@@ -231,7 +231,7 @@ impl Work {
             }
             StreamEvent::Closed(error) => {
                 let detail = error.to_string();
-                self.silence = Some(Diagnostic { cause: "events cannot be received", detail });
+                self.silence = Some(Finding::failure("events cannot be received", detail));
                 self.next_list = Some(Instant::now());
             }
         }

@@ -7,7 +7,7 @@ use super::container::Container;
 use super::endpoints::{Port, endpoint};
 use super::{Rules, checks};
 use model::{Instance, Registration, Text, TextMap, is_sink_label};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
@@ -26,9 +26,9 @@ const MAX_META_VALUE: usize = 512;
 #[derive(Debug, Default)]
 pub struct Converted {
     pub registrations: Vec<Registration>,
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
     /// The ports that cannot be reached, with the service of the first.
-    pub fault: Option<(Text, Diagnostic)>,
+    pub fault: Option<(Text, Finding)>,
     /// The services that are named after its image.
     pub named_by_image: Vec<Text>,
 }
@@ -51,7 +51,7 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
     let mut converted = Converted::default();
     let mut report = |cause, what: String| {
         let detail = format!("container {}: {what}", container.name);
-        converted.diagnostics.push(Diagnostic { cause, detail });
+        converted.diagnostics.push(Finding::bad_input(cause, detail));
     };
 
     if ports.is_empty() && is_selected(&attributes, None, rules) {
@@ -83,7 +83,7 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
         let detail = format!("container {}: port {ports}: {fix}", container.name);
         (
             name.unwrap_or(default_name(container)).into(),
-            Diagnostic { cause: "port cannot be reached", detail },
+            Finding::bad_input("port cannot be reached", detail),
         )
     });
 

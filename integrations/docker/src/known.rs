@@ -4,7 +4,7 @@ use super::Rules;
 use super::container::Container;
 use super::instances::{Converted, convert, repository};
 use model::{Folded, Instance, InstanceId, Text};
-use rutter_core::{Diagnostic, Item, Listed, Part, Set, Unread};
+use rutter_core::{Finding, Item, Listed, Part, Set, Unread};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tracing::debug;
@@ -146,7 +146,7 @@ impl Known {
             let detail = format!(
                 "service {service}: the images {names} have this one name; set SERVICE_NAME"
             );
-            (service.clone(), Diagnostic { cause: "several things have one name", detail })
+            (service.clone(), Finding::bad_input("several things have one name", detail))
         });
         self.set.put(
             &format!("service {service}").into(),
@@ -177,7 +177,7 @@ impl Known {
                     let detail = format!(
                         "container {name}: {claimed} is the id of container {first}; give it another SERVICE_ID"
                     );
-                    item.diagnostics.push(Diagnostic { cause: "id is listed twice", detail });
+                    item.diagnostics.push(Finding::bad_input("id is listed twice", detail));
                 }
             }
         }
@@ -191,9 +191,8 @@ impl Known {
         for (id, (name, error)) in &self.failures {
             let unread = (!self.has(id))
                 .then(|| Unread::new([format!("{}:{name}", rules.node).into()], may_be_of));
-            let diagnostic = |why| Diagnostic {
-                cause: "container cannot be read",
-                detail: format!("container {name}: {why}"),
+            let diagnostic = |why| {
+                Finding::bad_input("container cannot be read", format!("container {name}: {why}"))
             };
             self.set.notes.extend(error.as_ref().map(diagnostic));
             self.set

@@ -35,7 +35,7 @@ use credentials::CredentialCache;
 use gocompat::xml;
 use limiter::Limiter;
 use model::Text;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use serde_json::Value;
 use std::time::Duration;
 use url::Url;
@@ -127,12 +127,12 @@ pub enum FailureKind {
 
 impl Aws {
     /// Finds the region. Credentials are loaded by the first call.
-    pub async fn open(access: &Access, interval: Duration) -> Result<Aws, Diagnostic> {
+    pub async fn open(access: &Access, interval: Duration) -> Result<Aws, Finding> {
         let loader = loader(access).no_credentials().identity_cache(IdentityCache::no_cache());
         let config = loader.load().await;
         let Some(region) = config.region().cloned() else {
             let detail = "set region, or AWS_REGION in the environment".to_owned();
-            return Err(Diagnostic { cause: "region is unknown", detail });
+            return Err(Finding::failure("region is unknown", detail));
         };
         let credentials = (access.login != Login::Anonymous).then(|| {
             CredentialCache::new(Access { region: Some(region.to_string()), ..access.clone() })
@@ -141,9 +141,9 @@ impl Aws {
             fips: config.use_fips().unwrap_or_default(),
             dual_stack: config.use_dual_stack().unwrap_or_default(),
         };
-        let endpoints = Endpoints::of(region.as_ref(), variant).await.map_err(|error| {
-            Diagnostic { cause: "region has no such endpoint", detail: error.to_string() }
-        })?;
+        let endpoints = Endpoints::of(region.as_ref(), variant)
+            .await
+            .map_err(|error| Finding::failure("region has no such endpoint", error.to_string()))?;
         Ok(Aws {
             endpoints,
             region: region.as_ref().into(),
@@ -219,8 +219,8 @@ impl AwsError {
     }
 }
 
-impl From<AwsError> for Diagnostic {
-    fn from(error: AwsError) -> Diagnostic {
+impl From<AwsError> for Finding {
+    fn from(error: AwsError) -> Finding {
         let cause = match error.failure {
             FailureKind::Credentials => "no credentials for AWS",
             FailureKind::Transport => "AWS cannot be read",
@@ -238,7 +238,7 @@ impl From<AwsError> for Diagnostic {
             FailureKind::Service(_, code) => format!("{call}: {code}: {message}"),
             _ => format!("{call}: {message}"),
         };
-        Diagnostic { cause, detail }
+        Finding::failure(cause, detail)
     }
 }
 

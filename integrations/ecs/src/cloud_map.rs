@@ -9,7 +9,7 @@ use model::cloud_map::{DnsConfig, HealthConfig, Namespace, NamespaceKind, Routin
 use model::{Check, CheckId, Instance, Owner, Phase, Status, Tenant, Text};
 use reconcile::DesiredNode;
 use rutter_core::{
-    CloudMapInstance, Coverage, Diagnostic, Item, JoinedService, NamedService, Provisioner,
+    CloudMapInstance, Coverage, Finding, Item, JoinedService, NamedService, Provisioner,
     ServiceInstances, ServiceRef,
 };
 use std::any::Any;
@@ -160,7 +160,7 @@ impl Provisioner for CloudMap {
         view: &View,
         services: &[JoinedService<'_>],
         nodes: &mut Vec<DesiredNode>,
-        diagnostics: &mut Vec<Diagnostic>,
+        diagnostics: &mut Vec<Finding>,
     ) -> IfCached<()> {
         let directory = view.cloud_map(Tenant::DEFAULT)?;
         let namespaces = Namespaces::of(directory, &self.region);
@@ -177,7 +177,7 @@ impl Provisioner for CloudMap {
                 if let ServiceRef::Id(id) = reference {
                     let detail =
                         format!("Cloud Map has no service {id}; its instances are not listed");
-                    diagnostics.push(Diagnostic { cause: "service does not exist", detail });
+                    diagnostics.push(Finding::bad_input("service does not exist", detail));
                 }
                 continue;
             };

@@ -23,7 +23,7 @@ use algorithms::sync::lock;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::{Tenant, Text};
-use rutter_core::{BoxFuture, CatalogReader, Diagnostic, Publisher, Set, Source};
+use rutter_core::{BoxFuture, CatalogReader, Finding, Publisher, Set, Source};
 use sources::upstream::Backoff;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -56,10 +56,10 @@ struct State {
     known: Known,
     schedule: Schedule,
     /// Why the queue and the file with the secret cannot be read.
-    queue_failure: Option<Diagnostic>,
-    secret_failure: Option<Diagnostic>,
+    queue_failure: Option<Finding>,
+    secret_failure: Option<Finding>,
     /// The result of the last attempt to list the clusters.
-    listed: Option<Result<(), Diagnostic>>,
+    listed: Option<Result<(), Finding>>,
 }
 
 struct Poller {
@@ -150,7 +150,7 @@ impl SourceState {
     }
 
     /// Records the result of an exchange with the queue.
-    pub fn queue_was_read(&self, result: Result<(), Diagnostic>) {
+    pub fn queue_was_read(&self, result: Result<(), Finding>) {
         let mut state = self.lock();
         match result {
             Ok(()) => state.schedule.push_works(self.now()),

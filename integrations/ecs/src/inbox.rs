@@ -7,7 +7,7 @@ use super::follow::SourceState;
 use algorithms::sync::lock;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{Digest, SHA256, digest};
-use rutter_core::{Diagnostic, EventError, Inbox};
+use rutter_core::{EventError, Finding, Inbox};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
@@ -26,7 +26,7 @@ impl Mailbox {
     }
 
     /// Reads the secret again, so that it can be replaced at any time. After an error, no secret is valid.
-    pub async fn read_secret(&self) -> Result<(), Diagnostic> {
+    pub async fn read_secret(&self) -> Result<(), Finding> {
         let Some(file) = &self.secret_file else { return Ok(()) };
         let secret = match tokio::fs::read(file).await {
             Ok(bytes) if bytes.trim_ascii().is_empty() => Err("it is empty".to_owned()),
@@ -34,9 +34,11 @@ impl Mailbox {
             Err(error) => Err(error.to_string()),
         };
         *lock(&self.secret) = secret.as_ref().ok().copied();
-        secret.map(drop).map_err(|why| Diagnostic {
-            cause: "secret cannot be read",
-            detail: format!("{}: {why}; events by HTTP are refused", file.display()),
+        secret.map(drop).map_err(|why| {
+            Finding::failure(
+                "secret cannot be read",
+                format!("{}: {why}; events by HTTP are refused", file.display()),
+            )
         })
     }
 }

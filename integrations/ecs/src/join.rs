@@ -7,7 +7,7 @@ use crate::documents::{Task, last_segment};
 use crate::settings::{Access, Login};
 use integration::join::{Arguments, Provider};
 use model::acl::Secret;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::time::Duration;
 
 /// The provider.
@@ -84,7 +84,7 @@ impl Search<'_> {
 }
 
 async fn find(arguments: Arguments) -> Result<Vec<String>, String> {
-    let text = |error: Diagnostic| format!("{}: {}", error.cause, error.detail);
+    let text = |error: Finding| format!("{}: {}", error.cause, error.detail);
     let Search { access, tag, among } = Search::read(&arguments)?;
     let aws = Aws::open(&access, INTERVAL).await.map_err(text)?;
     let found = match among {

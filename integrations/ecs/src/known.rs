@@ -12,7 +12,7 @@ use super::settings::Rules;
 use super::task::is_ending;
 use model::cloud_map::attribute;
 use model::{Instance, InstanceId, Phase, Text};
-use rutter_core::{Diagnostic, Item, Part, ServiceInstances, Set, Unread};
+use rutter_core::{Finding, Item, Part, ServiceInstances, Set, Unread};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,7 +46,7 @@ pub struct Known {
 pub struct Followed {
     pub cluster: Cluster,
     /// The results of the last attempts to read its tasks and its services.
-    reads: [Option<Result<(), Diagnostic>>; 2],
+    reads: [Option<Result<(), Finding>>; 2],
     /// When its last successful poll ended.
     pub ended_at: Option<Duration>,
     /// Whether it was unreadable for longer than `stale_after`.
@@ -143,7 +143,7 @@ impl Known {
     }
 
     /// Why clusters cannot be read.
-    pub fn failures(&self) -> impl Iterator<Item = &Diagnostic> {
+    pub fn failures(&self) -> impl Iterator<Item = &Finding> {
         self.clusters.values().filter_map(Followed::failure)
     }
 
@@ -195,7 +195,7 @@ impl Known {
     pub fn apply_poll(
         &mut self,
         cluster: &str,
-        polled: Result<Polled, Diagnostic>,
+        polled: Result<Polled, Finding>,
         [began, ended]: [Duration; 2],
     ) {
         let Some(it) = self.clusters.get_mut(cluster) else { return };
@@ -210,7 +210,7 @@ impl Known {
     }
 
     /// Applies a read of the services of a cluster.
-    pub fn apply_services(&mut self, cluster: &str, services: Result<Vec<Service>, Diagnostic>) {
+    pub fn apply_services(&mut self, cluster: &str, services: Result<Vec<Service>, Finding>) {
         let Some(it) = self.clusters.get_mut(cluster) else { return };
         it.reads[1] = Some(services.map(|services| it.cluster.replace_services(services)));
         it.is_outdated = true;
@@ -228,7 +228,7 @@ impl Known {
     }
 
     /// Applies a lookup that began at this time.
-    pub fn record(&mut self, lookup: &Lookup, result: Result<Found, Diagnostic>, at: Duration) {
+    pub fn record(&mut self, lookup: &Lookup, result: Result<Found, Finding>, at: Duration) {
         self.due.remove(lookup);
         self.has_results = true;
         if self.lookups.record(lookup.clone(), result, at) {
@@ -372,7 +372,7 @@ impl Known {
 }
 
 impl Followed {
-    fn failure(&self) -> Option<&Diagnostic> {
+    fn failure(&self) -> Option<&Finding> {
         self.reads.iter().flatten().find_map(|read| read.as_ref().err())
     }
 

@@ -4,7 +4,7 @@
 
 use super::documents::{Addresses, Definition, Host, Target};
 use model::Text;
-use rutter_core::{Diagnostic, NamedService};
+use rutter_core::{Finding, NamedService};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -73,7 +73,7 @@ struct Entry {
     /// When the last attempt began.
     at: Duration,
     found: Option<Found>,
-    failure: Option<Diagnostic>,
+    failure: Option<Finding>,
     /// The attempts that failed in a row.
     failures: u32,
 }
@@ -128,12 +128,7 @@ impl Lookups {
     }
 
     /// Records an attempt that began at this time. Returns whether an earlier attempt had another result.
-    pub fn record(
-        &mut self,
-        lookup: Lookup,
-        result: Result<Found, Diagnostic>,
-        at: Duration,
-    ) -> bool {
+    pub fn record(&mut self, lookup: Lookup, result: Result<Found, Finding>, at: Duration) -> bool {
         let is_other = self.0.get(&lookup).is_some_and(|known| {
             result.as_ref().is_ok_and(|found| known.found.as_ref() != Some(found))
         });
@@ -159,7 +154,7 @@ impl Lookups {
     }
 
     /// Why the last attempts failed.
-    pub fn failures(&self) -> impl Iterator<Item = &Diagnostic> {
+    pub fn failures(&self) -> impl Iterator<Item = &Finding> {
         self.0.values().filter_map(|entry| entry.failure.as_ref())
     }
 }

@@ -8,7 +8,7 @@ use super::settings::{MAX_TTL, Mode, Rules, is_domain, label};
 use super::task::Described;
 use model::Text;
 use model::cloud_map::{NamespaceKind, RecordType};
-use rutter_core::{Diagnostic, Item, NamedService, ServiceRef};
+use rutter_core::{Finding, Item, NamedService, ServiceRef};
 use std::collections::BTreeSet;
 
 /// A service that a task belongs to.
@@ -305,7 +305,7 @@ impl Mapper<'_, '_> {
     /// Adds one diagnostic for all tasks of a group.
     pub fn diagnose(&mut self, of: Described<'_>, cause: &'static str, why: &str) {
         let detail = format!("{} in cluster {}: {why}", of.task.group, self.cluster);
-        self.item.diagnostics.push(Diagnostic { cause, detail });
+        self.item.diagnostics.push(Finding::bad_input(cause, detail));
     }
 }
 

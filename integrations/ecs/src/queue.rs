@@ -5,7 +5,7 @@
 use super::aws::{Aws, AwsError, Message};
 use super::events;
 use super::follow::SourceState;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use sources::upstream::Backoff;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -31,9 +31,9 @@ pub async fn follow(aws: &Aws, queue: &Url, shared: &SourceState) {
                 }
             }
             Err(error) => {
-                let Diagnostic { cause, detail } = error.into();
+                let Finding { cause, detail, .. } = error.into();
                 let detail = format!("{queue}: {cause}: {detail}; changes are found by polls");
-                shared.queue_was_read(Err(Diagnostic { cause: "queue cannot be read", detail }));
+                shared.queue_was_read(Err(Finding::failure("queue cannot be read", detail)));
                 sleep(backoff.next_wait()).await;
             }
         }

@@ -7,7 +7,7 @@ use super::lookups::{Found, Lookup};
 use super::settings::Rules;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use model::Text;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::time::Duration;
 
 /// How long the name of a load balancer may take to resolve.
@@ -85,7 +85,7 @@ pub async fn look_up(
     batch: &[Lookup],
     cluster: &str,
     rules: &Rules,
-) -> Result<Results, Diagnostic> {
+) -> Result<Results, Finding> {
     let keys: Vec<Text> = batch.iter().map(|lookup| lookup.key().clone()).collect();
     let mut results = Results { found: vec![Found::Nothing; keys.len()], ..Results::default() };
     let key = keys[0].as_str();
@@ -126,12 +126,12 @@ pub async fn look_up(
     Ok(results)
 }
 
-async fn resolve(host: &str) -> Result<Found, Diagnostic> {
+async fn resolve(host: &str) -> Result<Found, Finding> {
     match tokio::time::timeout(RESOLVE_LIMIT, net::dial::lookup("tcp", host, 0)).await {
         Ok(Ok(found)) => Ok(Found::Alias(found.iter().map(|address| address.ip()).collect())),
         _ => {
             let detail = format!("{host} has no address; check via_load_balancer");
-            Err(Diagnostic { cause: "load balancer cannot be resolved", detail })
+            Err(Finding::bad_input("load balancer cannot be resolved", detail))
         }
     }
 }

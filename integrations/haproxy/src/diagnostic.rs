@@ -2,10 +2,10 @@
 
 use crate::settings::Shortage;
 use model::Text;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::fmt::{Display, Write};
 
-/// A [`Diagnostic`] that may be about one app. It sorts by cause and detail first, as a `Diagnostic` does.
+/// A [`Finding`] that may be about one app. It sorts by cause and detail first, as a `Finding` does.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EdgeDiagnostic {
     pub cause: &'static str,
@@ -63,15 +63,18 @@ impl EdgeDiagnostic {
 }
 
 /// The result is about no app.
-impl From<Diagnostic> for EdgeDiagnostic {
-    fn from(Diagnostic { cause, detail }: Diagnostic) -> EdgeDiagnostic {
+impl From<Finding> for EdgeDiagnostic {
+    fn from(Finding { cause, detail, .. }: Finding) -> EdgeDiagnostic {
         EdgeDiagnostic { cause, detail, about: None, shortage: None }
     }
 }
 
-impl From<EdgeDiagnostic> for Diagnostic {
-    fn from(EdgeDiagnostic { cause, detail, .. }: EdgeDiagnostic) -> Diagnostic {
-        Diagnostic { cause, detail }
+impl From<EdgeDiagnostic> for Finding {
+    fn from(EdgeDiagnostic { cause, detail, about, .. }: EdgeDiagnostic) -> Finding {
+        match about {
+            Some(_) => Finding::bad_input(cause, detail),
+            None => Finding::failure(cause, detail),
+        }
     }
 }
 
@@ -87,7 +90,7 @@ mod tests {
         assert_eq!(diagnostic.message_for(&app), Some("wrong"));
         assert_eq!(diagnostic.message_for(&Text::new("a")), None);
 
-        let only_text = EdgeDiagnostic::from(Diagnostic::from(diagnostic));
+        let only_text = EdgeDiagnostic::from(Finding::from(diagnostic));
         assert_eq!(only_text.message_for(&app), None);
     }
 }

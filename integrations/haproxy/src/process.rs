@@ -47,7 +47,7 @@ use nix::sys::resource::{Resource, getrlimit};
 use pace::Pace;
 use reload::Launch;
 use renewal::Loaded;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use status::LastReload;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -122,9 +122,9 @@ struct State {
 
 impl Process {
     /// Creates the directory for sockets. Does not look for HAProxy yet.
-    pub fn open(setup: Setup) -> Result<Process, Diagnostic> {
+    pub fn open(setup: Setup) -> Result<Process, Finding> {
         let run_directory = run_directory::create(setup.run_dir.as_deref(), &setup.config)
-            .map_err(|detail| Diagnostic { cause: "HAProxy's directory cannot be used", detail })?;
+            .map_err(|detail| Finding::failure("HAProxy's directory cannot be used", detail))?;
         Ok(Process(Arc::new(Inner {
             copies: Copies::new(run_directory.join("certificates")),
             launch: Launch { program: setup.program, config: setup.config, run_directory },
@@ -174,7 +174,7 @@ impl Process {
         &self,
         mut subject: S,
         reason: String,
-    ) -> Result<(Deployed, S), Diagnostic> {
+    ) -> Result<(Deployed, S), Finding> {
         loop {
             let wait = lock(&self.0.pace).wait(Instant::now());
             if wait.is_zero() {
@@ -202,20 +202,20 @@ impl Process {
 
     /// Starts HAProxy with the last configuration if it does not run, so that there is traffic before the newest one is
     /// known. Does nothing if there is none yet.
-    pub async fn start_last(&self) -> Result<(), Diagnostic> {
+    pub async fn start_last(&self) -> Result<(), Finding> {
         let process = self.clone();
         let start = move || {
             let _changing = lock(&process.0.changing);
             process.0.start_last(false).unwrap_or(Ok(()))
         };
         let started = self.in_background(start).await?;
-        started.map_err(|detail| Diagnostic { cause: "HAProxy not started", detail })
+        started.map_err(|detail| Finding::failure("HAProxy not started", detail))
     }
 
     /// Writes the configuration without a reload, after its changes were made in the running HAProxy.
     ///
     /// Returns false if it has other changes too or a deploy runs; then the file is written by the next deploy.
-    pub async fn write(&self, configuration: Arc<Configuration>) -> Result<bool, Diagnostic> {
+    pub async fn write(&self, configuration: Arc<Configuration>) -> Result<bool, Finding> {
         let process = self.clone();
         self.in_background(move || process.0.write(&configuration)).await?
     }
@@ -223,10 +223,12 @@ impl Process {
     async fn in_background<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Diagnostic> {
-        tokio::task::spawn_blocking(work).await.map_err(|error| Diagnostic {
-            cause: "HAProxy not updated",
-            detail: format!("{}: {error}", self.0.launch.config.display()),
+    ) -> Result<T, Finding> {
+        tokio::task::spawn_blocking(work).await.map_err(|error| {
+            Finding::failure(
+                "HAProxy not updated",
+                format!("{}: {error}", self.0.launch.config.display()),
+            )
         })
     }
 
@@ -283,7 +285,7 @@ impl Inner {
     }
 
     /// Creates the directory for sockets again if it was removed: without it, HAProxy ends at a reload.
-    fn restore_run_directory(&self) -> Result<(), Diagnostic> {
+    fn restore_run_directory(&self) -> Result<(), Finding> {
         if self.launch.run_directory.is_dir() {
             return Ok(());
         }
@@ -294,17 +296,17 @@ impl Inner {
             Ok(_) => {
                 let directory = self.launch.run_directory.display();
                 let detail = format!("{directory}: it was removed; create it again");
-                Err(Diagnostic { cause, detail })
+                Err(Finding::failure(cause, detail))
             }
-            Err(detail) => Err(Diagnostic { cause, detail }),
+            Err(detail) => Err(Finding::failure(cause, detail)),
         }
     }
 
-    fn target(&self) -> Result<Target, Diagnostic> {
+    fn target(&self) -> Result<Target, Finding> {
         Target::open(&self.launch.config).map_err(not_written)
     }
 }
 
-fn not_written(detail: String) -> Diagnostic {
-    Diagnostic { cause: "configuration file not written", detail }
+fn not_written(detail: String) -> Finding {
+    Finding::failure("configuration file not written", detail)
 }

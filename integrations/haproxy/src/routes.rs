@@ -23,7 +23,7 @@ use claims::{Claim, Holders, claims_of};
 use memory::Held;
 use model::{Owner, Text};
 use plan::{Plan, may_choose_ports, plan};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -182,16 +182,15 @@ impl Router<'_> {
         &self,
         app: &'a App,
         definition: &Arc<Definition>,
-    ) -> Result<Plan<'a>, Diagnostic> {
+    ) -> Result<Plan<'a>, Finding> {
         let assigned = self.memory.assigned(&app.id);
-        let mut plan = plan(app, definition, self.options, assigned).map_err(|errors| {
-            Diagnostic { cause: "label cannot be used", detail: errors.join("; ") }
-        })?;
+        let mut plan = plan(app, definition, self.options, assigned)
+            .map_err(|errors| Finding::bad_input("label cannot be used", errors.join("; ")))?;
         if let Some(reason) = self.memory.refusal(&app.id, definition)
             && !plan.ports.is_empty()
         {
             let detail = reason.replace(char::is_control, " ");
-            return Err(Diagnostic { cause: "app is refused", detail });
+            return Err(Finding::bad_input("app is refused", detail));
         }
         plan.finish();
         Ok(plan)
@@ -210,7 +209,7 @@ impl Router<'_> {
     }
 
     /// Reports why the newest definition of an app is not used.
-    fn diagnose(&mut self, app: &App, why: Diagnostic, is_published: bool) {
+    fn diagnose(&mut self, app: &App, why: Finding, is_published: bool) {
         let result = match is_published {
             true => "until this is fixed, its last good definition is used",
             false => "until this is fixed, it is not published",

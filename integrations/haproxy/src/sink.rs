@@ -27,7 +27,7 @@ use catalog::{View, Watch};
 use edge::Edge;
 use gocompat::settings::Settings;
 use model::Tenant;
-use rutter_core::{Applied, BoxFuture, Diagnostic, Sink, SinkAccess};
+use rutter_core::{Applied, BoxFuture, Finding, Sink, SinkAccess};
 use sinks::outside::Outside;
 use sinks::{Metrics, Tools};
 use std::collections::BTreeMap;
@@ -79,7 +79,7 @@ impl Sink for HaproxySink {
     }
 
     /// Starts HAProxy with its last file, so that there is traffic before the sources have been read.
-    fn begin(&mut self) -> BoxFuture<'_, Vec<Diagnostic>> {
+    fn begin(&mut self) -> BoxFuture<'_, Vec<Finding>> {
         Box::pin(async move {
             let started = match self.edge() {
                 Ok(edge) => edge.start_last().await,
@@ -118,7 +118,7 @@ impl Sink for HaproxySink {
 
 impl HaproxySink {
     /// HAProxy with its directory, which is made at the first call that succeeds.
-    fn edge(&mut self) -> Result<&mut Edge, Diagnostic> {
+    fn edge(&mut self) -> Result<&mut Edge, Finding> {
         if self.edge.is_none() {
             let process = self.block.open()?;
             self.edge = Some(Edge::new(self.block.clone(), process, Arc::clone(&self.access)));
@@ -128,7 +128,7 @@ impl HaproxySink {
 }
 
 impl Block {
-    fn open(&self) -> Result<Process, Diagnostic> {
+    fn open(&self) -> Result<Process, Finding> {
         let settings = &self.settings;
         let run_dir = settings.text(&settings::RUN_DIR);
         Process::open(Setup {
@@ -143,7 +143,7 @@ impl Block {
     }
 
     /// The options, with the environment and the templates as they are now, and the templates that cannot be read.
-    fn options(&self, process: &Process) -> (Options, Vec<Diagnostic>) {
+    fn options(&self, process: &Process) -> (Options, Vec<Finding>) {
         let (template_files, unread) = match self.settings.text(&settings::TEMPLATES) {
             "" => Default::default(),
             directory => template_files(Path::new(directory)),
@@ -165,7 +165,7 @@ impl Block {
 }
 
 /// The files of a directory whose names begin with `HAPROXY_`, and what cannot be read of it.
-pub fn template_files(directory: &Path) -> (BTreeMap<String, String>, Vec<Diagnostic>) {
+pub fn template_files(directory: &Path) -> (BTreeMap<String, String>, Vec<Finding>) {
     let mut files = BTreeMap::new();
     let mut diagnostics = Vec::new();
     let mut diagnose = |path: &Path, error: io::Error| {
@@ -173,7 +173,7 @@ pub fn template_files(directory: &Path) -> (BTreeMap<String, String>, Vec<Diagno
             "{}: {error}; it is ignored until it is corrected and /_mlb_signal/hup is requested",
             path.display()
         );
-        diagnostics.push(Diagnostic { cause: templates::CAUSE, detail });
+        diagnostics.push(Finding::failure(templates::CAUSE, detail));
     };
     let entries = std::fs::read_dir(directory).map_err(|error| diagnose(directory, error));
     for entry in entries.into_iter().flatten().flatten() {

@@ -17,7 +17,7 @@ pub use value::{Placeholder, Value, Values, Words};
 
 use super::settings::Options;
 use algorithms::spelling;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::BTreeMap;
 
 const PREFIX: &str = "HAPROXY_";
@@ -57,19 +57,19 @@ pub struct Templates {
 
 impl Templates {
     /// Parses the replacements. One that cannot be used is reported, and the built-in text is used.
-    pub fn new(replacements: &BTreeMap<String, String>) -> (Templates, Vec<Diagnostic>) {
+    pub fn new(replacements: &BTreeMap<String, String>) -> (Templates, Vec<Finding>) {
         Templates::parse(replacements, false)
     }
 
     /// The templates of a configuration. Where rutter does not supervise HAProxy, any head is accepted.
-    pub fn of(options: &Options) -> (Templates, Vec<Diagnostic>) {
+    pub fn of(options: &Options) -> (Templates, Vec<Finding>) {
         Templates::parse(&options.templates, options.is_standalone())
     }
 
     fn parse(
         replacements: &BTreeMap<String, String>,
         accepts_any_head: bool,
-    ) -> (Templates, Vec<Diagnostic>) {
+    ) -> (Templates, Vec<Finding>) {
         let mut diagnostics = Vec::new();
         let built_in = TEMPLATES.iter().map(|template| {
             let pattern = Pattern::parse(template.text, template.placeholders);
@@ -91,7 +91,7 @@ impl Templates {
                 }
                 Err(what) => {
                     let detail = format!("template {PREFIX}{}: {what}", name.escape_debug());
-                    diagnostics.push(Diagnostic { cause: CAUSE, detail });
+                    diagnostics.push(Finding::failure(CAUSE, detail));
                 }
             }
         }

@@ -1,8 +1,8 @@
 //! Why a file is not up to date. The cause decides whether the sink retries, and what it counts.
 
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 
-/// A failure to load or render a template, or to install its text. Operators see it as a [`Diagnostic`].
+/// A failure to load or render a template, or to install its text. Operators see it as a [`Finding`].
 #[derive(Debug, Clone)]
 pub struct UpdateError {
     pub cause: Cause,
@@ -29,14 +29,14 @@ pub enum Cause {
     Other(&'static str),
 }
 
-impl From<Diagnostic> for UpdateError {
-    fn from(Diagnostic { cause, detail }: Diagnostic) -> UpdateError {
+impl From<Finding> for UpdateError {
+    fn from(Finding { cause, detail, .. }: Finding) -> UpdateError {
         UpdateError { cause: Cause::Other(cause), detail }
     }
 }
 
-impl From<UpdateError> for Diagnostic {
-    fn from(UpdateError { cause, detail }: UpdateError) -> Diagnostic {
+impl From<UpdateError> for Finding {
+    fn from(UpdateError { cause, detail }: UpdateError) -> Finding {
         let cause = match cause {
             Cause::NotLoaded => "template cannot be loaded",
             Cause::NotRendered => "template failed",
@@ -46,6 +46,6 @@ impl From<UpdateError> for Diagnostic {
             Cause::NotReloaded => "reload failed",
             Cause::Other(text) => text,
         };
-        Diagnostic { cause, detail }
+        Finding::failure(cause, detail)
     }
 }

@@ -11,7 +11,7 @@ use super::{Identity, install};
 use catalog::Interest;
 use gocompat::hcl::quote;
 use gocompat::settings::{Form, Settings};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use sinks::outside::{Known, Need, Needs, hosts};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -170,6 +170,6 @@ async fn fetch_needs(
 }
 
 fn error_message(error: UpdateError) -> String {
-    let Diagnostic { cause, detail } = error.into();
+    let Finding { cause, detail, .. } = error.into();
     format!("Error: {cause}: {detail}")
 }

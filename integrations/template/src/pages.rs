@@ -17,7 +17,7 @@ use super::{SinkContext, sink};
 use algorithms::sync::lock;
 use catalog::InstanceKey;
 use gocompat::template::{Dialect, JsonStyle, Value, time};
-use rutter_core::{BoxFuture, Diagnostic, Page, SinkAccess};
+use rutter_core::{BoxFuture, Finding, Page, SinkAccess};
 use serde_json::json;
 use sinks::outside::{Follows, Outside};
 use sinks::permissions::Permissions;
@@ -132,16 +132,16 @@ impl Pages {
     }
 
     /// The diagnostic if its API was configured after the start.
-    pub fn unserved(&self) -> Option<Diagnostic> {
+    pub fn unserved(&self) -> Option<Finding> {
         if self.address.is_some() {
             return None;
         }
 
         let (_, address) = self.options.listen?;
-        Some(Diagnostic {
-            cause: "API is not served",
-            detail: format!("restart the agent to listen at {address}"),
-        })
+        Some(Finding::failure(
+            "API is not served",
+            format!("restart the agent to listen at {address}"),
+        ))
     }
 
     fn summary(&self) -> serde_json::Value {
@@ -154,7 +154,7 @@ impl Pages {
     }
 
     fn health(&self) -> serde_json::Value {
-        let part = |failure: Option<&Diagnostic>| {
+        let part = |failure: Option<&Finding>| {
             let message =
                 failure.map_or("OK".to_owned(), |one| format!("{}: {}", one.cause, one.detail));
             json!({ "Healthy": failure.is_none(), "Message": message })
@@ -171,9 +171,9 @@ impl Pages {
         let failure = lock(&self.status).failure.clone();
         let (of_template, of_config) = match failure {
             Some(error) if matches!(error.cause, Cause::NotLoaded | Cause::NotRendered) => {
-                (Some(Diagnostic::from(error)), None)
+                (Some(Finding::from(error)), None)
             }
-            other => (None, other.map(Diagnostic::from)),
+            other => (None, other.map(Finding::from)),
         };
         json!({
             "Config": part(of_config.as_ref()),
@@ -185,7 +185,7 @@ impl Pages {
     async fn json(
         &self,
         value: impl Fn(&Reading) -> Value + Clone + Send + 'static,
-    ) -> Result<String, Diagnostic> {
+    ) -> Result<String, Finding> {
         let view =
             self.shared.agent.reader.as_ref().map(|reader| reader.view()).unwrap_or_default();
         let reading =
@@ -207,7 +207,7 @@ impl Pages {
     }
 
     /// nixy's data, with the times of its last steps.
-    async fn config(&self) -> Result<String, Diagnostic> {
+    async fn config(&self) -> Result<String, Finding> {
         let data = self.json(nixy::config).await?;
         let status = lock(&self.status);
         let [rendered, installed] = [status.rendered_at, status.installed_at]
@@ -221,7 +221,7 @@ impl Pages {
 
 impl SinkAccess for Pages {
     /// The connections of the program that reads the file are not known.
-    fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>> {
+    fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {
         Box::pin(std::future::ready(Ok(None)))
     }
 
@@ -231,7 +231,7 @@ impl SinkAccess for Pages {
             .then_some(bamboo::PREFIX)
     }
 
-    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Diagnostic>>> {
+    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Finding>>> {
         Box::pin(async move {
             let syntax = self.options.syntax.or(lock(&self.status).syntax);
             Some(match (page, syntax) {

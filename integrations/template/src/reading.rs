@@ -9,7 +9,7 @@ use algorithms::sync::lock;
 use catalog::{Holdings, Interest, Interests, KvRowKey, View};
 use gocompat::template::{Arguments, CallError, Host, Value};
 use model::Tenant;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use sha2::Digest;
 use sinks::outside::{Found, Known, Need, Needs, hosts};
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +55,7 @@ pub struct Reads {
     /// Whether some of both are not here yet.
     pub is_partial: bool,
     /// Why one of the needs cannot be had.
-    pub unavailable: Option<Diagnostic>,
+    pub unavailable: Option<Finding>,
     /// The first key or prefix without which nothing is written.
     pub awaited: Option<String>,
     pub files: BTreeMap<PathBuf, Stamp>,

@@ -12,7 +12,7 @@ use algorithms::Backoff;
 use algorithms::sync::lock;
 use catalog::{Interest, View, Watch};
 use gocompat::settings::Settings;
-use rutter_core::{Applied, BoxFuture, Diagnostic, Sink, SinkAccess};
+use rutter_core::{Applied, BoxFuture, Finding, Sink, SinkAccess};
 use sinks::outside::{self, Follows, Outside};
 use sinks::permissions::Permissions;
 use sinks::{Metrics, Reload, Tools, Way};
@@ -54,7 +54,7 @@ struct TemplateSink {
     is_due: bool,
     installed_at: Option<Instant>,
     retry: Backoff,
-    diagnostics: Vec<Diagnostic>,
+    diagnostics: Vec<Finding>,
 }
 
 pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
@@ -114,8 +114,7 @@ pub async fn with_rows(
                 rendered.reads.rows.iter().find_map(|it| authorizer.lacks_for(it))
             {
                 let detail = format!("it needs {right} on {name:?}; the file stays as it is");
-                rendered.text =
-                    Err(Diagnostic { cause: "token lacks a permission", detail }.into());
+                rendered.text = Err(Finding::failure("token lacks a permission", detail).into());
             }
             rendered
         };
@@ -133,7 +132,7 @@ pub async fn with_rows(
         match fetched {
             Ok(view) => reading.view = view,
             Err(detail) => {
-                rendered.text = Err(Diagnostic { cause: "rows cannot be fetched", detail }.into());
+                rendered.text = Err(Finding::failure("rows cannot be fetched", detail).into());
                 return rendered;
             }
         }
@@ -154,13 +153,13 @@ impl Sink for TemplateSink {
         true
     }
 
-    fn begin(&mut self) -> BoxFuture<'_, Vec<Diagnostic>> {
+    fn begin(&mut self) -> BoxFuture<'_, Vec<Finding>> {
         Box::pin(async {
             let options = Arc::clone(&self.options);
             let recover =
                 move || install::recover(&install::resolved(&options.destination), &options);
             blocking(&self.shared.installs, recover).await;
-            self.load().await.err().map(Diagnostic::from).into_iter().collect()
+            self.load().await.err().map(Finding::from).into_iter().collect()
         })
     }
 
@@ -265,11 +264,9 @@ impl TemplateSink {
             }
         }
         self.since = None;
-        let warnings = status
-            .warnings
-            .iter()
-            .map(|(cause, detail)| Diagnostic { cause, detail: detail.clone() });
-        let failure = status.failure.clone().map(Diagnostic::from);
+        let warnings =
+            status.warnings.iter().map(|(cause, detail)| Finding::failure(cause, detail.clone()));
+        let failure = status.failure.clone().map(Finding::from);
         self.diagnostics =
             failure.into_iter().chain(warnings).chain(self.pages.unserved()).collect();
     }
@@ -312,12 +309,11 @@ impl TemplateSink {
             (file, is_current)
         })
         .await;
-        self.shared.claim(&file, &self.name).map_err(|other| Diagnostic {
-            cause: "another sink writes this file",
-            detail: format!(
-                "{} is the destination of {other:?}; give each its own",
-                file.display()
-            ),
+        self.shared.claim(&file, &self.name).map_err(|other| {
+            Finding::failure(
+                "another sink writes this file",
+                format!("{} is the destination of {other:?}; give each its own", file.display()),
+            )
         })?;
         let earliest = self.installed_at.map(|last| last + self.options.reload_interval);
         self.due = earliest.filter(|earliest| !is_current && *earliest > Instant::now());

@@ -9,7 +9,7 @@ use catalog::why::nearest;
 use catalog::{Authorizer, Interest, View};
 use model::Tenant;
 use model::vip::{Host, Key, ZONE};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use rutter_http::act;
 use rutter_http::answer::Answer;
 use rutter_http::blocked::Data::Services;
@@ -103,8 +103,8 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
     let listing = Listing::of(&call).await?;
     let may_read = |service: &str| listing.authorizer.service_read(service);
     let findings = listing.table.findings().filter(|it| may_read(&it.service));
-    let findings: Vec<Diagnostic> =
-        findings.map(|it| Diagnostic { cause: it.cause, detail: it.detail.clone() }).collect();
+    let findings: Vec<Finding> =
+        findings.map(|it| Finding::bad_input(it.cause, it.detail.clone())).collect();
     let names =
         listing.local.ranges.iter().flat_map(|range| listing.view.vip_names(TENANT, *range));
     let held = names.filter(|(name, _)| may_read(name)).filter_map(|(name, row)| {

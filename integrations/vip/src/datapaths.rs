@@ -10,7 +10,7 @@ use super::routes::Routes;
 use super::settings::{Datapath, Options};
 use super::user::Proxy;
 use crate::local::{LocalEndpoint, LocalFront};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
@@ -34,7 +34,7 @@ pub struct Datapaths {
     proxy: Option<Proxy>,
     planned: Arc<Planned>,
     /// The fronts that are not served.
-    errors: BTreeMap<Front, Diagnostic>,
+    errors: BTreeMap<Front, Finding>,
     refused: u64,
 }
 
@@ -83,7 +83,7 @@ impl Datapaths {
 
     /// Applies a plan. The error means that the kernel's part is as before; fronts that fail alone are in
     /// [`Datapaths::diagnostics`].
-    pub fn apply(&mut self, planned: Arc<Planned>) -> Result<(), Diagnostic> {
+    pub fn apply(&mut self, planned: Arc<Planned>) -> Result<(), Finding> {
         self.planned = Arc::clone(&planned);
         self.errors.clear();
         if self.options.datapath == Datapath::None {
@@ -95,14 +95,16 @@ impl Datapaths {
             planned.addresses.iter().filter(|ip| !ip.is_loopback()).copied().collect();
         let result = match &mut self.kernel {
             None => Ok(()),
-            Some(Ok(kernel)) => kernel.apply(&of_kernel, &addresses).map_err(|error| Diagnostic {
-                cause: "kernel's table cannot be changed",
-                detail: format!("{error}; it stays as it is, and is tried again"),
+            Some(Ok(kernel)) => kernel.apply(&of_kernel, &addresses).map_err(|error| {
+                Finding::failure(
+                    "kernel's table cannot be changed",
+                    format!("{error}; it stays as it is, and is tried again"),
+                )
             }),
-            Some(Err(error)) => Err(Diagnostic {
-                cause: "kernel datapath cannot be used",
-                detail: format!("nftables: {error}; {PRIVILEGES}"),
-            }),
+            Some(Err(error)) => Err(Finding::failure(
+                "kernel datapath cannot be used",
+                format!("nftables: {error}; {PRIVILEGES}"),
+            )),
         };
         if result.is_ok() {
             self.route(&addresses);
@@ -120,11 +122,11 @@ impl Datapaths {
     }
 
     /// What is wrong with single fronts, and whether connections were refused since the last call.
-    pub fn diagnostics(&mut self) -> Vec<Diagnostic> {
+    pub fn diagnostics(&mut self) -> Vec<Finding> {
         let refused = self.proxy.as_ref().map_or(0, Proxy::refused);
         let detail = "connections were refused; raise max_connections".to_owned();
         let full = (std::mem::replace(&mut self.refused, refused) < refused)
-            .then_some(Diagnostic { cause: "too many connections", detail });
+            .then_some(Finding::failure("too many connections", detail));
         self.errors.values().cloned().chain(full).collect()
     }
 
@@ -215,7 +217,7 @@ impl Datapaths {
         for front in self.planned.plan.keys() {
             if let Some(why) = failed.get(&front.address.ip()) {
                 let detail = format!("{}: {why}", describe(&self.planned, front));
-                self.errors.insert(*front, Diagnostic { cause: "address cannot be added", detail });
+                self.errors.insert(*front, Finding::failure("address cannot be added", detail));
             }
         }
     }
@@ -238,7 +240,7 @@ impl Datapaths {
                 _ => "",
             };
             let detail = format!("{}: {error}{fix}", describe(&self.planned, &front));
-            self.errors.insert(front, Diagnostic { cause: "port cannot be opened", detail });
+            self.errors.insert(front, Finding::failure("port cannot be opened", detail));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The endpoints that the instances of a service bring to virtual IPs and to service ports.
 
-use crate::table::Finding;
+use crate::table::ServiceFault;
 use catalog::unconfirmed::is_unconfirmed;
 use catalog::why::{is_agent_down, is_maintenance};
 use catalog::{Health, Offer, View, drain};
@@ -48,7 +48,7 @@ pub struct Service {
     /// The endpoints of each service port: its own, and those of Marathon's apps.
     pub service_ports: BTreeMap<u16, Vec<Endpoint>>,
     /// What is wrong with its labels.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<ServiceFault>,
 }
 
 impl Endpoint {
@@ -126,7 +126,7 @@ impl Service {
         let mut diagnose = |cause, why: &dyn std::fmt::Display| {
             let service = offer.instance.service.text().clone();
             let detail = format!("service {service:?}: {label} = {value:?}: {why}");
-            self.findings.push(Finding { cause, service, detail });
+            self.findings.push(ServiceFault { cause, service, detail });
         };
         let (key, port) = match read {
             Ok(read) => read,

@@ -8,7 +8,7 @@ use crate::table::Table;
 use catalog::{NodeKey, View};
 use model::vip::{Host, Key};
 use model::{NodeName, Tenant, Text};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -37,8 +37,8 @@ pub struct Planned {
     /// Removed endpoints whose connections go on, and until when.
     pub leaving: BTreeMap<(Front, SocketAddr), (Endpoint, Instant)>,
     /// The virtual IPs that are not served, with the reason.
-    pub refused: Vec<(Key, Diagnostic)>,
-    pub diagnostics: Vec<Diagnostic>,
+    pub refused: Vec<(Key, Finding)>,
+    pub diagnostics: Vec<Finding>,
 }
 
 /// Follows views.
@@ -98,9 +98,9 @@ impl Planner {
                 planned.served.iter().map(|(at, it)| (*at, Arc::clone(&it.targets))).collect();
             self.add_leaving(&mut planned, now);
             let findings = self.table.findings();
-            planned.diagnostics.extend(
-                findings.map(|it| Diagnostic { cause: it.cause, detail: it.detail.clone() }),
-            );
+            planned
+                .diagnostics
+                .extend(findings.map(|it| Finding::bad_input(it.cause, it.detail.clone())));
             self.planned = Arc::new(planned);
         }
         Arc::clone(&self.planned)
@@ -119,7 +119,7 @@ impl Planner {
             let mut refuse = |cause, why: String| {
                 planned
                     .refused
-                    .push((key.clone(), Diagnostic { cause, detail: format!("{key}: {why}") }));
+                    .push((key.clone(), Finding::bad_input(cause, format!("{key}: {why}"))));
             };
             let addresses: Vec<IpAddr> = match &key.host {
                 Host::Name(name) => {

@@ -7,7 +7,7 @@ use crate::endpoints::Endpoint;
 use crate::table::Table;
 use catalog::View;
 use model::{Index, Owner, Tenant, Text, TextMap};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The label of the apps of a blue and green deployment, which share their ports.
@@ -36,7 +36,7 @@ pub struct Given {
     /// The endpoints of that app and of its deployment group.
     pub endpoints: Vec<Endpoint>,
     /// One for each other app that has tasks for the port.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
 }
 
 /// An app that wants a port, for itself or for one of its tasks.
@@ -121,7 +121,7 @@ fn claims<'v>(view: &'v View, table: &'v Table) -> BTreeMap<u16, Vec<Claim<'v>>>
     claims
 }
 
-fn diagnostic(app: &AppName, owner: &AppName, port: u16) -> Diagnostic {
+fn diagnostic(app: &AppName, owner: &AppName, port: u16) -> Finding {
     let of_source =
         if app.source == owner.source { String::new() } else { format!(" of {}", owner.source) };
     let detail = format!(
@@ -129,5 +129,5 @@ fn diagnostic(app: &AppName, owner: &AppName, port: u16) -> Diagnostic {
         app.id, owner.id
     );
 
-    Diagnostic { cause: "service port is taken", detail }
+    Finding::failure("service port is taken", detail)
 }

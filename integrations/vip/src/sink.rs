@@ -10,7 +10,7 @@ use catalog::vip::MAX_RANGES;
 use catalog::{Claim, Command, InstanceKey, NodeKey, Outcome, Reply, View, Watch};
 use gocompat::settings::Settings;
 use model::{Author, Origin, Owner, Tenant};
-use rutter_core::{Applied, BoxFuture, Credential, Diagnostic, Page, Proposal, Sink, SinkAccess};
+use rutter_core::{Applied, BoxFuture, Credential, Finding, Page, Proposal, Sink, SinkAccess};
 use sinks::{Metrics, ServerState, Tools, Way};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -41,7 +41,7 @@ struct VipSink {
     repaired: Option<Instant>,
     checked: Instant,
     /// The plan that was applied last, the result, and what is wrong with single fronts.
-    last: (Arc<Planned>, Result<(), Diagnostic>, Vec<Diagnostic>),
+    last: (Arc<Planned>, Result<(), Finding>, Vec<Finding>),
     /// When to apply again without a change of the catalog.
     next: Instant,
 }
@@ -90,7 +90,7 @@ impl Sink for VipSink {
         self.options.datapath != Datapath::User
     }
 
-    fn begin(&mut self) -> BoxFuture<'_, Vec<Diagnostic>> {
+    fn begin(&mut self) -> BoxFuture<'_, Vec<Finding>> {
         Box::pin(async {
             self.monitor = self.access.with(Datapaths::open).await;
             Vec::new()
@@ -177,13 +177,13 @@ impl VipSink {
             let detail =
                 "another program changed the table `inet rutter`, and it was written again"
                     .to_owned();
-            diagnostics.push(Diagnostic { cause: "kernel's table was changed", detail });
+            diagnostics.push(Finding::failure("kernel's table was changed", detail));
         }
         Applied { is_complete, diagnostics }
     }
 
     /// Adds the ranges that the catalog lacks, and sets their hold time once.
-    async fn add_ranges(&mut self, view: &View) -> Result<(), Diagnostic> {
+    async fn add_ranges(&mut self, view: &View) -> Result<(), Finding> {
         let hold = self.options.address_hold;
         let known = BTreeMap::from_iter(view.vip_ranges(TENANT));
         let is_missing =
@@ -229,7 +229,7 @@ impl VipSink {
                 Err(_) => "the servers do not respond; it is tried again".to_owned(),
             }
         };
-        Err(Diagnostic { cause: "range cannot be added to the catalog", detail })
+        Err(Finding::failure("range cannot be added to the catalog", detail))
     }
 }
 
@@ -250,7 +250,7 @@ fn count(metrics: &Metrics, planned: &Planned) {
 
 impl Access {
     /// The state of the virtual IPs on this node.
-    pub(crate) async fn vips(&self) -> Result<LocalVips, Diagnostic> {
+    pub(crate) async fn vips(&self) -> Result<LocalVips, Finding> {
         let (planned, fronts) = self.fronts().await?;
 
         let mut local = LocalVips { ranges: self.options.ranges.clone(), ..LocalVips::default() };
@@ -283,13 +283,11 @@ impl Access {
 
     async fn fronts(
         &self,
-    ) -> Result<(Arc<Planned>, BTreeMap<super::plan::Front, LocalFront>), Diagnostic> {
+    ) -> Result<(Arc<Planned>, BTreeMap<super::plan::Front, LocalFront>), Finding> {
         let read =
             self.with(|datapaths| datapaths.fronts().map(|fronts| (datapaths.planned(), fronts)));
-        read.await.map_err(|error| Diagnostic {
-            cause: "kernel's flows cannot be read",
-            detail: error.to_string(),
-        })
+        read.await
+            .map_err(|error| Finding::failure("kernel's flows cannot be read", error.to_string()))
     }
 }
 
@@ -298,7 +296,7 @@ impl SinkAccess for Access {
         true
     }
 
-    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>> {
+    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {
         Box::pin(async move {
             let (planned, fronts) = self.fronts().await?;
             let all = planned
@@ -315,7 +313,7 @@ impl SinkAccess for Access {
         })
     }
 
-    fn page<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Option<Result<Page, Diagnostic>>> {
+    fn page<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Option<Result<Page, Finding>>> {
         Box::pin(std::future::ready(None))
     }
 }

@@ -17,12 +17,12 @@ pub struct Table {
     services: BTreeMap<Folded, Service>,
     declared_by: BTreeMap<Key, BTreeSet<Folded>>,
     vips: BTreeMap<Key, Arc<[Endpoint]>>,
-    shared: BTreeMap<Key, Finding>,
+    shared: BTreeMap<Key, ServiceFault>,
 }
 
 /// Something that the owner of a service has to correct.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Finding {
+pub struct ServiceFault {
     /// The kind of error.
     pub cause: &'static str,
     /// The service.
@@ -75,7 +75,7 @@ impl Table {
     }
 
     /// What is wrong.
-    pub fn findings(&self) -> impl Iterator<Item = &Finding> {
+    pub fn findings(&self) -> impl Iterator<Item = &ServiceFault> {
         self.services().flat_map(|service| &service.findings).chain(self.shared.values())
     }
 
@@ -113,7 +113,8 @@ impl Table {
             let detail =
                 format!("{key} leads to all of {apps}; if that is not intended, change a label");
             let service = endpoints[0].instance.service.text().clone();
-            self.shared.insert(key.clone(), Finding { cause: "VIP is shared", service, detail });
+            self.shared
+                .insert(key.clone(), ServiceFault { cause: "VIP is shared", service, detail });
         }
         endpoints.sort_by_key(|one| (one.address, one.standing));
         endpoints.dedup_by_key(|one| one.address);

@@ -16,7 +16,7 @@ mod tracker;
 
 use catalog::{InstanceKey, View, Watch};
 use integration::{ConfigError, Integration};
-use rutter_core::{Applied, BoxFuture, Diagnostic, Job, Page, Sink, SinkAccess};
+use rutter_core::{Applied, BoxFuture, Finding, Job, Page, Sink, SinkAccess};
 use sender::Sender;
 use sinks::SinkFactory;
 use std::sync::Arc;
@@ -81,11 +81,11 @@ impl Sink for Webhook {
 }
 
 impl SinkAccess for Webhook {
-    fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>> {
+    fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {
         Box::pin(std::future::ready(Ok(None)))
     }
 
-    fn page<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Option<Result<Page, Diagnostic>>> {
+    fn page<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Option<Result<Page, Finding>>> {
         Box::pin(std::future::ready(None))
     }
 }

@@ -13,7 +13,7 @@ use http::{Method, StatusCode};
 use model::Folded;
 use net::client::{Client, ClientError, Request};
 use net::tls::{Trust, system_authorities};
-use rutter_core::{BoxFuture, Credential, Diagnostic, Job, JobStatus, RunsOn, Trial};
+use rutter_core::{BoxFuture, Credential, Finding, Job, JobStatus, RunsOn, Trial};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -74,7 +74,7 @@ impl Sender {
     }
 
     /// What is wrong on this node.
-    pub fn diagnostics(&self) -> Vec<Diagnostic> {
+    pub fn diagnostics(&self) -> Vec<Finding> {
         let runs_on =
             self.runs_on.as_ref().map_or(RunsOn::ThisNode, |runs_on| runs_on.borrow().clone());
         if runs_on != RunsOn::ThisNode {
@@ -82,7 +82,7 @@ impl Sender {
         }
 
         let receiver = self.config.url.host_and_port();
-        let not_delivered = |detail| Diagnostic { cause: "alert is not delivered", detail };
+        let not_delivered = |detail| Finding::failure("alert is not delivered", detail);
 
         Vec::from_iter(self.last_failure.borrow().as_ref().map(|failure| match failure {
             SendError::Unreachable(why) | SendError::NoResponse(why) => {
@@ -91,10 +91,10 @@ impl Sender {
             SendError::Refused(status) => {
                 not_delivered(format!("{receiver} responds with {status}"))
             }
-            SendError::NotRecorded(why) => Diagnostic {
-                cause: "alert is not recorded",
-                detail: format!("the keys below {}: {why}", self.record.prefix),
-            },
+            SendError::NotRecorded(why) => Finding::failure(
+                "alert is not recorded",
+                format!("the keys below {}: {why}", self.record.prefix),
+            ),
         }))
     }
 

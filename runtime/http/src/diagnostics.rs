@@ -2,7 +2,7 @@
 
 use crate::problem::Problem;
 use http::StatusCode;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub struct DiagnosticJson<'r> {
 }
 
 /// Groups diagnostics by cause.
-pub fn by_cause(diagnostics: &[Diagnostic]) -> Vec<DiagnosticJson<'_>> {
+pub fn by_cause(diagnostics: &[Finding]) -> Vec<DiagnosticJson<'_>> {
     let mut causes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for diagnostic in diagnostics {
         causes.entry(diagnostic.cause).or_default().push(&diagnostic.detail);
@@ -33,7 +33,7 @@ pub fn by_cause(diagnostics: &[Diagnostic]) -> Vec<DiagnosticJson<'_>> {
 }
 
 /// The error for a request that a sink could not answer.
-pub fn failure(Diagnostic { cause, detail }: Diagnostic) -> Problem {
+pub fn failure(Finding { cause, detail, .. }: Finding) -> Problem {
     let text = format!("{cause}: {detail}");
     Problem::Own { status: StatusCode::INTERNAL_SERVER_ERROR, code: "", text }
 }

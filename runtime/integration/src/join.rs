@@ -6,7 +6,7 @@
 
 use crate::ConfigError;
 use os::SecretCommand;
-use rutter_core::{Finding, Lookup, LookupError};
+use rutter_core::{Lookup, LookupError, PendingLookup};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub struct Provider {
     /// Says what is wrong with an entry, without a request.
     pub check: fn(&Arguments) -> Result<(), ConfigError>,
     /// Lists the addresses.
-    pub find: fn(Arguments) -> Finding,
+    pub find: fn(Arguments) -> PendingLookup,
 }
 
 /// The targets of SRV records. It needs no cloud, so it belongs to no integration.
@@ -133,7 +133,7 @@ fn of_program(command: &str) -> Result<Lookup, String> {
 
     let program = SecretCommand::new(words.first().ok_or("exec= needs a command")?);
     let name = format!("exec={program}");
-    let find = move || -> Finding {
+    let find = move || -> PendingLookup {
         let words = words.clone();
         Box::pin(async move { run(&words).await.map_err(|error| LookupError(error.to_string())) })
     };

@@ -11,7 +11,7 @@ use crate::Tools;
 use crate::permissions::Permissions;
 use catalog::{Interest, View};
 use gocompat::settings::Settings;
-use rutter_core::{Certificates, Datacenters, Diagnostic};
+use rutter_core::{Certificates, Datacenters, Finding};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,7 +54,7 @@ pub struct Known {
     /// Anything else, in the form of the HTTP API.
     pub json: Option<serde_json::Value>,
     /// Why the value is missing or old.
-    pub error: Option<Diagnostic>,
+    pub error: Option<Finding>,
 }
 
 /// Where one sink reads, and with which permissions.
@@ -85,14 +85,14 @@ struct Slot {
 
 impl Need {
     /// The diagnostic which says that this need is not met, or only by an old value.
-    pub fn diagnostic(&self, detail: String) -> Diagnostic {
+    pub fn diagnostic(&self, detail: String) -> Finding {
         let cause = match self {
             Need::Datacenters | Need::Rows(_) => "datacenter cannot be read",
             Need::Roots | Need::Leaf(_) => "certificate cannot be obtained",
             Need::Host(_) => hosts::CAUSE,
         };
 
-        Diagnostic { cause, detail }
+        Finding::failure(cause, detail)
     }
 }
 
@@ -237,7 +237,7 @@ impl Follows {
     }
 
     /// Why values are missing or old.
-    pub fn diagnostics(&self) -> Vec<Diagnostic> {
+    pub fn diagnostics(&self) -> Vec<Finding> {
         self.found.borrow().values().filter_map(|known| known.error.clone()).collect()
     }
 

@@ -4,7 +4,7 @@ use algorithms::sync::lock;
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Token, View};
 use gocompat::settings::{Key, Settings};
-use rutter_core::{AgentTokens, Diagnostic, TokenUse};
+use rutter_core::{AgentTokens, Finding, TokenUse};
 use std::sync::{Arc, Mutex, Weak};
 
 /// The key of every sink for its token.
@@ -65,7 +65,7 @@ impl Permissions {
 
     /// The sink's permissions in a view. A token that can read nothing is taken for a mistake, so that the sink keeps what
     /// it has instead of removing everything.
-    pub fn of(&self, view: &View, reads_keys: bool) -> Result<Authorizer, Diagnostic> {
+    pub fn of(&self, view: &View, reads_keys: bool) -> Result<Authorizer, Finding> {
         let permissions = view.authorizer(&self.token());
         let any = |resource| permissions.allows_any(resource, Access::Read);
         let cause = match any(Resource::Service) && any(Resource::Node)
@@ -77,7 +77,7 @@ impl Permissions {
         };
         let detail = "nothing is changed until the sink's `token`, or the agent's default token, has \
                       service:read and node:read";
-        Err(Diagnostic { cause, detail: detail.to_owned() })
+        Err(Finding::failure(cause, detail.to_owned()))
     }
 
     /// A view with only the rows that these permissions include. It may read all rows, so it is for a thread that may block.

@@ -15,7 +15,7 @@ use catalog::{Authorizer, Interest, View, Watch};
 use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
 use rutter_core::{
-    Applied, BoxFuture, Candidacy, CatalogReader, Consistency, Diagnostic, LoggedDiagnostics,
+    Applied, BoxFuture, Candidacy, CatalogReader, Consistency, Finding, LoggedDiagnostics,
     Position, ProxyToken, RunsOn, Sink, SinkAccess, SinkReport, Sinks, Sources, Subscription,
     TokenInUse,
 };
@@ -73,7 +73,7 @@ pub(crate) struct SinkState {
 pub(crate) struct Progress {
     /// When it began to apply a view, if it has not ended yet.
     began: Option<Instant>,
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
     succeeded: Option<SystemTime>,
 }
 
@@ -259,10 +259,10 @@ impl RunningSink {
         let hangs = progress.began.map(|began| began.elapsed()).filter(|took| *took > MAX_APPLY);
         if self.task.is_finished() {
             let detail = "an error in rutter has ended it; restart the agent".to_owned();
-            diagnostics.push(Diagnostic { cause: "sink has ended", detail });
+            diagnostics.push(Finding::failure("sink has ended", detail));
         } else if let Some(took) = hangs {
             let detail = format!("it has been applying a view for {} seconds", took.as_secs());
-            diagnostics.push(Diagnostic { cause: "sink does not respond", detail });
+            diagnostics.push(Finding::failure("sink does not respond", detail));
         }
 
         let report = SinkReport {
@@ -305,7 +305,7 @@ impl Runner {
 
         // Until the sources have been read, the catalog may lack instances, which the sink would remove from its target.
         let detail = "it is applied when they have been; see `rutter sources`".to_owned();
-        diagnostics.push(Diagnostic { cause: "sources have not been read yet", detail });
+        diagnostics.push(Finding::failure("sources have not been read yet", detail));
         self.progress.send_modify(|progress| progress.diagnostics = diagnostics);
         first_reads.await;
         self.progress.send_modify(|progress| progress.diagnostics.clear());
@@ -406,11 +406,7 @@ impl Runner {
     }
 
     /// The permissions of the sink's token in a view, or why the sink cannot work with them.
-    fn permissions_in(
-        &self,
-        view: &Arc<View>,
-        fetches_rows: bool,
-    ) -> Result<Authorizer, Diagnostic> {
+    fn permissions_in(&self, view: &Arc<View>, fetches_rows: bool) -> Result<Authorizer, Finding> {
         let permissions = self.permissions.of(view, fetches_rows);
         if permissions.is_err() && fetches_rows {
             // A template may need nothing but the certificate of a service. It checks its rows itself.
@@ -462,9 +458,9 @@ impl Runner {
     }
 
     /// Logs each diagnostic when it first appears, and a notice when none is left.
-    fn log(&self, logged: &mut LoggedDiagnostics, diagnostics: &[Diagnostic]) {
+    fn log(&self, logged: &mut LoggedDiagnostics, diagnostics: &[Finding]) {
         let (new, is_over) = logged.update(diagnostics);
-        for Diagnostic { cause, detail } in new {
+        for Finding { cause, detail, .. } in new {
             warn!(sink = self.label, cause, detail, "sink has a complaint");
         }
         if is_over {

@@ -3,7 +3,7 @@
 use crate::place::{Place, Places};
 use model::{Folded, Mesos, Registration, Text};
 use reconcile::{Desired, DesiredNode};
-use rutter_core::{Diagnostic, Listed};
+use rutter_core::{Finding, Listed};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -61,7 +61,7 @@ fn host_address(listed: &Listed) -> Option<IpAddr> {
 pub fn desired_rows<'s>(
     places: &Places,
     instances: impl Iterator<Item = &'s Listed>,
-) -> (Desired, Vec<Diagnostic>) {
+) -> (Desired, Vec<Finding>) {
     let mut nodes = Nodes::default();
     let mut repeated = Vec::new();
     for listed in instances {
@@ -78,12 +78,10 @@ pub fn desired_rows<'s>(
             Entry::Occupied(_) => {
                 let id = instance.id.as_str();
                 let on = node.name.as_str();
-                repeated.push(Diagnostic {
-                    cause: "id is listed twice",
-                    detail: format!(
-                        "instance {id} on {on}: the first is taken; give the other another id"
-                    ),
-                });
+                repeated.push(Finding::bad_input(
+                    "id is listed twice",
+                    format!("instance {id} on {on}: the first is taken; give the other another id"),
+                ));
                 continue;
             }
             Entry::Vacant(free) => drop(free.insert(node.instances.len())),

@@ -13,7 +13,7 @@ use crate::tokens::{ENFORCE_PERMISSIONS, TOKEN};
 use changes::Changes;
 use directory::Directory;
 use gocompat::settings::{Key, Settings};
-use rutter_core::{BoxFuture, Diagnostic, Publisher, Source};
+use rutter_core::{BoxFuture, Finding, Publisher, Source};
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -95,8 +95,8 @@ async fn follow(files: Files, publisher: Publisher) {
 /// Reads the directory on a thread that may block.
 async fn blocking<T: Send + 'static>(
     mut directory: Directory,
-    work: impl FnOnce(&mut Directory) -> Result<T, Diagnostic> + Send + 'static,
-) -> (Directory, Result<T, Diagnostic>) {
+    work: impl FnOnce(&mut Directory) -> Result<T, Finding> + Send + 'static,
+) -> (Directory, Result<T, Finding>) {
     let done = tokio::task::spawn_blocking(move || {
         let done = work(&mut directory);
         (directory, done)

@@ -28,8 +28,8 @@ use model::{Author, Check, InstanceId, NodeName, Origin, Owner, Tenant};
 use reconcile::Desired;
 use reconcile::guard::Guard;
 use rutter_core::{
-    CatalogAccess, Consistency, Coverage, Diagnostic, Item, JoinedService, LoggedDiagnostics,
-    Prober, Published, ReadError, Reconciler, Set, WriteError, evaluate,
+    CatalogAccess, Consistency, Coverage, Finding, Item, JoinedService, LoggedDiagnostics, Prober,
+    Published, ReadError, Reconciler, Set, WriteError, evaluate,
 };
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -58,7 +58,7 @@ pub struct Progress {
     /// Whether other owners have rows that the source lists. They may be about to remove them.
     pub is_contested: bool,
     /// What could not be written, and why.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
 }
 
 /// Makes the catalog match the sets of one source.
@@ -94,7 +94,7 @@ pub struct SetWriter {
     /// The definitions of the checks that the prober was given last.
     probed: Option<Vec<Check>>,
     /// Why the prober does not run some of those checks.
-    not_run: Vec<Diagnostic>,
+    not_run: Vec<Finding>,
     /// Keeps instances in the catalog if many disappear at once.
     guard: Guard,
     limit: tokens::TokenLimit,
@@ -283,7 +283,7 @@ impl SetWriter {
         &self,
         earlier: Option<&Set>,
         set: &Set,
-    ) -> Result<Vec<Diagnostic>, Failure> {
+    ) -> Result<Vec<Finding>, Failure> {
         let reader = &*self.access.reader;
         let view = reader.view();
 
@@ -317,7 +317,7 @@ impl SetWriter {
         set: &Set,
         services: &[JoinedService<'_>],
         coverage: Coverage,
-    ) -> Result<Vec<Diagnostic>, Failure> {
+    ) -> Result<Vec<Finding>, Failure> {
         let Some(provisioner) = &set.provisioner else { return Ok(Vec::new()) };
 
         let mut random = [0; 32];
@@ -365,7 +365,7 @@ impl SetWriter {
         set: &Set,
         items: impl Iterator<Item = &'s Item>,
         services: &[JoinedService<'_>],
-    ) -> IfCached<(Desired, Vec<Diagnostic>)> {
+    ) -> IfCached<(Desired, Vec<Finding>)> {
         let local = Places::local(&self.this);
         let mut gate = self.limit.gate(view, &self.owner);
         let admitted = items.flat_map(|item| &item.instances).filter(|listed| gate.admits(listed));
@@ -410,7 +410,7 @@ impl SetWriter {
         let all = published.failure.iter().chain(&of_set).chain(&progress.diagnostics);
 
         let (new, is_over) = logged.update(all);
-        for Diagnostic { cause, detail } in new {
+        for Finding { cause, detail, .. } in new {
             warn!(source = %self.owner, cause, detail, "source has a complaint");
         }
         if is_over {

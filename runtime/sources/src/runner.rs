@@ -10,7 +10,7 @@ use algorithms::sync::lock;
 use catalog::View;
 use model::{Owner, Tenant};
 use rutter_core::{
-    BoxFuture, CatalogAccess, Diagnostic, Earlier, Job, JobStatus, Prober, Published, Publisher,
+    BoxFuture, CatalogAccess, Earlier, Finding, Job, JobStatus, Prober, Published, Publisher,
     RunsOn, Set, Source, SystemIdentity, Trial, publishing,
 };
 use std::future::pending;
@@ -52,7 +52,7 @@ struct SourceJob {
 struct Summary {
     of: Weak<Set>,
     listed: usize,
-    diagnostics: Vec<Diagnostic>,
+    diagnostics: Vec<Finding>,
 }
 
 impl Runner {
@@ -276,7 +276,7 @@ async fn read(source: Box<dyn Source>, publisher: Publisher) {
     task.join_next().await;
 
     let detail = "restart the agent".to_owned();
-    publisher.fail(Diagnostic { cause: "source has ended", detail });
+    publisher.fail(Finding::failure("source has ended", detail));
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use catalog::{Holdings, ServiceKey, Token, View};
 use gocompat::settings::{Key, Settings};
 use model::{Instance, Owner, ServiceName, Tenant};
-use rutter_core::{Denied, Diagnostic, Listed, Set};
+use rutter_core::{Denied, Finding, Listed, Set};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The key of every source for its token.
@@ -38,7 +38,7 @@ pub(crate) struct Gate<'v> {
     /// Whether each service that was seen is admitted.
     verdicts: BTreeMap<ServiceName, bool>,
     /// One for each service that the token may not write.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
 }
 
 impl TokenLimit {
@@ -99,7 +99,7 @@ impl Gate<'_> {
             "it is left out"
         };
         let detail = format!("service {}: {why}; {consequence}", instance.service);
-        self.diagnostics.push(Diagnostic { cause: "permission denied", detail });
+        self.diagnostics.push(Finding::failure("permission denied", detail));
 
         stays
     }
@@ -119,7 +119,7 @@ pub fn named_in(set: &Set) -> Vec<Token> {
 }
 
 /// The set without the instances whose token may not register them, and a diagnostic for each.
-pub fn permitted(view: &View, set: &Set) -> (Set, Vec<Diagnostic>) {
+pub fn permitted(view: &View, set: &Set) -> (Set, Vec<Finding>) {
     let mut permitted = set.clone();
     let mut diagnostics = Vec::new();
     let mut denied = Vec::new();
@@ -133,10 +133,10 @@ pub fn permitted(view: &View, set: &Set) -> (Set, Vec<Diagnostic>) {
         else {
             return true;
         };
-        diagnostics.push(Diagnostic {
-            cause: "permission denied",
-            detail: format!("instance {}: {why}", instance.id),
-        });
+        diagnostics.push(Finding::failure(
+            "permission denied",
+            format!("instance {}: {why}", instance.id),
+        ));
         denied.push(instance.id.clone());
         false
     };

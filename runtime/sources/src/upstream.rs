@@ -17,7 +17,7 @@ use login::Login;
 use net::client::{Client, ClientError, Request, Response};
 use net::secret::{Echoes, SecretUrl, UrlText};
 use net::tls::{self, Trust};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -149,9 +149,9 @@ impl UpstreamError {
     }
 }
 
-impl From<UpstreamError> for Diagnostic {
-    fn from(error: UpstreamError) -> Diagnostic {
-        Diagnostic { cause: error.cause(), detail: error.to_string() }
+impl From<UpstreamError> for Finding {
+    fn from(error: UpstreamError) -> Finding {
+        Finding::failure(error.cause(), error.to_string())
     }
 }
 

@@ -1,6 +1,6 @@
 //! The hook for a source whose services must exist in the catalog before they can have instances (decision 0061).
 
-use super::{Diagnostic, Item, JoinedService};
+use super::{Finding, Item, JoinedService};
 use catalog::{Command, IfCached, View};
 use model::Owner;
 use reconcile::DesiredNode;
@@ -35,7 +35,7 @@ pub trait Provisioner: Any + Debug + Send + Sync {
         view: &View,
         services: &[JoinedService<'_>],
         nodes: &mut Vec<DesiredNode>,
-        diagnostics: &mut Vec<Diagnostic>,
+        diagnostics: &mut Vec<Finding>,
     ) -> IfCached<()>;
 
     /// Whether `other` has the same type and settings. A set whose provisioner has changed needs a full pass.

@@ -1,6 +1,6 @@
 //! The channel from a source to the loop that follows it: the latest set, and how old each of its parts is.
 
-use super::{Diagnostic, Inbox, PartReport, Set};
+use super::{Finding, Inbox, PartReport, Set};
 use model::{Check, DefinedApp, Instance, Row, Text};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub struct Published {
     /// When the latest set was read.
     pub read_at: Option<Instant>,
     /// Why the last attempt to read failed; `None` if it succeeded.
-    pub failure: Option<Diagnostic>,
+    pub failure: Option<Finding>,
     /// Where the source receives events, while it runs here.
     pub inbox: Option<Arc<dyn Inbox>>,
     /// When each part of the set was read.
@@ -76,11 +76,11 @@ impl Published {
     }
 
     /// Why the source is not current: its last read has failed, or the next one is overdue.
-    pub fn failure_or_delay(&self) -> Option<Diagnostic> {
+    pub fn failure_or_delay(&self) -> Option<Finding> {
         let delay = || {
             let detail =
                 "no read has ended within the interval; the last known instances are served";
-            Diagnostic { cause: "read is overdue", detail: detail.to_owned() }
+            Finding::failure("read is overdue", detail.to_owned())
         };
 
         self.failure.clone().or_else(|| self.is_overdue(self.read_at).then(delay))
@@ -122,7 +122,7 @@ impl Publisher {
         &self,
         set: Set,
         read_at: BTreeMap<Text, Option<Instant>>,
-        failure: Option<Diagnostic>,
+        failure: Option<Finding>,
     ) {
         self.0.send_modify(|published| {
             let is_read = |(name, at): (&Text, &Option<Instant>)| {
@@ -148,7 +148,7 @@ impl Publisher {
     }
 
     /// Reports that reading failed; the last set remains valid.
-    pub fn fail(&self, failure: Diagnostic) {
+    pub fn fail(&self, failure: Finding) {
         self.0.send_modify(|published| published.failure = Some(failure));
     }
 

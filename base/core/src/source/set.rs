@@ -3,7 +3,7 @@
 //! A set is a persistent map: a source changes its own copy and publishes clones. Both a clone and the difference between
 //! two of them cost only what has changed.
 
-use super::{Diagnostic, Listed, Provisioner, Recipe, ServiceInstances};
+use super::{Finding, Listed, Provisioner, Recipe, ServiceInstances};
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
 use model::{DefinedApp, Instance, InstanceId, Text};
@@ -25,7 +25,7 @@ pub struct Set {
     /// The parts that are read separately, and those that cannot be read, by what they are, such as `cluster prod`.
     pub parts: BTreeMap<Text, Part>,
     /// The errors that belong to no item.
-    pub notes: Vec<Diagnostic>,
+    pub notes: Vec<Finding>,
     /// Whether missing instances were removed on purpose, so that the loss guard does not keep them.
     pub is_withdrawal: bool,
     /// The instances whose end the system has confirmed. They are removed at once, however many they are.
@@ -49,9 +49,9 @@ pub struct Item {
     /// Its instances in services of Cloud Map.
     pub services: Vec<ServiceInstances>,
     /// What was skipped, and why.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
     /// What is wrong with the name or the address of a service, each with that service.
-    pub faults: Vec<(Text, Diagnostic)>,
+    pub faults: Vec<(Text, Finding)>,
 }
 
 /// What can fail alone.
@@ -185,7 +185,7 @@ impl Set {
     }
 
     /// All errors, each once.
-    pub fn diagnostics(&self) -> Vec<Diagnostic> {
+    pub fn diagnostics(&self) -> Vec<Finding> {
         let mut seen = BTreeSet::new();
         self.notes
             .iter()
@@ -196,7 +196,7 @@ impl Set {
     }
 
     /// The faults of all items, each once and in sorted order.
-    pub fn faults(&self) -> Vec<(Text, Diagnostic)> {
+    pub fn faults(&self) -> Vec<(Text, Finding)> {
         if self.totals.diagnostics == 0 {
             return Vec::new();
         }
@@ -272,7 +272,7 @@ impl Item {
     }
 
     /// Its diagnostics and its faults.
-    pub fn all_diagnostics(&self) -> impl Iterator<Item = &Diagnostic> {
+    pub fn all_diagnostics(&self) -> impl Iterator<Item = &Finding> {
         self.faults.iter().map(|(_, it)| it).chain(&self.diagnostics)
     }
 }

@@ -7,7 +7,7 @@ use crate::read;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::Text;
-use rutter_core::{Consistency, Diagnostic};
+use rutter_core::{Consistency, Finding};
 use sources::deadline::RETRY;
 use sources::upstream::Backoff;
 use std::collections::BTreeSet;
@@ -48,7 +48,7 @@ impl Poller {
         loop {
             let began = Instant::now();
             let found = match &self.config.clusters[..] {
-                [] => self.aws.list_clusters().await.map_err(Diagnostic::from),
+                [] => self.aws.list_clusters().await.map_err(Finding::from),
                 configured => Ok(configured.to_vec()),
             };
             let result =
@@ -88,10 +88,8 @@ impl Poller {
             let mut polled = polled.map_err(|error| about(name, error));
             // A server that has just taken over may not have the newest services yet.
             if let Err(error) = self.catalog.current(Consistency::Default).await {
-                polled = polled.and(Err(Diagnostic {
-                    cause: "catalog cannot be read",
-                    detail: error.to_string(),
-                }));
+                polled =
+                    polled.and(Err(Finding::failure("catalog cannot be read", error.to_string())));
             }
             let is_read = polled.is_ok();
             full_at = if is_read && is_full { began } else { full_at };
@@ -154,7 +152,7 @@ impl Poller {
     }
 }
 
-fn about(cluster: &str, error: AwsError) -> Diagnostic {
-    let Diagnostic { cause, detail } = error.into();
-    Diagnostic { cause, detail: format!("cluster {cluster}: {detail}") }
+fn about(cluster: &str, error: AwsError) -> Finding {
+    let Finding { cause, detail, .. } = error.into();
+    Finding::failure(cause, format!("cluster {cluster}: {detail}"))
 }

@@ -7,7 +7,7 @@ use crate::documents::{
     Registry, Service,
 };
 use crate::settings::tests::read;
-use rutter_core::{CloudMapInstance, Diagnostic, ServiceRef};
+use rutter_core::{CloudMapInstance, Finding, ServiceRef};
 use serde_json::json;
 use std::any::Any;
 
@@ -84,9 +84,7 @@ impl Case {
             }
             for lookup in due {
                 let found = match lookup {
-                    _ if fails(&lookup) => {
-                        Err(Diagnostic { cause: "failed", detail: String::new() })
-                    }
+                    _ if fails(&lookup) => Err(Finding::failure("failed", String::new())),
                     Lookup::Definition(_) => Ok(Found::Definition(self.definition.clone())),
                     Lookup::Host(..) => Ok(Found::Host(self.host.clone())),
                     Lookup::Machine(_) => Ok(Found::Machine(Addresses::among(["10.9.0.1"]))),
@@ -297,7 +295,7 @@ fn the_tasks_of_a_cluster_that_is_not_read_become_unhealthy_only_if_that_is_conf
         case.complete(&mut known, |_| false);
         known.apply_poll(
             "Prod",
-            Err(Diagnostic { cause: "", detail: String::new() }),
+            Err(Finding::failure("", String::new())),
             [Duration::from_secs(seconds); 2],
         );
         let set = known.set(&|_| false, NOW);

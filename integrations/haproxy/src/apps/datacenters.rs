@@ -6,7 +6,7 @@ use crate::settings::{DATACENTERS, Options};
 use catalog::{IfCached, Interest, View};
 use gocompat::settings::Settings;
 use model::{Folded, Tenant, Text};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use sinks::outside::{Follows, Need, Needs, Outside};
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ impl Datacenters {
     }
 
     /// Their rows; the last known ones of those that do not respond come last. Only the first call waits for them.
-    pub async fn views(&mut self, own: &Arc<View>) -> Result<Vec<Place>, Diagnostic> {
+    pub async fn views(&mut self, own: &Arc<View>) -> Result<Vec<Place>, Finding> {
         let need = |name: &String| {
             (Need::Rows(name.clone()), [Interest::Registry(Tenant::DEFAULT)].into())
         };
@@ -53,7 +53,7 @@ impl Datacenters {
     }
 
     /// Why some are missing or old.
-    pub fn diagnostics(&self) -> Vec<Diagnostic> {
+    pub fn diagnostics(&self) -> Vec<Finding> {
         self.follows.diagnostics()
     }
 

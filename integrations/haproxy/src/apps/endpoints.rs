@@ -1,7 +1,7 @@
 //! Where an instance is reached.
 
 use model::{Instance, Mesos, MesosTask, Node, PortPlace, TaskPort, Text};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::net::{IpAddr, SocketAddr};
 
 /// The host of an instance.
@@ -39,7 +39,7 @@ impl Host {
     }
 
     /// Why a service's instance has no endpoint. The sources report tasks without an address.
-    pub fn why_unreachable(&self, row: &Instance) -> Option<Diagnostic> {
+    pub fn why_unreachable(&self, row: &Instance) -> Option<Finding> {
         let why = if row.mesos.is_some() {
             return None;
         } else if ports(row).all(|port| port.is_none()) {
@@ -52,7 +52,7 @@ impl Host {
         let id = row.id.as_str().escape_debug();
         let node = row.node.as_str().escape_debug();
         let detail = format!("instance {id} on {node}: {why}");
-        Some(Diagnostic { cause: "instance cannot be reached", detail })
+        Some(Finding::bad_input("instance cannot be reached", detail))
     }
 }
 

@@ -8,7 +8,7 @@ use client::failure::{CommandFailure, Outcome};
 use client::output;
 use client::signals;
 use mesos::{AppsConfigured, MarathonClient, MarathonError, MarathonEvents};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -49,7 +49,7 @@ pub enum Request {
 pub struct UpdateState {
     requests: Mutex<BTreeSet<Request>>,
     requested: Notify,
-    diagnostics: Mutex<BTreeSet<Diagnostic>>,
+    diagnostics: Mutex<BTreeSet<Finding>>,
 }
 
 /// Marathon, and the router that follows it.
@@ -91,7 +91,7 @@ impl UpdateState {
     }
 
     /// Logs the diagnostics that are new.
-    fn report(&self, diagnostics: BTreeSet<Diagnostic>) {
+    fn report(&self, diagnostics: BTreeSet<Finding>) {
         let mut known = lock(&self.diagnostics);
         diagnostics.difference(&known).for_each(|new| warn!("{}: {}", new.cause, new.detail));
         *known = diagnostics;

@@ -11,7 +11,7 @@ use super::validate::validate;
 use super::{Inner, ports};
 use crate::configuration::Configuration;
 use algorithms::sync::lock;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::BTreeMap;
 
 /// The attempts before one reload.
@@ -48,16 +48,16 @@ impl<'a> Attempts<'a> {
     }
 
     /// Prepares the newest configuration that HAProxy accepts.
-    pub fn isolate(mut self, subject: &mut dyn Subject) -> Result<Candidate, Diagnostic> {
+    pub fn isolate(mut self, subject: &mut dyn Subject) -> Result<Candidate, Finding> {
         let diagnostic = match self.trials.isolate(subject, &mut |it, trials| {
             self.trials = trials;
             self.run(it)
         }) {
             Ok(()) => return Ok(self.last),
             Err(IsolationFailure::Shared(detail)) => {
-                Diagnostic { cause: "HAProxy rejects the configuration", detail }
+                Finding::failure("HAProxy rejects the configuration", detail)
             }
-            Err(IsolationFailure::Other(detail)) => Diagnostic { cause: self.cause, detail },
+            Err(IsolationFailure::Other(detail)) => Finding::failure(self.cause, detail),
         };
         self.target.discard(&self.last.files);
         Err(diagnostic)

@@ -9,7 +9,7 @@ use crate::diagnostic::EdgeDiagnostic;
 use crate::settings::{DEFAULT_CERTIFICATE, Shortage};
 use crate::templates::section;
 use model::Text;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The longest line that is quoted in a diagnostic, in bytes.
@@ -89,7 +89,7 @@ impl Candidate {
             let message = format_args!("port {address}: {reason}");
             let diagnostic = match app {
                 Some(app) => EdgeDiagnostic::of_app_unescaped(app, cause, message),
-                None => Diagnostic { cause, detail: format!("shared {message}") }.into(),
+                None => Finding::failure(cause, format!("shared {message}")).into(),
             };
 
             let lacks_default = match reason {
@@ -111,7 +111,7 @@ impl Candidate {
 
             let lacks_default = path == DEFAULT_CERTIFICATE && bad.is_missing();
             let shortage = lacks_default.then_some(Shortage::Certificate);
-            let diagnostic = Diagnostic { cause: "certificate cannot be used", detail };
+            let diagnostic = Finding::failure("certificate cannot be used", detail);
             EdgeDiagnostic::from(diagnostic).with_shortage(shortage)
         });
 

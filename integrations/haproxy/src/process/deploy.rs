@@ -17,7 +17,7 @@ use super::{Deployed, Inner, SOCKET_LIMIT, ports};
 use crate::configuration::Configuration;
 use crate::diagnostic::EdgeDiagnostic;
 use algorithms::sync::lock;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
@@ -25,11 +25,7 @@ use tracing::{info, warn};
 
 impl Inner {
     /// Blocks until HAProxy has loaded the newest configuration.
-    pub fn deploy(
-        &self,
-        subject: &mut dyn Subject,
-        reason: String,
-    ) -> Result<Deployed, Diagnostic> {
+    pub fn deploy(&self, subject: &mut dyn Subject, reason: String) -> Result<Deployed, Finding> {
         let _changing = lock(&self.changing);
         let began = Instant::now();
         lock(&self.pace).begin(began);
@@ -65,7 +61,7 @@ impl Inner {
     }
 
     /// Blocks until the files have the servers and maps of the configuration.
-    pub fn write(&self, configuration: &Configuration) -> Result<bool, Diagnostic> {
+    pub fn write(&self, configuration: &Configuration) -> Result<bool, Finding> {
         let Ok(_changing) = self.changing.try_lock() else { return Ok(false) };
         let target = self.target()?;
         let present = target.read().unwrap_or_default();
@@ -116,7 +112,7 @@ impl Inner {
         &self,
         subject: &mut dyn Subject,
         running: Option<&Running>,
-    ) -> Result<Deployed, Diagnostic> {
+    ) -> Result<Deployed, Finding> {
         self.restore_run_directory()?;
         let target = self.target()?;
         if !self.replaces_others
@@ -127,7 +123,7 @@ impl Inner {
             let detail = format!(
                 "{config}: it has `{section}`, which rutter did not write; move that file, or set `config` to another one"
             );
-            return Err(Diagnostic { cause: "configuration file has other sections", detail });
+            return Err(Finding::failure("configuration file has other sections", detail));
         }
         if let Some(running) = running {
             let ready = is_ready(running);
@@ -167,7 +163,7 @@ impl Inner {
             self.copies.keep(&candidate.certificates, &candidate.unusable.certificates)
         {
             let detail = format!("{}: {error}", self.launch.run_directory.display());
-            diagnostics.push(Diagnostic { cause: "certificates not copied", detail }.into());
+            diagnostics.push(Finding::failure("certificates not copied", detail).into());
         }
         self.has_written();
         let mut state = lock(&self.state);
@@ -194,7 +190,7 @@ impl Inner {
         &self,
         running: Option<&Running>,
         previous: Option<&Files>,
-    ) -> Result<Option<Diagnostic>, String> {
+    ) -> Result<Option<Finding>, String> {
         let config = self.launch.config.display();
         match running {
             Some(running) if running.is_master => reload::reload(running)?,
@@ -210,13 +206,13 @@ impl Inner {
             None => {
                 let detail =
                     format!("start it with `haproxy -W -D -f {config}`, or set `start = true`");
-                return Ok(Some(Diagnostic { cause: "HAProxy does not run", detail }));
+                return Ok(Some(Finding::failure("HAProxy does not run", detail)));
             }
         }
         Ok(None)
     }
 
-    fn superfluous(&self, running: &Running) -> Option<Diagnostic> {
+    fn superfluous(&self, running: &Running) -> Option<Finding> {
         // One that was replaced has only its last connections. A master has ports by its workers.
         let accepts = |pid: &&i32| {
             running::children(**pid).into_iter().chain([**pid]).any(ports::is_listening)
@@ -230,12 +226,12 @@ impl Inner {
             others.join(", ")
         );
         (!others.is_empty())
-            .then_some(Diagnostic { cause: "several HAProxys have the same file", detail })
+            .then_some(Finding::failure("several HAProxys have the same file", detail))
     }
 }
 
 /// Puts the files back that HAProxy still has, and returns why it could not load the new ones.
-fn restore(target: &Target, previous: Option<Files>, was_running: bool, why: String) -> Diagnostic {
+fn restore(target: &Target, previous: Option<Files>, was_running: bool, why: String) -> Finding {
     let restored = match previous {
         Some(files) => target.prepare(&files).and_then(|_| target.install(false)).map(drop),
         None => target.remove(),
@@ -244,10 +240,10 @@ fn restore(target: &Target, previous: Option<Files>, was_running: bool, why: Str
         Ok(()) => why,
         Err(error) => format!("{why}; the last configuration was not restored: {error}"),
     };
-    Diagnostic {
-        cause: if was_running { "HAProxy not reloaded" } else { "HAProxy not started" },
+    Finding::failure(
+        if was_running { "HAProxy not reloaded" } else { "HAProxy not started" },
         detail,
-    }
+    )
 }
 
 fn certificates(binds: &[BindLine]) -> impl Iterator<Item = &str> {
@@ -255,21 +251,23 @@ fn certificates(binds: &[BindLine]) -> impl Iterator<Item = &str> {
 }
 
 /// Whether the HAProxy can be reloaded now.
-pub fn is_ready(running: &Running) -> Result<(), Diagnostic> {
-    let processes = reload::processes(running).map_err(|why| Diagnostic {
-        cause: "HAProxy does not respond",
-        detail: format!("process {}: {why}; restart it", running.pid),
+pub fn is_ready(running: &Running) -> Result<(), Finding> {
+    let processes = reload::processes(running).map_err(|why| {
+        Finding::failure(
+            "HAProxy does not respond",
+            format!("process {}: {why}; restart it", running.pid),
+        )
     })?;
     let old = processes.map(|processes| processes.old_workers.len()).unwrap_or_default();
     if old < MAX_OLD_WORKERS {
         return Ok(());
     }
-    Err(Diagnostic {
-        cause: "HAProxy not reloaded",
-        detail: format!(
+    Err(Finding::failure(
+        "HAProxy not reloaded",
+        format!(
             "{old} old workers still have connections; lower `hard_stop_after` to end them earlier"
         ),
-    })
+    ))
 }
 
 /// The socket of a configuration that passes on open ports.

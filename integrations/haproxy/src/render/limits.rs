@@ -3,7 +3,7 @@
 use crate::configuration::Section;
 use crate::diagnostic::EdgeDiagnostic;
 use crate::settings::{Options, Shortage};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::sync::Arc;
 
 /// Open files besides those of connections, ports and checks. HAProxy 2.6 needs 21, and 3 for each of at most 64 threads.
@@ -42,7 +42,7 @@ pub fn maxconn(
         options.maxconn
     );
     let cause = "the limit of open files is too low";
-    let diagnostic = EdgeDiagnostic::from(Diagnostic { cause, detail });
+    let diagnostic = EdgeDiagnostic::from(Finding::failure(cause, detail));
     (fits.max(LEAST), Some(diagnostic.with_shortage(Some(Shortage::OpenFiles))))
 }
 

@@ -6,7 +6,7 @@ use super::plan::Plan;
 use crate::diagnostic::EdgeDiagnostic;
 use crate::templates::lines::{arguments, unquoted};
 use model::Text;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 
@@ -164,7 +164,7 @@ impl Holders {
         &self,
         app: &Text,
         claims: &'c [(Claim, usize)],
-    ) -> Option<(&'c Claim, Diagnostic)> {
+    ) -> Option<(&'c Claim, Finding)> {
         claims.iter().find_map(|(claim, index)| {
             let holder = self.other_holder(app, claim)?;
             (!self.is_shared(claim, &holder)).then(|| (claim, diagnostic(claim, *index, &holder)))
@@ -178,7 +178,7 @@ impl Holders {
         }
 
         claims.iter().find_map(|(claim, index)| {
-            let Diagnostic { cause, detail } =
+            let Finding { cause, detail, .. } =
                 diagnostic(claim, *index, &self.other_holder(app, claim)?);
             let result = match claim {
                 Claim::Port(..) => "each connection goes to one of them at random",
@@ -210,7 +210,7 @@ fn overlaps(one: &str, other: &str) -> bool {
     one == other || is_any(one) || is_any(other)
 }
 
-fn diagnostic(claim: &Claim, index: usize, holder: &Holder) -> Diagnostic {
+fn diagnostic(claim: &Claim, index: usize, holder: &Holder) -> Finding {
     let holder = match holder {
         Holder::App(app) => format!("app {}", app.escape_debug()),
         Holder::Reserved(what) => (*what).to_owned(),
@@ -232,5 +232,5 @@ fn diagnostic(claim: &Claim, index: usize, holder: &Holder) -> Diagnostic {
             format!("its backend has the same name, {name}, as that of {holder}; rename one"),
         ),
     };
-    Diagnostic { cause, detail }
+    Finding::bad_input(cause, detail)
 }

@@ -8,7 +8,7 @@ use super::socket::Socket;
 use super::state::{self, Identity, Mode, Running};
 use crate::configuration::Configuration;
 use crate::settings::Runtime;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -77,7 +77,7 @@ pub struct Followed {
     /// How many commands have succeeded, and how many have failed.
     pub commands: (u64, u64),
     /// What is wrong with servers.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
 }
 
 impl Live {
@@ -355,12 +355,12 @@ fn put_into_use(Arrival { backend, server, .. }: Arrival) -> Command {
     Command::Set { backend, server, mode: Mode::Ready }
 }
 
-fn overdue_diagnostic(arrival: &Arrival, error: &str) -> Diagnostic {
+fn overdue_diagnostic(arrival: &Arrival, error: &str) -> Finding {
     let Arrival { backend, server, address } = arrival;
     let detail = format!(
         "backend {backend}: server {server} at {address}: {error}; it gets traffic as soon as it accepts a connection"
     );
-    Diagnostic { cause: "server does not accept connections", detail }
+    Finding::bad_input("server does not accept connections", detail)
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::settings::{Options, Runtime};
 use algorithms::sync::lock;
 use catalog::InstanceKey;
 use model::Text;
-use rutter_core::{AtEdge, BoxFuture, Diagnostic, Page, SinkAccess};
+use rutter_core::{AtEdge, BoxFuture, Finding, Page, SinkAccess};
 use sinks::ServerState;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -73,7 +73,7 @@ impl Access {
         self.requested.notify_one();
     }
 
-    fn snapshot(&self) -> Result<Arc<Snapshot>, Diagnostic> {
+    fn snapshot(&self) -> Result<Arc<Snapshot>, Finding> {
         lock(&self.snapshot).clone().ok_or_else(|| {
             failed("it has not been applied yet; see `rutter sinks` for the cause".to_owned())
         })
@@ -95,11 +95,11 @@ impl SinkAccess for Access {
             .unwrap_or_default()
     }
 
-    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>> {
+    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {
         Box::pin(async move { self.snapshot()?.connections(&instance).await })
     }
 
-    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Diagnostic>>> {
+    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Finding>>> {
         Box::pin(async move {
             // Port 9090 passes on only the last part of a path.
             let page = page.rsplit('/').next().unwrap_or(page);
@@ -126,7 +126,7 @@ impl Snapshot {
     async fn connections(
         self: Arc<Snapshot>,
         instance: &InstanceKey,
-    ) -> Result<Option<u64>, Diagnostic> {
+    ) -> Result<Option<u64>, Finding> {
         let servers: Vec<(&Backend, &ServerLine)> = self
             .configuration
             .backends()
@@ -226,8 +226,8 @@ fn count(stat: &str, backend: &str, server: &ServerLine, by_address: bool) -> u6
     .sum()
 }
 
-fn failed(detail: String) -> Diagnostic {
-    Diagnostic { cause: "HAProxy cannot be queried", detail }
+fn failed(detail: String) -> Finding {
+    Finding::failure("HAProxy cannot be queried", detail)
 }
 
 #[cfg(test)]

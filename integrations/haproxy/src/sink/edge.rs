@@ -21,7 +21,7 @@ use crate::settings::Options;
 use algorithms::sync::lock;
 use catalog::View;
 use model::Index;
-use rutter_core::{Applied, Diagnostic};
+use rutter_core::{Applied, Finding};
 use sinks::{Reload, ServerState, Way};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub struct Edge {
     process: Process,
     options: Arc<Options>,
     /// The templates that could not be read with the options.
-    unread_templates: Vec<Diagnostic>,
+    unread_templates: Vec<Finding>,
     memory: Arc<Memory>,
     /// The routes that were last compared with the memory. Most views change only tasks, and leave them as they are.
     compared: Weak<Routed>,
@@ -82,9 +82,9 @@ struct Loaded {
 struct Deploying {
     reason: String,
     loading: Loading,
-    task: AbortOnDropHandle<Result<(Deployed, Selection), Diagnostic>>,
+    task: AbortOnDropHandle<Result<(Deployed, Selection), Finding>>,
     /// Set when the task has ended, and handled by the next [`Edge::apply`].
-    result: Option<Result<(Deployed, Selection), Diagnostic>>,
+    result: Option<Result<(Deployed, Selection), Finding>>,
 }
 
 impl Edge {
@@ -116,7 +116,7 @@ impl Edge {
     }
 
     /// Starts HAProxy with its last file if it does not run.
-    pub async fn start_last(&self) -> Result<(), Diagnostic> {
+    pub async fn start_last(&self) -> Result<(), Finding> {
         self.process.start_last().await
     }
 
@@ -168,10 +168,7 @@ impl Edge {
         // The snapshot keeps all diagnostics, but the result has only those on which an operator must act.
         let redirects = built.routed.routes.iter().any(|route| route.redirects_to_https);
         diagnostics.retain(|diagnostic| !self.is_expected(diagnostic, redirects));
-        Applied {
-            is_complete,
-            diagnostics: diagnostics.into_iter().map(Diagnostic::from).collect(),
-        }
+        Applied { is_complete, diagnostics: diagnostics.into_iter().map(Finding::from).collect() }
     }
 
     /// Whether a diagnostic only says that this machine lacks what a default needs.
@@ -193,7 +190,7 @@ impl Edge {
             && let Some(detail) = &followed.error
         {
             let cause = "HAProxy does not run or respond";
-            diagnostics.push(Diagnostic { cause, detail: detail.clone() }.into());
+            diagnostics.push(Finding::failure(cause, detail.clone()).into());
         }
 
         diagnostics.extend(self.files.diagnostic.clone().map(EdgeDiagnostic::from));
@@ -251,7 +248,7 @@ impl Edge {
     }
 
     /// The configuration for a view. It reuses as much of the last build as it can.
-    async fn build(&mut self, view: &Arc<View>) -> Result<Built, Diagnostic> {
+    async fn build(&mut self, view: &Arc<View>) -> Result<Built, Finding> {
         if let Some(LastBuild { index, built }) = &self.last_build
             && *index == view.index()
         {
@@ -268,7 +265,7 @@ impl Edge {
             let built = updated.unwrap_or_else(|| inputs.build());
             Ok((inputs, built))
         };
-        let failed = |detail: String| Diagnostic { cause: "configuration not rendered", detail };
+        let failed = |detail: String| Finding::failure("configuration not rendered", detail);
         let (inputs, mut built) = tokio::task::spawn_blocking(build)
             .await
             .map_err(|error| failed(error.to_string()))?
@@ -463,7 +460,7 @@ async fn deployed(deploying: &mut Option<Deploying>) {
     if deploying.result.is_none() {
         let result = (&mut deploying.task).await;
         deploying.result = Some(result.unwrap_or_else(|error| {
-            Err(Diagnostic { cause: "HAProxy not updated", detail: error.to_string() })
+            Err(Finding::failure("HAProxy not updated", error.to_string()))
         }));
     }
 }

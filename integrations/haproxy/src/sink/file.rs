@@ -4,7 +4,7 @@
 use crate::configuration::Configuration;
 use crate::process::Process;
 use crate::routes::Memory;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,9 +32,9 @@ pub struct Files {
     due: Option<Instant>,
     /// Nothing is written before.
     earliest: Instant,
-    writing: Option<JoinHandle<(Contents, Result<bool, Diagnostic>)>>,
+    writing: Option<JoinHandle<(Contents, Result<bool, Finding>)>>,
     /// Why the last attempt has failed.
-    pub diagnostic: Option<Diagnostic>,
+    pub diagnostic: Option<Finding>,
 }
 
 /// `None` before the first.
@@ -103,7 +103,7 @@ impl Files {
     }
 
     /// Returns whether there is another diagnostic.
-    fn ended(&mut self, ended: Option<(Contents, Result<bool, Diagnostic>)>) -> bool {
+    fn ended(&mut self, ended: Option<(Contents, Result<bool, Finding>)>) -> bool {
         let diagnostic = match ended {
             Some((contents, Ok(is_written))) => {
                 if is_written {
@@ -125,15 +125,17 @@ impl Files {
 }
 
 /// Writes what is new; false if a deploy writes the configuration, possibly without the newest changes.
-async fn write(process: &Process, new: &Contents, before: &Contents) -> Result<bool, Diagnostic> {
+async fn write(process: &Process, new: &Contents, before: &Contents) -> Result<bool, Finding> {
     if new.memory != before.memory
         && let Some(memory) = new.memory.clone()
     {
         let path = path(process);
         let saved = tokio::task::spawn_blocking(move || {
-            save(&path, &memory).map_err(|error| Diagnostic {
-                cause: "earlier definitions of apps not saved",
-                detail: format!("{}: {error}", path.display()),
+            save(&path, &memory).map_err(|error| {
+                Finding::failure(
+                    "earlier definitions of apps not saved",
+                    format!("{}: {error}", path.display()),
+                )
             })
         });
         saved.await.unwrap_or(Ok(()))?;

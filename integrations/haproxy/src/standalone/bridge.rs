@@ -8,7 +8,7 @@ use crate::configuration::{Backend, Configuration, Section};
 use crate::process::culprits::{Apps, Subject};
 use crate::templates::lines;
 use model::Text;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use sinks::outside::hosts;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -49,7 +49,7 @@ listen stats
 /// The sections for a response, and what is left out because HAProxy would reject the whole file for it.
 ///
 /// An error means that the text is something else, such as the page of a proxy.
-pub fn sections(tasks: &str) -> Result<(String, Vec<Diagnostic>), String> {
+pub fn sections(tasks: &str) -> Result<(String, Vec<Finding>), String> {
     let mut text = String::new();
     let mut left_out = Vec::new();
     let mut names = BTreeSet::new();
@@ -82,14 +82,13 @@ pub fn sections(tasks: &str) -> Result<(String, Vec<Diagnostic>), String> {
     if !has_fields || first.starts_with(['<', '{', '[']) {
         return Err("it is no list of apps, ports and tasks".to_owned());
     }
-    let diagnostic =
-        |detail| Diagnostic { cause: "left out because HAProxy cannot use it", detail };
+    let diagnostic = |detail| Finding::bad_input("left out because HAProxy cannot use it", detail);
     Ok((text, left_out.into_iter().map(diagnostic).collect()))
 }
 
 /// The sections, in which HAProxy disables a server whose host name does not resolve instead of rejecting the file. The text
 /// changes again when it resolves, which causes a reload.
-pub async fn with_unresolved(sections: &str) -> (String, Vec<Diagnostic>) {
+pub async fn with_unresolved(sections: &str) -> (String, Vec<Finding>) {
     fn host(line: &str) -> Option<&str> {
         let (host, _) =
             lines::arguments(line, "server").next()?.split(' ').nth(1)?.rsplit_once(':')?;
@@ -113,7 +112,7 @@ pub async fn with_unresolved(sections: &str) -> (String, Vec<Diagnostic>) {
 pub fn install(
     sections: &str,
     destination: &mut Destination,
-) -> Result<(Outcome, Vec<Diagnostic>), UpdateError> {
+) -> Result<(Outcome, Vec<Finding>), UpdateError> {
     let sections = sections.split("\nlisten ").skip(1).collect();
     let mut proxies = Proxies { sections, diagnostics: Vec::new() };
     Ok((Attempts::new(destination, false).deploy(&mut proxies)?, proxies.diagnostics))
@@ -122,7 +121,7 @@ pub fn install(
 /// The sections, each from its name on.
 struct Proxies<'t> {
     sections: Vec<&'t str>,
-    diagnostics: Vec<Diagnostic>,
+    diagnostics: Vec<Finding>,
 }
 
 impl Subject for Proxies<'_> {
@@ -146,8 +145,7 @@ impl Subject for Proxies<'_> {
 
     fn refuse(&mut self, app: &Text, reason: &str) {
         self.sections.retain(|text| text.lines().next() != Some(app));
-        self.diagnostics
-            .push(Diagnostic { cause: "app is refused", detail: format!("{app}: {reason}") });
+        self.diagnostics.push(Finding::bad_input("app is refused", format!("{app}: {reason}")));
     }
 }
 

@@ -13,7 +13,7 @@ use crate::routes::Memory;
 use crate::settings::Shortage;
 use crate::sink::build::{Built, Inputs};
 use crate::templates::Templates;
-use rutter_core::{BalancedApp, Diagnostic};
+use rutter_core::{BalancedApp, Finding};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -25,7 +25,7 @@ pub struct Router {
     /// The last good definition of each app, and those that HAProxy has rejected.
     memory: Arc<Memory>,
     /// What is wrong with the apps of the last update.
-    diagnostics: Vec<Diagnostic>,
+    diagnostics: Vec<Finding>,
     last: Option<Installed>,
 }
 
@@ -107,7 +107,7 @@ impl Router {
     }
 
     /// What is wrong with the apps of the last update or preview.
-    pub fn diagnostics(&self) -> &[Diagnostic] {
+    pub fn diagnostics(&self) -> &[Finding] {
         &self.diagnostics
     }
 
@@ -128,7 +128,7 @@ impl Router {
 }
 
 /// What is wrong with apps and ports. No one has chosen the default of `maxconn`.
-fn diagnostics(built: &Built, candidate: &Candidate) -> Vec<Diagnostic> {
+fn diagnostics(built: &Built, candidate: &Candidate) -> Vec<Finding> {
     let of_apps = built.diagnostics.iter().filter(|it| it.shortage != Some(Shortage::OpenFiles));
-    of_apps.cloned().chain(candidate.diagnostics()).map(Diagnostic::from).collect()
+    of_apps.cloned().chain(candidate.diagnostics()).map(Finding::from).collect()
 }

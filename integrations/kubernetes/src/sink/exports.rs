@@ -7,7 +7,7 @@ use crate::Readiness;
 use catalog::{Health, Offer, ServiceKey, ServiceMark, View};
 use imbl::OrdMap;
 use model::{Folded, LabelRules, Owner, Phase, Tenant, Text};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -71,7 +71,7 @@ struct Conversion {
     /// The indexes of the service at that time. It is converted again only when they change.
     mark: ServiceMark,
     /// What was left out.
-    diagnostic: Option<Diagnostic>,
+    diagnostic: Option<Finding>,
 }
 
 /// What a selection depends on besides the view.
@@ -125,10 +125,10 @@ impl Selection {
             if export.is_some() && !is_service_name(&name) {
                 export = None;
                 let rule = "a Service's name has at most 63 letters, digits and `-`, and begins with a letter";
-                diagnostic = Some(Diagnostic {
-                    cause: "service is left out",
-                    detail: format!("service {service}: {rule}"),
-                });
+                diagnostic = Some(Finding::bad_input(
+                    "service is left out",
+                    format!("service {service}: {rule}"),
+                ));
             }
 
             match export {
@@ -142,17 +142,13 @@ impl Selection {
     }
 
     /// What is left out, and why.
-    pub fn diagnostics(&self) -> impl Iterator<Item = &Diagnostic> {
+    pub fn diagnostics(&self) -> impl Iterator<Item = &Finding> {
         self.converted.values().flat_map(|it| &it.diagnostic)
     }
 }
 
 /// The export of a service if it needs a Service, and a diagnostic if instances are left out.
-fn export(
-    view: &View,
-    key: &ServiceKey,
-    rules: &Rules<'_>,
-) -> (Option<Export>, Option<Diagnostic>) {
+fn export(view: &View, key: &ServiceKey, rules: &Rules<'_>) -> (Option<Export>, Option<Finding>) {
     let config = rules.config;
     let mut offers = view.service(key).unwrap_or_default();
     offers.retain(|offer| rules.selects(view, *offer));
@@ -172,16 +168,18 @@ fn export(
     }
     export.port = export.port.or(config.port);
 
-    let diagnostic = left_out.first().map(|(row, why)| Diagnostic {
-        cause: "instances are left out",
-        detail: format!(
-            "service {}: {} of {}, such as {} on {}: {why}",
-            key.service,
-            left_out.len(),
-            offers.len(),
-            row.id,
-            row.node
-        ),
+    let diagnostic = left_out.first().map(|(row, why)| {
+        Finding::bad_input(
+            "instances are left out",
+            format!(
+                "service {}: {} of {}, such as {} on {}: {why}",
+                key.service,
+                left_out.len(),
+                offers.len(),
+                row.id,
+                row.node
+            ),
+        )
     });
 
     // A service that the configuration names keeps its Service, and so its cluster IP, while it has no instances.

@@ -17,7 +17,7 @@ use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Client;
 use kube::api::{Api, ResourceExt};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -66,8 +66,8 @@ impl Obstacle {
         !matches!(self, Obstacle::Taken(_) | Obstacle::AwaitsRestore)
     }
 
-    pub fn diagnostic(&self, name: &str) -> Diagnostic {
-        let of = |cause, why: &str| Diagnostic { cause, detail: format!("Service {name}: {why}") };
+    pub fn diagnostic(&self, name: &str) -> Finding {
+        let of = |cause, why: &str| Finding::bad_input(cause, format!("Service {name}: {why}"));
 
         match self {
             Obstacle::Taken(Author::ConsulK8s) => of(

@@ -10,8 +10,7 @@ use catalog::{InstanceKey, View, Watch};
 use gocompat::settings::Settings;
 use model::{Owner, Tenant};
 use rutter_core::{
-    Applied, BoxFuture, CatalogReader, Diagnostic, Job, Page, RunsOn, Sink, SinkAccess,
-    SystemIdentity,
+    Applied, BoxFuture, CatalogReader, Finding, Job, Page, RunsOn, Sink, SinkAccess, SystemIdentity,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -229,11 +228,11 @@ impl Sink for Running {
 struct Access(watch::Receiver<RunsOn>);
 
 impl SinkAccess for Access {
-    fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>> {
+    fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {
         Box::pin(std::future::ready(Ok(None)))
     }
 
-    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Diagnostic>>> {
+    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Finding>>> {
         let text = match &*self.0.borrow() {
             RunsOn::ThisNode => "this node writes\n".to_owned(),
             RunsOn::Other(node) => format!("{node} writes\n"),

@@ -13,7 +13,7 @@ use imbl::ordmap::DiffItem;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{Api, ListParams};
-use rutter_core::{BoxFuture, Diagnostic, Job, JobStatus, SystemIdentity, Trial};
+use rutter_core::{BoxFuture, Finding, Job, JobStatus, SystemIdentity, Trial};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub struct Progress {
     /// The last exports for which every Service was attempted at least once, whether or not it succeeded.
     pub tried: Option<Exports>,
     pub has_failed: bool,
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
     /// Whether this node cannot use the API server at all, so that another node should take over. A single refused
     /// Service does not count, because it would be refused to any node.
     is_cut_off: bool,
@@ -130,8 +130,7 @@ impl Writer {
             let wait = retry.next_wait().max(failure.retry_after);
             debug!(sink = self.name, %failure, ?wait, "Kubernetes sink starts over after a wait");
 
-            let diagnostic =
-                Diagnostic { cause: "API server cannot be used", detail: failure.text };
+            let diagnostic = Finding::failure("API server cannot be used", failure.text);
             self.progress.send_modify(|progress| {
                 progress.tried = None;
                 progress.has_failed = true;

@@ -15,7 +15,7 @@ use k8s_openapi::api::core::v1::{Node, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Client;
 use kube::api::{Api, ListParams, Resource};
-use rutter_core::{BoxFuture, Diagnostic, Publisher, Source, SystemIdentity};
+use rutter_core::{BoxFuture, Finding, Publisher, Source, SystemIdentity};
 use sources::deadline::Deadline;
 use std::collections::{BTreeMap, HashSet};
 use std::convert::Infallible;
@@ -92,7 +92,7 @@ fn publish(known: &mut Known, publisher: &Publisher, began: Instant, now: Durati
     let set = known.set(now);
     let failure = known.parts.iter().find_map(|(part, progress)| {
         let detail = format!("{}: {}", part.name(), progress.error.as_ref()?);
-        Some(Diagnostic { cause: "API server cannot be read", detail })
+        Some(Finding::failure("API server cannot be read", detail))
     });
 
     // An empty set for which no part was read would let sinks begin as if the cluster were empty.

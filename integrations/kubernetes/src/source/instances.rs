@@ -17,7 +17,7 @@ use model::{
     Check, Instance, Locality, NamedPort, Phase, Registration, ServiceAddress, ServiceName, Status,
     Text,
 };
-use rutter_core::{Diagnostic, Item, Listed};
+use rutter_core::{Finding, Item, Listed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::LazyLock;
@@ -119,7 +119,7 @@ pub fn convert(input: &Input<'_>, config: &Config) -> Converted {
 
     let annotations = annotations::read(service, config);
     let diagnostic =
-        |cause, what: &str| Diagnostic { cause, detail: format!("Service {key}: {what}") };
+        |cause, what: &str| Finding::bad_input(cause, format!("Service {key}: {what}"));
     let mut converted =
         Converted { is_derived: annotations.name == Annotated::Absent, ..Converted::default() };
     for error in &annotations.errors {

@@ -12,7 +12,7 @@ use super::instances::{self, CheckResult, Converted, Input, listed};
 use super::objects::{Key, Node, Objects, Service, Slice};
 use super::settings::{Config, Part};
 use model::{Folded, Instance, Row, ServiceName, Text};
-use rutter_core::{CachedInstances, Diagnostic, Item, Listed, Recipe, Set, Unread};
+use rutter_core::{CachedInstances, Finding, Item, Listed, Recipe, Set, Unread};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -437,7 +437,7 @@ impl Known {
             let advice = "set the annotation service-name or the key add_namespace";
             let detail =
                 format!("service {name}: the Services {services} have this one name; {advice}");
-            let diagnostic = Diagnostic { cause: "several Services have one name", detail };
+            let diagnostic = Finding::bad_input("several Services have one name", detail);
             item.faults = vec![(name.text().clone(), diagnostic)];
         }
         self.set.put(&format!("name {name}").into(), item);

@@ -3,7 +3,7 @@
 use super::definition::Definition;
 use super::types::{self, Part, reason, text};
 use model::{Phase, Text};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +26,7 @@ pub struct App {
     /// Whether there are tasks that cannot be read.
     pub is_partial: bool,
     /// What is wrong with it.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
 }
 
 /// A task.
@@ -170,7 +170,7 @@ pub struct Apps {
     /// The apps that are not listed, and were not found when they were looked up.
     pub deleted: BTreeSet<Text>,
     /// What is wrong with them.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
 }
 
 /// The response to `/v2/apps`, with each app unparsed, so that one that cannot be read costs only itself.
@@ -203,7 +203,7 @@ pub fn many(body: &[u8]) -> Result<Apps, serde_json::Error> {
                 let why = failed.err().map_or("it has no id".to_owned(), |error| reason(&error));
                 let id = id_in(raw);
                 let detail = format!("app {}: {why}", id.escape_debug());
-                read.diagnostics.push(Diagnostic { cause: "app cannot be read", detail });
+                read.diagnostics.push(Finding::bad_input("app cannot be read", detail));
                 read.unread.insert(id);
             }
         }
@@ -262,9 +262,11 @@ pub fn one(app: &types::App) -> App {
             }
         }
     }
-    let diagnostic = |why| Diagnostic {
-        cause: "part of an app cannot be read",
-        detail: format!("app {}: {why}", app.id.escape_debug()),
+    let diagnostic = |why| {
+        Finding::bad_input(
+            "part of an app cannot be read",
+            format!("app {}: {why}", app.id.escape_debug()),
+        )
     };
     read.diagnostics = wrong.into_iter().map(diagnostic).collect();
     read

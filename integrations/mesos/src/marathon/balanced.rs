@@ -9,7 +9,7 @@ use super::ports::{self, Mode, Place};
 use super::types::{self, Part, reason};
 use crate::hosts::Hosts;
 use model::{Text, TextMap};
-use rutter_core::{BalancedApp, BalancedTask, Diagnostic};
+use rutter_core::{BalancedApp, BalancedTask, Finding};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -30,7 +30,7 @@ pub struct Reading {
     /// Those that can be read.
     pub apps: Vec<ReadApp>,
     /// What is wrong with them and the others.
-    pub diagnostics: Vec<Diagnostic>,
+    pub diagnostics: Vec<Finding>,
 }
 
 /// An app of a response.
@@ -80,9 +80,11 @@ pub fn parse(body: &[u8], configured: Configured) -> Result<Reading, serde_json:
             Ok(_) => wrong.push("it has no id".to_owned()),
             Err(error) => wrong.push(reason(&error)),
         }
-        read.diagnostics.extend(wrong.into_iter().map(|why| Diagnostic {
-            cause: "app cannot be read completely",
-            detail: format!("app {}: {why}", others().id.escape_debug()),
+        read.diagnostics.extend(wrong.into_iter().map(|why| {
+            Finding::bad_input(
+                "app cannot be read completely",
+                format!("app {}: {why}", others().id.escape_debug()),
+            )
         }));
     }
     Ok(read)
@@ -150,7 +152,7 @@ impl Reading {
         self,
         hosts: &mut Hosts,
         healthy: &mut BTreeSet<Text>,
-    ) -> (Vec<BalancedApp>, Vec<Diagnostic>) {
+    ) -> (Vec<BalancedApp>, Vec<Finding>) {
         let Reading { apps, mut diagnostics } = self;
         let before = std::mem::take(healthy);
         let mut finish = |task: ReadTask, has_checks: bool| {
@@ -170,9 +172,11 @@ impl Reading {
             BalancedApp { app, settings, tasks }
         });
         let apps = apps.collect();
-        diagnostics.extend(hosts.unresolved().map(|(host, why)| Diagnostic {
-            cause: "host name cannot be resolved",
-            detail: format!("host {}: {why}", host.escape_debug()),
+        diagnostics.extend(hosts.unresolved().map(|(host, why)| {
+            Finding::bad_input(
+                "host name cannot be resolved",
+                format!("host {}: {why}", host.escape_debug()),
+            )
         }));
         (apps, diagnostics)
     }

@@ -12,7 +12,7 @@ use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
 use model::Text;
 use net::client::{Limits, Request, Response};
-use rutter_core::{BalancedApp, Diagnostic};
+use rutter_core::{BalancedApp, Finding};
 use sources::upstream::{Account, Upstream, UpstreamError, at};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -84,7 +84,7 @@ impl MarathonClient {
     pub async fn apps(
         &mut self,
         configured: Configured,
-    ) -> Result<(Vec<BalancedApp>, Vec<Diagnostic>), MarathonError> {
+    ) -> Result<(Vec<BalancedApp>, Vec<Finding>), MarathonError> {
         let parse = |body: &[u8]| {
             let read = balanced::parse(body, configured).map_err(|error| explained(&error))?;
             match read.diagnostics.first() {

@@ -13,7 +13,7 @@ use crate::lookups::Lookups;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::Text;
-use rutter_core::{BoxFuture, Diagnostic, Part, Publisher, Unread};
+use rutter_core::{BoxFuture, Finding, Part, Publisher, Unread};
 use sources::deadline::Deadline;
 use sources::upstream::Upstream;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +43,7 @@ const MAX_LOOKUPS: usize = 16;
 struct FinishedRead {
     scope: Scope,
     began: Instant,
-    result: Result<Found, Diagnostic>,
+    result: Result<Found, Finding>,
 }
 
 /// The state of the loop.
@@ -55,11 +55,11 @@ struct Watcher {
     /// What was not read since the start. Nothing is published until the apps were read and the rest was tried.
     unread: BTreeSet<Scope>,
     /// Why the pods or the framework's name cannot be read, although the apps were read.
-    failures: BTreeMap<Scope, Diagnostic>,
+    failures: BTreeMap<Scope, Finding>,
     /// The time limit for the reads of each lane; see [`Scope::lane`].
     deadlines: [Deadline; LANES],
     /// Why the stream of events is closed.
-    stream_error: Option<Diagnostic>,
+    stream_error: Option<Finding>,
     lookups: Lookups,
     /// Whether there are changes that were not published.
     is_changed: bool,
@@ -179,7 +179,7 @@ impl Watcher {
     }
 
     /// Plans a retry. Only a failed read of all apps makes the whole source fail.
-    fn on_failed_read(&mut self, scope: Scope, diagnostic: Diagnostic, now: Instant) {
+    fn on_failed_read(&mut self, scope: Scope, diagnostic: Finding, now: Instant) {
         if scope == Scope::All {
             self.publisher.fail(diagnostic);
         } else if !scope.is_single() && !self.unread.contains(&Scope::All) {

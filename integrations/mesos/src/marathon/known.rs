@@ -22,7 +22,7 @@ use absent::{Absent, Lacking};
 use earlier::Resumed;
 use listing::instance_id;
 use model::Text;
-use rutter_core::{Diagnostic, Set};
+use rutter_core::{Finding, Set};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +52,7 @@ pub struct Known {
     ended: BTreeMap<Text, Ended>,
     hosts: Hosts,
     /// The problems that the last read of all apps and the last read of all pods have found.
-    diagnostics: BTreeMap<Scope, Vec<Diagnostic>>,
+    diagnostics: BTreeMap<Scope, Vec<Finding>>,
     changed: Changed,
     /// The tasks that the catalog had when the source started, by app. An entry is removed when its app is read.
     earlier: BTreeMap<Text, BTreeSet<Text>>,
@@ -62,7 +62,7 @@ pub struct Known {
     /// The apps whose instances are made again for the next set.
     outdated: BTreeSet<Text>,
     /// The conflicts between apps that use the same service port; `None` if they must be computed again.
-    shared_ports: Option<Vec<Diagnostic>>,
+    shared_ports: Option<Vec<Finding>>,
     /// For each lane, the ids of the apps or pods that could not be parsed in its last full list.
     unread: [BTreeSet<Text>; LANES],
     /// The instances to publish to the catalog.
@@ -99,7 +99,7 @@ struct KnownApp {
     /// Whether it has tasks that cannot be read.
     is_partial: bool,
     tasks: BTreeMap<Text, KnownTask>,
-    diagnostics: Vec<Diagnostic>,
+    diagnostics: Vec<Finding>,
 }
 
 /// Whether a task that is gone can come back.
@@ -557,8 +557,8 @@ impl KnownApp {
     fn define(
         &mut self,
         definition: Arc<Definition>,
-        diagnostics: Vec<Diagnostic>,
-        shared_ports: &mut Option<Vec<Diagnostic>>,
+        diagnostics: Vec<Finding>,
+        shared_ports: &mut Option<Vec<Finding>>,
     ) {
         if self.definition != definition {
             let has_conflicts = shared_ports.as_ref().is_some_and(|shared| !shared.is_empty());

@@ -7,7 +7,7 @@ use super::definition::{Definition, reversed};
 use super::ports::{self, Place, Port};
 use super::types::{Address, Labels, Network, Part, text};
 use model::Text;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use serde::Deserialize;
 use std::sync::Arc;
 
@@ -105,7 +105,7 @@ pub fn many(body: &[u8]) -> Result<Apps, serde_json::Error> {
             Ok(pod) if !pod.id.is_empty() => read.apps.push(one(&pod)),
             failed => {
                 let why = failed.err().unwrap_or_else(|| "it has no id".to_owned());
-                read.diagnostics.push(Diagnostic { cause: "pod cannot be read", detail: why });
+                read.diagnostics.push(Finding::bad_input("pod cannot be read", why));
                 read.unread.insert(Text::EMPTY);
             }
         }
@@ -127,9 +127,11 @@ fn one(pod: &Pod) -> App {
             tasks.push(task(instance, status, found.map(|(_, definition)| definition)));
         }
     }
-    let diagnostic = |why| Diagnostic {
-        cause: "part of a pod cannot be read",
-        detail: format!("pod {}: {why}", pod.id.escape_debug()),
+    let diagnostic = |why| {
+        Finding::bad_input(
+            "part of a pod cannot be read",
+            format!("pod {}: {why}", pod.id.escape_debug()),
+        )
     };
     let definition = Definition {
         name: reversed(&pod.id),

@@ -7,7 +7,7 @@ use super::{pods, versions};
 use futures_util::StreamExt;
 use gocompat::url::{path_escape, query_escape};
 use model::Text;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use serde::Deserialize;
 use sources::deadline::Deadline;
 use sources::upstream::{Upstream, UpstreamError};
@@ -67,7 +67,7 @@ pub async fn read(
     scope: Scope,
     expected: Expected,
     deadline: Deadline,
-) -> Result<Found, Diagnostic> {
+) -> Result<Found, Finding> {
     let has_versions = scope != Scope::Pods;
     let mut found = request(&upstream, scope, &deadline).await?;
 
@@ -122,11 +122,7 @@ async fn look_up(
     }
 }
 
-async fn request(
-    upstream: &Upstream,
-    scope: Scope,
-    deadline: &Deadline,
-) -> Result<Found, Diagnostic> {
+async fn request(upstream: &Upstream, scope: Scope, deadline: &Deadline) -> Result<Found, Finding> {
     let path = match &scope {
         Scope::Info => "/v2/info".to_owned(),
         Scope::App(id) => format!("/v2/apps/{}?{EMBED}", path_escape(id.trim_start_matches('/'))),
@@ -141,14 +137,13 @@ async fn request(
     };
 
     let parsed = tokio::task::spawn_blocking(move || parse(&scope, &body)).await;
-    parsed.expect("parsing does not panic").map_err(|error| Diagnostic {
-        cause: "response cannot be read",
-        detail: format!("{url}: {}", explained(&error)),
+    parsed.expect("parsing does not panic").map_err(|error| {
+        Finding::failure("response cannot be read", format!("{url}: {}", explained(&error)))
     })
 }
 
 /// What an error says about the objects. Versions before 1.4 have no pods, and the framework's name may be hidden.
-fn without_response(scope: &Scope, error: UpstreamError) -> Result<Found, Diagnostic> {
+fn without_response(scope: &Scope, error: UpstreamError) -> Result<Found, Finding> {
     match scope {
         Scope::App(_) if error.is_not_found() => Ok(Found::NoApp),
         Scope::Pods if error.is_not_found() => Ok(Found::Apps(Apps::default())),

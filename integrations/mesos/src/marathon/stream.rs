@@ -3,7 +3,7 @@
 use super::sse::{Event, Parser};
 use http::header::{ACCEPT, HeaderValue};
 use net::client::{Limits, Request, Response};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use sources::upstream::{Backoff, Upstream, UpstreamError};
 use std::time::Duration;
 use tokio::sync::mpsc::Sender;
@@ -23,7 +23,7 @@ pub enum StreamUpdate {
     /// Marathon has reported a change.
     Event(Event),
     /// It ended, or cannot be opened. It will be tried again.
-    Closed(Diagnostic),
+    Closed(Finding),
 }
 
 /// Follows the stream until the receiver of `updates` is dropped.
@@ -33,10 +33,10 @@ pub async fn follow(upstream: Upstream, updates: Sender<StreamUpdate>) {
         let limits = Limits { silence: SILENCE_LIMIT, total: None, ..Limits::default() };
         let why = match open(&upstream, PATH, limits).await {
             Ok(response) => receive(response, &updates, &mut backoff).await,
-            Err(error) => Diagnostic::from(error).detail,
+            Err(error) => Finding::from(error).detail,
         };
 
-        let diagnostic = Diagnostic { cause: "events cannot be received", detail: why };
+        let diagnostic = Finding::failure("events cannot be received", why);
         if updates.send(StreamUpdate::Closed(diagnostic)).await.is_err() {
             return;
         }

@@ -12,7 +12,7 @@ use super::types::{self, explained};
 use futures_util::StreamExt;
 use gocompat::url::path_escape;
 use model::Text;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use sources::deadline::Deadline;
 use sources::upstream::Upstream;
 use std::collections::BTreeSet;
@@ -62,10 +62,10 @@ pub async fn look_up(
                 let tasks = app.tasks.iter_mut().filter(|task| task.version == version);
                 tasks.for_each(|task| task.old_version = found.clone());
             }
-            Err(why) => app.diagnostics.push(Diagnostic {
-                cause: "earlier version cannot be read",
-                detail: format!("app {}: {why}; the next read tries again", id.escape_debug()),
-            }),
+            Err(why) => app.diagnostics.push(Finding::bad_input(
+                "earlier version cannot be read",
+                format!("app {}: {why}; the next read tries again", id.escape_debug()),
+            )),
         }
     }
 }

@@ -10,7 +10,7 @@ use http::StatusCode;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
 use model::Text;
 use net::client::{Body, ClientError, Limits, Request, Response};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use sources::deadline::Deadline;
 use sources::upstream::{Upstream, UpstreamError};
 use std::future::pending;
@@ -95,7 +95,7 @@ impl Leaders {
     }
 
     /// Why ZooKeeper has no current list.
-    pub fn failure(&self) -> Option<Diagnostic> {
+    pub fn failure(&self) -> Option<Finding> {
         self.zookeeper.as_ref()?.borrow().failure.clone()
     }
 
@@ -125,7 +125,7 @@ impl Leaders {
     }
 
     /// Reads the state of the leading master, and begins again when ZooKeeper names another.
-    pub async fn read(&mut self, marks: Arc<Marks>) -> Result<(Leader, Snapshot), Diagnostic> {
+    pub async fn read(&mut self, marks: Arc<Marks>) -> Result<(Leader, Snapshot), Finding> {
         loop {
             let reading = find(
                 self.upstream.clone(),
@@ -141,7 +141,7 @@ impl Leaders {
     }
 
     /// The masters in the order in which they are tried.
-    fn servers(&mut self) -> Result<Vec<Url>, Diagnostic> {
+    fn servers(&mut self) -> Result<Vec<Url>, Finding> {
         let Found { masters, names, .. } =
             self.zookeeper.as_ref().map(|found| found.borrow().clone()).unwrap_or_default();
         let before = std::mem::replace(&mut self.first, masters.first().cloned());
@@ -165,7 +165,7 @@ impl Leaders {
         }
         if servers.is_empty() {
             let detail = "ZooKeeper has not listed one yet".to_owned();
-            return Err(self.failure().unwrap_or(Diagnostic { cause: "no master", detail }));
+            return Err(self.failure().unwrap_or(Finding::failure("no master", detail)));
         }
         // The last leader usually still leads.
         servers.sort_by_key(|server| {
@@ -181,7 +181,7 @@ async fn find(
     servers: Vec<Url>,
     marks: Arc<Marks>,
     deadline: Deadline,
-) -> Result<(Leader, Snapshot), Diagnostic> {
+) -> Result<(Leader, Snapshot), Finding> {
     let upstream = upstream.with_servers(&servers);
     let (leader, snapshot) = read(&upstream, &servers, &marks, &deadline).await?;
     let (leader, snapshot) = match other_leader(&leader, &snapshot)? {
@@ -206,14 +206,14 @@ impl Leader {
     }
 
     /// Reads its state again.
-    pub async fn read(self, marks: Arc<Marks>) -> Result<Snapshot, Diagnostic> {
+    pub async fn read(self, marks: Arc<Marks>) -> Result<Snapshot, Finding> {
         let (leader, snapshot) =
             read(&self.upstream, std::slice::from_ref(&self.url), &marks, &self.deadline).await?;
         if leader.url != self.url || other_leader(&leader, &snapshot)?.is_some() {
-            return Err(Diagnostic {
-                cause: "leader has changed",
-                detail: format!("{} no longer leads", self.url),
-            });
+            return Err(Finding::failure(
+                "leader has changed",
+                format!("{} no longer leads", self.url),
+            ));
         }
         Ok(snapshot)
     }
@@ -248,8 +248,8 @@ async fn read(
     servers: &[Url],
     marks: &Arc<Marks>,
     deadline: &Deadline,
-) -> Result<(Leader, Snapshot), Diagnostic> {
-    let mut failures = Vec::<Diagnostic>::new();
+) -> Result<(Leader, Snapshot), Finding> {
+    let mut failures = Vec::<Finding>::new();
     let mut elsewhere = None;
     let limits = deadline.limits();
     let leader = |upstream, (url, snapshot)| {
@@ -277,7 +277,7 @@ async fn read(
         return Ok(leader(upstream, state));
     }
     failures.dedup();
-    let all = failures.into_iter().reduce(|one, other| Diagnostic {
+    let all = failures.into_iter().reduce(|one, other| Finding {
         detail: format!("{}; {}", one.detail, other.detail),
         ..one
     });
@@ -300,13 +300,9 @@ async fn request_state(
 }
 
 /// Returns the URL of the master with its state.
-async fn receive(
-    mut response: Response,
-    marks: &Arc<Marks>,
-) -> Result<(Url, Snapshot), Diagnostic> {
-    let unreadable = |error: ReadError| Diagnostic {
-        cause: "state cannot be read",
-        detail: format!("{}: {error}", response.url),
+async fn receive(mut response: Response, marks: &Arc<Marks>) -> Result<(Url, Snapshot), Finding> {
+    let unreadable = |error: ReadError| {
+        Finding::failure("state cannot be read", format!("{}: {error}", response.url))
     };
     let mut reader = StateReader::new(&STATE, Arc::clone(marks));
     while let Some(part) = response.body.next().await.map_err(UpstreamError::from)? {
@@ -317,7 +313,7 @@ async fn receive(
 }
 
 /// The leader that a state names, if another master returned it; an error if there is no leader.
-fn other_leader(from: &Leader, snapshot: &Snapshot) -> Result<Option<Url>, Diagnostic> {
+fn other_leader(from: &Leader, snapshot: &Snapshot) -> Result<Option<Url>, Finding> {
     let Some(StateOnly { master, leader, .. }) = &snapshot.state else { return Ok(None) };
     if master == leader {
         return Ok(None);
@@ -326,8 +322,8 @@ fn other_leader(from: &Leader, snapshot: &Snapshot) -> Result<Option<Url>, Diagn
     Ok(url(from.url.scheme(), &leader))
 }
 
-fn no_leader(from: &Leader) -> Diagnostic {
-    Diagnostic { cause: "no master leads", detail: format!("{} says so", from.url) }
+fn no_leader(from: &Leader) -> Finding {
+    Finding::failure("no master leads", format!("{} says so", from.url))
 }
 
 /// The URL of a master.

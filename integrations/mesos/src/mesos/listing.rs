@@ -13,7 +13,7 @@ use model::{
     Check, CheckId, Instance, InstanceId, Mesos, MesosAgent, MesosFramework, MesosTask,
     Registration, Status, Text,
 };
-use rutter_core::{Diagnostic, Item, Listed, Part, Set, Unread};
+use rutter_core::{Finding, Item, Listed, Part, Set, Unread};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -111,11 +111,12 @@ impl Listing {
         self.waiting
             .iter()
             .for_each(|(task, agent)| waiting.entry(agent).or_insert((0, task)).0 += 1);
-        let waiting =
-            waiting.into_iter().take(MAX_NAMED).map(|(agent, (count, first))| Diagnostic {
-                cause: "agent or framework is not listed",
-                detail: format!("{agent}: {count} of its tasks wait for it, such as {first}"),
-            });
+        let waiting = waiting.into_iter().take(MAX_NAMED).map(|(agent, (count, first))| {
+            Finding::bad_input(
+                "agent or framework is not listed",
+                format!("{agent}: {count} of its tasks wait for it, such as {first}"),
+            )
+        });
         self.set.notes = waiting.collect();
         self.set.clone()
     }
@@ -134,7 +135,7 @@ impl Listing {
             cluster
                 .unreadable
                 .iter()
-                .map(|what| Diagnostic { cause: "object cannot be read", detail: what.clone() }),
+                .map(|what| Finding::bad_input("object cannot be read", what.clone())),
         );
         hosts.forget_unused();
         self.set.put(&MEMBERS.into(), Item { instances, diagnostics, ..Item::default() });
@@ -191,16 +192,16 @@ impl Listing {
             };
             match listed(task, place, framework, std::mem::replace(&mut is_second, true)) {
                 Some(listed) => item.instances.push(listed),
-                None => item.diagnostics.push(Diagnostic {
-                    cause: "task has no usable name",
-                    detail: format!("{:?} of {id}: it needs a letter or digit", task.known_as()),
-                }),
+                None => item.diagnostics.push(Finding::bad_input(
+                    "task has no usable name",
+                    format!("{:?} of {id}: it needs a letter or digit", task.known_as()),
+                )),
             }
             item.diagnostics.extend(task.wrong_ports.iter().take(MAX_NAMED).map(|why| {
-                Diagnostic {
-                    cause: "port cannot be read",
-                    detail: format!("task {}: {why}", id.escape_debug()),
-                }
+                Finding::bad_input(
+                    "port cannot be read",
+                    format!("task {}: {why}", id.escape_debug()),
+                )
             }));
         }
         item.instances.shrink_to_fit();
@@ -241,7 +242,7 @@ fn listed(task: &Task, place: &Place, framework: &Text, is_second: bool) -> Opti
 }
 
 /// The hosts without an address, each with a task that has none because of it.
-fn unresolved(cluster: &Cluster, hosts: &Hosts) -> Vec<Diagnostic> {
+fn unresolved(cluster: &Cluster, hosts: &Hosts) -> Vec<Finding> {
     let task_on = |name: &Text| {
         let agent = cluster.agents.values().find(|agent| agent.reached_at == *name)?;
         cluster.tasks.iter().find(|task| task.agent == agent.id)
@@ -252,7 +253,7 @@ fn unresolved(cluster: &Cluster, hosts: &Hosts) -> Vec<Diagnostic> {
             None => "it has no addresses".to_owned(),
         };
         let detail = format!("{name}: {error}; {without}");
-        Diagnostic { cause: "host name cannot be resolved", detail }
+        Finding::bad_input("host name cannot be resolved", detail)
     };
     hosts.unresolved().take(MAX_NAMED).map(diagnostic).collect()
 }

@@ -10,7 +10,7 @@ use super::records::{Received, Records};
 use super::state::Snapshot;
 use super::tracker::Tracker;
 use net::client::Body;
-use rutter_core::{BoxFuture, Diagnostic};
+use rutter_core::{BoxFuture, Finding};
 use sources::deadline::RETRY;
 use sources::upstream::{Backoff, UpstreamError};
 use std::future::pending;
@@ -47,7 +47,7 @@ async fn session(
     tracker: &mut Tracker,
     resync: Duration,
     backoff: &mut Backoff,
-) -> Result<(), Diagnostic> {
+) -> Result<(), Finding> {
     let marks = tracker.marks();
     let began = Instant::now();
     let (leader, snapshot) = tracker.during(leaders.read(marks)).await?;
@@ -61,9 +61,11 @@ async fn session(
         stream = tracker.during(leader.subscribe(resync)) => stream,
         () = leaders.replaced() => return Ok(()),
     };
-    tracker.stream_failure = stream.as_ref().err().map(|error| Diagnostic {
-        cause: "events cannot be followed",
-        detail: format!("{error}; the state is read every {resync:?} instead"),
+    tracker.stream_failure = stream.as_ref().err().map(|error| {
+        Finding::failure(
+            "events cannot be followed",
+            format!("{error}; the state is read every {resync:?} instead"),
+        )
     });
     note(leaders, tracker);
     let Ok(Some(stream)) = stream else {
@@ -125,14 +127,14 @@ struct Following {
 
 /// A read of the state that is under way.
 struct Reading {
-    work: BoxFuture<'static, Result<Snapshot, Diagnostic>>,
+    work: BoxFuture<'static, Result<Snapshot, Finding>>,
     /// The events since it began.
     events: Vec<Vec<u8>>,
     size: usize,
 }
 
 impl Following {
-    async fn run(mut self, leaders: &mut Leaders, tracker: &mut Tracker) -> Result<(), Diagnostic> {
+    async fn run(mut self, leaders: &mut Leaders, tracker: &mut Tracker) -> Result<(), Finding> {
         loop {
             tokio::select! {
                 part = self.stream.next() => {
@@ -161,7 +163,7 @@ impl Following {
     }
 
     /// Takes over the records that end in a part of the stream.
-    fn receive(&mut self, part: &[u8], tracker: &mut Tracker) -> Result<(), Diagnostic> {
+    fn receive(&mut self, part: &[u8], tracker: &mut Tracker) -> Result<(), Finding> {
         let mut all = Effect::default();
         let mut unreadable = None;
         for received in self.records.push(part).map_err(|error| ended(&error.to_string()))? {
@@ -177,7 +179,7 @@ impl Following {
                 }
                 Received::Unreadable(error) => {
                     let detail = format!("{error}; the state is read instead");
-                    unreadable = Some(Diagnostic { cause: "event cannot be read", detail });
+                    unreadable = Some(Finding::failure("event cannot be read", detail));
                     Effect { is_changed: false, needs_read: true }
                 }
             };
@@ -221,15 +223,15 @@ impl Following {
 }
 
 /// Returns the result of a read, if one is under way.
-async fn read(reading: &mut Option<Reading>) -> Result<Snapshot, Diagnostic> {
+async fn read(reading: &mut Option<Reading>) -> Result<Snapshot, Finding> {
     match reading {
         Some(reading) => reading.work.as_mut().await,
         None => pending().await,
     }
 }
 
-fn ended(why: &str) -> Diagnostic {
-    Diagnostic { cause: "event stream has ended", detail: format!("{why}; it is opened again") }
+fn ended(why: &str) -> Finding {
+    Finding::failure("event stream has ended", format!("{why}; it is opened again"))
 }
 
 #[cfg(test)]

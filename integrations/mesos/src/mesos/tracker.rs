@@ -10,7 +10,7 @@ use super::masters::Masters;
 use super::state::{Marks, Snapshot};
 use crate::hosts::Hosts;
 use crate::lookups::Lookups;
-use rutter_core::{Diagnostic, Publisher};
+use rutter_core::{Finding, Publisher};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,9 +33,9 @@ pub struct Tracker {
     /// The masters, which the session finds.
     pub masters: Masters,
     /// Why the last attempt to subscribe to the leader's events failed.
-    pub stream_failure: Option<Diagnostic>,
+    pub stream_failure: Option<Finding>,
     /// What is wrong with finding the masters in ZooKeeper.
-    pub discovery_failure: Option<Diagnostic>,
+    pub discovery_failure: Option<Finding>,
     publisher: Publisher,
     began: Instant,
     lookups: Lookups,
@@ -126,7 +126,7 @@ impl Tracker {
     }
 
     /// Reports that the source cannot be read.
-    pub fn fail(&self, failure: Diagnostic) {
+    pub fn fail(&self, failure: Finding) {
         self.publisher.fail(failure);
     }
 

@@ -11,7 +11,7 @@ use model::Text;
 use model::acl::Secret;
 use net::secret::UrlText;
 use protocol::{Body, CHANGED, Operation, ProtocolError};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
@@ -51,7 +51,7 @@ pub struct Found {
     /// The host name of each master that has one.
     pub names: BTreeMap<HostPort, Text>,
     /// Why there is no newer list.
-    pub failure: Option<Diagnostic>,
+    pub failure: Option<Finding>,
 }
 
 /// Why a session ended.
@@ -157,7 +157,7 @@ fn fail(found: &watch::Sender<Found>, cause: &'static str, detail: String) {
     found.send_if_modified(|found| {
         let is_new = found.failure.as_ref().is_none_or(|failure| failure.cause != cause);
         if is_new {
-            found.failure = Some(Diagnostic { cause, detail });
+            found.failure = Some(Finding::failure(cause, detail));
         }
         is_new
     });

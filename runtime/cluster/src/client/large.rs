@@ -22,14 +22,14 @@ pub(super) enum LargeState {
     TooLarge,
 }
 
-struct Finding {
+struct Observation {
     state: LargeState,
     since: Instant,
 }
 
-impl Finding {
-    fn now(state: LargeState) -> Finding {
-        Finding { state, since: Instant::now() }
+impl Observation {
+    fn now(state: LargeState) -> Observation {
+        Observation { state, since: Instant::now() }
     }
 
     fn is_requested(&self) -> bool {
@@ -39,26 +39,26 @@ impl Finding {
 
 /// The large interests that the agent does not hold. Readers watch them for the end of a transfer.
 #[derive(Default)]
-pub(super) struct LargeInterests(watch::Sender<BTreeMap<Interest, Finding>>);
+pub(super) struct LargeInterests(watch::Sender<BTreeMap<Interest, Observation>>);
 
 impl LargeInterests {
     /// `None` unless the interest is known to be large.
     pub fn state(&self, interest: &Interest) -> Option<LargeState> {
-        self.0.borrow().get(interest).map(|finding| finding.state)
+        self.0.borrow().get(interest).map(|observation| observation.state)
     }
 
     /// Records that an interest is large. An interest that is already recorded keeps its state.
     pub fn found(&self, interest: Interest) {
         self.0.send_modify(|all| {
-            all.entry(interest).or_insert(Finding::now(LargeState::Found));
+            all.entry(interest).or_insert(Observation::now(LargeState::Found));
         });
     }
 
     /// Queues the transfer of an interest that was found to be large; returns whether this call did so.
     pub fn request(&self, interest: &Interest) -> bool {
         self.0.send_if_modified(|all| match all.get_mut(interest) {
-            Some(finding) if finding.state == LargeState::Found => {
-                *finding = Finding::now(LargeState::Requested);
+            Some(observation) if observation.state == LargeState::Found => {
+                *observation = Observation::now(LargeState::Requested);
                 true
             }
             _ => false,
@@ -68,8 +68,10 @@ impl LargeInterests {
     /// The interest whose transfer was requested first.
     pub fn next(&self) -> Option<Interest> {
         let all = self.0.borrow();
-        let requested = all.iter().filter(|(_, finding)| finding.is_requested());
-        requested.min_by_key(|(_, finding)| finding.since).map(|(interest, _)| interest.clone())
+        let requested = all.iter().filter(|(_, observation)| observation.is_requested());
+        requested
+            .min_by_key(|(_, observation)| observation.since)
+            .map(|(interest, _)| interest.clone())
     }
 
     /// Ends the wait for an interest, because it is held now or its transfer has failed.
@@ -82,31 +84,34 @@ impl LargeInterests {
     /// Ends the wait for an interest, and remembers that there is no room for it.
     pub fn end_without_room(&self, interest: Interest) {
         self.0.send_modify(|all| {
-            all.insert(interest, Finding::now(LargeState::TooLarge));
+            all.insert(interest, Observation::now(LargeState::TooLarge));
         });
     }
 
     /// Ends all waits, because no server responds.
     pub fn end_all(&self) {
-        self.remove_if(Finding::is_requested);
+        self.remove_if(Observation::is_requested);
     }
 
     /// Forgets old findings, since the rows may have shrunk.
     pub fn expire(&self) {
-        self.remove_if(|finding| !finding.is_requested() && finding.since.elapsed() > REMEMBERED);
+        self.remove_if(|observation| {
+            !observation.is_requested() && observation.since.elapsed() > REMEMBERED
+        });
     }
 
     /// Waits until the transfer of an interest is neither queued nor running.
     pub async fn ended(&self, interest: &Interest) {
-        let is_over = |all: &BTreeMap<_, _>| !all.get(interest).is_some_and(Finding::is_requested);
+        let is_over =
+            |all: &BTreeMap<_, _>| !all.get(interest).is_some_and(Observation::is_requested);
         // This cannot fail, because the sender is part of `self`.
         let _ = self.0.subscribe().wait_for(is_over).await;
     }
 
-    fn remove_if(&self, is_removed: impl Fn(&Finding) -> bool) {
+    fn remove_if(&self, is_removed: impl Fn(&Observation) -> bool) {
         self.0.send_if_modified(|all| {
             let before = all.len();
-            all.retain(|_, finding| !is_removed(finding));
+            all.retain(|_, observation| !is_removed(observation));
             all.len() < before
         });
     }

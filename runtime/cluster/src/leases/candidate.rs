@@ -23,9 +23,7 @@ use crate::protocol::leases::{Operation, Standby};
 use algorithms::Backoff;
 use catalog::{Interest, Lease, TakeLease, Tenure, View, Watch};
 use model::{Nanos, NodeName, Tenant, Timestamp};
-use rutter_core::{
-    Application, Consistency, Diagnostic, RunsOn, SystemIdentity, Trial, WriteError,
-};
+use rutter_core::{Application, Consistency, Finding, RunsOn, SystemIdentity, Trial, WriteError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
@@ -71,7 +69,7 @@ pub(super) struct Candidate {
     /// The system that the job reaches from this node; `None` until the first request has ended.
     reached: watch::Sender<Option<SystemIdentity>>,
     /// Why the servers refused the last attempt to take the lease.
-    denial: Option<Diagnostic>,
+    denial: Option<Finding>,
 }
 
 impl Candidate {
@@ -247,7 +245,7 @@ impl Candidate {
     }
 
     /// Why this node must leave the lease alone: it reaches another system than the holder, or has not reached any yet.
-    fn obstacle(&self, lease: &Lease) -> Option<Diagnostic> {
+    fn obstacle(&self, lease: &Lease) -> Option<Finding> {
         system::obstacle(lease, &self.leases.node, self.reached.borrow().as_ref())
     }
 
@@ -338,7 +336,7 @@ impl Candidate {
                 let detail = format!(
                     "{why}; the block's `token` needs service:write for all services, because this node would work for the whole cluster"
                 );
-                self.denial = Some(Diagnostic { cause: "lease is denied", detail });
+                self.denial = Some(Finding::failure("lease is denied", detail));
                 return None;
             }
             Err(error) => {
@@ -446,7 +444,7 @@ impl Candidate {
     fn publish(&self, now: RunsOn) {
         self.application.runs_on.send_if_modified(|before| {
             let is_new = *before != now;
-            if is_new && let Some(Diagnostic { cause, detail }) = now.obstacle() {
+            if is_new && let Some(Finding { cause, detail, .. }) = now.obstacle() {
                 warn!(lease = %self.application.owner, cause, detail, "lease not taken");
             }
 

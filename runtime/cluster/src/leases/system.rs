@@ -5,7 +5,7 @@
 
 use catalog::Lease;
 use model::NodeName;
-use rutter_core::{Diagnostic, Job, SystemIdentity};
+use rutter_core::{Finding, Job, SystemIdentity};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -38,7 +38,7 @@ pub(super) fn obstacle(
     lease: &Lease,
     node: &NodeName,
     reached: Option<&SystemIdentity>,
-) -> Option<Diagnostic> {
+) -> Option<Finding> {
     let expected = lease.system()?;
     let holder = lease.holder.as_ref()?;
 
@@ -47,21 +47,23 @@ pub(super) fn obstacle(
         return None;
     }
 
-    let unidentified = |why: &str| Diagnostic {
-        cause: "cluster cannot be identified",
-        detail: format!("this node cannot take over from {holder}: {why}"),
+    let unidentified = |why: &str| {
+        Finding::failure(
+            "cluster cannot be identified",
+            format!("this node cannot take over from {holder}: {why}"),
+        )
     };
 
     match reached {
         Some(SystemIdentity::Anonymous) => None,
         Some(SystemIdentity::Known(system)) if *system == expected => None,
-        Some(SystemIdentity::Known(_)) => Some(Diagnostic {
-            cause: "name belongs to another cluster",
-            detail: format!(
+        Some(SystemIdentity::Known(_)) => Some(Finding::failure(
+            "name belongs to another cluster",
+            format!(
                 "{holder} has a block with this name for another cluster, so this block does nothing; rename it, or, if \
                  that cluster is gone for good, free the name with `rutter sources remove` or `rutter sinks remove`"
             ),
-        }),
+        )),
         Some(SystemIdentity::Unreachable(why)) => Some(unidentified(why)),
         None => Some(unidentified("the first request has no response yet")),
     }

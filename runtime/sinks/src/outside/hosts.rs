@@ -1,7 +1,7 @@
 //! The addresses of hosts. A proxy rejects its whole file for one name that does not resolve.
 
 use super::{Slot, limited};
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -37,9 +37,9 @@ async fn look_up(name: &str) -> Result<serde_json::Value, String> {
 /// Looks up many names at once. Each result is a list of addresses in JSON, or a diagnostic that names the host.
 pub async fn look_up_all(
     names: BTreeSet<String>,
-) -> BTreeMap<String, Result<serde_json::Value, Diagnostic>> {
+) -> BTreeMap<String, Result<serde_json::Value, Finding>> {
     let all = JoinSet::from_iter(names.into_iter().map(|name| async move {
-        let found = look_up(&name).await.map_err(|detail| Diagnostic { cause: CAUSE, detail });
+        let found = look_up(&name).await.map_err(|detail| Finding::bad_input(CAUSE, detail));
         (name, found)
     }));
     all.join_all().await.into_iter().collect()

@@ -71,11 +71,11 @@ impl Sink for Fake {
 struct NoAccess;
 
 impl SinkAccess for NoAccess {
-    fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>> {
+    fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {
         Box::pin(async { Ok(None) })
     }
 
-    fn page<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Option<Result<Page, Diagnostic>>> {
+    fn page<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Option<Result<Page, Finding>>> {
         Box::pin(async { None })
     }
 }
@@ -203,7 +203,7 @@ async fn an_idle_sink_has_acknowledged_changes_that_do_not_concern_it() {
 async fn a_part_that_is_not_applied_is_not_acknowledged() {
     let rig = Rig::new();
     let control = control("partly", 1);
-    let diagnostic = Diagnostic { cause: "app is wrong", detail: "/web".to_owned() };
+    let diagnostic = Finding::failure("app is wrong", "/web".to_owned());
     let partly = Applied { is_complete: false, diagnostics: vec![diagnostic.clone()] };
     *control.result.lock().expect("no panic") = partly;
     let index = rig.put("mine");

@@ -4,7 +4,7 @@ use super::changes::Due;
 use super::list;
 use crate::factory::{Defined, Definitions};
 use model::Text;
-use rutter_core::{Diagnostic, Item, Listed, Part, Set, Unread};
+use rutter_core::{Finding, Item, Listed, Part, Set, Unread};
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -33,7 +33,7 @@ pub struct Directory {
 #[derive(Default)]
 struct File {
     instances: Vec<Listed>,
-    diagnostics: Vec<Diagnostic>,
+    diagnostics: Vec<Finding>,
     /// Whether it was read without errors before, so that missing instances are known to be removed.
     was_whole: bool,
 }
@@ -44,10 +44,12 @@ impl Directory {
     }
 
     /// Reads the state of the files, not their contents.
-    pub fn scan(&mut self) -> Result<Fingerprint, Diagnostic> {
-        let unreadable = |error: io::Error| Diagnostic {
-            cause: "directory cannot be read",
-            detail: format!("{}: {error}", self.path.display()),
+    pub fn scan(&mut self) -> Result<Fingerprint, Finding> {
+        let unreadable = |error: io::Error| {
+            Finding::failure(
+                "directory cannot be read",
+                format!("{}: {error}", self.path.display()),
+            )
         };
         let whole = std::fs::metadata(&self.path).map_err(unreadable)?;
         if !whole.is_dir() {
@@ -71,13 +73,13 @@ impl Directory {
                 self.path.display(),
                 seen.len()
             );
-            return Err(Diagnostic { cause: "too many files", detail });
+            return Err(Finding::failure("too many files", detail));
         }
         Ok(seen)
     }
 
     /// Reads all files. A file with errors keeps the instances that it listed before.
-    pub fn read(&mut self, due: &Due) -> Result<Set, Diagnostic> {
+    pub fn read(&mut self, due: &Due) -> Result<Set, Finding> {
         let mut known = std::mem::take(&mut self.files);
         for path in due.busy.keys() {
             self.files.insert(path.clone(), known.remove(path).unwrap_or_default());
@@ -92,12 +94,14 @@ impl Directory {
                 "{} lists {count} instances; at most {MAX_INSTANCES} are taken",
                 self.path.display()
             );
-            return Err(Diagnostic { cause: "too many instances", detail });
+            return Err(Finding::failure("too many instances", detail));
         }
 
-        let busy = due.busy.iter().filter(|(_, is_long)| **is_long).map(|(path, _)| Diagnostic {
-            cause: "file is being written",
-            detail: format!("{}: it is read once it is complete", path.display()),
+        let busy = due.busy.iter().filter(|(_, is_long)| **is_long).map(|(path, _)| {
+            Finding::failure(
+                "file is being written",
+                format!("{}: it is read once it is complete", path.display()),
+            )
         });
         let mut set = Set::default();
         set.notes = busy.collect();
@@ -133,12 +137,9 @@ impl File {
                 let count = kept.len();
                 let first = first.registration.instance.id.as_str();
                 let path = path.display();
-                self.diagnostics.push(Diagnostic {
-                    cause: "instances are kept",
-                    detail: format!(
+                self.diagnostics.push(Finding::failure("instances are kept", format!(
                         "{path}: {count} that it listed before, such as {first}, until its mistakes are corrected"
-                    ),
-                });
+                    )));
             }
             self.instances.extend(kept);
         }
@@ -183,8 +184,10 @@ fn is_ignored(path: &Path) -> bool {
 
 fn read(path: &Path, parse: Definitions) -> File {
     let shown = path.display();
-    let unreadable =
-        |cause, detail| File { diagnostics: vec![Diagnostic { cause, detail }], ..File::default() };
+    let unreadable = |cause, detail| File {
+        diagnostics: vec![Finding::failure(cause, detail)],
+        ..File::default()
+    };
     match std::fs::metadata(path) {
         Ok(is) if is.len() > MAX_FILE => {
             let detail = format!("{shown} has {} bytes; at most {MAX_FILE} are read", is.len());
@@ -215,10 +218,8 @@ fn read(path: &Path, parse: Definitions) -> File {
         }
     };
     let (instances, refused) = list::parse(&text);
-    let diagnostic = |(line, why)| Diagnostic {
-        cause: "line cannot be read",
-        detail: format!("{shown}:{line}: {why}"),
-    };
+    let diagnostic =
+        |(line, why)| Finding::failure("line cannot be read", format!("{shown}:{line}: {why}"));
     let diagnostics = refused.into_iter().map(diagnostic).collect();
     File { instances, diagnostics, was_whole: false }
 }
@@ -238,7 +239,7 @@ fn definitions(path: &Path, mut defined: Defined) -> File {
         host: registration.instance.address.clone(),
         registration,
     };
-    let diagnostic = |detail| Diagnostic { cause: "definition cannot be read", detail };
+    let diagnostic = |detail| Finding::bad_input("definition cannot be read", detail);
     File {
         instances: defined.services.into_iter().map(listed).collect(),
         diagnostics: defined.diagnostics.into_iter().map(diagnostic).collect(),

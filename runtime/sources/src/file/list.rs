@@ -10,7 +10,7 @@
 //! | `# …`, or `#` after a space | a comment |
 
 use model::{Instance, Registration, Text};
-use rutter_core::{Diagnostic, Listed};
+use rutter_core::{Finding, Listed};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 
@@ -42,7 +42,7 @@ pub fn parse(text: &str) -> (Vec<Listed>, Vec<Rejection>) {
 /// A warning about a name with the punctuation of another format, such as `db,` or `"db"`, together with that name.
 ///
 /// Such a name is valid in the catalog and has always been accepted, so the instance is registered all the same.
-pub fn doubt(file: &Path, listed: &Listed) -> Option<(Text, Diagnostic)> {
+pub fn doubt(file: &Path, listed: &Listed) -> Option<(Text, Finding)> {
     let name = listed.registration.instance.service.text();
     let mark = name.chars().find(|letter| ",;\"'`“”‘’".contains(*letter))?;
 
@@ -50,7 +50,7 @@ pub fn doubt(file: &Path, listed: &Listed) -> Option<(Text, Diagnostic)> {
         "{}: the service {name:?} has {mark:?} in its name; write `name host:port` without quotes and commas",
         file.display()
     );
-    Some((name.clone(), Diagnostic { cause: "name has punctuation", detail }))
+    Some((name.clone(), Finding::bad_input("name has punctuation", detail)))
 }
 
 fn instance(name: &str, host: &str, port: i64, tags: &[&str]) -> Listed {

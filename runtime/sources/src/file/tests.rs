@@ -25,12 +25,12 @@ fn definitions(path: &Path) -> Defined {
 fn shown(set: &Set) -> (Vec<String>, Vec<String>, bool) {
     let instance =
         |one: &rutter_core::Listed| format!("{}@{}", one.registration.instance.id, one.host);
-    let diagnostic = |one: &Diagnostic| one.cause.to_owned();
+    let diagnostic = |one: &Finding| one.cause.to_owned();
     let instances = set.instances().map(instance).collect();
     (instances, set.diagnostics().iter().map(diagnostic).collect(), set.is_partial())
 }
 
-fn read(directory: &mut Directory) -> Result<Set, Diagnostic> {
+fn read(directory: &mut Directory) -> Result<Set, Finding> {
     let complete = directory.scan()?.into_keys().collect();
     directory.read(&Due { complete, ..Due::default() })
 }

@@ -5,7 +5,7 @@ use crate::alias;
 use catalog::{Command, IfCached, InstanceKey, NodeKey, View};
 use model::{Check, Tenant};
 use reconcile::Desired;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::BTreeSet;
 
 impl SetWriter {
@@ -37,9 +37,11 @@ impl SetWriter {
             return;
         }
         let refused = self.prober.run(&self.owner, checks.clone()).into_iter();
-        let diagnostic = |(check, why): (Check, &str)| Diagnostic {
-            cause: "check is not run",
-            detail: format!("check {} of {} on {}: {why}", check.id, check.instance, check.node),
+        let diagnostic = |(check, why): (Check, &str)| {
+            Finding::bad_input(
+                "check is not run",
+                format!("check {} of {} on {}: {why}", check.id, check.instance, check.node),
+            )
         };
         self.not_run = refused.map(diagnostic).collect();
         self.probed = Some(checks);

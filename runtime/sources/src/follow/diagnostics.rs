@@ -3,16 +3,15 @@
 use catalog::Command;
 use reconcile::Conflict;
 use reconcile::doctor;
-use rutter_core::{Diagnostic, Item, Reconciled, Set};
+use rutter_core::{Finding, Item, Reconciled, Set};
 
 /// The rows that could not be written, with the reason.
-pub fn diagnostics(conflicts: &[Conflict], reconciled: &Reconciled) -> Vec<Diagnostic> {
-    let conflicts = conflicts.iter().map(|conflict| Diagnostic {
-        cause: "row belongs to another owner",
-        detail: format!(
-            "{} belongs to {}; give one of them another id",
-            conflict.row, conflict.owner
-        ),
+pub fn diagnostics(conflicts: &[Conflict], reconciled: &Reconciled) -> Vec<Finding> {
+    let conflicts = conflicts.iter().map(|conflict| {
+        Finding::bad_input(
+            "row belongs to another owner",
+            format!("{} belongs to {}; give one of them another id", conflict.row, conflict.owner),
+        )
     });
     conflicts.chain(unwritten(reconciled, &subject)).collect()
 }
@@ -21,18 +20,18 @@ pub fn diagnostics(conflicts: &[Conflict], reconciled: &Reconciled) -> Vec<Diagn
 pub fn unwritten(
     reconciled: &Reconciled,
     subject: &impl Fn(&Command) -> String,
-) -> impl Iterator<Item = Diagnostic> {
-    let refused = reconciled.refused.iter().map(move |(command, refusal)| Diagnostic {
-        cause: "catalog refuses a row",
-        detail: format!("{}: {refusal}", subject(command)),
+) -> impl Iterator<Item = Finding> {
+    let refused = reconciled.refused.iter().map(move |(command, refusal)| {
+        Finding::bad_input("catalog refuses a row", format!("{}: {refusal}", subject(command)))
     });
-    let too_large = reconciled.too_large.iter().map(move |(command, error)| Diagnostic {
-        cause: "row is too large",
-        detail: format!("{}: {error}", subject(command)),
+    let too_large = reconciled.too_large.iter().map(move |(command, error)| {
+        Finding::bad_input("row is too large", format!("{}: {error}", subject(command)))
     });
-    let denied = reconciled.denied.iter().map(move |(command, why)| Diagnostic {
-        cause: "permission denied",
-        detail: format!("{}: {why}; set the source's `token`", subject(command)),
+    let denied = reconciled.denied.iter().map(move |(command, why)| {
+        Finding::bad_input(
+            "permission denied",
+            format!("{}: {why}; set the source's `token`", subject(command)),
+        )
     });
     refused.chain(too_large).chain(denied)
 }
@@ -55,24 +54,26 @@ pub fn subject(command: &Command) -> String {
 }
 
 /// The names that several things have got, and the addresses at which nothing can listen.
-pub fn of_rows<'r>(rows: impl Iterator<Item = &'r model::Instance> + Clone) -> Vec<Diagnostic> {
-    let merged = doctor::merges(rows.clone()).into_iter().map(|it| Diagnostic {
-        cause: "several things have one name",
-        detail: format!("service {}: {}; {}", it.service, it.text, it.advice),
+pub fn of_rows<'r>(rows: impl Iterator<Item = &'r model::Instance> + Clone) -> Vec<Finding> {
+    let merged = doctor::merges(rows.clone()).into_iter().map(|it| {
+        Finding::bad_input(
+            "several things have one name",
+            format!("service {}: {}; {}", it.service, it.text, it.advice),
+        )
     });
     let dead = rows.filter_map(|row| {
         let why = doctor::dead_address(row.address.parse().ok()?)?;
-        Some(Diagnostic {
-            cause: "address cannot be used",
-            detail: format!("instance {} of {}: {why}", row.id, row.service),
-        })
+        Some(Finding::bad_input(
+            "address cannot be used",
+            format!("instance {} of {}: {why}", row.id, row.service),
+        ))
     });
     merged.chain(dead).collect()
 }
 
 /// Whether two sets may have different diagnostics.
 pub fn differ(earlier: &Set, set: &Set) -> bool {
-    fn of(item: Option<&Item>) -> impl Iterator<Item = &Diagnostic> {
+    fn of(item: Option<&Item>) -> impl Iterator<Item = &Finding> {
         item.into_iter().flat_map(Item::all_diagnostics)
     }
     earlier.notes != set.notes || set.changes(earlier).any(|(_, old, new)| of(old).ne(of(new)))

@@ -14,9 +14,7 @@ use catalog::{Command, IfCached, NodeKey, View};
 use model::Tenant;
 use reconcile::guard::Read;
 use reconcile::{Desired, Difference, reconcile};
-use rutter_core::{
-    Consistency, Coverage, Diagnostic, Item, JoinedService, Reconciler, Set, evaluate,
-};
+use rutter_core::{Consistency, Coverage, Finding, Item, JoinedService, Reconciler, Set, evaluate};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -34,7 +32,7 @@ pub(super) struct Compared {
     /// How many instances are held.
     held: usize,
     /// Instances that cannot be added, and those that stay although the source does not list them.
-    diagnostics: Vec<Diagnostic>,
+    diagnostics: Vec<Finding>,
 }
 
 impl SetWriter {
@@ -72,8 +70,7 @@ impl SetWriter {
             }
             Err(failure) => {
                 self.matched = None;
-                let diagnostic =
-                    Diagnostic { cause: "catalog not updated", detail: failure.to_string() };
+                let diagnostic = Finding::failure("catalog not updated", failure.to_string());
                 self.progress.send_modify(|progress| {
                     progress.has_tried = true;
                     progress.is_written = false;
@@ -224,12 +221,7 @@ impl SetWriter {
 
     /// Drops the removals that a partial set does not justify: the source may have failed to read these instances.
     /// Instances that an earlier set had, or that the source reports as ended, are removed.
-    fn keep_unread(
-        &self,
-        view: &View,
-        removals: &mut Vec<Command>,
-        set: &Set,
-    ) -> Option<Diagnostic> {
+    fn keep_unread(&self, view: &View, removals: &mut Vec<Command>, set: &Set) -> Option<Finding> {
         let is_unread = |command: &mut Command| match command {
             Command::RemoveInstance(node, id) => {
                 let row =
@@ -248,6 +240,6 @@ impl SetWriter {
             "{} that the source does not list, such as {first}, until all of it can be read",
             kept.len()
         );
-        Some(Diagnostic { cause: "instances are kept", detail })
+        Some(Finding::failure("instances are kept", detail))
     }
 }

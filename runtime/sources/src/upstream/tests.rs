@@ -101,7 +101,7 @@ async fn servers_are_tried_in_order_and_the_one_that_answered_is_preferred() {
         error.to_string(),
         format!("{url}ping: 503 Service Unavailable: {{\"message\": \"no leader\"}}")
     );
-    assert_eq!(Diagnostic::from(error).cause, "server returns an error");
+    assert_eq!(Finding::from(error).cause, "server returns an error");
 
     let starting = start("starting", "502 Bad Gateway").await;
     let both = [electing.url.clone(), starting.url.clone(), electing.url.clone()];
@@ -119,7 +119,7 @@ async fn servers_are_tried_in_order_and_the_one_that_answered_is_preferred() {
 async fn a_missing_file_of_authorities_is_no_failed_login() {
     let server = Url::parse("https://127.0.0.1:1").unwrap();
     let upstream = Upstream::new(&settings("ca_file = \"missing.pem\""), &[server]);
-    let diagnostic = Diagnostic::from(upstream.send("/ping", Request::get).await.err().unwrap());
+    let diagnostic = Finding::from(upstream.send("/ping", Request::get).await.err().unwrap());
     assert_eq!(diagnostic.cause, "authorities cannot be read");
     assert!(diagnostic.detail.starts_with("ca_file: missing.pem: "), "{}", diagnostic.detail);
 }
@@ -186,11 +186,11 @@ async fn a_rejected_token_of_dcos_is_renewed_once() {
     assert_eq!(*logins.lock().unwrap(), 2);
     let denied = upstream.send("/v2/apps", Request::get).await.err().unwrap();
     assert_eq!(*logins.lock().unwrap(), 3);
-    assert_eq!(Diagnostic::from(denied).cause, "server denies access");
+    assert_eq!(Finding::from(denied).cause, "server denies access");
 
     fs::write(&file, "{\"uid\": \"rutter\",\n\"private_key\": 17}").unwrap();
     let broken = Upstream::new(&block, std::slice::from_ref(&server.url));
-    let diagnostic = Diagnostic::from(broken.send("/v2/info", Request::get).await.err().unwrap());
+    let diagnostic = Finding::from(broken.send("/v2/info", Request::get).await.err().unwrap());
     let expected = format!(
         "{}:2: this is no JSON object with uid, private_key and login_endpoint",
         file.display()

@@ -7,7 +7,7 @@ use crate::configuration::{Backend, Bind, Configuration, Map, Section};
 use model::Text;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -157,11 +157,11 @@ impl Edge {
         names
     }
 
-    pub async fn deploy(&self) -> Result<Deployed, Diagnostic> {
+    pub async fn deploy(&self) -> Result<Deployed, Finding> {
         self.deploy_with(&self.process).await
     }
 
-    pub async fn deploy_with(&self, process: &Process) -> Result<Deployed, Diagnostic> {
+    pub async fn deploy_with(&self, process: &Process) -> Result<Deployed, Finding> {
         let state = Arc::clone(&self.state);
         let socket = process.socket();
         let (deployed, apps) =
@@ -200,7 +200,7 @@ pub fn end(config: &Path) {
     });
 }
 
-pub fn open(place: &Path, start: bool) -> Result<Process, Diagnostic> {
+pub fn open(place: &Path, start: bool) -> Result<Process, Finding> {
     Process::open(setup(place, start))
 }
 

@@ -7,7 +7,7 @@ use crate::marathon::definition::Definition;
 use crate::marathon::ports;
 use crate::task::{Health, ListedTask};
 use model::{AddressSource, Instance, InstanceId, MesosTask, TaskAddress, Text};
-use rutter_core::{Diagnostic, Item, Listed, Part, Set, Unread};
+use rutter_core::{Finding, Item, Listed, Part, Set, Unread};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -40,7 +40,7 @@ impl Known {
             item.diagnostics.extend(self.hosts.error(&task.host).map(|why| {
                 let detail =
                     format!("app {}: host {}: {why}", id.escape_debug(), task.host.escape_debug());
-                Diagnostic { cause: "host name cannot be resolved", detail }
+                Finding::bad_input("host name cannot be resolved", detail)
             }));
         }
         item

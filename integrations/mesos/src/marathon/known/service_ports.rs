@@ -5,12 +5,12 @@
 
 use super::Known;
 use model::Text;
-use rutter_core::Diagnostic;
+use rutter_core::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Known {
     /// A diagnostic for each app with a service port that an older definition has too.
-    pub(super) fn shared_service_ports(&self) -> Vec<Diagnostic> {
+    pub(super) fn shared_service_ports(&self) -> Vec<Finding> {
         let mut claims: BTreeMap<u16, BTreeSet<(&Text, &Text)>> = BTreeMap::new();
         for (id, app) in &self.apps {
             for port in app.definition.ports.iter().filter(|port| port.service_port > 0) {
@@ -21,12 +21,9 @@ impl Known {
         for (port, claims) in claims {
             let mut apps = claims.into_iter().map(|(_, id)| id.escape_debug());
             let oldest = apps.next().expect("a port has a claim");
-            diagnostics.extend(apps.map(|app| Diagnostic {
-                cause: "several apps have one service port",
-                detail: format!(
+            diagnostics.extend(apps.map(|app| Finding::bad_input("several apps have one service port", format!(
                     "app {app}: service port {port} is also that of {oldest}; give one of them another port"
-                ),
-            }));
+                ))));
         }
         diagnostics
     }

@@ -23,8 +23,8 @@ mod transport;
 
 use gocompat::api_errors;
 pub use query::{Query, path};
-pub use response::Response;
 use response::ResponseStream;
+pub use response::{Response, Typed};
 pub use tls::Tls;
 pub use transport::Transport;
 
@@ -38,6 +38,7 @@ use http_body_util::Full;
 use idle::{Connection, Idle};
 use net::redirect::MAX_REDIRECTS;
 use redirect::Target;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::sync::Once;
 use std::time::Duration;
@@ -177,6 +178,15 @@ impl Client {
     /// Sends a GET request and parses the body.
     pub async fn get_json(&self, path: &str, query: &Query) -> Result<Value, ClientError> {
         self.get(path, query).await?.json()
+    }
+
+    /// Sends a GET request to our own API, and parses the body as a type of the crate `api`.
+    pub async fn get_typed<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &Query,
+    ) -> Result<Typed<T>, ClientError> {
+        self.get(path, query).await?.typed()
     }
 
     /// Like [`Client::get`], for a body that is read while it arrives.

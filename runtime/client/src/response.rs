@@ -6,6 +6,7 @@ use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -36,6 +37,15 @@ pub struct Response {
     pub headers: HeaderMap,
     /// The body.
     pub body: Bytes,
+}
+
+/// A response of our own API.
+#[derive(Debug)]
+pub struct Typed<T> {
+    /// What this version understands of it.
+    pub body: T,
+    /// All that the agent has sent, including the fields of newer versions. `-format=json` prints this.
+    pub json: Value,
 }
 
 impl ResponseStream {
@@ -82,6 +92,12 @@ fn incomplete(error: &str) -> ClientError {
     ClientError::NoResponse(format!("reading the response: {error}"))
 }
 
+fn unexpected_form(error: serde_json::Error) -> ClientError {
+    ClientError::InvalidResponse(format!(
+        "the response has an unexpected form: {error}; use the `rutter` program of the agent's version"
+    ))
+}
+
 impl Response {
     /// The value of a header.
     pub fn header(&self, name: &str) -> Option<&str> {
@@ -100,6 +116,19 @@ impl Response {
         serde_json::from_slice(&self.body).map_err(|error| {
             ClientError::InvalidResponse(format!("the response is not JSON: {error}"))
         })
+    }
+
+    /// The body as a type of the crate `api`.
+    pub fn parse<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
+        self.typed().map(|typed| typed.body)
+    }
+
+    /// The body as a type of the crate `api`, for a command that can also print it as JSON.
+    pub fn typed<T: DeserializeOwned>(&self) -> Result<Typed<T>, ClientError> {
+        let json = self.json()?;
+        let body = T::deserialize(&json).map_err(unexpected_form)?;
+
+        Ok(Typed { body, json })
     }
 
     /// Whether the body is `true`.

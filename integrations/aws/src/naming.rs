@@ -81,14 +81,14 @@ impl CloudMapDns {
     }
 
     /// The apex of a zone, without scope and audience.
-    fn apex(&self, domain: &str, soa_ttl: Option<u32>) -> Result<Apex, BadDomain> {
+    pub(crate) fn apex(&self, domain: &str, soa_ttl: Option<u32>) -> Result<Apex, BadDomain> {
         let [refresh, retry, expire] = NameServers::SOA_TIMES;
         let min_ttl = soa_ttl.unwrap_or(NameServers::NEGATIVE_TTL);
         let apex = Apex::with_room(domain, Soa { refresh, retry, expire, min_ttl }, 0)?;
         apex.with_servers(&self.name_servers.of(domain), NameServers::TTL, &self.listeners)
     }
 
-    fn audience(&self, namespace: &Namespace) -> Audience {
+    pub(crate) fn audience(&self, namespace: &Namespace) -> Audience {
         if namespace.kind == NamespaceKind::Public {
             return Audience::Public;
         }

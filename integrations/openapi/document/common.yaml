@@ -6,9 +6,8 @@ info:
   title: rutter
   description: >-
     The HTTP API of a rutter agent: the endpoints that it shares with Consul, and its own below `/v1/rutter`. Each
-    operation states in `x-permissions` what its token needs while ACLs are enabled. A parameter whose only value is
-    `true` counts as soon as it is present, so leave it out instead of sending `false`. Later versions may add fields to
-    responses.
+    operation states in `x-permissions` what its token needs while ACLs are enabled. A parameter of the type `Present`
+    counts whatever its value, so leave it out to turn it off. Later versions may add fields to responses.
   license: { name: Apache-2.0 OR MIT, identifier: Apache-2.0 OR MIT }
 
 servers: [{ url: /, description: The agent that serves this document. }]
@@ -189,6 +188,15 @@ components:
       content: { text/plain: {} }
 
   schemas:
+    # A parameter with the schema `{ type: boolean, enum: [true] }` gets this type; see `src/portable.rs`.
+    Present:
+      description: >-
+        Turns a parameter on. As in Consul, any other value does so too, even `false`. To turn the parameter off, leave
+        it out.
+      type: string
+      enum: ["true"]
+      x-enum-varnames: [Enabled]
+
     Duration:
       description: Numbers with units, such as `500ms`, `10s` or `1h30m`.
       type: string

@@ -90,7 +90,11 @@ paths:
     delete:
       operationId: deleteKey
       tags: [kv]
-      summary: Delete a key or a prefix
+      summary: Delete a key
+      description: >-
+        If you add `?recurse` to the URL, the agent deletes all keys that begin with `key`. As in Consul, it does so even
+        for `recurse=false`. Generated clients therefore lack this parameter: to delete a prefix with them, run a
+        transaction with the verb `delete-tree`.
       x-permissions: "`key:write`, with `recurse` for the whole prefix."
       x-traits: [dc]
       parameters:
@@ -99,10 +103,6 @@ paths:
           required: true
           schema: { type: string }
           description: The key or the prefix. It can contain slashes, and a prefix can be empty.
-        - name: recurse
-          in: query
-          schema: { type: boolean, enum: [true] }
-          description: Deletes all keys that begin with `key`.
         - name: cas
           in: query
           schema: { type: integer, minimum: 0 }
@@ -127,45 +127,7 @@ paths:
           application/json:
             schema:
               type: array
-              items:
-                type: object
-                properties:
-                  KV:
-                    type: object
-                    required: [Verb, Key]
-                    properties:
-                      Verb:
-                        type: string
-                        enum:
-                          [get, get-or-empty, get-tree, set, cas, lock, unlock, check-index, check-session,
-                          check-not-exists, delete, delete-cas, delete-tree]
-                      Key: { type: string }
-                      Value: { type: string, contentEncoding: base64, description: In base64. }
-                      Flags: { type: integer, minimum: 0 }
-                      Index:
-                        type: integer
-                        minimum: 0
-                        description: The `ModifyIndex` that `cas`, `delete-cas` and `check-index` expect.
-                      Session: { type: string, description: "The session for `lock`, `unlock` and `check-session`." }
-                  Node:
-                    type: object
-                    required: [Verb, Node]
-                    properties:
-                      Verb: { $ref: "#/components/schemas/CatalogVerb" }
-                      Node: { $ref: "#/components/schemas/Node" }
-                  Service:
-                    type: object
-                    required: [Verb, Node, Service]
-                    properties:
-                      Verb: { $ref: "#/components/schemas/CatalogVerb" }
-                      Node: { type: string, minLength: 1 }
-                      Service: { $ref: "#/components/schemas/Instance" }
-                  Check:
-                    type: object
-                    required: [Verb, Check]
-                    properties:
-                      Verb: { $ref: "#/components/schemas/CatalogVerb" }
-                      Check: { $ref: "#/components/schemas/Check" }
+              items: { $ref: "#/components/schemas/TransactionOperation" }
       responses:
         "200":
           description: All operations succeeded.
@@ -201,6 +163,47 @@ components:
         ValueHash: { type: string, description: "With `at`: the hash of such a value." }
         CreateIndex: { type: integer, minimum: 0, description: The index of its creation. }
         ModifyIndex: { type: integer, minimum: 0, description: The index of its last change. }
+
+    TransactionOperation:
+      description: One operation of a transaction.
+      type: object
+      properties:
+        KV:
+          type: object
+          required: [Verb, Key]
+          properties:
+            Verb:
+              type: string
+              enum:
+                [get, get-or-empty, get-tree, set, cas, lock, unlock, check-index, check-session,
+                check-not-exists, delete, delete-cas, delete-tree]
+            Key: { type: string }
+            Value: { type: string, contentEncoding: base64, description: In base64. }
+            Flags: { type: integer, minimum: 0 }
+            Index:
+              type: integer
+              minimum: 0
+              description: The `ModifyIndex` that `cas`, `delete-cas` and `check-index` expect.
+            Session: { type: string, description: "The session for `lock`, `unlock` and `check-session`." }
+        Node:
+          type: object
+          required: [Verb, Node]
+          properties:
+            Verb: { $ref: "#/components/schemas/CatalogVerb" }
+            Node: { $ref: "#/components/schemas/Node" }
+        Service:
+          type: object
+          required: [Verb, Node, Service]
+          properties:
+            Verb: { $ref: "#/components/schemas/CatalogVerb" }
+            Node: { type: string, minLength: 1 }
+            Service: { $ref: "#/components/schemas/Instance" }
+        Check:
+          type: object
+          required: [Verb, Check]
+          properties:
+            Verb: { $ref: "#/components/schemas/CatalogVerb" }
+            Check: { $ref: "#/components/schemas/Check" }
 
     TransactionResult:
       description: The outcome of a transaction. Only a transaction without writes has the metadata of a read.

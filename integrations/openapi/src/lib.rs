@@ -3,6 +3,7 @@
 //! Each file is a part of an OpenAPI 3.1 document. The only addition is `x-traits`, with which an operation names the
 //! groups of parameters and responses that it shares with others. `common.yaml` defines them. Decision 0060.
 
+mod portable;
 mod yaml;
 
 use serde_json::Value;
@@ -49,6 +50,8 @@ pub fn document() -> Value {
     for operation in values_mut(&mut document["paths"]).flat_map(values_mut) {
         apply_traits(operation, &traits);
     }
+
+    portable::rewrite(&mut document);
     document
 }
 
@@ -91,17 +94,6 @@ mod tests {
     use serde_json::json;
     use std::collections::BTreeSet;
 
-    fn references(value: &Value) -> Vec<&str> {
-        if let Some(target) = value["$ref"].as_str() {
-            return vec![target];
-        }
-        match value {
-            Value::Array(items) => items.iter().flat_map(references).collect(),
-            Value::Object(members) => members.values().flat_map(references).collect(),
-            _ => Vec::new(),
-        }
-    }
-
     #[test]
     fn a_trait_adds_to_an_operation_and_replaces_nothing() {
         let traits = json!({
@@ -120,7 +112,7 @@ mod tests {
     #[test]
     fn every_reference_has_a_target_and_every_schema_is_used() {
         let document = document();
-        let references = BTreeSet::from_iter(references(&document));
+        let references = BTreeSet::from_iter(portable::references(&document));
 
         for reference in &references {
             assert!(document.pointer(&reference[1..]).is_some(), "{reference} does not exist");

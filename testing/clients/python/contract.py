@@ -39,10 +39,6 @@ def expand(document: Any, value: Any) -> Any:
         return expand(document, document["components"][kind][name])
 
     result = {key: expand(document, member) for key, member in value.items()}
-    # Each part would forbid the fields of the others, so they become one schema.
-    for part in result.pop("allOf", []):
-        result["properties"] = part["properties"] | result.get("properties", {})
-        result["required"] = part.get("required", []) + result.get("required", [])
     if "properties" in result:
         result.setdefault("additionalProperties", False)
     return result
@@ -87,8 +83,9 @@ class Client:
         pairs = {}
         for keyword, value in query.items():
             key = keyword if keyword in parameters else keyword.replace("_", "-")
-            self.validate(f"{name}, parameter {key}", parameters[key], value)
             pairs[key] = json.dumps(value) if isinstance(value, bool) else value
+            is_presence_flag = parameters[key]["schema"].get("enum") == ["true"]
+            self.validate(f"{name}, parameter {key}", parameters[key], pairs[key] if is_presence_flag else value)
 
         path = re.sub(r"\{\w+\}", "{}", operation.path).format(*map(quote, segments))
         return f"{path}?{urlencode(pairs, doseq=True)}"

@@ -196,9 +196,6 @@ fn type_name(schema: &Value) -> String {
     if let Some(alternatives) = schema.get("anyOf") {
         return joined(alternatives, " or ", type_name);
     }
-    if let Some(parts) = schema.get("allOf") {
-        return format!("object that also has the fields of {}", joined(parts, " and ", type_name));
-    }
 
     let values = &schema["additionalProperties"];
     let single = |name: &Value| match name.as_str() {

@@ -11,6 +11,8 @@ pub struct BalancedApp {
     pub app: Arc<model::App>,
     /// What configures the load balancer: its labels, or its environment variables.
     pub settings: TextMap,
+    /// In a bridge network, the container's port behind each of its ports; empty in any other network.
+    pub mapped_ports: Vec<u16>,
     /// Its tasks.
     pub tasks: Vec<BalancedTask>,
 }
@@ -23,7 +25,10 @@ pub struct BalancedTask {
     /// The name or address of its host.
     pub host: Text,
     /// Where it is reached, by the index of the service port; `None` for a port that it does not have.
+    /// Empty if its host name does not resolve.
     pub endpoints: Vec<Option<SocketAddr>>,
+    /// Its ports on the host, by the index of the service port; 0 for a port that it does not have there.
+    pub host_ports: Vec<u16>,
     /// Whether one of its health checks succeeds, or its app has none.
     pub is_healthy: bool,
 }

@@ -1,7 +1,9 @@
 //! What is known of an app: a Marathon app, or a Consul service whose tags or metadata have the same labels.
 
 use catalog::InstanceKey;
+use mesos::{PortIdentity, matching_port};
 use model::{AppCheck, Index, Owner, Text, TextMap};
+use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -37,8 +39,50 @@ pub struct Definition {
     pub labels: TextMap,
     /// Its service ports by index; 0 for one that has none of its own.
     pub service_ports: Vec<u16>,
+    /// The names and networks of those ports. Empty if they are unknown, as for an app without tasks.
+    pub ports: Vec<PortDetails>,
     /// Its health checks; a service has none, because HAProxy only connects to its instances.
     pub checks: Vec<AppCheck>,
+}
+
+/// What is known of a port besides its numbers.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PortDetails {
+    /// Empty if the port has no name.
+    pub name: Text,
+    pub network: Network,
+}
+
+/// How a port of a task is reached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum Network {
+    /// The task listens at its host's address.
+    #[default]
+    Host,
+    /// The host forwards to a port of the container. The catalog does not store the number of that port.
+    Mapped { container_port: Option<u16> },
+    /// The task listens at an address of its own.
+    Container,
+}
+
+impl Definition {
+    /// What identifies each of its ports in the tasks of other definitions.
+    pub fn port_identities(&self) -> Vec<PortIdentity<'_>> {
+        let service_ports = self.service_ports.iter().copied().enumerate();
+
+        service_ports
+            .map(|(index, service_port)| {
+                let name = self.ports.get(index).map_or("", |port| port.name.as_str());
+                PortIdentity { name, service_port }
+            })
+            .collect()
+    }
+
+    /// How the port with this index is reached.
+    pub fn network(&self, index: usize) -> Network {
+        self.ports.get(index).map(|port| port.network).unwrap_or_default()
+    }
 }
 
 /// What an app is.
@@ -60,12 +104,43 @@ pub struct Task {
     pub since: Index,
     /// Its host.
     pub host: Text,
-    /// Where it is reached, by the index of the service port; `None` for a port that it does not have.
-    pub endpoints: Vec<Option<SocketAddr>>,
+    /// Its ports, in the order of the definition that started it.
+    pub endpoints: Vec<Endpoint>,
     /// Its condition.
     pub condition: Condition,
     /// Its share of the requests; `None` unless an operator has set a weight for a task of its app.
     pub weight: Option<u16>,
+}
+
+impl Task {
+    /// Where the task serves `ports[index]`, a port of the definition with which its app is published.
+    pub fn address(&self, ports: &[PortIdentity<'_>], index: usize) -> Option<SocketAddr> {
+        let own: Vec<PortIdentity<'_>> = self.endpoints.iter().map(Endpoint::identity).collect();
+
+        self.endpoints[matching_port(ports, &own, index)?].address
+    }
+}
+
+/// A port of a task.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Endpoint {
+    /// `None` if the port cannot be reached.
+    pub address: Option<SocketAddr>,
+    /// Empty if the port has no name.
+    pub name: Text,
+    /// 0 if the port has no service port.
+    pub service_port: u16,
+}
+
+impl Endpoint {
+    /// A port that only its position identifies.
+    pub fn at(address: Option<SocketAddr>) -> Endpoint {
+        Endpoint { address, ..Endpoint::default() }
+    }
+
+    fn identity(&self) -> PortIdentity<'_> {
+        PortIdentity { name: &self.name, service_port: self.service_port }
+    }
 }
 
 /// Whether a task gets new connections.

@@ -6,8 +6,8 @@
 //! | any other instance with a service port, or with a label in its tags (`HAPROXY_GROUP=external`) or metadata | its service |
 //! | a task of Mesos that Marathon lists too, or is about to; a sidecar proxy, which inherits the tags of its service | none |
 //!
-//! The tasks of an app can have different definitions, for example during a deployment. The newest one with a task that
-//! gets traffic counts for all. An app without tasks has its present definition.
+//! The tasks of an app can have different definitions, for example during a deployment. Among those with a task that
+//! gets traffic, the present one counts for all, or else the newest. An app without tasks has its present definition.
 
 pub mod datacenters;
 mod endpoints;
@@ -28,6 +28,7 @@ use model::{
     DefinedApp, Index, Instance, Mesos, Owner, Row, Tenant, Text, TextMap, is_haproxy_label,
 };
 use standing::{NodeChecks, Standing};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -74,7 +75,7 @@ pub fn apps(view: &View, options: &Options) -> IfCached<Apps> {
                 Standing::Out => Vec::new(),
                 _ => host.endpoints(row),
             };
-            if standing != Standing::Out && endpoints.iter().all(Option::is_none) {
+            if standing != Standing::Out && endpoints.iter().all(|port| port.address.is_none()) {
                 diagnostics.extend(host.why_unreachable(row).map(EdgeDiagnostic::from));
             }
             let host = host.name.clone();
@@ -95,7 +96,7 @@ pub fn apps(view: &View, options: &Options) -> IfCached<Apps> {
     for row in view.apps(tenant)? {
         let key = Key { id: row.app.id.clone(), source: Some(row.owner.clone()) };
         let mut member = match drafts.remove(&key) {
-            Some(draft) => draft.finish(key, &mut diagnostics),
+            Some(draft) => draft.finish(key, Some(&row.app), &mut diagnostics),
             None if is_for_all(options) || !row.labels.is_empty() => {
                 without_tasks(row, &mut diagnostics)
             }
@@ -108,7 +109,7 @@ pub fn apps(view: &View, options: &Options) -> IfCached<Apps> {
         members.push(member);
     }
     for (key, draft) in drafts {
-        members.push(draft.finish(key, &mut diagnostics));
+        members.push(draft.finish(key, None, &mut diagnostics));
     }
 
     members.sort_by(|one, other| one.app.id.cmp(&other.app.id));
@@ -185,6 +186,7 @@ fn marathon_definition(app: &model::App, labels: TextMap) -> Definition {
         version: app.version.clone(),
         labels,
         service_ports: app.service_ports.clone(),
+        ports: Vec::new(),
         checks: app.checks.clone(),
     }
 }
@@ -199,8 +201,8 @@ fn service_definition(row: &Instance, labels: TextMap) -> Definition {
 
 /// An app while its tasks are collected.
 struct Draft<'v> {
-    /// The row whose definition counts, and its rank.
-    defining: (Rank<'v>, &'v Row<Instance>),
+    /// The rows whose definition may count for all.
+    candidates: Vec<Candidate<'v>>,
     since: Index,
     tasks: Vec<Task>,
     /// The positions of the tasks that get traffic only if no other does.
@@ -209,8 +211,10 @@ struct Draft<'v> {
     is_weighted: bool,
 }
 
-/// Whether the task gets traffic, the version of its app, and when the row changed.
-type Rank<'v> = (bool, &'v str, Index);
+struct Candidate<'v> {
+    row: &'v Row<Instance>,
+    gets_traffic: bool,
+}
 
 fn marathon_app(row: &Instance) -> Option<&Arc<model::App>> {
     match row.mesos.as_deref() {
@@ -221,9 +225,8 @@ fn marathon_app(row: &Instance) -> Option<&Arc<model::App>> {
 
 impl<'v> Draft<'v> {
     fn new(row: &'v Row<Instance>) -> Draft<'v> {
-        let defining = ((false, "", Index(0)), row);
         Draft {
-            defining,
+            candidates: Vec::new(),
             since: row.created,
             tasks: Vec::new(),
             yielding: Vec::new(),
@@ -232,12 +235,9 @@ impl<'v> Draft<'v> {
     }
 
     fn add(&mut self, row: &'v Row<Instance>, standing: Standing, mut task: Task) {
-        let version = marathon_app(row).map_or("", |app| app.version.as_str());
-        let is_used = matches!(standing, Standing::In(_) | Standing::Yielding);
-        let rank = (is_used, version, row.modified);
-        if rank > self.defining.0 {
-            self.defining = (rank, row);
-        }
+        let gets_traffic = matches!(standing, Standing::In(_) | Standing::Yielding);
+        self.candidates.push(Candidate { row, gets_traffic });
+
         self.since = self.since.min(row.created);
         self.is_weighted |= row.steered.weight.is_some();
         task.condition = match standing {
@@ -252,9 +252,24 @@ impl<'v> Draft<'v> {
         self.tasks.push(task);
     }
 
+    /// The row whose definition counts for all tasks.
+    fn defining_row(&self, present: Option<&model::App>) -> &'v Row<Instance> {
+        let best = self.candidates.iter().min_by_key(|candidate| {
+            let app = marathon_app(candidate.row).map(Arc::as_ref);
+            let version = app.map(|app| &app.version);
+            // After a rollback, the present version is older than the version that it replaces.
+            let is_present = app == present;
+
+            Reverse((candidate.gets_traffic, is_present, version, candidate.row.modified))
+        });
+
+        best.expect("a draft is made for its first row").row
+    }
+
     fn finish(
         mut self,
         Key { id, source }: Key,
+        present: Option<&model::App>,
         diagnostics: &mut Vec<EdgeDiagnostic>,
     ) -> groups::Member<'v> {
         let is_ready = |(at, task): (usize, &Task)| {
@@ -269,13 +284,19 @@ impl<'v> Draft<'v> {
             self.tasks.iter_mut().for_each(|task| task.weight = None);
         }
 
-        let (_, row) = self.defining;
+        if let Some(present) = present {
+            self.tasks.retain(|task| !endpoints::are_unidentified(&task.endpoints, present));
+        }
+
+        let row = self.defining_row(present);
         let labels = labels_of(&id, own_labels(row), diagnostics);
         let marathon = marathon_app(row);
         let definition = match marathon {
             Some(app) => marathon_definition(app, labels),
             None => service_definition(row, labels),
         };
+        let definition = Definition { ports: endpoints::details(row), ..definition };
+
         let Draft { since, tasks, .. } = self;
         let app =
             App { id, definition: Arc::new(definition), since, source, tasks, ..App::default() };

@@ -30,10 +30,14 @@ mod routes;
 #[cfg(test)]
 mod rows;
 mod runtime;
+mod served;
 mod settings;
 mod sink;
 mod standalone;
 mod templates;
+
+#[doc(hidden)] // For the tests of sources.
+pub use served::{ready_servers, ready_servers_of};
 
 use integration::{Command, ConfigError, Integration};
 use sinks::SinkFactory;

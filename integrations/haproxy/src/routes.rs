@@ -7,6 +7,7 @@
 //! same happens if its labels are wrong, or if HAProxy refuses them.
 
 mod assigned;
+mod checks;
 mod claims;
 mod memory;
 mod plan;
@@ -113,7 +114,8 @@ impl Routed {
         let first = self.routes.partition_point(|route| route.app < now.id);
         let routes = self.routes[first..].iter().take_while(|route| route.app == now.id);
         let with_servers = |route: &Route| {
-            let route = Route { servers: servers::servers(now, route, options), ..route.clone() };
+            let servers = servers::servers(now, &used.definition, route, options);
+            let route = Route { servers, ..route.clone() };
             (options.keep_empty || servers::is_served(&route)).then_some(route)
         };
         routes.map(with_servers).collect()
@@ -315,7 +317,7 @@ impl Router<'_> {
             let app = plan.app;
             let planned = plan.ports.len();
             routed.routes.extend(plan.ports.into_iter().filter_map(|port| {
-                let servers = servers::servers(app, &port.route, options);
+                let servers = servers::servers(app, &plan.definition, &port.route, options);
                 let route = Route { servers, ..port.route };
                 (options.keep_empty || servers::is_served(&route)).then_some(route)
             }));

@@ -14,10 +14,12 @@ pub mod marathon;
 #[doc(hidden)] // For the fuzzer.
 pub mod mesos;
 mod naming;
+mod port_matching;
 mod task;
 
 pub use marathon::{AppsConfigured, MarathonClient, MarathonError, MarathonEvents};
 pub use naming::{Compat, IpSource, MesosDns, Quirk, UnknownQuirk};
+pub use port_matching::{PortIdentity, matching_port};
 
 use integration::Integration;
 

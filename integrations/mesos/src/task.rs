@@ -5,7 +5,7 @@
 //! |---|---|
 //! | id | `mesos:TASK`, `marathon:TASK` |
 //! | service | the name for discovery as a DNS label: `api.product` → `api-product` |
-//! | | the same after the container's name for one of a pod that has no port: `side-api-product` |
+//! | | for a pod's sidecar, the container's name comes first: `side-api-product` |
 //! | tags | the framework's name |
 //! | port | the first port that the task announces, else the first one of the agent that it was given |
 //! | address | where that port is reached, or its own in a container network; empty if that is the node's address |
@@ -19,7 +19,6 @@ use model::{
     NamedPort, Phase, PortPlace, Registration, ServiceName, Status, Text, TextMap,
 };
 use rutter_core::Listed;
-use std::borrow::Cow;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -58,8 +57,25 @@ pub struct Health {
 impl ListedTask {
     /// The task as an instance; `None` if no letter or digit of its name can be part of a service's name.
     pub fn listed(self) -> Option<Listed> {
+        let MesosTask { id, name, discovery_name, ports, host_ports, .. } = &self.task;
+        if container(id).is_some() && ports.is_empty() && host_ports.is_empty() {
+            return self.listed_as_sidecar();
+        }
+
+        let service = service(if discovery_name.is_empty() { name } else { discovery_name })?;
+        Some(self.instance_of(service))
+    }
+
+    /// The task of a pod's container as an instance of a service of its own, `CONTAINER-POD`.
+    ///
+    /// All containers share the pod's discovery name, but its clients expect the pod's first port, as for an app.
+    pub fn listed_as_sidecar(self) -> Option<Listed> {
+        let service = service(&format!("{}.{}", self.task.name, self.task.discovery_name))?;
+        Some(self.instance_of(service))
+    }
+
+    fn instance_of(self, service: ServiceName) -> Listed {
         let ListedTask { id, host, task, has_own_address, phase, labels, health } = self;
-        let service = service(&name_of_service(&task))?;
 
         // An instance has one address, so the first port decides between the agent's and the task's own.
         let place = match task.ports.first() {
@@ -89,7 +105,7 @@ impl ListedTask {
         let checks = checks(&id, phase, place, health);
         instance.mesos = Some(Arc::new(Mesos::Task(Box::new(task))));
         instance.id = id;
-        Some(Listed { host, registration: Registration { instance, checks, token: None } })
+        Listed { host, registration: Registration { instance, checks, token: None } }
     }
 }
 
@@ -101,21 +117,6 @@ pub fn container(task: &str) -> Option<&str> {
     let (_, rest) = task.rsplit_once(".instance-")?;
     let name = rest.split('.').nth(1)?;
     (name != "_app").then_some(name)
-}
-
-/// The text that a task's service is named after.
-fn name_of_service(task: &MesosTask) -> Cow<'_, str> {
-    let MesosTask { id, name, discovery_name, .. } = task;
-    let has_port = !task.ports.is_empty() || !task.host_ports.is_empty();
-    if discovery_name.is_empty() {
-        Cow::Borrowed(name)
-    } else if has_port || container(id).is_none() {
-        Cow::Borrowed(discovery_name)
-    } else {
-        // All containers of a pod share the pod's discovery name. Clients of that service need a port, so a container
-        // without a port gets a service of its own.
-        Cow::Owned(format!("{name}.{discovery_name}"))
-    }
 }
 
 /// The name of a task's service: the same label as in its DNS names, without what would be a hyphen at its end.

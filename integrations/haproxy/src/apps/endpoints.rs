@@ -1,6 +1,7 @@
 //! Where an instance is reached.
 
-use model::{Instance, Mesos, MesosTask, Node, PortPlace, TaskPort, Text};
+use crate::app::{Endpoint, Network, PortDetails};
+use model::{Instance, MesosTask, Node, PortPlace, PortScope, TaskPort, Text};
 use rutter_core::Finding;
 use std::net::{IpAddr, SocketAddr};
 
@@ -19,14 +20,27 @@ impl Host {
     }
 
     /// The endpoints of an instance, by the index of its port.
-    pub fn endpoints(&self, row: &Instance) -> Vec<Option<SocketAddr>> {
-        if let Some(Mesos::Task(task)) = row.mesos.as_deref()
-            && task.app.is_some()
+    pub fn endpoints(&self, row: &Instance) -> Vec<Endpoint> {
+        if let Some(task) = row.task()
+            && let Some(app) = &task.app
         {
-            return task.app_ports().into_iter().map(|port| self.of_task(task, port?)).collect();
+            let ports = task.app_ports().into_iter().zip(&app.service_ports);
+            return ports
+                .map(|(port, service_port)| Endpoint {
+                    address: port.and_then(|port| self.of_task(task, port)),
+                    name: name_of(port),
+                    service_port: *service_port,
+                })
+                .collect();
         }
+
         let ip = if row.address.is_empty() { self.ip } else { row.address.parse().ok() };
-        ports(row).map(|port| Some(SocketAddr::new(ip?, port?))).collect()
+        ports(row)
+            .map(|number| Endpoint {
+                name: name_of(announced(row, number)),
+                ..Endpoint::at(ip.zip(number).map(SocketAddr::from))
+            })
+            .collect()
     }
 
     fn of_task(&self, task: &MesosTask, port: &TaskPort) -> Option<SocketAddr> {
@@ -61,4 +75,41 @@ pub fn ports(row: &Instance) -> impl Iterator<Item = Option<u16>> {
     let others = row.ports.iter().filter(|port| !port.is_default).map(|port| port.number);
     let numbers = [row.port].into_iter().chain(others);
     numbers.map(|number| u16::try_from(number).ok().filter(|port| *port > 0))
+}
+
+/// Whether nothing reveals the purpose of a task's ports, not even their position. The source lists such a task if
+/// Marathon has forgotten its definition.
+pub fn are_unidentified(endpoints: &[Endpoint], present: &model::App) -> bool {
+    endpoints.len() != present.service_ports.len()
+        && present.service_ports.iter().any(|port| *port > 0)
+        && endpoints.iter().all(|port| port.service_port == 0 && port.name.is_empty())
+}
+
+/// The details of an instance's ports, in the order of its endpoints. Only the tasks of Mesos have any.
+pub fn details(row: &Instance) -> Vec<PortDetails> {
+    match row.task() {
+        Some(task) if task.app.is_some() => task.app_ports().into_iter().map(details_of).collect(),
+        Some(_) => ports(row).map(|number| details_of(announced(row, number))).collect(),
+        None => Vec::new(),
+    }
+}
+
+fn details_of(port: Option<&TaskPort>) -> PortDetails {
+    // Marathon states a scope only for a task that has a network of its own.
+    let network = match port.map(|port| port.scope).unwrap_or_default() {
+        PortScope::Unknown => Network::Host,
+        PortScope::Host => Network::Mapped { container_port: None },
+        PortScope::Container => Network::Container,
+    };
+
+    PortDetails { name: name_of(port), network }
+}
+
+/// The port with this number, if the instance is a task that announces it.
+fn announced(row: &Instance, number: Option<u16>) -> Option<&TaskPort> {
+    row.task()?.ports.iter().find(|port| Some(port.number) == number)
+}
+
+fn name_of(port: Option<&TaskPort>) -> Text {
+    port.map(|port| port.name.clone()).unwrap_or_default()
 }

@@ -96,6 +96,11 @@ fn replace<'v>(mut old: Member<'v>, mut new: Member<'v>) -> Member<'v> {
     tasks.sort_by(|one, other| one.instance.id.cmp(&other.instance.id));
     let remaining = tasks.iter_mut().filter(|task| task.condition != Condition::Leaving);
     remaining.take(drained).for_each(|task| task.condition = Condition::Draining);
+
+    // The new app has service ports of its own, which say nothing about the ports of the old app.
+    for endpoint in new.app.tasks.iter_mut().flat_map(|task| &mut task.endpoints) {
+        endpoint.service_port = 0;
+    }
     tasks.append(&mut new.app.tasks);
     old.app.since = old.app.since.min(new.app.since);
     old.app.is_suspended &= new.app.is_suspended;

@@ -1,6 +1,6 @@
 //! The apps that a command has read from Marathon itself.
 
-use super::super::app::{App, Condition, Task};
+use super::super::app::{App, Condition, Endpoint, Network, PortDetails, Task};
 use super::groups::{self, Member};
 use super::{Apps, labels_of, marathon_definition};
 use crate::diagnostic::EdgeDiagnostic;
@@ -24,23 +24,39 @@ fn member<'l>(
     health_check: bool,
     diagnostics: &mut Vec<EdgeDiagnostic>,
 ) -> Member<'l> {
-    let BalancedApp { app, settings, tasks } = listed;
+    let BalancedApp { app, settings, mapped_ports, tasks } = listed;
     let pairs = settings.pairs().iter().map(|(name, value)| (name.as_str(), value.as_str()));
-    let definition = marathon_definition(app, labels_of(&app.id, pairs, diagnostics));
-    let used = || tasks.iter().filter(|task| task.is_healthy || !health_check);
+    let mut definition = marathon_definition(app, labels_of(&app.id, pairs, diagnostics));
+    definition.ports = mapped_ports.iter().copied().map(mapped_to).collect();
+
+    let reachable = tasks.iter().filter(|task| !task.endpoints.is_empty());
+    let used: Vec<&BalancedTask> =
+        reachable.filter(|task| task.is_healthy || !health_check).collect();
+
     Member {
         app: App {
             id: app.id.clone(),
             definition: Arc::new(definition),
-            tasks: used().map(task).collect(),
+            tasks: used.iter().map(|one| task(one, app)).collect(),
             ..App::default()
         },
         marathon: Some(app),
-        unhealthy: used().filter(|task| !task.is_healthy).count(),
+        unhealthy: used.iter().filter(|task| !task.is_healthy).count(),
     }
 }
 
-fn task(task: &BalancedTask) -> Task {
+fn mapped_to(container_port: u16) -> PortDetails {
+    let network = Network::Mapped { container_port: Some(container_port) };
+
+    PortDetails { network, ..PortDetails::default() }
+}
+
+fn task(task: &BalancedTask, app: &model::App) -> Task {
+    // The client has already put the endpoints into the order of the present definition.
+    let endpoints = task.endpoints.iter().zip(&app.service_ports).map(|(address, service_port)| {
+        Endpoint { service_port: *service_port, ..Endpoint::at(*address) }
+    });
+
     let node = Folded::new(&task.host);
     let id = Folded::new(&task.id);
     Task {
@@ -48,7 +64,7 @@ fn task(task: &BalancedTask) -> Task {
         instance: InstanceKey { tenant: Tenant::DEFAULT, node, id },
         since: Index(0),
         host: task.host.clone(),
-        endpoints: task.endpoints.clone(),
+        endpoints: endpoints.collect(),
         condition: Condition::Ready,
     }
 }

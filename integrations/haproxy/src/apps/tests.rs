@@ -186,7 +186,7 @@ fn a_port_is_reached_at_the_host_or_at_the_task() {
         row.ports = ports.to_vec();
         let found = found(row.commands(), &options());
         let endpoints = found.apps[0].tasks[0].endpoints.iter();
-        endpoints.map(|endpoint| endpoint.map_or("-".into(), |it| it.to_string())).collect()
+        endpoints.map(|endpoint| endpoint.address.map_or("-".into(), |it| it.to_string())).collect()
     };
     let host = port(31000, PortScope::Host, 1);
     let own = port(80, PortScope::Container, 2);
@@ -341,7 +341,8 @@ fn a_service_is_reached_at_its_port_and_its_other_named_ports() {
     };
     let found = found(vec![instance("web-1", ports)], &options());
     let task = &found.apps[0].tasks[0];
-    let endpoints: Vec<String> = task.endpoints.iter().flatten().map(|it| it.to_string()).collect();
+    let endpoints: Vec<String> =
+        task.endpoints.iter().filter_map(|port| port.address).map(|it| it.to_string()).collect();
     assert_eq!(endpoints, ["[fd00::5]:80", "[fd00::5]:81"]);
     assert_eq!(
         (task.host.as_str(), &found.apps[0].definition.service_ports[..]),

@@ -2,7 +2,7 @@
 //!
 //! | check | backend | server |
 //! |---|---|---|
-//! | HTTP or HTTPS, and the port's mode is `http` | `option httpchk GET PATH`, `http-check send`, `timeout check` | `check inter … fall …` |
+//! | HTTP or HTTPS, and the port's mode is `http` or the check is another port's | `option httpchk GET PATH`, `http-check send`, `timeout check` | `check inter … fall …` |
 //! | any other | | the same: a TCP connection |
 //!
 //! Source: Marathon, `HealthCheckWorker.scala`; Mesos, `checker_process.cpp`.
@@ -32,7 +32,13 @@ impl<'a> Check<'a> {
                 path += &format!("%{byte:02X}")
             }
         }
-        Some(Check { definition, path, is_http: route.is_http && is_request })
+
+        // The mode describes the published port, and says nothing about another port that a label has chosen for checks.
+        let checked = definition.port_index.map(usize::from);
+        let is_of_other_port =
+            route.check_index.is_some_and(|other| other != route.index && checked == Some(other));
+
+        Some(Check { definition, path, is_http: is_request && (route.is_http || is_of_other_port) })
     }
 
     /// The header `Host` as a log format: Marathon sends the address of the task, and Mesos that of loopback.

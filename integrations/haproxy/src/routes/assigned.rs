@@ -15,10 +15,12 @@ const TRIES: u32 = 50;
 pub fn assign(plan: &mut Plan<'_>, holders: &Holders, options: &Options) {
     let (first, last) = options.ip_per_task_ports;
     let mut own = Vec::new();
+    let identities = plan.definition.port_identities();
+
     for port in plan.ports.iter_mut().filter(|port| port.needs_port()) {
         let index = port.route.index;
-        let endpoints = plan.app.tasks.iter().map(|task| task.endpoints.get(index));
-        let Some(endpoint) = endpoints.flatten().flatten().next() else { continue };
+        let endpoint = plan.app.tasks.iter().find_map(|task| task.address(&identities, index));
+        let Some(endpoint) = endpoint else { continue };
         let address = &port.route.bind_address;
         let is_free = |port: &u16| !own.contains(port) && holders.is_free(*port, address);
         let is_full = !(first..=last).any(|port| is_free(&port));

@@ -4,16 +4,10 @@ use super::super::app::{App, Definition, Kind};
 use super::super::labels::{self, Ignored, PortLabels};
 use super::super::route::Route;
 use super::super::settings::{Dialect, Options};
+use super::checks;
 use super::claims::Claim;
-use model::{AppCheck, Text};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// The time between two of HAProxy's checks of a service, in seconds. It connects to the port.
-const SERVICE_INTERVAL_S: u32 = 10;
-
-/// After how many failures in a row HAProxy regards an instance of a service as down, less one.
-const SERVICE_FAILURES: u32 = 2;
 
 /// The most labels without effect that are reported with the errors of an app.
 const MAX_OTHERS: usize = 10;
@@ -122,22 +116,30 @@ impl Plan<'_> {
         let PortLabels { is_http, check_index, mut route, .. } = *labels;
         let index = route.index;
         let has_port = route.port > 0 || is_assigned;
-        let own_check = check_of(&self.definition, index);
-        let by_check = own_check.as_ref().is_some_and(|check| check.protocol == "HTTP");
-        route.is_http = is_http.unwrap_or(by_check || !route.hosts.is_empty() || !has_port);
-        if options.dialect == Dialect::Servicerouter {
-            route.is_http = is_http == Some(true) || !route.hosts.is_empty();
-        }
-        route.check = own_check;
-        if route.check.is_none()
-            && let Some(other) = check_index
+
+        let own_check = checks::defined(&self.definition, index);
+        let other_check = check_index.and_then(|other| checks::defined(&self.definition, other));
+        let is_servicerouter = options.dialect == Dialect::Servicerouter;
+        let check_suggests_http = match &own_check {
+            Some(check) => check.protocol == "HTTP" && !is_servicerouter,
+            None => other_check.as_ref().is_some_and(checks::is_http),
+        };
+
+        // A check only suggests a mode. The label decides, except that a host implies HTTP in servicerouter.
+        route.is_http = if is_servicerouter {
+            is_http.unwrap_or(check_suggests_http) || !route.hosts.is_empty()
+        } else {
+            is_http.unwrap_or(check_suggests_http || !route.hosts.is_empty() || !has_port)
+        };
+
+        if options.checks
+            && let Some(check) = own_check.or(other_check)
         {
-            route.check = check_of(&self.definition, other);
-            route.is_http |= route.check.as_ref().is_some_and(is_http_check);
+            let placed = checks::place(check, &self.definition, index, check_index);
+            route.check = Some(placed.check);
+            route.check_index = placed.at_index;
         }
-        if !options.checks {
-            route.check = None;
-        }
+
         self.remove_pointless(&mut route, options);
         self.check_path(&route, options);
         self.check_hosts(&route, options);
@@ -166,7 +168,6 @@ impl Plan<'_> {
             }
             return;
         }
-        route.check_index = check_index;
         self.ports.push(PlannedPort { route, is_assigned });
     }
 
@@ -268,26 +269,6 @@ impl PlannedPort {
     pub fn needs_port(&self) -> bool {
         self.is_assigned && self.route.port == 0
     }
-}
-
-/// The health check of the port with this index.
-fn check_of(definition: &Definition, index: usize) -> Option<AppCheck> {
-    if definition.kind == Kind::Service {
-        return Some(AppCheck {
-            protocol: Text::new("TCP"),
-            interval_s: SERVICE_INTERVAL_S,
-            max_failures: SERVICE_FAILURES,
-            ..AppCheck::default()
-        });
-    }
-    let is_of = |check: &&AppCheck| {
-        check.port.is_some() || check.port_index.is_some_and(|port| usize::from(port) == index)
-    };
-    definition.checks.iter().find(is_of).cloned()
-}
-
-fn is_http_check(check: &AppCheck) -> bool {
-    matches!(check.protocol.as_str(), "HTTP" | "HTTPS" | "MESOS_HTTP" | "MESOS_HTTPS")
 }
 
 /// The name of a backend. One without a port has a hyphen before the index, so that no other has its name.

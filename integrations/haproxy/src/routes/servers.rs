@@ -1,26 +1,35 @@
 //! The servers of a route.
 
-use super::super::app::{App, Condition, Task};
+use super::super::app::{App, Condition, Definition, Task};
 use super::super::route::{BackendServer, Route, cleaned};
 use super::super::settings::{Dialect, Options};
 use std::cmp::Reverse;
 use std::fmt::Write;
 use std::net::SocketAddr;
 
-/// The servers of a route, by host, then port.
-pub fn servers(app: &App, route: &Route, options: &Options) -> Vec<BackendServer> {
-    let index = route.index;
-    let endpoint = |task: &Task, index: usize| task.endpoints.get(index).copied().flatten();
-    let mut tasks: Vec<(SocketAddr, &Task)> =
-        app.tasks.iter().filter_map(|task| Some((endpoint(task, index)?, task))).collect();
+/// The servers of a route that was planned from `definition`, by host, then port.
+pub fn servers(
+    app: &App,
+    definition: &Definition,
+    route: &Route,
+    options: &Options,
+) -> Vec<BackendServer> {
+    let ports = definition.port_identities();
+    let mut tasks: Vec<(SocketAddr, &Task)> = app
+        .tasks
+        .iter()
+        .filter_map(|task| Some((task.address(&ports, route.index)?, task)))
+        .collect();
+
     // The successor of a lost task can have its port. HAProxy refuses two servers of one name.
     tasks.sort_by_key(|(address, task)| (*address, Reverse(task.since), &task.instance));
     tasks.dedup_by_key(|(address, _)| *address);
     tasks.sort_by_key(|(address, task)| (&task.host, address.port(), *address));
+
     let check = route.check.as_ref();
     let server = |(address, task): (SocketAddr, &Task)| {
         let other = match route.check_index {
-            Some(other) => endpoint(task, other).map(|endpoint| endpoint.port()),
+            Some(other) => task.address(&ports, other).map(|endpoint| endpoint.port()),
             None => check.and_then(|check| check.port),
         };
         let check_port = match options.is_standalone() {

@@ -1,8 +1,9 @@
 //! The rules, each with the apps that show it.
 
 mod laws;
+mod ports;
 
-use super::super::app::{Condition, Kind, Task};
+use super::super::app::{Condition, Endpoint, Kind, Task};
 use super::*;
 use crate::rows;
 use model::{AppCheck, Index, TextMap};
@@ -24,7 +25,7 @@ fn options() -> Options {
 }
 
 fn task(id: &str, host: &str, endpoints: &[&str]) -> Task {
-    let endpoint = |text: &&str| text.parse::<SocketAddr>().ok();
+    let endpoint = |text: &&str| Endpoint::at(text.parse::<SocketAddr>().ok());
     Task {
         weight: None,
         instance: rows::key(host, id),
@@ -54,7 +55,7 @@ fn app(id: &str, version: &str, service_ports: &[u16], labels: &[(&str, &str)]) 
             version: version.into(),
             labels,
             service_ports: service_ports.into(),
-            checks: Vec::new(),
+            ..Definition::default()
         }),
         since: Index(1),
         tasks: vec![task(id, "10.0.0.1", &endpoints)],

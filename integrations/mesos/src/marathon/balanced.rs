@@ -165,11 +165,17 @@ impl Reading {
             let ip = address.or_else(|| hosts.addresses(&host).first().copied())?;
             let endpoint = |port: u16| (port > 0).then(|| SocketAddr::new(ip, port));
             let endpoints = ports.into_iter().map(endpoint).collect();
-            Some(BalancedTask { id, host, endpoints, is_healthy: is_alive || !has_checks })
+            Some(BalancedTask {
+                id,
+                host,
+                endpoints,
+                host_ports: Vec::new(),
+                is_healthy: is_alive || !has_checks,
+            })
         };
         let apps = apps.into_iter().map(|ReadApp { app, settings, has_checks, tasks }| {
             let tasks = tasks.into_iter().filter_map(|task| finish(task, has_checks)).collect();
-            BalancedApp { app, settings, tasks }
+            BalancedApp { app, settings, mapped_ports: Vec::new(), tasks }
         });
         let apps = apps.collect();
         diagnostics.extend(hosts.unresolved().map(|(host, why)| {

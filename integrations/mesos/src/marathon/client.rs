@@ -98,6 +98,11 @@ impl MarathonClient {
         Ok(read.finish(&mut self.hosts, &mut self.healthy))
     }
 
+    /// Whether the last read had a task that may become usable without an event.
+    pub fn is_waiting(&self) -> bool {
+        false
+    }
+
     /// Reads the text form of `/v2/tasks` from the first server whose response can be parsed.
     pub async fn tasks<T, E: std::fmt::Display>(
         &mut self,

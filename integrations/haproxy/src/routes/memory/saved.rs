@@ -1,6 +1,6 @@
 //! The definitions of apps as they are saved.
 
-use crate::app::{Definition, Kind};
+use crate::app::{Definition, Kind, PortDetails};
 use model::{AppCheck, Text};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -12,6 +12,8 @@ struct SavedDefinition {
     version: Text,
     labels: BTreeMap<Text, Text>,
     service_ports: Vec<u16>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ports: Vec<PortDetails>,
     checks: Vec<SavedCheck>,
 }
 
@@ -46,6 +48,7 @@ pub mod definition {
             version: definition.version.clone(),
             labels: definition.labels.pairs().iter().cloned().collect(),
             service_ports: definition.service_ports.clone(),
+            ports: definition.ports.clone(),
             checks: definition.checks.iter().cloned().map(SavedCheck).collect(),
         });
         saved.serialize(serializer)
@@ -61,6 +64,7 @@ pub mod definition {
                 version: saved.version,
                 labels: saved.labels.into_iter().collect(),
                 service_ports: saved.service_ports,
+                ports: saved.ports,
                 checks: saved.checks.into_iter().map(|SavedCheck(check)| check).collect(),
             })
         }))

@@ -1,7 +1,7 @@
 //! Whatever changes, in whatever order: an update has the same result as a whole build.
 
 use super::*;
-use crate::app::{App, Condition, Definition, Kind, Task};
+use crate::app::{App, Condition, Definition, Endpoint, Kind, Task};
 use crate::rows;
 use crate::settings::Runtime;
 use model::{AppCheck, Index};
@@ -32,6 +32,7 @@ fn definition(number: usize) -> Definition {
             .map(|(name, value)| ((*name).into(), (*value).into()))
             .collect(),
         service_ports: service_ports.to_vec(),
+        ports: Vec::new(),
         checks: vec![check],
     }
 }
@@ -49,7 +50,9 @@ fn task(number: u16, condition: Condition) -> Task {
         since: Index(number.into()),
         host: "10.0.0.1".into(),
         // Not every task has the second port.
-        endpoints: vec![endpoint(100), if number.is_multiple_of(4) { None } else { endpoint(200) }],
+        endpoints: [endpoint(100), if number.is_multiple_of(4) { None } else { endpoint(200) }]
+            .map(Endpoint::at)
+            .into(),
         condition,
     }
 }

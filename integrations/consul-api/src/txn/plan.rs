@@ -194,8 +194,11 @@ pub fn check_names(op: &Op, settings: &Settings) -> Result<(), String> {
 pub fn is_hidden(op: &Op, auth: &Authorizer) -> bool {
     match (&op.subject, op.verb.as_str()) {
         (Subject::Kv(kv), "get" | "get-or-empty") => !auth.key_read(&kv.key),
-        // Filtering the result would reveal which prefixes have keys, and the limit on its size how large they are.
-        (Subject::Kv(_), "get-tree") => !auth.allows_any(Resource::Key, Access::Read),
+        // `ResultsFilteredByACLs` reveals which prefixes have keys. As in Consul, only a caller with a token learns that.
+        (Subject::Kv(_), "get-tree") => {
+            let has_token = auth.accessor().is_some_and(|id| id != model::acl::ANONYMOUS);
+            !has_token && !auth.allows_any(Resource::Key, Access::Read)
+        }
         (Subject::Node { node, .. }, "get") => !auth.node_read(node.name.as_str()),
         (Subject::Service(instance), "get") => !auth.node_read(instance.node.as_str()),
         (Subject::Check(check), "get") => !auth.node_read(check.node.as_str()),

@@ -529,7 +529,7 @@ async fn without_read_permissions_the_results_are_empty() {
 }
 
 #[tokio::test]
-async fn without_read_permissions_a_prefix_with_keys_looks_like_one_without() {
+async fn without_a_token_a_prefix_with_keys_looks_like_one_without() {
     let face = deny_all();
 
     let with_keys = txn(&face, &json!([kv("get-tree", "k")])).await;

@@ -90,6 +90,10 @@ fn estimate(view: &View, entry: &Entry) -> usize {
         }
     }
 
+    if reads.is_empty() {
+        return 0;
+    }
+
     match view.evaluate(entry.tenant, &reads) {
         Ok(Ok(rows)) => read_back + rows.iter().map(size).sum::<usize>(),
         // Without conditions, reads fail only if they return too much.

@@ -16,6 +16,7 @@ mod conditions;
 mod consumers;
 mod credential;
 mod datacenters;
+mod entry_points;
 mod failover;
 mod fatal;
 mod finding;
@@ -55,6 +56,7 @@ pub use credential::{Credential, Denied};
 pub use datacenters::{
     CatalogAccess, DatacenterGossip, Datacenters, RemoteDatacenter, Replication, Wan, WanMember,
 };
+pub use entry_points::{EntryKind, EntryPoint, EntryPoints};
 pub use failover::fail_over;
 pub use fatal::first_failure;
 pub use finding::Finding;

@@ -3,10 +3,9 @@
 //! The DNS face implements this with the code that answers queries, so that an explanation cannot
 //! differ from the response.
 
-use crate::Absence;
-use crate::BoxFuture;
+use crate::{Absence, BoxFuture, EntryPoints};
 use catalog::why::{Causes, Preference};
-use catalog::{InstanceKey, View};
+use catalog::{InstanceKey, Offer, View};
 use model::{InstanceId, NodeName};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -36,6 +35,9 @@ pub trait Names: Send + Sync {
 
     /// The full domain name of a service, optionally with a tag; `None` if it has no valid domain name.
     fn of_service(&self, service: &str, tag: Option<&str>) -> Option<String>;
+
+    /// Adds the names that these instances have in all zones, whatever their health.
+    fn add_entry_points(&self, _view: &View, _offers: &[Offer<'_>], _found: &mut EntryPoints) {}
 
     /// The full domain name of a node; `None` if it has no valid domain name.
     fn of_node(&self, node: &str) -> Option<String>;

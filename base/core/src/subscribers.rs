@@ -1,5 +1,6 @@
 //! Clients that get the instances of services pushed to them, and acknowledge each change.
 
+use crate::EntryPoints;
 use catalog::{InstanceKey, ServiceKey, View};
 use model::Index;
 
@@ -16,6 +17,14 @@ pub trait Subscribers: Send + Sync {
 
     /// Those to a service of the own datacenter, or of the named one.
     fn of_service(&self, service: &ServiceKey, datacenter: Option<&str>) -> Vec<Subscriber>;
+
+    /// Adds the name by which a client subscribes to a service of the own datacenter, or of the named one.
+    fn add_entry_points(
+        &self,
+        service: &ServiceKey,
+        datacenter: Option<&str>,
+        found: &mut EntryPoints,
+    );
 
     /// The instances of a service that DNS serves and this protocol cannot, each with the reason.
     fn left_out(&self, view: &View, service: &ServiceKey) -> Vec<(InstanceKey, &'static str)>;

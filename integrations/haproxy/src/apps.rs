@@ -11,6 +11,7 @@
 
 pub mod datacenters;
 mod endpoints;
+pub mod entry_points;
 mod groups;
 pub mod listed;
 pub mod namesakes;

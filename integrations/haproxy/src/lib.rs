@@ -47,6 +47,7 @@ pub static INTEGRATION: Integration = Integration {
     sinks: &[FACTORY],
     programs: drop_in::PROGRAMS,
     commands: &[Command::of::<cli::Haproxy>("haproxy", "Show a HAProxy that the agent controls")],
+    add_entry_points: apps::entry_points::add,
     ..Integration::new("haproxy")
 };
 

@@ -18,6 +18,7 @@ mod api;
 mod cli;
 mod datapaths;
 mod endpoints;
+mod entry_points;
 mod kernel;
 mod local;
 mod naming;
@@ -39,6 +40,7 @@ pub static INTEGRATION: Integration = Integration {
     sinks: &[FACTORY],
     commands: &[Command::of::<cli::Vip>("vip", "List, explain and test virtual IPs")],
     routes: api::ROUTES,
+    add_entry_points: entry_points::add,
     extension: |_| Some(Box::new(Names)),
     ..Integration::new("vip")
 };

@@ -21,8 +21,8 @@ use model::{Folded, Instance, InstanceId, NodeName, Row, Text};
 use rows::RowSource;
 use rutter_core::Absence;
 use rutter_core::{
-    BoxFuture, HostedAnswer, HostedQuestion, Meaning, NameAnswer, NameQuestion, Names, Presence,
-    ZoneRecord,
+    BoxFuture, EntryPoints, HostedAnswer, HostedQuestion, Meaning, NameAnswer, NameQuestion, Names,
+    Presence, ZoneRecord,
 };
 use std::borrow::Cow;
 use std::cell::LazyCell;
@@ -63,6 +63,10 @@ impl Names for Live {
             datacenter: self.elsewhere.clone(),
         };
         (self.meaning(&name, rtype::SRV)? == meant).then_some(name)
+    }
+
+    fn add_entry_points(&self, view: &View, offers: &[Offer<'_>], found: &mut EntryPoints) {
+        self.table.encoder().add_entry_points(view, offers, self.elsewhere.as_deref(), found);
     }
 
     fn of_node(&self, node: &str) -> Option<String> {

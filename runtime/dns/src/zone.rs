@@ -9,6 +9,7 @@ use crate::config::Soa;
 use crate::naming::{Lookup, ResponseRules, Scheme};
 use dnswire::{MAX_NAME, Name};
 use hosted::HostedZones;
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -162,6 +163,11 @@ impl Apex {
     /// never for a name in a configured zone or in a reverse zone.
     pub fn hosted(self, audience: Audience) -> Apex {
         Apex { audience: Some(audience), ..self }
+    }
+
+    /// Its name in lower case, without the last dot.
+    pub(crate) fn domain(&self) -> Cow<'_, str> {
+        String::from_utf8_lossy(&self.dotted)
     }
 
     /// The bytes of its name in a message.

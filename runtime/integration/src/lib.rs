@@ -65,6 +65,8 @@ pub struct Integration {
     pub task: Option<Task>,
     /// Its web page on that port.
     pub web_page: Option<WebPage>,
+    /// Adds the names and ports under which it offers these instances of one service.
+    pub add_entry_points: fn(&catalog::View, &[catalog::Offer<'_>], &mut rutter_core::EntryPoints),
     /// Its subcommands of `rutter import`.
     pub importers: &'static [Command],
     /// Its block in the configuration.
@@ -88,6 +90,7 @@ impl Integration {
             routes: &[],
             task: None,
             web_page: None,
+            add_entry_points: |_, _, _| {},
             importers: &[],
             block: None,
             tls_name: None,

@@ -13,7 +13,7 @@ use crate::topics::Topic;
 use algorithms::sync::lock;
 use catalog::{Authorizer, InstanceKey, ServiceKey, Token, View};
 use model::Index;
-use rutter_core::{Subscriber, Subscribers};
+use rutter_core::{EntryKind, EntryPoints, Names, Subscriber, Subscribers};
 use std::cell::LazyCell;
 use std::sync::Arc;
 
@@ -204,6 +204,26 @@ impl Subscribers for Hub {
 
     fn of_service(&self, service: &ServiceKey, datacenter: Option<&str>) -> Vec<Subscriber> {
         self.find(|it| it.topic.target.datacenter.as_deref() == datacenter && it.is_for(service))
+    }
+
+    fn add_entry_points(
+        &self,
+        service: &ServiceKey,
+        datacenter: Option<&str>,
+        found: &mut EntryPoints,
+    ) {
+        let dns = &self.topics.dns;
+        let name = service.service.as_str();
+        let target = match datacenter {
+            // Only a DNS name can select another datacenter.
+            Some(other) => dns.of_datacenter(other).and_then(|names| names.of_service(name, None)),
+            None if unfit_for_cluster(name, dns).is_some() => None,
+            None => Some(name.to_owned()),
+        };
+
+        if let Some(target) = target {
+            found.add(EntryKind::Xds, format!("xds:///{}", target.trim_end_matches('.')), "");
+        }
     }
 
     fn left_out(&self, view: &View, service: &ServiceKey) -> Vec<(InstanceKey, &'static str)> {

@@ -7,9 +7,11 @@
 //! | `carry` | decides which parts outlive new settings or permissions |
 //! | `query` | prepared queries |
 //! | `listing` | lists a whole zone |
+//! | `entry_points` | lists the names of a service in all zones |
 
 mod build;
 mod carry;
+mod entry_points;
 mod follow;
 mod listing;
 mod query;

@@ -3,16 +3,12 @@
 //! The check belongs to the leader and not to the source. So it needs no holder of the source's lease, and a holder that
 //! starts without reading anything does not undo it.
 
+use crate::assessment::role::{CheckRole, id_for_leader};
 use crate::{Command, Health, IfCached, NodeKey, View};
 use model::{Check, CheckId, Instance, Owner, Status, Tenant, Text};
 
 /// Follows the id of the instance in the id of its check.
-const SUFFIX: &str = ":stale";
-
-/// Whether this is such a check.
-pub fn is_stale_check(check: &Check) -> bool {
-    check.id.as_str().strip_prefix(check.instance.as_str()) == Some(SUFFIX)
-}
+pub(crate) const SUFFIX: &str = ":stale";
 
 /// What the leader knows about the age of a source's rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,22 +34,25 @@ pub fn corrections(
     let mut commands = Vec::new();
 
     for row in view.rows_of(tenant, source)?.instances {
-        let node = NodeKey::new(tenant, &row.node);
-        let has_check = view.check(&node.check(&check_id(row)))?.is_some();
+        let key = NodeKey::new(tenant, &row.node).instance(&row.id);
+        let existing =
+            view.instance_checks(&key).find(|check| CheckRole::of(check) == CheckRole::SourceStale);
         let age = match view.state().other_row(tenant, row) {
             Some(other) if age_of_source == Some(Age::Stale) => age_of(&other.owner),
             _ => age_of_source,
         };
 
-        if has_check && age == Some(Age::Fresh) {
-            commands.push(Command::RemoveCheck(row.node.clone(), check_id(row)));
-        } else if !has_check && age == Some(Age::Stale) {
+        if let Some(check) = existing
+            && age == Some(Age::Fresh)
+        {
+            commands.push(Command::RemoveCheck(row.node.clone(), check.id.clone()));
+        } else if existing.is_none() && age == Some(Age::Stale) {
             // A holder that cannot read its source may have made the instance critical itself.
-            let key = node.instance(&row.id);
             let own = view.instance_checks(&key).filter(|check| check.owner == *source);
 
             if Health::worst(own) != Health::Critical {
-                commands.push(Command::PutCheck(Box::new(check(row, source))));
+                let id = id_for_leader(view, row, SUFFIX)?;
+                commands.push(Command::PutCheck(Box::new(check(id, row, source))));
             }
         }
     }
@@ -61,14 +60,10 @@ pub fn corrections(
     Ok(commands)
 }
 
-fn check_id(instance: &Instance) -> CheckId {
-    CheckId::new(format!("{}{SUFFIX}", instance.id))
-}
-
-fn check(instance: &Instance, source: &Owner) -> Check {
+fn check(id: CheckId, instance: &Instance, source: &Owner) -> Check {
     Check {
         node: instance.node.clone(),
-        id: check_id(instance),
+        id,
         name: Text::new("Source"),
         status: Status::Critical,
         output: format!("no node has read {source} for its stale_after; see `rutter sources`")

@@ -240,10 +240,7 @@ impl<'v> Tally<'v> {
 /// Whether this is the check that drains its instance or puts it into maintenance. An operator must be able to do that
 /// at the limit too.
 pub fn is_withdrawal(check: &Check) -> bool {
-    let names_its_instance =
-        check.id.as_str().split_once(':').is_some_and(|(_, id)| id == check.instance.as_str());
-
-    names_its_instance && (crate::drain::is_drain(check) || crate::why::is_maintenance(check))
+    crate::assessment::role::has_withdrawal_id(check)
 }
 
 #[cfg(test)]

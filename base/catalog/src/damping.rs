@@ -20,8 +20,8 @@ mod rule;
 mod share;
 
 pub use damper::{Action, Change, Damper, MAX_TRACKED, Plan, Release};
-pub use mark::{CHECK_NAME, is_damping};
-pub(crate) use mark::{PREFIX, summary};
+pub use mark::CHECK_NAME;
+pub(crate) use mark::{PREFIX, is_damping, summary};
 
 use model::Instance;
 use std::time::Duration;

@@ -7,13 +7,14 @@
 //!
 //! An operator's drain is also kept in `steering`, which writes the check again if the instance returns.
 
+use crate::assessment::CheckRole;
 use crate::steering::{Change, Steer};
 use crate::{Command, View};
 use model::{Check, CheckDetails, CheckId, Instance, InstanceId, Row, Status, Tenant, Text};
 use std::sync::Arc;
 
 /// The start of the id of the check; the instance's id follows.
-const PREFIX: &str = "_drain:";
+pub(crate) const PREFIX: &str = "_drain:";
 
 /// The start of the notes of the check; the time when the draining began follows.
 const SINCE: &str = "draining since ";
@@ -51,15 +52,17 @@ pub fn began(check: &Check) -> Option<&str> {
     check.notes.strip_prefix(SINCE)
 }
 
-/// Whether this is the check of a draining instance.
-pub fn is_drain(check: &Check) -> bool {
+/// Whether the removal of this check ends the kept drain of its instance.
+///
+/// This is wider than [`CheckRole::Drain`] and must stay so: servers of all versions have to apply a log in the same way.
+pub(crate) fn ends_kept_drain(check: &Check) -> bool {
     check.status == Status::Critical && check.id.as_str().starts_with(PREFIX)
 }
 
 impl View {
     /// The check that drains an instance, whose output is the reason; `None` if the instance is not draining.
     pub fn draining(&self, tenant: Tenant, instance: &Instance) -> Option<&Arc<Row<Check>>> {
-        self.own_checks(tenant, instance).find(|check| is_drain(check))
+        self.own_checks(tenant, instance).find(|check| CheckRole::of(check) == CheckRole::Drain)
     }
 
     /// Whether an instance is draining.

@@ -4,8 +4,8 @@
 //! iteration order that differs between machines. So all servers that apply the same log have the same
 //! state, byte for byte. DNS and the HTTP APIs read immutable [`View`]s, which `cluster` publishes.
 //!
-//! `why` decides which instances are withheld from a response, and why. DNS and HTTP use it both for
-//! their responses and to explain them.
+//! `assessment` decides whether an instance gets traffic, with a policy for each protocol and sink. `why` selects the
+//! instances of a response of Consul's DNS or HTTP API, and explains why the others are withheld.
 //!
 //! Begin with `apply`; `tables/` has a file for each table, `keys` their keys, and `view` the read access.
 //! `transaction` applies several operations atomically, or evaluates them on a view; its `weight` is part of the
@@ -16,11 +16,12 @@
 //! lookups of AWS Cloud Map's namespaces, services and operations, which `tables/cloud_map` applies (decision 0020).
 //! `query` finds and executes a prepared query, for DNS and HTTP alike.
 //!
-//! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032, 0034.
+//! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032, 0034, 0065.
 
 pub mod acl;
 pub mod ageing;
 mod apply;
+pub mod assessment;
 pub mod cloud_map;
 pub mod copies;
 pub mod damping;

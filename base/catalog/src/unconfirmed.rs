@@ -4,6 +4,7 @@
 //! too, and they may have ended since. Only the source can tell. If nobody reads the source at that moment, the end of the
 //! failure would bring dead instances back. So they get this check first, and lose it when their source is current again.
 
+use crate::assessment::role::{CheckRole, id_for_leader};
 use crate::why::{LIVENESS, is_agent_down};
 use crate::{Command, IfCached, NodeKey, View};
 use model::{Check, CheckId, Instance, NodeName, Owner, Row, Status, Tenant, Text};
@@ -18,24 +19,17 @@ pub enum Doubt {
 }
 
 impl Doubt {
-    /// What this check doubts; `None` for any other kind of check.
-    pub fn of(check: &Check) -> Option<Doubt> {
-        let suffix = check.id.as_str().strip_prefix(check.instance.as_str())?;
-
-        [Doubt::AgentReturned, Doubt::MachineGone]
-            .into_iter()
-            .find(|doubt| doubt.suffix() == suffix)
-    }
+    pub(crate) const ALL: [Doubt; 2] = [Doubt::AgentReturned, Doubt::MachineGone];
 
     /// Follows the id of the instance in the id of its check.
-    fn suffix(self) -> &'static str {
+    pub(crate) fn suffix(self) -> &'static str {
         match self {
             Doubt::AgentReturned => ":agent-returned",
             Doubt::MachineGone => ":machine-gone",
         }
     }
 
-    fn check(self, instance: &Row<Instance>) -> Check {
+    fn check(self, id: CheckId, instance: &Row<Instance>) -> Check {
         let event = match self {
             Doubt::AgentReturned => "its node has just returned from a failure",
             Doubt::MachineGone => "the machine on which it ran is gone",
@@ -44,7 +38,7 @@ impl Doubt {
 
         Check {
             node: instance.node.clone(),
-            id: CheckId::new(format!("{}{}", instance.id, self.suffix())),
+            id,
             name: Text::new("Source"),
             status: Status::Critical,
             output: format!(
@@ -55,11 +49,6 @@ impl Doubt {
             ..Check::default()
         }
     }
-}
-
-/// Whether this is such a check. Whoever treats a dead agent's tasks as a last resort must treat these the same.
-pub fn is_unconfirmed(check: &Check) -> bool {
-    check.status == Status::Critical && Doubt::of(check).is_some()
 }
 
 /// The commands that must come before the end of a node's failure. There are none if the node has not failed, so this
@@ -76,10 +65,15 @@ pub fn doubts(
         return Ok(Vec::new());
     }
 
-    let instances = view.instances_on(&key)?.into_iter();
-    let unconfirmed = instances.filter(|instance| !is_confirmed(view, instance, &is_current));
+    let mut commands = Vec::new();
+    for instance in view.instances_on(&key)? {
+        if !is_confirmed(view, instance, &is_current) {
+            let id = id_for_leader(view, instance, doubt.suffix())?;
+            commands.push(Command::PutCheck(Box::new(doubt.check(id, instance))));
+        }
+    }
 
-    Ok(unconfirmed.map(|instance| Command::PutCheck(Box::new(doubt.check(instance)))).collect())
+    Ok(commands)
 }
 
 /// What is to be done about the checks of one node.
@@ -102,7 +96,7 @@ pub fn review(
     let mut review = Review::default();
 
     for check in view.checks_on(&key)?.value {
-        let Some(doubt) = of_leader(check) else { continue };
+        let CheckRole::Unconfirmed(doubt) = CheckRole::of(check) else { continue };
         let Some(instance) = view.instance(&key.instance(&check.instance))? else { continue };
 
         let has_expired = has_waited && doubt == Doubt::AgentReturned;
@@ -119,13 +113,9 @@ pub fn review(
 /// The node of each such check. A new leader continues from these.
 pub fn nodes(view: &View) -> IfCached<impl Iterator<Item = &NodeName>> {
     let failing = view.failing_checks(Tenant::DEFAULT)?;
+    let doubts = failing.filter(|check| matches!(CheckRole::of(check), CheckRole::Unconfirmed(_)));
 
-    Ok(failing.filter(|check| of_leader(check).is_some()).map(|check| &check.node))
-}
-
-/// A client may give its own check any id, and the leader must leave that check alone.
-fn of_leader(check: &Row<Check>) -> Option<Doubt> {
-    if check.owner == Owner::leader() { Doubt::of(check) } else { None }
+    Ok(doubts.map(|check| &check.node))
 }
 
 /// Whether a current source lists the instance, or no source could ever confirm it.

@@ -36,6 +36,8 @@ use crate::{Health, View};
 use model::{Check, Folded, Instance, Phase, Status, Tenant, Text, escaped};
 
 /// The conditions that an instance must meet to be in a response.
+///
+/// They are the fast form of Consul's [policies](crate::assessment::policy), and must be changed together with those.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Terms {
     /// The worst health that an instance may have.
@@ -90,19 +92,10 @@ pub fn sentence(instance: &Instance, cause: &Cause) -> String {
     text
 }
 
-/// Whether a check means maintenance: it has one of the ids that Consul's agents use.
-pub fn is_maintenance(check: &Check) -> bool {
-    let id = check.id.as_str();
-    id == "_node_maintenance" || id.starts_with("_service_maintenance:")
-}
-
 /// The id of the check with which the leader records whether the agent of a node is alive.
 pub const LIVENESS: &str = "serfHealth";
 
 /// Whether a check says that the agent of its node has died.
-///
-/// A task of Mesos does not depend on that agent, and usually goes on. So the names in `.mesos`, HAProxy and virtual IPs
-/// leave it out only while other tasks remain, as DC/OS does.
 pub fn is_agent_down(check: &Check) -> bool {
     check.status == Status::Critical && check.instance.is_empty() && check.id.as_str() == LIVENESS
 }

@@ -79,6 +79,11 @@ pub trait SinkAccess: Any + Send + Sync {
         false
     }
 
+    /// The policy by which the sink selects instances, if its settings can choose another than the default.
+    fn policy(&self) -> Option<catalog::assessment::Policy> {
+        None
+    }
+
     /// What the outside itself says of these instances of the own datacenter, or of the named one. Blocks for a second at most.
     fn explain(
         &self,

@@ -10,6 +10,7 @@ mod symptoms;
 pub use merges::{can_merge, merges};
 pub use symptoms::Symptom;
 
+use catalog::assessment::CheckRole;
 use catalog::timeline::{Subject, Version};
 use catalog::{Authorizer, IfCached, Interest, Offer, View};
 use model::{Check, Folded, Index, Instance, Nanos, Owner, Row, Status, Tenant, Timestamp};
@@ -272,11 +273,11 @@ fn has_probe(check: &Check) -> bool {
     })
 }
 
-/// Maintenance and draining are checks without results too, whose ids begin with `_`.
+/// Maintenance and draining are checks without results too.
 fn is_without_result(check: &Row<Check>) -> bool {
     check.modified == check.created
         && check.output.is_empty()
-        && !check.id.as_str().starts_with('_')
+        && CheckRole::of(check) == CheckRole::Health
 }
 
 fn is_new(view: &View, check: &Row<Check>, now: Timestamp) -> bool {

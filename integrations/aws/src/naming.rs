@@ -8,18 +8,18 @@
 
 mod data_hosts;
 
+use catalog::assessment::policy;
 use catalog::why::{Cause, Family};
 use catalog::{IfCached, Interest, NodeKey, Offer, Touched, View, Watch};
 use data_hosts::DataHosts;
 use dns::Soa;
 use dns::{Apex, Audience, BadDomain};
 use dns::{
-    Entry, Lookup, Renewal, ResponseRules, RowInput, Rows, Scheme, Selection, Served, Srv, Subject,
-    Ttl,
+    Entry, Lookup, Renewal, ResponseRules, RowInput, Rows, Scheme, Selection, Srv, Subject, Ttl,
 };
 use dnswire::Name;
 use model::cloud_map::{
-    HealthStatus, Membership, Namespace, NamespaceKind, Record, RecordData, RecordType, Routing,
+    Membership, Namespace, NamespaceKind, Record, RecordData, RecordType, Routing,
     SRV_PRIORITY_AND_WEIGHT, Service,
 };
 use model::{Folded, Instance, Tenant};
@@ -234,7 +234,6 @@ fn deciding<'v>(view: &'v View, key: &Folded) -> Option<(&'v Service, bool)> {
 
 /// An instance of a service that has DNS records.
 struct Member<'v> {
-    instance: &'v Instance,
     names: &'v Membership,
     namespace: &'v Namespace,
     service: &'v Service,
@@ -247,7 +246,7 @@ impl<'v> Member<'v> {
         let service = directory.service(instance.node.as_str())?;
         let records = service.dns.as_ref()?.records_of(instance);
         let namespace = directory.namespace(&names.namespace)?;
-        Some(Member { instance, names, namespace, service, records })
+        Some(Member { names, namespace, service, records })
     }
 
     /// Its addresses, its alias or its CNAME, under the name of the service.
@@ -280,7 +279,7 @@ impl<'v> Member<'v> {
             _ => (!addresses.is_empty()).then(|| Entry::addresses(&addresses)),
         };
         let entry = entry.unwrap_or_else(|| Entry::missing(Cause::Address(Family::Any)));
-        Some(entry.served(self.served(input, Served::HealthyFirst)))
+        Some(entry.served(input.served_by(policy::of_cloud_map(self.service))))
     }
 
     /// Its SRV record.
@@ -300,13 +299,13 @@ impl<'v> Member<'v> {
             }
             None => Entry::missing(Cause::Address(Family::Service)),
         };
-        Some(entry.served(self.served(input, Served::HealthyFirst)))
+        Some(entry.served(input.served_by(policy::of_cloud_map(self.service))))
     }
 
     /// The addresses of the target of its SRV record. A client that has the record needs them whatever the health.
     fn target(&self, input: &RowInput<'_>) -> Option<Entry<'static>> {
         let addresses = Some(self.target_addresses()).filter(|all| !all.is_empty())?;
-        Some(Entry::addresses(&addresses).served(self.served(input, Served::Always)))
+        Some(Entry::addresses(&addresses).served(input.served_by(policy::CLOUD_MAP_UNCHECKED)))
     }
 
     fn target_addresses(&self) -> Vec<IpAddr> {
@@ -315,22 +314,5 @@ impl<'v> Member<'v> {
             _ => None,
         };
         self.records.iter().filter_map(address).collect()
-    }
-
-    /// When a record is served, by the health that Cloud Map's API reports.
-    fn served(&self, input: &RowInput<'_>, if_unhealthy: Served) -> Served {
-        if input.cause().is_none() {
-            return Served::Always;
-        }
-        // These are never served, but `rutter why` lists them.
-        if self.instance.listed_in_cloud_map().is_none()
-            || input.view.is_draining(TENANT, self.instance)
-        {
-            return Served::Healthy;
-        }
-        match input.view.cloud_map(TENANT).map(|all| all.health(self.service, self.instance)) {
-            Ok(HealthStatus::Unhealthy) => if_unhealthy,
-            _ => Served::Always,
-        }
     }
 }

@@ -5,7 +5,7 @@
 
 use super::types::{AgentService, LocalCheck};
 use super::{local_rows, permissions};
-use catalog::why::is_maintenance;
+use catalog::assessment::is_maintenance_for_consul;
 use http::header::{ACCEPT, HeaderName, HeaderValue};
 use http::{HeaderMap, StatusCode};
 use model::{Check, Instance, InstanceId, Status};
@@ -26,7 +26,7 @@ enum Aggregate {
 impl Aggregate {
     fn of(checks: &[Check]) -> Aggregate {
         let each = checks.iter().map(|check| match check.status {
-            _ if is_maintenance(check) => Aggregate::Maintenance,
+            _ if is_maintenance_for_consul(check) => Aggregate::Maintenance,
             Status::Passing => Aggregate::Passing,
             Status::Warning => Aggregate::Warning,
             Status::Critical | Status::Other(_) => Aggregate::Critical,

@@ -5,17 +5,13 @@
 
 use super::{local_rows, permissions};
 use catalog::Command;
+use catalog::assessment::{is_maintenance_for_consul, maintenance_check_id};
 use gocompat::{number, quote};
-use model::{Check, CheckDetails, CheckId, Owner, Status, Text};
+use model::{Check, CheckDetails, Owner, Status, Text};
 use rutter_core::{GuestId, RegisterError};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-
-/// The id of the node's check.
-const NODE_MAINTENANCE: &str = "_node_maintenance";
-/// The beginning of the id of an instance's check; the instance's id follows.
-const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 /// `PUT /v1/agent/maintenance`: this node.
 pub async fn of_node(call: Call) -> Result<Answer, Problem> {
@@ -23,7 +19,7 @@ pub async fn of_node(call: Call) -> Result<Answer, Problem> {
     let node = call.context.identity.node_name.as_str();
     Problem::unless(call.authorizer().node_write(node), "node:write", node)?;
     let check = Check {
-        id: CheckId::from(NODE_MAINTENANCE),
+        id: maintenance_check_id(None),
         name: Text::new("Node Maintenance Mode"),
         details: CheckDetails { notes: reason(&call, "node"), ..CheckDetails::default() }.into(),
         ..Check::default()
@@ -37,7 +33,7 @@ pub async fn of_instance(call: Call) -> Result<Answer, Problem> {
     let enable = enable(&call)?;
     let instance = permissions::instance_to_write(&call, &id).await?;
     let check = Check {
-        id: CheckId::new(Text::from(format!("{SERVICE_MAINTENANCE}{}", instance.id))),
+        id: maintenance_check_id(Some(&instance.id)),
         name: Text::new("Service Maintenance Mode"),
         instance: instance.id,
         service: instance.service,
@@ -110,10 +106,9 @@ pub fn begun_elsewhere(call: &Call) -> Vec<Check> {
     let on_node =
         view.checks_on(&local_rows::node(call)).map(|found| found.value).unwrap_or_default();
 
-    let is_maintenance = |id: &str| id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE);
     let found = on_node
         .into_iter()
-        .filter(|row| is_maintenance(row.id.as_str()) && row.owner == Owner::http());
+        .filter(|row| is_maintenance_for_consul(row) && row.owner == Owner::http());
 
     found.map(|row| row.claim.clone()).collect()
 }

@@ -28,7 +28,7 @@ use endpoints::Host;
 use model::{
     DefinedApp, Index, Instance, Mesos, Owner, Row, Tenant, Text, TextMap, is_haproxy_label,
 };
-use standing::{NodeChecks, Standing};
+use standing::Standing;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -55,7 +55,7 @@ pub fn apps(view: &View, options: &Options) -> IfCached<Apps> {
     for node in view.nodes(tenant)?.value {
         let key = NodeKey::new(tenant, &node.name);
         let host = Host::of(node);
-        let mut checks = None;
+        let mut assessor = None;
         let rows = view.instances_on(&key)?;
         // Only then can Mesos list the same task, which takes a while to find out.
         let has_others = rows.iter().any(|row| row.mesos.is_some() && marathon_app(row).is_none());
@@ -65,13 +65,10 @@ pub fn apps(view: &View, options: &Options) -> IfCached<Apps> {
                 continue;
             }
 
-            let on_node = match &mut checks {
-                Some(checks) => checks,
-                None => checks.insert(NodeChecks::of(view.checks_on(&key)?.value)),
-            };
+            let assessor = assessor.get_or_insert_with(|| view.assessor(tenant, &node.name));
             let key = key.instance(&row.id);
             let other = has_others.then(|| view.withheld_for(tenant, row)).flatten();
-            let standing = standing::of(row, other, on_node, options);
+            let standing = standing::of(assessor.assess(row, other), options);
             let endpoints = match standing {
                 Standing::Out => Vec::new(),
                 _ => host.endpoints(row),
@@ -207,7 +204,7 @@ struct Draft<'v> {
     since: Index,
     tasks: Vec<Task>,
     /// The positions of the tasks that get traffic only if no other does.
-    yielding: Vec<usize>,
+    last_resorts: Vec<usize>,
     /// Whether an operator has set a weight for one of the tasks. Registered weights alone have no effect here.
     is_weighted: bool,
 }
@@ -230,13 +227,13 @@ impl<'v> Draft<'v> {
             candidates: Vec::new(),
             since: row.created,
             tasks: Vec::new(),
-            yielding: Vec::new(),
+            last_resorts: Vec::new(),
             is_weighted: false,
         }
     }
 
     fn add(&mut self, row: &'v Row<Instance>, standing: Standing, mut task: Task) {
-        let gets_traffic = matches!(standing, Standing::In(_) | Standing::Yielding);
+        let gets_traffic = matches!(standing, Standing::In(_) | Standing::LastResort);
         self.candidates.push(Candidate { row, gets_traffic });
 
         self.since = self.since.min(row.created);
@@ -245,8 +242,8 @@ impl<'v> Draft<'v> {
             Standing::Out => return,
             Standing::In(condition) => condition,
             Standing::Leaving => Condition::Leaving,
-            Standing::Yielding => {
-                self.yielding.push(self.tasks.len());
+            Standing::LastResort => {
+                self.last_resorts.push(self.tasks.len());
                 Condition::Ready
             }
         };
@@ -274,10 +271,10 @@ impl<'v> Draft<'v> {
         diagnostics: &mut Vec<EdgeDiagnostic>,
     ) -> groups::Member<'v> {
         let is_ready = |(at, task): (usize, &Task)| {
-            task.condition == Condition::Ready && self.yielding.binary_search(&at).is_err()
+            task.condition == Condition::Ready && self.last_resorts.binary_search(&at).is_err()
         };
         if self.tasks.iter().enumerate().any(is_ready) {
-            for at in &self.yielding {
+            for at in &self.last_resorts {
                 self.tasks[*at].condition = Condition::Draining;
             }
         }

@@ -12,14 +12,15 @@ mod settings;
 
 pub use settings::{Compat, IpSource, MesosDns, Quirk, UnknownQuirk};
 
-use catalog::View;
+use catalog::assessment::policy;
 use catalog::why::{Cause, Family};
+use catalog::{Health, View};
 use dns::{Apex, BadDomain};
 use dns::{
     Entry, Listed, Lookup, ResponseRules, RowInput, Rows, Scheme, Served, Srv, Subject, Ttl,
 };
 use dnswire::Name;
-use model::{Folded, Instance, Mesos, Phase, Tenant};
+use model::{Folded, Mesos};
 use records::{Data, Record, records};
 use rutter_core::RecordData;
 use std::net::IpAddr;
@@ -65,17 +66,17 @@ impl Scheme for Names {
     }
 
     fn rows(&self, of: Subject<'_>, rows: &mut Rows<'_>) {
-        let Some((instance, records)) = self.records(of) else { return };
+        let Some(records) = self.records(of) else { return };
         for record in records.iter().filter(|record| self.is_queryable(record)) {
             rows.put(Folded::new(&record.owner), |input| {
-                let served = self.served(input, instance, record);
+                let served = self.served(input, record);
                 self.entry(of, &record.data).served(served)
             });
         }
     }
 
     fn list(&self, of: Subject<'_>, input: &RowInput<'_>) -> Option<Vec<Listed>> {
-        let Some((instance, records)) = self.records(of) else { return Some(Vec::new()) };
+        let Some(records) = self.records(of) else { return Some(Vec::new()) };
         let listed = |record: Record| {
             let data = match &record.data {
                 Data::Nothing => return None,
@@ -87,7 +88,7 @@ impl Scheme for Names {
                     target: self.absolute(target),
                 },
             };
-            let served = self.served(input, instance, &record);
+            let served = self.served(input, &record);
             Some(Listed { name: self.absolute(&record.owner), data, served })
         };
         Some(records.into_iter().filter_map(listed).collect())
@@ -119,10 +120,10 @@ impl Scheme for Names {
 }
 
 impl Names {
-    /// An instance of a Mesos cluster, and its records.
-    fn records<'s>(&self, of: Subject<'s>) -> Option<(&'s Instance, Vec<Record>)> {
+    /// The records of an instance of a Mesos cluster; `None` for any other subject.
+    fn records(&self, of: Subject<'_>) -> Option<Vec<Record>> {
         let Subject::Instance(_, instance) = of else { return None };
-        Some((instance, records(&self.settings, instance.mesos.as_deref()?)))
+        Some(records(&self.settings, instance.mesos.as_deref()?))
     }
 
     /// Whether DNS can return the record. Queries are compared in lower case, so Mesos-DNS never finds names
@@ -150,16 +151,18 @@ impl Names {
     }
 
     /// When a record is served. Tasks that do not run have none, but `rutter why` lists them.
-    fn served(&self, input: &RowInput<'_>, instance: &Instance, record: &Record) -> Served {
-        let ignores_health = self.settings.keeps(Quirk::Health);
-        match (instance.phase, input.cause()) {
-            (Phase::Staging | Phase::Unreachable | Phase::Killing, _) => Served::Healthy,
-            // An operator takes it out of use, also under the names that only it has.
-            (_, Some(_)) if input.view.is_draining(Tenant::DEFAULT, instance) => Served::Healthy,
-            (Phase::Draining, Some(Cause::Phase(_))) => Served::Always,
-            _ if record.is_shared && !ignores_health => Served::HealthyFirst,
-            _ => Served::Always,
+    fn served(&self, input: &RowInput<'_>, record: &Record) -> Served {
+        if !record.is_shared || self.settings.keeps(Quirk::Health) {
+            return input.served_by(policy::TASK_NAMES);
         }
+
+        // A warning can be the cause only with `only_passing`.
+        let cause = input.cause().and_then(Cause::check);
+        if cause.is_some_and(|check| Health::of(check) == Health::Warning) {
+            return input.served_by(policy::MESOS_DNS_ONLY_PASSING);
+        }
+
+        input.served_by(policy::MESOS_DNS)
     }
 
     /// The absolute name, with the last dot.

@@ -179,7 +179,7 @@ fn service(reading: &Reading, query: &Query<'_>, is_mesh: bool) -> Result<Value,
 /// Source: Consul's Go client, `HealthChecks.AggregatedStatus`.
 fn status(view: &View, instance: &Instance) -> &'static str {
     let ranks = view.checks_for(TENANT, instance).map(|check| match check.status {
-        _ if catalog::why::is_maintenance(check) => 3,
+        _ if catalog::assessment::is_maintenance_for_consul(check) => 3,
         Status::Passing => 0,
         Status::Warning => 1,
         Status::Critical => 2,

@@ -1,14 +1,14 @@
 //! The apps of Marathon as the catalog has them, from which the data of nixy and bamboo are made.
 //!
 //! The catalog has tasks, so an app without any is absent. It has no environment of an app, which may hold secrets;
-//! labels take its place. Tasks that an operator drains or has put into maintenance are left out.
+//! labels take its place.
 
 pub mod bamboo;
 pub mod nixy;
 
 use super::reading::Reading;
-use catalog::why::is_maintenance;
-use catalog::{Interest, NodeKey, drain};
+use catalog::assessment::{CheckRole, Policy, Treatment};
+use catalog::{Interest, NodeKey};
 use gocompat::template::Value;
 use model::{Instance, Mesos, MesosTask, Owner, Phase, PortScope, Row, Status, Tenant, Text};
 use std::collections::BTreeMap;
@@ -31,12 +31,13 @@ struct Task {
     host: Text,
     /// Whether all its health checks have succeeded.
     is_alive: bool,
+    treatment: Treatment,
 }
 
-/// All apps, by id.
+/// All apps, by id, with the tasks that the policy serves.
 ///
 /// If several Marathons have an app with one id, the first source by name keeps that id. The others get `/web@SOURCE`.
-fn apps(reading: &Reading) -> Vec<App> {
+fn apps(reading: &Reading, policy: Policy) -> Vec<App> {
     let reading = &reading.in_datacenter("");
     let tenant = Tenant::DEFAULT;
     let view = &reading.view;
@@ -47,15 +48,21 @@ fn apps(reading: &Reading) -> Vec<App> {
         let Some(definition) = row.app().cloned() else { continue };
         let key = NodeKey::new(tenant, &row.node);
         let Ok(Some(node)) = view.node_row(&key) else { continue };
-        let is_out = view
-            .checks_for(tenant, row)
-            .any(|check| is_maintenance(check) || drain::is_drain(check));
+
+        let treatment = policy.treat(view.assess(tenant, row));
         let instance = key.instance(&row.id);
-        let mut results =
-            view.instance_checks(&instance).filter(|check| !check.id.as_str().ends_with(":phase"));
+        let mut results = view
+            .instance_checks(&instance)
+            .filter(|check| CheckRole::of(check) != CheckRole::Phase);
         let is_alive = results.all(|check| check.status == Status::Passing);
-        let mut task =
-            Task { row: Arc::clone(row), definition, host: node.address.clone(), is_alive };
+        let mut task = Task {
+            row: Arc::clone(row),
+            definition,
+            host: node.address.clone(),
+            is_alive,
+            treatment,
+        };
+
         // The node of an agent can have several addresses; a node that the source made has the host as it was given.
         if let (Some(address), false) =
             (task.mesos().host_addresses.first(), node.owner.is_source())
@@ -67,12 +74,13 @@ fn apps(reading: &Reading) -> Vec<App> {
         if task.definition.version > app.newest.definition.version {
             app.newest = task.clone();
         }
-        app.tasks.extend((!is_out).then_some(task));
+        app.tasks.push(task);
     }
 
     let mut listed: Vec<App> = Vec::with_capacity(apps.len());
     let mut last_id = None;
     for ((id, source), mut app) in apps {
+        retain_served(&mut app.tasks);
         app.tasks.sort_by(|one, other| one.mesos().id.cmp(&other.mesos().id));
 
         if last_id.as_ref() == Some(&id) {
@@ -87,6 +95,16 @@ fn apps(reading: &Reading) -> Vec<App> {
     }
 
     listed
+}
+
+fn retain_served(tasks: &mut Vec<Task>) {
+    let has_served = tasks.iter().any(|task| task.treatment == Treatment::Serve);
+
+    tasks.retain(|task| match task.treatment {
+        Treatment::Serve => true,
+        Treatment::LastResort => !has_served,
+        Treatment::Drain | Treatment::Omit => false,
+    });
 }
 
 impl Task {

@@ -230,7 +230,7 @@ fn endpoint_shape(endpoint: &Endpoint, has_ready: bool, local: LocalEndpoint) ->
         weight: endpoint.weight_among(has_ready),
         state: match endpoint.standing {
             Standing::Ready => "ready",
-            Standing::Yielding | Standing::Drained => "draining",
+            Standing::LastResort | Standing::Drained => "draining",
             Standing::Unhealthy => "unhealthy",
             Standing::Killing => "killing",
         },

@@ -1,11 +1,10 @@
 //! The endpoints that the instances of a service bring to virtual IPs and to service ports.
 
 use crate::table::ServiceFault;
-use catalog::unconfirmed::is_unconfirmed;
-use catalog::why::{is_agent_down, is_maintenance};
-use catalog::{Health, Offer, View, drain};
+use catalog::assessment::{Reason, Treatment, policy};
+use catalog::{Offer, View};
 use model::vip::{Declaration, Host, Key, MAPPED_FROM, Port};
-use model::{AddressSource, Check, Instance, Node, Phase, PortPlace, Row, Status, Tenant, Text};
+use model::{AddressSource, Instance, Node, Phase, PortPlace, Row, Tenant, Text};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -30,8 +29,8 @@ pub struct Endpoint {
 pub enum Standing {
     /// It does.
     Ready,
-    /// Its Mesos agent is drained, or the agent of rutter on its host has died: only while no endpoint is ready.
-    Yielding,
+    /// It does only while no endpoint is ready.
+    LastResort,
     /// No: a check is critical.
     Unhealthy,
     /// No: an operator has drained it or put it in maintenance.
@@ -61,7 +60,7 @@ impl Endpoint {
     pub fn weight_among(&self, has_ready: bool) -> u32 {
         match self.standing {
             Standing::Ready => self.weight,
-            Standing::Yielding if !has_ready => self.weight,
+            Standing::LastResort if !has_ready => self.weight,
             _ => 0,
         }
     }
@@ -146,32 +145,19 @@ impl Service {
 
 /// Whether an instance gets connections, and its weight; `None` if it does not run, or cannot be reached.
 fn judge(view: &View, tenant: Tenant, instance: &Instance) -> Option<(Standing, u32)> {
-    // Mesos knows more about the agent of a task that Marathon lists too.
-    let phases = [Some(instance.phase), view.withheld_for(tenant, instance).map(|row| row.phase)];
-    let has = |phase| phases.contains(&Some(phase));
-    if instance.phase == Phase::Staging || has(Phase::Unreachable) {
-        return None;
-    }
-    let is_taken_out = view.checks_for(tenant, instance).any(|check| {
-        check.status == Status::Critical && (drain::is_drain(check) || is_maintenance(check))
-    });
-
-    // A task outlives the agent of its host, so the check of that agent does not count for its health.
-    let only_yields =
-        |check: &Check| instance.is_task() && (is_agent_down(check) || is_unconfirmed(check));
-    let checks = || view.checks_for(tenant, instance);
-    let health = Health::worst(checks().filter(|check| !only_yields(check)));
-    let has_lost_agent = checks().any(|check| only_yields(check));
-
-    let standing = match health {
-        _ if has(Phase::Killing) => Standing::Killing,
-        _ if is_taken_out => Standing::Drained,
-        Health::Critical => Standing::Unhealthy,
-        _ if has(Phase::Draining) || has_lost_agent => Standing::Yielding,
-        _ => Standing::Ready,
+    let assessment = view.assess(tenant, instance);
+    let standing = match policy::VIRTUAL_IP.treat(assessment) {
+        Treatment::Serve => Standing::Ready,
+        Treatment::LastResort => Standing::LastResort,
+        Treatment::Drain if assessment.has(Reason::Killing) => Standing::Killing,
+        Treatment::Drain if assessment.is_withdrawn() => Standing::Drained,
+        Treatment::Drain => Standing::Unhealthy,
+        Treatment::Omit => return None,
     };
+
     let weights = instance.served_weights();
-    let weight = if health == Health::Warning { weights.warning } else { weights.passing };
+    let weight = if assessment.has_warning() { weights.warning } else { weights.passing };
+
     // A weight of 0 for warnings means that it gets no connections then.
     let standing = if weight <= 0 { standing.max(Standing::Unhealthy) } else { standing };
     Some((standing, weight.clamp(1, u16::MAX.into()) as u32))

@@ -12,6 +12,7 @@
 //! Source: dcos-net, `dcos_dns_mesos` and `dcos_l4lb_lashup_vip_listener`.
 
 use catalog::View;
+use catalog::assessment::{Treatment, policy};
 use catalog::vip::Range;
 use catalog::why::{Cause, Family};
 use dns::Soa;
@@ -20,9 +21,7 @@ use dns::{Entry, Lookup, ResponseRules, RowInput, Rows, Scheme, Served, Subject,
 use dnswire::Name;
 use mesos::MesosDns;
 use model::vip::Host;
-use model::{
-    AddressSource, Folded, Instance, LabelRules, Mesos, MesosTask, Phase, PortPlace, Tenant,
-};
+use model::{AddressSource, Folded, Instance, LabelRules, Mesos, MesosTask, PortPlace, Tenant};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -133,14 +132,13 @@ impl Scheme for Names {
 fn vip_rows(ranges: &[Range], node: &model::Node, instance: &Instance, rows: &mut Rows<'_>) {
     for (key, port) in instance.vips().into_iter().filter_map(|one| one.read.ok()) {
         let Host::Name(name) = key.host else { continue };
-        let is_absent = matches!(instance.phase, Phase::Staging | Phase::Unreachable);
         rows.put(Folded::new(&name), |input| {
             let endpoints = crate::endpoints::addresses(node, instance, port);
             let is_used =
                 |range: &&Range| endpoints.iter().any(|at| at.is_ipv4() == range.first().is_ipv4());
             let address = |range: &Range| input.view.vip_address(Tenant::DEFAULT, *range, &name);
             let own: Vec<IpAddr> = ranges.iter().filter(is_used).filter_map(address).collect();
-            let served = if is_absent { Served::Healthy } else { Served::Always };
+            let served = vip_name_served(input, instance);
             match own.is_empty() {
                 true => Entry::missing(Cause::Address(Family::Any)).served(served),
                 false => Entry::addresses(&own).served(served),
@@ -149,16 +147,23 @@ fn vip_rows(ranges: &[Range], node: &model::Node, instance: &Instance, rows: &mu
     }
 }
 
+fn vip_name_served(input: &RowInput<'_>, instance: &Instance) -> Served {
+    if input.cause().is_none() {
+        return Served::Always;
+    }
+
+    match policy::VIRTUAL_IP.treat(input.view.assess(Tenant::DEFAULT, instance)) {
+        Treatment::Serve | Treatment::LastResort | Treatment::Drain => Served::Always,
+        Treatment::Omit => Served::Healthy,
+    }
+}
+
 fn task_rows(instance: &Instance, rows: &mut Rows<'_>) {
-    // Health is ignored, but not that an operator takes the instance out of use.
-    let served = |input: &RowInput<'_>| match instance.phase {
-        Phase::Staging | Phase::Unreachable | Phase::Killing => Served::Healthy,
-        _ if input.view.is_draining(Tenant::DEFAULT, instance) => Served::Healthy,
-        _ => Served::Always,
-    };
     let mut put = |name: &str, addresses: &[IpAddr]| {
         for ip in addresses {
-            rows.put(Folded::new(name), |input| Entry::address(*ip).served(served(input)));
+            rows.put(Folded::new(name), |input| {
+                Entry::address(*ip).served(input.served_by(policy::TASK_NAMES))
+            });
         }
     };
     match instance.mesos.as_deref() {

@@ -16,7 +16,7 @@ mod follow;
 pub use follow::Aliases;
 
 use crate::probe::{self, Observation};
-use catalog::damping::is_damping;
+use catalog::assessment::CheckRole;
 use catalog::{IfCached, NodeKey, View};
 use model::{Check, CheckDefinition, CheckId, InstanceId, NodeName, Status, Tenant};
 
@@ -106,7 +106,8 @@ pub fn evaluate_in_catalog(
     let instance = node.instance(&target.instance);
     let found = view.instance(&instance)?.is_some();
     // As for a target on this agent, flap damping is not passed on: it does not know what the alias's service can spare.
-    let own = view.instance_checks(&instance).filter(|check| !is_damping(check));
+    let own =
+        view.instance_checks(&instance).filter(|check| CheckRole::of(check) != CheckRole::Flapping);
     let of_node = if target.instance.is_empty() { None } else { Some(view.node_checks(&node)) };
     let is_on_this_node = target.node.fold() == here.fold();
     // Other nodes may have a check with the same ID, which is not this alias.

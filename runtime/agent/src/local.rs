@@ -52,7 +52,9 @@ impl Operation {
             | Operation::DeregisterCheck(_)
             | Operation::Define(_)
             | Operation::DefineCheck(..) => true,
-            Operation::RegisterCheck(check, _) => catalog::why::is_maintenance(check),
+            Operation::RegisterCheck(check, _) => {
+                catalog::assessment::is_maintenance_for_consul(check)
+            }
             Operation::Register(..) | Operation::TtlState(_) => false,
         }
     }

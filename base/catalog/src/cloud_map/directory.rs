@@ -1,12 +1,12 @@
 //! Looks up Cloud Map's resources in a view.
 
 use super::{change_index, service_id, variant_id};
-use crate::drain::is_drain;
+use crate::assessment::{Treatment, policy};
 use crate::keys::{InstanceKey, NodeKey};
 use crate::state::State;
-use crate::{Health, IfCached, Interest, View};
+use crate::{IfCached, Interest, View};
 use model::cloud_map::{HealthConfig, HealthStatus, Namespace, NamespaceKind, Operation, Service};
-use model::{Folded, Index, Instance, InstanceId, Phase, Row, Tenant, Text, Timestamp};
+use model::{Folded, Index, Instance, InstanceId, Row, Tenant, Text, Timestamp};
 use std::sync::Arc;
 
 /// The resources of one tenant.
@@ -115,18 +115,18 @@ impl<'v> Directory<'v> {
         at(id.into()).or_else(|| at(variant_id(id)))
     }
 
+    /// Whether Cloud Map serves an instance of this service.
+    pub fn treatment(self, service: &Service, instance: &Instance) -> Treatment {
+        policy::of_cloud_map(service).treat(self.state.assess(self.tenant, instance))
+    }
+
     /// The health of an instance of this service.
     pub fn health(self, service: &Service, instance: &Instance) -> HealthStatus {
-        let of = |id| self.state.checks_of_instance(self.tenant, instance.node.as_str(), id);
-        let mut checks = of("").chain(of(instance.id.as_str()));
-        let (is_failing, otherwise) = match service.health {
-            HealthConfig::None => (checks.any(|check| is_drain(check)), HealthStatus::Unknown),
-            _ => {
-                let is_critical = Health::worst(checks) == Health::Critical;
-                (is_critical || instance.phase == Phase::Unhealthy, HealthStatus::Healthy)
-            }
-        };
-        if is_failing { HealthStatus::Unhealthy } else { otherwise }
+        match self.treatment(service, instance) {
+            Treatment::Serve if service.health == HealthConfig::None => HealthStatus::Unknown,
+            Treatment::Serve => HealthStatus::Healthy,
+            Treatment::LastResort | Treatment::Drain | Treatment::Omit => HealthStatus::Unhealthy,
+        }
     }
 
     /// The instances whose custom status is about to change, each with the time of the change.

@@ -11,12 +11,11 @@
 //! A warning is no failure: DNS serves such an instance, and would lose it only by damping.
 
 use super::Settings;
-use super::mark::{PREFIX, is_damping};
+use super::mark::PREFIX;
 use super::rule::Event;
-use crate::drain::is_drain;
+use crate::assessment::CheckRole;
 use crate::tables::Before;
 use crate::tables::history::PastRow;
-use crate::why::is_maintenance;
 use crate::{HistoryEntry, InstanceKey, State, View};
 use model::{Check, Folded, Index, Instance, Origin, Phase, Row, Status, Tenant, Timestamp};
 use std::collections::BTreeSet;
@@ -117,12 +116,17 @@ impl Condition {
             Condition { row: Arc::clone(row), checks: Vec::new(), is_excused, is_marked: false };
         let rows = [row].into_iter().chain(state.withheld_for(key.tenant, row));
         for check in rows.flat_map(|row| checks_of(row.id.as_str())) {
-            if is_damping(check) {
-                condition.is_marked = true;
-            } else if is_drain(check) || is_maintenance(check) {
-                condition.is_excused |= is_critical(check);
-            } else {
-                condition.checks.push(Arc::clone(check));
+            match CheckRole::of(check) {
+                CheckRole::Flapping => condition.is_marked = true,
+                CheckRole::Drain
+                | CheckRole::Maintenance
+                | CheckRole::NodeMaintenance
+                | CheckRole::AgentDown => condition.is_excused = true,
+                CheckRole::Health
+                | CheckRole::SourceStale
+                | CheckRole::Unconfirmed(_)
+                | CheckRole::NotReady
+                | CheckRole::Phase => condition.checks.push(Arc::clone(check)),
             }
         }
         Some(condition)

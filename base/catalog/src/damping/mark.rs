@@ -5,9 +5,10 @@
 
 use super::Settings;
 use crate::View;
+use crate::assessment::CheckRole;
 use model::damping::{Mark, Suppression};
 use model::{
-    Check, CheckDetails, CheckId, Instance, InstanceId, Owner, Row, Status, Tenant, Text, Timestamp,
+    Check, CheckDetails, CheckId, Instance, InstanceId, Row, Status, Tenant, Text, Timestamp,
 };
 use std::sync::Arc;
 
@@ -18,8 +19,8 @@ pub(crate) const PREFIX: &str = "_flapping:";
 pub const CHECK_NAME: &str = "Flap damping";
 
 /// Whether this is the check that withholds an instance because it flaps.
-pub fn is_damping(check: &Row<Check>) -> bool {
-    check.id.as_str().starts_with(PREFIX) && check.owner == Owner::leader()
+pub(crate) fn is_damping(check: &Row<Check>) -> bool {
+    CheckRole::of(check) == CheckRole::Flapping
 }
 
 impl View {

@@ -152,7 +152,7 @@ impl Tx<'_> {
         }
 
         self.remove_check_at(&key);
-        if crate::drain::is_drain(&row) {
+        if crate::drain::ends_kept_drain(&row) {
             self.forget_drain(&row);
         }
     }

@@ -2,8 +2,8 @@
 
 use super::{Remedy, meant};
 use crate::Health;
-use crate::damping::{self, is_damping};
-use crate::drain::is_drain;
+use crate::assessment::CheckRole;
+use crate::damping;
 use model::{Check, Instance, Phase, Row, Status, Text};
 use std::fmt;
 use std::sync::Arc;
@@ -95,15 +95,21 @@ impl Cause {
     }
 
     /// The cause for a check whose status is worse than accepted.
-    pub(super) fn of(check: &Arc<Row<Check>>, is_maintenance: bool, of_node: bool) -> Cause {
+    pub(super) fn of(check: &Arc<Row<Check>>) -> Cause {
         let check = Arc::clone(check);
-        match (is_maintenance, of_node) {
-            (true, false) if is_drain(&check) => Cause::Draining(check),
-            (true, false) if is_damping(&check) => Cause::Flapping(check),
-            (true, true) => Cause::NodeMaintenance(check),
-            (true, false) => Cause::Maintenance(check),
-            (false, true) => Cause::NodeCheck(check),
-            (false, false) => Cause::Check(check),
+
+        match CheckRole::of(&check) {
+            CheckRole::NodeMaintenance => Cause::NodeMaintenance(check),
+            CheckRole::Maintenance => Cause::Maintenance(check),
+            CheckRole::Drain => Cause::Draining(check),
+            CheckRole::Flapping => Cause::Flapping(check),
+            CheckRole::AgentDown => Cause::NodeCheck(check),
+            CheckRole::Health if check.instance.is_empty() => Cause::NodeCheck(check),
+            CheckRole::Health
+            | CheckRole::SourceStale
+            | CheckRole::Unconfirmed(_)
+            | CheckRole::NotReady
+            | CheckRole::Phase => Cause::Check(check),
         }
     }
 

@@ -4,9 +4,7 @@
 //! A node with a thousand failing checks and ten thousand instances has ten million causes. Only the
 //! first [`MAX_CAUSES`] of each instance are kept, and the others are counted.
 
-use super::{Cause, Terms, has_tag, is_maintenance};
-use crate::damping::is_damping;
-use crate::drain::is_drain;
+use super::{Cause, Terms, has_tag};
 use crate::{Health, View};
 use model::{Check, Instance, NodeName, Phase, Row, Tenant, Text};
 use std::cell::{Ref, RefCell};
@@ -74,14 +72,10 @@ struct Group {
 
 impl Group {
     /// The causes for checks that are worse than the judge accepts, the critical ones first.
-    fn of<'v>(
-        checks: impl Iterator<Item = &'v Arc<Row<Check>>>,
-        judge: &Judge<'_>,
-        of_node: bool,
-    ) -> Group {
+    fn of<'v>(checks: impl Iterator<Item = &'v Arc<Row<Check>>>, judge: &Judge<'_>) -> Group {
         let mut group = Group::default();
         // Warnings are added after all critical checks.
-        let mut warnings = [Causes::default(), Causes::default()];
+        let mut warnings = Causes::default();
         for check in checks {
             if judge.ignored.contains(check.id.text()) {
                 continue;
@@ -91,17 +85,18 @@ impl Group {
             if health <= judge.terms.worst {
                 continue;
             }
-            let is_maintenance = is_maintenance(check) || is_drain(check) || is_damping(check);
-            let causes = match (health, is_maintenance) {
-                (Health::Critical, true) => &mut group.maintenance,
-                (Health::Critical, false) => &mut group.others,
-                (_, is_maintenance) => &mut warnings[usize::from(is_maintenance)],
-            };
-            causes.push(Cause::of(check, is_maintenance, of_node));
+
+            let cause = Cause::of(check);
+            if health == Health::Warning {
+                warnings.push(cause);
+            } else if matches!(cause, Cause::Check(_) | Cause::NodeCheck(_)) {
+                group.others.push(cause);
+            } else {
+                group.maintenance.push(cause);
+            }
         }
-        let [others, maintenance] = warnings;
-        group.maintenance.extend(&maintenance);
-        group.others.extend(&others);
+
+        group.others.extend(&warnings);
         group
     }
 }
@@ -175,7 +170,7 @@ impl<'v> Judge<'v> {
         if !is_known {
             let node = instance.node.as_str();
             let checks = self.view.state().checks_of_instance(self.tenant, node, "");
-            let group = Group::of(checks, self, true);
+            let group = Group::of(checks, self);
             self.node.replace(Some((instance.node.clone(), group)));
         }
         Ref::map(self.node.borrow(), |node| {
@@ -185,6 +180,6 @@ impl<'v> Judge<'v> {
     }
 
     fn own(&self, instance: &Instance) -> Group {
-        Group::of(self.view.own_checks(self.tenant, instance), self, false)
+        Group::of(self.view.own_checks(self.tenant, instance), self)
     }
 }

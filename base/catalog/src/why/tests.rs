@@ -130,7 +130,7 @@ fn the_remedy_depends_on_the_owner_of_the_check() {
         let created = model::Index(1);
         let modified = model::Index(1);
         let row = Arc::new(Row { claim, owner: model::Owner::new(owner), created, modified });
-        let cause = Cause::of(&row, is_maintenance(&row), true);
+        let cause = Cause::of(&row);
         (cause.remedy(), row)
     };
     let db = || Remedy::Follow { node: "n1".into(), instance: "db".into() };

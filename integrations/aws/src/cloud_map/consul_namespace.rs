@@ -4,12 +4,13 @@
 //! made from the view. Instances that belong to Cloud Map are not in it, because they have their own namespace.
 
 use super::scope::{Listed, NamespaceRow, Scope, ServiceRow};
+use catalog::assessment::{Treatment, policy};
 use catalog::cloud_map::{Revision, service_id};
-use catalog::{Health, Offer, ServiceKey};
+use catalog::{Offer, ServiceKey};
 use model::cloud_map::{
     HealthConfig, HealthStatus, Namespace, NamespaceKind, Service, attribute, base32,
 };
-use model::{Folded, Index, Owner, Phase, Row, ServiceName, Text};
+use model::{Folded, Index, Owner, Row, ServiceName, Text};
 use sha2::{Digest, Sha256};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -117,13 +118,16 @@ fn listed(scope: &Scope<'_>, Offer { node, instance }: Offer<'_>) -> Listed {
     ];
     let own = own.into_iter().filter(|(_, value)| !value.is_empty());
     let meta = instance.meta.iter().flatten().map(|(key, value)| (key.clone(), value.clone()));
-    let is_healthy = instance.phase == Phase::Running
-        && scope.view.health(scope.tenant, instance) != Health::Critical;
+
+    let treatment = policy::CONSUL_NAMESPACE.treat(scope.view.assess(scope.tenant, instance));
+    let is_healthy = treatment == Treatment::Serve;
+
     Listed {
         id: instance_id(format!("{}:{}", node.name, instance.id)),
         request: Text::EMPTY,
         attributes: meta.chain(own.map(|(key, value)| (key.into(), value.into()))).collect(),
         health: if is_healthy { HealthStatus::Healthy } else { HealthStatus::Unhealthy },
+        treatment,
         created: instance.created,
     }
 }

@@ -10,8 +10,9 @@ use super::scope::{Listed, NamespaceRow, Scope, ServiceRow, Step, object};
 use algorithms::sync::lock;
 use bytes::Bytes;
 use catalog::ServiceKey;
+use catalog::assessment::Treatment;
 use foldhash::HashMap;
-use model::cloud_map::{HealthConfig, HealthStatus};
+use model::cloud_map::HealthConfig;
 use model::{Index, Tenant, Text, TextMap};
 use serde_json::json;
 use std::sync::{Arc, Mutex};
@@ -47,7 +48,7 @@ struct Prepared {
 
 struct Encoded {
     attributes: TextMap,
-    health: HealthStatus,
+    treatment: Treatment,
     bytes: Bytes,
 }
 
@@ -60,14 +61,18 @@ pub fn instances(scope: &Scope<'_>) -> Result<Step, Error> {
     let required: Vec<_> = input.entries("QueryParameters").collect();
     let mut selected: Vec<&Encoded> =
         prepared.instances.iter().filter(|one| one.has(&required)).collect();
-    let is_healthy = |one: &Encoded| one.health != HealthStatus::Unhealthy;
-    // Without a health check the filter is ignored, and only instances that an operator drains are unhealthy.
+    let is_healthy = |one: &Encoded| one.treatment == Treatment::Serve;
+    // Without a health check the filter is ignored, and only instances that an operator has withdrawn are unhealthy.
     let has_check = service.health != HealthConfig::None;
     let health_filter = if has_check { input.optional("HealthStatus") } else { None };
     match health_filter {
         Some("ALL") => {}
         Some("UNHEALTHY") => selected.retain(|one| !is_healthy(one)),
-        Some("HEALTHY_OR_ELSE_ALL") => prefer(&mut selected, is_healthy),
+        Some("HEALTHY_OR_ELSE_ALL") => {
+            selected
+                .retain(|one| matches!(one.treatment, Treatment::Serve | Treatment::LastResort));
+            prefer(&mut selected, is_healthy);
+        }
         _ => selected.retain(|one| is_healthy(one)),
     }
     let optional: Vec<_> = input.entries("OptionalParameters").collect();
@@ -134,7 +139,7 @@ fn prepared(scope: &Scope<'_>, namespace: &NamespaceRow, service: &ServiceRow) -
     if let Some(known) = cache().services.get(&key).filter(|known| known.valid_for == valid_for) {
         return Arc::clone(known);
     }
-    let encode = |Listed { id, attributes, health, .. }| {
+    let encode = |Listed { id, attributes, health, treatment, .. }| {
         let bytes = scope.protocol.encode(json!({
             "InstanceId": id,
             "NamespaceName": namespace.http_name,
@@ -142,7 +147,7 @@ fn prepared(scope: &Scope<'_>, namespace: &NamespaceRow, service: &ServiceRow) -
             "HealthStatus": status_name(health),
             "Attributes": object(&attributes),
         }));
-        Encoded { attributes, health, bytes }
+        Encoded { attributes, treatment, bytes }
     };
     let instances: Vec<Encoded> = scope.instances(service).into_iter().map(encode).collect();
     let bytes =

@@ -9,6 +9,7 @@ use super::{Api, consul_namespace};
 use crate::Settings;
 use bytes::Bytes;
 use catalog::View;
+use catalog::assessment::Treatment;
 use catalog::cloud_map::{Change, Directory, Revision};
 use model::cloud_map::{HealthStatus, Namespace, Service};
 use model::{Index, Instance, Row, Tenant, Text, TextMap, Timestamp};
@@ -76,6 +77,7 @@ pub struct Listed {
     pub request: Text,
     pub attributes: TextMap,
     pub health: HealthStatus,
+    pub treatment: Treatment,
     pub created: Index,
 }
 
@@ -250,6 +252,7 @@ impl Scope<'_> {
             request: names.request.clone(),
             attributes: row.meta.clone().unwrap_or_default(),
             health: self.directory.health(service, row),
+            treatment: self.directory.treatment(service, row),
             created: row.created,
         })
     }

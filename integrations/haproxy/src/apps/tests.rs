@@ -56,7 +56,26 @@ fn instance(id: &str, change: impl FnOnce(&mut Instance)) -> Command {
 
 fn found(commands: Vec<Command>, options: &Options) -> Apps {
     let nodes = [node("n1", "10.0.0.1"), node("n2", "db.example")];
-    apps(&view(nodes.into_iter().chain(commands)), options).expect("a server holds all rows")
+    let entries = nodes.into_iter().chain(commands).map(|command| catalog::Entry {
+        owner: writer_of(&command),
+        ..doubles::entry(vec![command])
+    });
+
+    let applied = catalog::apply(&View::default(), (1..).map(Index).zip(entries));
+    assert!(applied.outcomes.iter().all(|outcome| matches!(outcome, catalog::Outcome::Done(_))));
+
+    apps(&applied.view, options).expect("a server holds all rows")
+}
+
+/// Some checks have their role only if the right owner writes them.
+fn writer_of(command: &Command) -> Owner {
+    let Command::PutCheck(check) = command else { return Owner::http() };
+
+    match check.id.as_str() {
+        "marathon:t:phase" => Owner::source("marathon", "main"),
+        "marathon:t:machine-gone" => Owner::leader(),
+        _ => Owner::http(),
+    }
 }
 
 /// The condition of each task, by id.
@@ -153,6 +172,7 @@ fn operators_and_mesos_can_take_a_task_out_of_use() {
             Condition::Ready,
             Condition::Draining,
         ),
+        (vec![check("n1", "", "disk", Status::Critical)], Condition::Ready, Condition::Draining),
         (vec![other(Phase::Killing)], Condition::Leaving, Condition::Leaving),
         (vec![other(Phase::Unhealthy)], Condition::Ready, Condition::Ready),
         (

@@ -85,6 +85,10 @@ impl SinkAccess for Access {
         true
     }
 
+    fn policy(&self) -> Option<catalog::assessment::Policy> {
+        self.snapshot().ok().map(|snapshot| snapshot.options.policy())
+    }
+
     fn explain(
         &self,
         instances: &BTreeSet<InstanceKey>,

@@ -3,10 +3,10 @@
 //! The API server refuses a whole `EndpointSlice` if one endpoint is invalid, so invalid endpoints are left out here.
 
 use super::settings::{Config, Type, is_service_name};
-use crate::Readiness;
-use catalog::{Health, Offer, ServiceKey, ServiceMark, View};
+use catalog::assessment::{Assessment, Reason, Treatment, policy};
+use catalog::{Offer, ServiceKey, ServiceMark, View};
 use imbl::OrdMap;
-use model::{Folded, LabelRules, Owner, Phase, Tenant, Text};
+use model::{Folded, LabelRules, Owner, Tenant, Text};
 use rutter_core::Finding;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -20,6 +20,32 @@ const MAX_PORTS: usize = 100;
 
 /// All Services by their names.
 pub type Exports = OrdMap<String, Arc<Export>>;
+
+/// The conditions of an endpoint, ordered from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Readiness {
+    Ready,
+    /// Terminating and serving: kube-proxy uses it while no endpoint is ready.
+    LastResort,
+    /// Terminating and not serving: it gets no new connections.
+    Draining,
+    NotReady,
+}
+
+impl Readiness {
+    fn of(assessment: Assessment) -> Readiness {
+        // Like a Pod, an instance stays terminating when it fails its checks.
+        let is_terminating = assessment.has(Reason::Killing) || assessment.has(Reason::Drained);
+
+        match policy::KUBERNETES.treat(assessment) {
+            Treatment::Serve => Readiness::Ready,
+            Treatment::LastResort => Readiness::LastResort,
+            Treatment::Drain => Readiness::Draining,
+            Treatment::Omit if is_terminating => Readiness::Draining,
+            Treatment::Omit => Readiness::NotReady,
+        }
+    }
+}
 
 /// A port of an endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -200,13 +226,7 @@ impl Export {
             return Err("it has no port");
         }
 
-        let is_leaving =
-            instance.phase == Phase::Killing || view.is_draining(Tenant::DEFAULT, instance);
-        let readiness = match (instance.phase, view.health(Tenant::DEFAULT, instance)) {
-            (Phase::Running, Health::Passing | Health::Warning) => Readiness::Ready,
-            _ if is_leaving => Readiness::Draining,
-            _ => Readiness::NotReady,
-        };
+        let readiness = Readiness::of(view.assess(Tenant::DEFAULT, instance));
         let endpoint = Endpoint { readiness, zone: instance.availability_zone(node).cloned() };
 
         for address in addresses(Offer { node, instance })? {

@@ -1,11 +1,11 @@
 //! Builds the Kubernetes Service and the slices of an exported service, starting from the existing objects. This module
 //! does no IO.
 
-use super::exports::{Endpoint, Export, Group, Port};
+use super::exports::{Endpoint, Export, Group, Port, Readiness};
 use super::ownership::Marks;
 use super::settings::Type;
 use super::slices::distribute;
-use crate::{ANNOTATIONS, Readiness};
+use crate::ANNOTATIONS;
 use k8s_openapi::api::core::v1::{Service, ServicePort};
 use k8s_openapi::api::discovery::v1::{
     self as discovery, EndpointConditions, EndpointPort, EndpointSlice,
@@ -256,8 +256,8 @@ fn port(name: &str, number: i32, protocol: &str, old: Option<&ServicePort>) -> S
 fn endpoint(address: IpAddr, Endpoint { readiness, zone }: &Endpoint) -> discovery::Endpoint {
     let conditions = EndpointConditions {
         ready: Some(*readiness == Readiness::Ready),
-        serving: Some(*readiness != Readiness::NotReady),
-        terminating: Some(*readiness == Readiness::Draining),
+        serving: Some(matches!(readiness, Readiness::Ready | Readiness::LastResort)),
+        terminating: Some(matches!(readiness, Readiness::LastResort | Readiness::Draining)),
     };
     discovery::Endpoint {
         addresses: vec![address.to_string()],

@@ -4,6 +4,7 @@
 
 use super::{App, Task, texts};
 use crate::reading::Reading;
+use catalog::assessment::policy;
 use catalog::{Interest, KvRowKey};
 use gocompat::template::{Shape, Value};
 use model::{Phase, PortPlace, TaskPort, Tenant};
@@ -59,7 +60,7 @@ pub fn data(reading: &Reading) -> Value {
 }
 
 pub fn apps(reading: &Reading) -> Value {
-    Value::list(super::apps(reading).into_iter().map(app))
+    Value::list(super::apps(reading, policy::BAMBOO).into_iter().map(app))
 }
 
 /// The services by id. A value is JSON of version 2, or else the text of the ACL.

@@ -5,6 +5,7 @@
 use super::{App, Task, texts};
 use crate::reading::Reading;
 use algorithms::sync::lock;
+use catalog::assessment::policy;
 use gocompat::template::{Function, Shape, Value};
 use model::{PortScope, TaskPort};
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,8 +92,8 @@ fn named(reading: &Reading) -> Vec<Named> {
     let realm = reading.options.realm.as_str();
     let mut named = Vec::new();
     let mut taken = BTreeSet::new();
-    for mut app in super::apps(reading) {
-        app.tasks.retain(|task| task.is_running() && task.is_alive && !task.ports().is_empty());
+    for mut app in super::apps(reading, policy::NIXY) {
+        app.tasks.retain(|task| !task.ports().is_empty());
         if app.tasks.is_empty()
             || !realm.is_empty() && app.newest.label("NIXY_REALM") != Some(realm)
         {

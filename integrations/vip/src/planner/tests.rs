@@ -131,7 +131,7 @@ fn a_task_is_a_last_resort_while_its_agent_is_down_and_until_its_source_confirms
     for check in [critical("", "serfHealth"), critical("web", "web:agent-returned")] {
         let mut rig = rig("");
         rig.put(task("n1"));
-        rig.catalog.write(vec![Command::PutCheck(Box::new(check))]);
+        rig.catalog.write_as(model::Owner::leader(), vec![Command::PutCheck(Box::new(check))]);
         assert_eq!(rig.targets(), [(1, false)]);
 
         rig.put(task("n2"));

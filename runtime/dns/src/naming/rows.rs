@@ -2,10 +2,11 @@
 
 use crate::encoded::{Addresses, Draft, NodeFacts, RecordKinds, Target, port_drafts, tag_hashes};
 use crate::zone::Labels;
+use catalog::assessment::{Policy, Treatment};
 use catalog::why::{self, Cause};
 use catalog::{Health, View};
 use foldhash::quality::RandomState;
-use model::{Folded, Instance, NamedPort, Node, Text};
+use model::{Folded, Instance, NamedPort, Node, Tenant, Text};
 use rutter_core::RecordData;
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -104,6 +105,18 @@ impl RowInput<'_> {
     /// The first reason for which the instance is withheld; `None` if it is healthy and runs.
     pub fn cause(&self) -> Option<&Cause> {
         self.judged.as_ref().and_then(|(_, verdict)| verdict.as_ref().err().map(|cause| &**cause))
+    }
+
+    /// When the subject's records are served under a policy, which must serve at least what Consul's names serve.
+    pub fn served_by(&self, policy: Policy) -> Served {
+        // Most instances are healthy, and need no assessment.
+        let Some((instance, Err(_))) = &self.judged else { return Served::Always };
+
+        match policy.treat(self.view.assess(Tenant::DEFAULT, instance)) {
+            Treatment::Serve => Served::Always,
+            Treatment::LastResort => Served::HealthyFirst,
+            Treatment::Drain | Treatment::Omit => Served::Healthy,
+        }
     }
 }
 

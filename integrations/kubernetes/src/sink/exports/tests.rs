@@ -5,7 +5,7 @@ use crate::sink::settings::KEYS;
 use catalog::{Acl, Command};
 use doubles::FakeCatalog;
 use gocompat::settings::Settings;
-use model::{Instance, Node};
+use model::{Check, Instance, Node, Phase};
 
 fn read(block: &str) -> (Config, Vec<String>) {
     Config::read(&Settings::read("sink", gocompat::hcl::parse(block).unwrap(), KEYS).unwrap())
@@ -62,6 +62,42 @@ fn what_kubernetes_would_refuse_is_left_out_and_reported() {
             (expected, diagnostics),
             "{block}"
         );
+    }
+}
+
+#[test]
+fn only_an_instance_that_is_merely_being_killed_is_a_last_resort() {
+    for (phase, critical_check, expected) in [
+        (Phase::Running, None, Readiness::Ready),
+        (Phase::Running, Some("disk"), Readiness::NotReady),
+        (Phase::Running, Some("_drain:web"), Readiness::Draining),
+        (Phase::Killing, None, Readiness::LastResort),
+        (Phase::Killing, Some("disk"), Readiness::Draining),
+        (Phase::Killing, Some("_service_maintenance:web"), Readiness::Draining),
+    ] {
+        let node = Node { name: "n1".into(), ..Node::default() };
+        let mut web = Instance {
+            node: "n1".into(),
+            id: "web".into(),
+            service: "web".into(),
+            ..Instance::default()
+        };
+        web.phase = phase;
+
+        let catalog = FakeCatalog::new(Acl::Off);
+        catalog.write(vec![Command::PutNode(node), Command::PutInstance(Box::new(web.clone()))]);
+        if let Some(id) = critical_check {
+            let check = Check {
+                node: "n1".into(),
+                id: id.into(),
+                instance: "web".into(),
+                ..Check::default()
+            };
+            catalog.write(vec![Command::PutCheck(Box::new(check))]);
+        }
+
+        let assessment = catalog.access().reader.view().assess(Tenant::DEFAULT, &web);
+        assert_eq!(Readiness::of(assessment), expected, "{phase:?}, {critical_check:?}");
     }
 }
 

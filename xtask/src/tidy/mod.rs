@@ -5,6 +5,7 @@
 //! no longer needed is a diagnostic itself.
 
 mod allow;
+mod check_ids;
 mod checkout;
 mod edges;
 mod lengths;
@@ -67,6 +68,7 @@ fn all_rules(checkout: &Checkout) -> Vec<Diagnostic> {
         lengths::short_files,
         modules::no_dead_files,
         modules::files_begin_with_a_description,
+        check_ids::integrations_parse_no_check_id,
         purity::no_side_effects,
         portability::no_paths_of_one_machine,
         portability::one_public_registry,

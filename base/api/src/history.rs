@@ -48,6 +48,7 @@ words! {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "{Row}List"))]
 #[serde(default, rename_all = "PascalCase")]
+#[cfg_attr(test, schemars(bound = "Row: Default + Serialize + schemars::JsonSchema"))]
 pub struct History<Row> {
     /// What the request was taken to be about.
     pub subject: HistorySubject,

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "PascalCase")]
+#[cfg_attr(test, schemars(bound = "Row: Default + Serialize + schemars::JsonSchema"))]
 pub struct Instances<Row = InstanceRow> {
     /// For a node: its registration and its own checks.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,7 +1,7 @@
 //! `/v1/rutter/secure`, `agents`, `quotas`, `digest` and `reset-time`: securing and maintaining a cluster.
 
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use serde_json::{Map, Value};
 
 /// The progress of `rutter operator secure`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -28,7 +28,11 @@ pub struct SecuringMember {
 /// The content of each file that a new node needs, by its path in the data directory. The files contain secrets.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct NodeFiles(pub BTreeMap<String, String>);
+pub struct NodeFiles(
+    // This map keeps the agent's order, in which the files are written.
+    #[cfg_attr(test, schemars(with = "std::collections::BTreeMap<String, String>"))]
+    pub  Map<String, Value>,
+);
 
 /// What servers allow client agents to do.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -66,6 +66,7 @@ words! {
     pub enum Datapath {
         Kernel = "kernel",
         User = "user",
+        None = "none",
     }
 }
 

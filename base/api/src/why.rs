@@ -9,6 +9,7 @@ use serde_json::Value;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "PascalCase")]
+#[cfg_attr(test, schemars(bound = "Instance: Default + Serialize + schemars::JsonSchema"))]
 pub struct Explanation<Instance = ExplainedInstance> {
     /// Whether ACLs may hide services or nodes from your token.
     #[serde(skip_serializing_if = "crate::is_default")]

@@ -720,21 +720,7 @@ paths:
       responses:
         "200":
           description: The quotas of the request's token. A limit that is not set is `null`.
-          content:
-            application/json:
-              schema:
-                type: array
-                items:
-                  type: object
-                  required: [Name, WritesPerSecond, KeyPrefix, ServicePrefix, Keys, Bytes, Instances]
-                  properties:
-                    Name: { type: string }
-                    WritesPerSecond: { type: [number, "null"] }
-                    KeyPrefix: { type: [string, "null"] }
-                    ServicePrefix: { type: [string, "null"] }
-                    Keys: { anyOf: [{ $ref: "#/components/schemas/QuotaUsage" }, { type: "null" }] }
-                    Bytes: { anyOf: [{ $ref: "#/components/schemas/QuotaUsage" }, { type: "null" }] }
-                    Instances: { anyOf: [{ $ref: "#/components/schemas/QuotaUsage" }, { type: "null" }] }
+          content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Quota" } } } }
 
   /v1/rutter/audit:
     get:
@@ -756,24 +742,7 @@ paths:
       responses:
         "200":
           description: The writes in the history, the newest first.
-          content:
-            application/json:
-              schema:
-                type: array
-                items:
-                  type: object
-                  required: [Index, Time, Accessor, Request, Address, Changed, MoreChanged]
-                  properties:
-                    Index: { type: integer, minimum: 0 }
-                    Time: { type: string, format: date-time }
-                    Accessor: { type: string }
-                    Request: { type: string }
-                    Address: { type: string }
-                    Changed:
-                      type: array
-                      items: { type: string }
-                      description: At most 100 of the entries that it changed.
-                    MoreChanged: { type: integer, description: The number that were left out. }
+          content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/AuditEntry" } } } }
 
 components:
   schemas:
@@ -956,11 +925,3 @@ components:
         Resource: { type: string, description: "For example `service`, `key` or `operator`." }
         Segment: { type: string, description: "The name of the service, the key or the like." }
         Access: { type: string, description: "`read` or `write`; for keys also `list` or `write-prefix`." }
-
-    QuotaUsage:
-      description: A limit, and how much of it is used.
-      type: object
-      required: [Limit, Used]
-      properties:
-        Limit: { type: integer }
-        Used: { type: integer }

@@ -116,22 +116,7 @@ paths:
       responses:
         "200":
           description: The instances are released.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [Instances]
-                properties:
-                  Instances:
-                    type: array
-                    items:
-                      type: object
-                      required: [Node, ID, Service, WasWithheld]
-                      properties:
-                        Node: { type: string }
-                        ID: { type: string }
-                        Service: { type: string }
-                        WasWithheld: { type: boolean }
+          content: { application/json: { schema: { $ref: "#/components/schemas/FlappingRelease" } } }
         "404":
           description: There is no such node or instance.
           content: { text/plain: {} }
@@ -156,28 +141,7 @@ paths:
       responses:
         "200":
           description: The wait has ended. It has succeeded if `Missing` is empty.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [Index, Consumers, Missing]
-                properties:
-                  Index: { type: integer, minimum: 0 }
-                  Consumers:
-                    type: array
-                    items: { type: string }
-                    description: "`dns`, sinks as `KIND/NAME`, and protocols such as `xds`."
-                  Missing:
-                    description: The consumers that have not applied the index.
-                    type: array
-                    items:
-                      type: object
-                      required: [Name, Index, BehindSeconds, Complaints]
-                      properties:
-                        Name: { type: string }
-                        Index: { type: [integer, "null"], description: The index that it has applied. }
-                        BehindSeconds: { type: [number, "null"] }
-                        Complaints: { type: array, items: { $ref: "#/components/schemas/Diagnostic" } }
+          content: { application/json: { schema: { $ref: "#/components/schemas/Convergence" } } }
 
   /v1/rutter/weights/:
     get:
@@ -221,13 +185,7 @@ paths:
       responses:
         "200":
           description: The weight is stored.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [Instances]
-                properties:
-                  Instances: { type: integer, description: The number of instances that it applies to now. }
+          content: { application/json: { schema: { $ref: "#/components/schemas/WeightEffect" } } }
 
     delete:
       operationId: removeWeight
@@ -285,14 +243,7 @@ paths:
       responses:
         "200":
           description: The service has the port.
-          content:
-            application/json:
-              schema:
-                type: object
-                allOf: [{ $ref: "#/components/schemas/ServicePort" }]
-                required: [IsNew]
-                properties:
-                  IsNew: { type: boolean, description: Whether this request has reserved it. }
+          content: { application/json: { schema: { $ref: "#/components/schemas/PortReservation" } } }
         "409":
           description: The port is taken, the service has another port, or no port is free.
           content: { text/plain: {} }
@@ -308,54 +259,3 @@ paths:
         "200":
           description: The service has no reserved port any more.
           content: { application/json: { schema: { type: boolean } } }
-
-components:
-  schemas:
-    Drain:
-      description: The state of a drain.
-      type: object
-      required: [Instances, Uses, AreLast]
-      properties:
-        Instances:
-          type: array
-          items:
-            type: object
-            required: [Node, ID, Service, IsDraining, Reason]
-            properties:
-              Node: { type: string }
-              ID: { type: string }
-              Service: { type: string }
-              IsDraining: { type: boolean }
-              Reason: { type: string }
-        Uses:
-          description: What still uses the instances. Only `GET` fills it in.
-          type: array
-          items:
-            type: object
-            required: [By, State, Text]
-            properties:
-              By: { type: string, description: "`dns`, a sink as `KIND/NAME`, or a protocol such as `xds`." }
-              State: { type: string, enum: [served, cached, unapplied, connections, unknown] }
-              Connections: { type: integer }
-              Seconds: { type: number, description: How long clients may still use an earlier DNS response. }
-              Text: { type: string, description: A description for people. }
-        AreLast: { type: boolean, description: Whether these are the only instances of their service that are served. }
-
-    WeightRule:
-      description: A weight for the instances that match. An empty `ID`, `Node` or `Tag` matches all instances.
-      type: object
-      required: [Service, ID, Node, Tag, Weight]
-      properties:
-        Service: { type: string }
-        ID: { type: string }
-        Node: { type: string }
-        Tag: { type: string }
-        Weight: { type: integer }
-
-    ServicePort:
-      description: The fixed port at which proxies offer a service.
-      type: object
-      required: [Service, Port]
-      properties:
-        Service: { type: string }
-        Port: { type: integer }

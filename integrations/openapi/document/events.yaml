@@ -41,6 +41,9 @@ paths:
         "200":
           description: The events, until you close the connection.
           content: { text/event-stream: {} }
+          x-bodies:
+            The event `status`: { $ref: "#/components/schemas/StreamStatus" }
+            The event `end`: { $ref: "#/components/schemas/StreamEnd" }
         "404":
           description: This path cannot be followed.
           content: { text/plain: {} }

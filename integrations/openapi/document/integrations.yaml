@@ -14,38 +14,7 @@ paths:
       responses:
         "200":
           description: The agent's sources, followed by the sources that run elsewhere or nowhere.
-          content:
-            application/json:
-              schema:
-                type: array
-                items:
-                  type: object
-                  required: [Kind, Name, Owner, State, AgeSeconds, Listed, InCatalog, Held, Complaints]
-                  properties:
-                    Kind: { type: string }
-                    Name: { type: string }
-                    Owner: { type: string, description: The owner that its instances have in the catalog. }
-                    State: { type: string, enum: [reading, current, stale, failing, standby, elsewhere, vacant] }
-                    RunsOn: { type: string, description: "The node that runs it, if that is another node." }
-                    Holder: { type: string, description: "The node that holds its lease, or held it last." }
-                    HolderState: { type: string }
-                    AgeSeconds: { type: [number, "null"], description: The time since its last successful read. }
-                    Listed: { type: integer, description: The number of instances that it lists. }
-                    InCatalog: { type: integer, description: The number of its instances in the catalog. }
-                    Held: { type: integer, description: The number of instances that the loss guard keeps. }
-                    Complaints: { type: array, items: { $ref: "#/components/schemas/Diagnostic" } }
-                    Parts:
-                      description: The parts that it reads separately.
-                      type: array
-                      items:
-                        type: object
-                        required: [Name, State, AgeSeconds, Complete, Error]
-                        properties:
-                          Name: { type: string }
-                          State: { type: string }
-                          AgeSeconds: { type: [number, "null"] }
-                          Complete: { type: boolean }
-                          Error: { type: [string, "null"] }
+          content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Source" } } } }
 
   /v1/rutter/sources/{kind}/{name}:
     delete:
@@ -72,13 +41,7 @@ paths:
       responses:
         "200":
           description: The source's entries are removed.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [Instances]
-                properties:
-                  Instances: { type: integer, description: The number of removed instances. }
+          content: { application/json: { schema: { $ref: "#/components/schemas/SourceRemoval" } } }
         "404":
           description: Nothing is left of such a source.
           content: { text/plain: {} }
@@ -126,27 +89,7 @@ paths:
       responses:
         "200":
           description: The agent's sinks, followed by the sinks whose one writer is elsewhere.
-          content:
-            application/json:
-              schema:
-                type: array
-                items:
-                  type: object
-                  required: [Kind, Name, State, Index, BehindSeconds, Complaints]
-                  properties:
-                    Kind: { type: string }
-                    Name: { type: string }
-                    State: { type: string, enum: [waiting, current, behind] }
-                    Index: { type: [integer, "null"], description: The index that it has applied. }
-                    BehindSeconds: { type: [number, "null"], description: How long it has been behind the catalog. }
-                    Holder:
-                      type: string
-                      description: "For a sink with one writer: the node that holds its lease, or held it last."
-                    HolderState: { type: string }
-                    AgeSeconds:
-                      type: number
-                      description: "For such a sink: the time since its last successful write."
-                    Complaints: { type: array, items: { $ref: "#/components/schemas/Diagnostic" } }
+          content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Sink" } } } }
 
   /v1/rutter/sinks/{kind}/{name}:
     delete:
@@ -202,6 +145,9 @@ paths:
         "200":
           description: The page. Its content depends on the kind of the sink.
           content: { application/json: { schema: {} }, text/plain: {} }
+          x-bodies:
+            The page `status` of HAProxy: { $ref: "#/components/schemas/HaproxyStatus" }
+            The page `status` of a template: { $ref: "#/components/schemas/TemplateStatus" }
         "404":
           description: There is no such sink or page.
           content: { text/plain: {} }
@@ -273,28 +219,7 @@ paths:
       responses:
         "200":
           description: The virtual IPs, and what this node does with them.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [VIPs, Ranges, Held, Complaints]
-                properties:
-                  VIPs: { type: array, items: { $ref: "#/components/schemas/VirtualIP" } }
-                  Ranges:
-                    type: array
-                    items: { type: string }
-                    description: The networks from which names get their addresses.
-                  Held:
-                    description: Names without instances that still have an address.
-                    type: array
-                    items:
-                      type: object
-                      required: [Name, Address, UnusedSince]
-                      properties:
-                        Name: { type: string }
-                        Address: { type: string }
-                        UnusedSince: { type: integer, description: In milliseconds since 1970. }
-                  Complaints: { type: array, items: { $ref: "#/components/schemas/Diagnostic" } }
+          content: { application/json: { schema: { $ref: "#/components/schemas/VipList" } } }
 
   /v1/rutter/vips/{vip}:
     get:
@@ -343,46 +268,3 @@ paths:
                         properties:
                           ip: { type: string }
                           port: { type: integer }
-
-components:
-  schemas:
-    Diagnostic:
-      description: Problems that have the same cause.
-      type: object
-      required: [Cause, Count, Details]
-      properties:
-        Cause: { type: string }
-        Count: { type: integer }
-        Details: { type: array, items: { type: string } }
-
-    VirtualIP:
-      description: A virtual IP with the instances behind it.
-      type: object
-      required: [VIP, Protocol, Port, Addresses, Datapath, Error, Connections, Endpoints]
-      properties:
-        VIP: { type: string }
-        Protocol: { type: string }
-        Port: { type: integer }
-        Addresses: { type: array, items: { type: string } }
-        Datapath: { type: [string, "null"], description: How this node serves it; `null` if it does not. }
-        Error: { type: [string, "null"], description: Why this node's sink does not serve it. }
-        Connections: { type: integer, description: The connections on this node since its start. }
-        Endpoints:
-          type: array
-          items:
-            type: object
-            required:
-              [Address, Weight, State, Node, Service, ID, IsNear, IsLeftOut, Open, Total, Failures, LatencySeconds]
-            properties:
-              Address: { type: string }
-              Weight: { type: integer }
-              State: { type: string, enum: [ready, draining, unhealthy, killing] }
-              Node: { type: string }
-              Service: { type: string }
-              ID: { type: string }
-              IsNear: { type: boolean }
-              IsLeftOut: { type: boolean }
-              Open: { type: integer, description: The open connections from this node. }
-              Total: { type: [integer, "null"] }
-              Failures: { type: [integer, "null"] }
-              LatencySeconds: { type: [number, "null"] }

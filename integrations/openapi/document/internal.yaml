@@ -31,22 +31,7 @@ paths:
         "200":
           description: The list.
           content:
-            application/json:
-              schema:
-                type: object
-                required: [Index, KnownLeader, AgeSeconds, IsWhole, Rows]
-                properties:
-                  Index: { type: integer, minimum: 0 }
-                  KnownLeader: { type: boolean }
-                  AgeSeconds: { type: integer, description: How old the list is while there is no leader. }
-                  IsWhole: { type: boolean, description: "Whether these are all rows, or only the changed rows." }
-                  Rows:
-                    type: array
-                    items: { type: array, items: { anyOf: [{ type: string }, { type: integer }] } }
-                    description: >-
-                      A service is `[name, passing, warning, critical]`, and a node is `[name, address, instances,
-                      health]`. The name is in lower case, and a different spelling follows at the end. A removed row
-                      has only its name.
+            application/json: { schema: { $ref: "#/components/schemas/Overview" } }
             application/x-ndjson: {}
         "404":
           description: There is no such list.
@@ -76,25 +61,7 @@ paths:
       responses:
         "200":
           description: The labels or, with `word`, the names.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [Rows]
-                properties:
-                  Rows:
-                    type: array
-                    items:
-                      anyOf:
-                        - { type: string }
-                        - type: object
-                          required: [Name, Tags, Meta, Sources, MoreTags]
-                          properties:
-                            Name: { type: string }
-                            Tags: { type: array, items: { type: string } }
-                            Meta: { type: array, items: { type: string } }
-                            Sources: { type: array, items: { type: string } }
-                            MoreTags: { type: integer, description: The number that were left out. }
+          content: { application/json: { schema: { $ref: "#/components/schemas/LabelList" } } }
         "404":
           description: There is no such list.
           content: { text/plain: {} }
@@ -124,54 +91,7 @@ paths:
       responses:
         "200":
           description: The instances, the withheld ones first.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [More, Rows]
-                properties:
-                  Node:
-                    type: object
-                    allOf: [{ $ref: "#/components/schemas/Node" }]
-                    required: [Checks, MoreChecks]
-                    properties:
-                      Checks: { type: array, items: { $ref: "#/components/schemas/OwnedCheck" } }
-                      MoreChecks: { type: integer }
-                  More: { type: integer, description: The number of instances that were left out. }
-                  Rows:
-                    type: array
-                    items:
-                      type: object
-                      required: [ID, Node, Service, Address, Port, Tags, Meta, Owner, Checks]
-                      properties:
-                        ID: { type: string }
-                        Node: { type: string }
-                        Service: { type: string }
-                        Address: { type: string }
-                        Port: { type: integer }
-                        Tags: { type: array, items: { type: string } }
-                        Meta: { type: object, additionalProperties: { type: string } }
-                        Owner: { type: string, description: "The agent, source or API that maintains it." }
-                        Checks:
-                          type: array
-                          items: { type: integer }
-                          description: The numbers of passing, warning and critical checks.
-                        Withheld:
-                          description: The first cause for which it is withheld.
-                          type: object
-                          required: [Name, Text, Output]
-                          properties:
-                            Name: { type: string }
-                            Text: { type: string, description: A description for people. }
-                            Output: { type: string }
-                        Details:
-                          type: object
-                          required: [Service, Registered, Checks, MoreChecks]
-                          properties:
-                            Service: { $ref: "#/components/schemas/Instance" }
-                            Registered: { $ref: "#/components/schemas/Trace" }
-                            Checks: { type: array, items: { $ref: "#/components/schemas/OwnedCheck" } }
-                            MoreChecks: { type: integer }
+          content: { application/json: { schema: { $ref: "#/components/schemas/Instances" } } }
 
   /v1/rutter/trend:
     get:
@@ -193,20 +113,7 @@ paths:
       responses:
         "200":
           description: The points, the oldest first.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [Index, Time, Rows]
-                properties:
-                  Index: { type: integer, minimum: 0 }
-                  Time: { type: integer, description: In milliseconds since 1970. }
-                  Rows:
-                    type: array
-                    items:
-                      type: array
-                      items: { anyOf: [{ type: integer }, { type: array, items: { type: integer } }] }
-                    description: Each point is `[time, index, [passing, warning, critical]]`.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Trend" } } }
 
   /v1/rutter/rows:
     get:
@@ -244,14 +151,7 @@ paths:
       responses:
         "200":
           description: What `rutter import consul` has noted.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [Revision]
-                properties:
-                  Revision: { type: string, description: Empty if there is no record. }
-                  Pages: { type: object, additionalProperties: { type: string } }
+          content: { application/json: { schema: { $ref: "#/components/schemas/ImportRecord" } } }
 
   /v1/rutter/import/record:
     put:
@@ -265,17 +165,11 @@ paths:
       requestBody:
         description: The pages to replace, by name. `null` removes a page.
         required: true
-        content: { application/json: { schema: { type: object, additionalProperties: { type: [string, "null"] } } } }
+        content: { application/json: { schema: { $ref: "#/components/schemas/ImportUpdate" } } }
       responses:
         "200":
           description: The pages are stored.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [Revision]
-                properties:
-                  Revision: { type: string }
+          content: { application/json: { schema: { $ref: "#/components/schemas/ImportRecord" } } }
         "409":
           description: The record has another revision, and nothing was written.
           content: { application/json: { schema: { type: boolean } } }
@@ -300,21 +194,7 @@ paths:
       responses:
         "200":
           description: The entries that agents, sources, the leader or another API maintain.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [Nodes, Instances, Checks]
-                properties:
-                  Nodes: { type: array, items: { type: string } }
-                  Instances:
-                    type: array
-                    items: { type: array, items: { type: string } }
-                    description: Pairs of a node and an ID.
-                  Checks:
-                    type: array
-                    items: { type: array, items: { type: string } }
-                    description: Pairs of a node and an ID.
+          content: { application/json: { schema: { $ref: "#/components/schemas/ManagedEntries" } } }
 
   /v1/rutter/import/acl/{kind}:
     put:
@@ -417,14 +297,6 @@ paths:
 
 components:
   schemas:
-    OwnedCheck:
-      description: A check with its owner.
-      type: object
-      allOf: [{ $ref: "#/components/schemas/Check" }]
-      required: [Owner]
-      properties:
-        Owner: { type: string, description: "The agent, source or API that maintains it." }
-
     NodeDetails:
       description: A node with all that is registered on it.
       type: object

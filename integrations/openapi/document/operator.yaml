@@ -279,14 +279,7 @@ paths:
       responses:
         "200":
           description: The digest.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [Index, Digest]
-                properties:
-                  Index: { type: integer, minimum: 0 }
-                  Digest: { type: string }
+          content: { application/json: { schema: { $ref: "#/components/schemas/Digest" } } }
 
   /v1/rutter/reset-time:
     put:
@@ -297,13 +290,7 @@ paths:
       responses:
         "200":
           description: The time is set.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [Time]
-                properties:
-                  Time: { type: string, format: date-time }
+          content: { application/json: { schema: { $ref: "#/components/schemas/ClusterTime" } } }
 
   /v1/rutter/allow-join:
     put:

@@ -14,24 +14,7 @@ paths:
       responses:
         "200":
           description: The progress of `rutter operator secure`.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [Next, Members]
-                properties:
-                  Next: { type: [string, "null"], description: The next step; `null` when all steps are done. }
-                  Members:
-                    type: array
-                    items:
-                      type: object
-                      required: [Name, Done]
-                      properties:
-                        Name: { type: string }
-                        Done:
-                          type: array
-                          items: { type: string }
-                          description: The steps that the member has taken.
+          content: { application/json: { schema: { $ref: "#/components/schemas/SecuringProgress" } } }
 
   /v1/rutter/secure/step/{step}:
     put:
@@ -66,7 +49,7 @@ paths:
       responses:
         "200":
           description: The content of each file by its path. The files contain secrets.
-          content: { application/json: { schema: { type: object, additionalProperties: { type: string } } } }
+          content: { application/json: { schema: { $ref: "#/components/schemas/NodeFiles" } } }
 
   /v1/rutter/agents:
     get:
@@ -97,24 +80,11 @@ paths:
       requestBody:
         description: A field that you leave out keeps its value. The two cannot both be true.
         required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              properties:
-                Trust: { type: boolean }
-                RequireTokens: { type: boolean }
+        content: { application/json: { schema: { $ref: "#/components/schemas/AgentRulesChange" } } }
       responses:
         "200":
           description: The rules that are now in effect.
-          content:
-            application/json:
-              schema:
-                type: object
-                allOf: [{ $ref: "#/components/schemas/AgentRules" }]
-                required: [Applied]
-                properties:
-                  Applied: { type: boolean, description: Whether the change was made. }
+          content: { application/json: { schema: { $ref: "#/components/schemas/AgentRules" } } }
 
   /v1/rutter/shut-out/{node}:
     put:
@@ -327,29 +297,6 @@ paths:
 
 components:
   schemas:
-    AgentRules:
-      description: What servers allow client agents to do.
-      type: object
-      required: [ACLs, Trust, RequireTokens, ShutOut, Affected]
-      properties:
-        ACLs: { type: boolean, description: Whether ACLs are enabled. }
-        Trust:
-          type: boolean
-          description: >-
-            Whether servers serve agents that send no tokens, and let agents write what their configuration needs.
-        RequireTokens: { type: boolean, description: Whether a client agent needs a token even for its own node. }
-        ShutOut: { type: array, items: { type: string }, description: The nodes that are shut out. }
-        Affected:
-          description: The agents that would lose something, or whose needs are not known.
-          type: array
-          items:
-            type: object
-            required: [Node, Kind, Text]
-            properties:
-              Node: { type: string }
-              Kind: { type: string }
-              Text: { type: string, description: A description for people. }
-
     GossipKey:
       description: A key that encrypts gossip.
       type: object

@@ -6,7 +6,7 @@
 mod portable;
 mod yaml;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// The name and the text of each file, in the order of the book's chapters.
 const FILES: &[(&str, &str)] = &[
@@ -30,6 +30,9 @@ const FILES: &[(&str, &str)] = &[
     ("unsupported", include_str!("../document/unsupported.yaml")),
 ];
 
+/// The schemas of our own API by name, which a test of the crate `api` generates from its types.
+const GENERATED_SCHEMAS: &str = include_str!("../document/generated.json");
+
 /// The trait that every operation has without naming it.
 const IMPLICIT_TRAIT: &str = "errors";
 
@@ -44,6 +47,7 @@ pub fn document() -> Value {
         let part = yaml::parse(text).unwrap_or_else(|error| panic!("{name}.yaml: {error}"));
         merge(&mut document, part);
     }
+    add_generated_schemas(&mut document["components"]["schemas"]);
     document["info"]["version"] = env!("CARGO_PKG_VERSION").into();
 
     let traits = remove_traits(&mut document);
@@ -53,6 +57,16 @@ pub fn document() -> Value {
 
     portable::rewrite(&mut document);
     document
+}
+
+fn add_generated_schemas(schemas: &mut Value) {
+    let generated: Map<String, Value> =
+        serde_json::from_str(GENERATED_SCHEMAS).expect("generated.json is an object");
+
+    for (name, schema) in generated {
+        assert!(schemas.get(&name).is_none(), "a YAML file also has a schema named {name}");
+        schemas[name] = schema;
+    }
 }
 
 fn apply_traits(operation: &mut Value, traits: &Value) {

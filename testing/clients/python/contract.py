@@ -26,9 +26,9 @@ class Response:
 
 
 def expand(document: Any, value: Any) -> Any:
-    """Replaces references with their targets, and forbids the fields that a schema does not name.
+    """Replaces references with their targets, and forbids the fields and words that a schema does not name.
 
-    The document itself allows further fields, so that generated clients keep working with later versions.
+    The document itself allows further ones, so that generated clients keep working with later versions.
     """
     if isinstance(value, list):
         return [expand(document, item) for item in value]
@@ -39,6 +39,8 @@ def expand(document: Any, value: Any) -> Any:
         return expand(document, document["components"][kind][name])
 
     result = {key: expand(document, member) for key, member in value.items()}
+    if "x-extensible-enum" in result:
+        result["enum"] = result["x-extensible-enum"]
     if "properties" in result:
         result.setdefault("additionalProperties", False)
     return result

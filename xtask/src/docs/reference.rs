@@ -95,8 +95,12 @@ fn response_blocks(responses: &Value) -> Vec<String> {
 
     let success = &responses["200"];
     let headers = Vec::from_iter(members(&success["headers"]).map(|(name, _)| name.as_str()));
+    let cases =
+        members(&success["x-bodies"]).map(|(case, schema)| vec![case.clone(), type_name(schema)]);
+
     vec![
         table(&["status", "body", "meaning"], own),
+        table(&["case", "JSON"], cases.collect()),
         field_table("field of the response", json_schema(success)),
         common_names("headers", &headers),
         common_names("errors", &common),
@@ -192,6 +196,9 @@ fn type_name(schema: &Value) -> String {
     }
     if let Some(values) = schema.get("enum") {
         return joined(values, ", ", |value| format!("`{value}`"));
+    }
+    if let Some(values) = schema.get("x-extensible-enum") {
+        return joined(values, ", ", |value| format!("`{value}`")) + " or a newer word";
     }
     if let Some(alternatives) = schema.get("anyOf") {
         return joined(alternatives, " or ", type_name);

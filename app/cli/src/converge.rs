@@ -2,11 +2,11 @@
 
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ClientFlags;
-use super::output::{self, cell, items};
+use super::output::{self, escaped};
 use super::status;
+use api::Convergence;
 use clap::Args;
 use client::Query;
-use serde_json::Value;
 use std::time::Duration;
 
 /// Waits until the agent's DNS server and sinks have applied the catalog.
@@ -38,40 +38,42 @@ impl Converge {
         // A limit of zero would be the agent's default.
         let wait = self.timeout.max(Duration::from_millis(1));
         let query = Query::new().blocking("index", self.index, wait);
-        let found = client.get_json("/v1/rutter/converge", &query).await.map_err(status::reason)?;
-        let text = describe(&found);
-        if items(&found["Missing"]).is_empty() {
-            return self.format.print(&found, || text);
+        let found = client
+            .get_typed::<Convergence>("/v1/rutter/converge", &query)
+            .await
+            .map_err(status::reason)?;
+        let text = describe(&found.body);
+        if found.body.missing.is_empty() {
+            return self.format.print(&found.json, || text);
         }
 
         if self.format == output::Format::Json {
-            output::print_json(&found, "    ")?;
+            output::print_json(&found.json, "    ")?;
         }
         Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS })
     }
 }
 
-fn describe(found: &Value) -> String {
-    let index = cell(&found["Index"]);
-    let missing = items(&found["Missing"]);
+fn describe(found: &Convergence) -> String {
+    let index = found.index;
+    let missing = &found.missing;
     if missing.is_empty() {
-        let consumers: Vec<String> = items(&found["Consumers"]).iter().map(cell).collect();
-        return format!("Index {index} is applied by {}", consumers.join(", "));
+        return format!("Index {index} is applied by {}", escaped(&found.consumers.join(", ")));
     }
     let mut text = format!("Index {index} is not applied by");
     for one in missing {
-        let name = cell(&one["Name"]);
-        let applied = match one["Index"].as_u64() {
+        let name = escaped(&one.name);
+        let applied = match one.index {
             Some(index) => format!("has applied index {index}"),
             None => "has applied nothing yet".to_owned(),
         };
         text.push_str(&format!("\n  {name}: {applied}"));
-        if !one["BehindSeconds"].is_null() {
-            text.push_str(&format!(", behind for {}", status::time(&one["BehindSeconds"], "")));
+        if let Some(seconds) = one.behind_seconds {
+            text.push_str(&format!(", behind for {}", status::time(seconds)));
         }
     }
     for one in missing {
-        status::add_diagnostics(&mut text, &cell(&one["Name"]), &one["Complaints"]);
+        status::add_diagnostics(&mut text, &one.name, &one.diagnostics);
     }
     text
 }
@@ -84,7 +86,10 @@ mod tests {
     #[test]
     fn missing_consumers_are_named_with_their_diagnostics() {
         let done = json!({"Index": 12, "Consumers": ["dns", "haproxy/edge"], "Missing": []});
-        assert_eq!(describe(&done), "Index 12 is applied by dns, haproxy/edge");
+        assert_eq!(
+            describe(&serde_json::from_value(done).unwrap()),
+            "Index 12 is applied by dns, haproxy/edge"
+        );
         let diagnostics =
             json!([{"Cause": "reload failed", "Count": 1, "Details": ["port 80 is in use"]}]);
         let missing = json!({"Index": 12, "Missing": [
@@ -92,6 +97,6 @@ mod tests {
         ]});
         let expected = "Index 12 is not applied by\n  haproxy/edge: has applied index 7, behind for 2s\n\n\
                         haproxy/edge: reload failed (1)\n  port 80 is in use";
-        assert_eq!(describe(&missing), expected);
+        assert_eq!(describe(&serde_json::from_value(missing).unwrap()), expected);
     }
 }

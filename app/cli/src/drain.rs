@@ -2,12 +2,12 @@
 
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ClientFlags;
-use super::output::{self, cell, items};
+use super::output::{self, escaped};
 use super::status;
+use api::{DrainUse, DrainedInstance};
 use clap::Args;
 use client::{Client, Query, path};
 use http::Method;
-use serde_json::Value;
 use std::io::IsTerminal;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -69,8 +69,9 @@ impl Drain {
         let method = if self.undo { Method::DELETE } else { Method::PUT };
         let query = Query::new().with_some("reason", self.reason.as_deref());
         let changed = client.request(method, &path, &query, "").await;
-        let changed = changed.and_then(|response| response.json()).map_err(status::reason)?;
-        for instance in items(&changed["Instances"]) {
+        let changed =
+            changed.and_then(|response| response.parse::<api::Drain>()).map_err(status::reason)?;
+        for instance in &changed.instances {
             output::print(&state(instance));
         }
         if self.wait { self.wait(&client, &path).await } else { Ok(()) }
@@ -84,10 +85,12 @@ impl Drain {
             let left = ends.saturating_duration_since(Instant::now());
             let query = Query::new().blocking("passing", true, left.max(RECHECK_PAUSE));
             let response = client.request(Method::DELETE, path, &query, "").await;
-            let found = response.and_then(|response| response.json()).map_err(status::reason)?;
+            let found = response
+                .and_then(|response| response.parse::<api::Drain>())
+                .map_err(status::reason)?;
 
-            let instances = items(&found["Instances"]);
-            if instances.iter().all(|instance| instance["IsDraining"] == false) {
+            let instances = &found.instances;
+            if instances.iter().all(|instance| !instance.is_draining) {
                 instances.iter().for_each(|instance| output::print(&state(instance)));
                 return Ok(());
             }
@@ -115,8 +118,8 @@ impl Drain {
                 output::print("The instances no longer exist");
                 return Ok(());
             };
-            let found = response.json().map_err(status::reason)?;
-            let uses = items(&found["Uses"]);
+            let found = response.parse::<api::Drain>().map_err(status::reason)?;
+            let uses = &found.uses;
             if uses.is_empty() {
                 output::print("Nothing uses them any more");
                 return Ok(());
@@ -125,9 +128,7 @@ impl Drain {
                 let text = format!("Still in use after {:?}:{}", self.timeout, lines(uses));
                 return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
             }
-            let name = |one: &Value| format!("{}:{}", cell(&one["By"]), cell(&one["State"]));
-            let names: Vec<String> = uses.iter().map(name).collect();
-            let names = names.join(",");
+            let names = DrainUse::parameter(uses);
             if names != known {
                 output::print(&format!("Waiting:{}", lines(uses)));
                 known = names;
@@ -138,11 +139,13 @@ impl Drain {
 
 /// An error is left to the request that drains, which has it too.
 async fn warn_before_the_last(client: &Client, path: &str) {
-    let found = client.get_json(path, &Query::new()).await.unwrap_or_default();
-    if found["AreLast"] != true {
+    let Ok(found) = client.get_typed::<api::Drain>(path, &Query::new()).await else { return };
+    let Some(instance) = found.body.instances.first() else { return };
+    if found.body.are_last != Some(true) {
         return;
     }
-    let service = cell(&found["Instances"][0]["Service"]);
+
+    let service = escaped(&instance.service);
     output::eprint(&format!(
         "Warning: no other instance of {service} is served; clients will find none"
     ));
@@ -154,14 +157,14 @@ async fn warn_before_the_last(client: &Client, path: &str) {
     }
 }
 
-fn lines(uses: &[Value]) -> String {
-    uses.iter().map(|one| format!("\n  {}", cell(&one["Text"]))).collect()
+fn lines(uses: &[DrainUse]) -> String {
+    uses.iter().map(|one| format!("\n  {}", escaped(&one.text))).collect()
 }
 
-fn state(instance: &Value) -> String {
-    let name = format!("{} on {}", cell(&instance["ID"]), cell(&instance["Node"]));
-    match instance["IsDraining"] == true {
-        true => format!("{name} is draining: {}", cell(&instance["Reason"])),
+fn state(instance: &DrainedInstance) -> String {
+    let name = format!("{} on {}", escaped(&instance.id), escaped(&instance.node));
+    match instance.is_draining {
+        true => format!("{name} is draining: {}", escaped(&instance.reason)),
         false => format!("{name} is in use"),
     }
 }

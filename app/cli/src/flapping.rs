@@ -3,8 +3,9 @@
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::local_time;
-use super::output::{self, cell, items};
+use super::output::{self, cell, escaped, items};
 use super::status;
+use api::FlappingRelease;
 use catalog::damping::CHECK_NAME;
 use clap::Args;
 use client::{Client, Query, path};
@@ -69,17 +70,18 @@ async fn list(client: &Client, format: output::Format) -> Outcome {
 async fn release(client: &Client, name: &str, format: output::Format) -> Outcome {
     let path = path("/v1/rutter/flapping/", name);
     let changed = client.request(Method::DELETE, &path, &Query::new(), "").await;
-    let changed = changed.and_then(|response| response.json()).map_err(status::reason)?;
+    let changed =
+        changed.and_then(|response| response.typed::<FlappingRelease>()).map_err(status::reason)?;
     if format == output::Format::Json {
-        return output::print_json(&changed, "    ");
+        return output::print_json(&changed.json, "    ");
     }
 
-    for instance in items(&changed["Instances"]) {
-        let state = match instance["WasWithheld"] == true {
+    for instance in &changed.body.instances {
+        let state = match instance.was_withheld {
             true => "is released",
             false => "was not withheld by flap damping",
         };
-        output::print(&format!("{} on {} {state}", cell(&instance["ID"]), cell(&instance["Node"])));
+        output::print(&format!("{} on {} {state}", escaped(&instance.id), escaped(&instance.node)));
     }
     Ok(())
 }

@@ -6,14 +6,14 @@ mod text;
 
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
-use super::output::{self, Format, items};
+use super::output::{self, Format};
 use super::{local_time, status};
 use clap::Args;
 use client::{Query, path};
 use jiff::Zoned;
 use jiff::tz::TimeZone;
 use rutter_http::{At, InvalidAt};
-use serde_json::Value;
+use serde::de::DeserializeOwned;
 
 /// The exit code of `diff -exit-code` if something differs.
 const DIFFERS: u8 = 2;
@@ -148,21 +148,22 @@ impl Common {
     }
 
     /// Prints the response of an endpoint, and returns the number of its rows.
-    async fn show(
+    async fn show<Row: DeserializeOwned + Default>(
         &self,
         endpoint: &str,
         query: &Query,
-        text: fn(&Value, &TimeZone) -> String,
+        text: fn(&api::History<Row>, &TimeZone) -> String,
     ) -> Result<usize, CommandFailure> {
         let client = self.connection.client()?;
         let path =
             path(&format!("/v1/rutter/{endpoint}/"), self.name.as_deref().unwrap_or_default());
-        let found = client.get_json(&path, query).await;
+        let found = client.get_typed(&path, query).await;
         let found = found.map_err(|why| {
             format!("Error reading the history: {}", local_time::sentence(&status::reason(why)))
         })?;
-        self.format.print(&found, || text(&found, &TimeZone::system()).trim_end().to_owned())?;
-        output::eprint(&text::unknown(&found).unwrap_or_default());
-        Ok(items(&found["Rows"]).len())
+        self.format
+            .print(&found.json, || text(&found.body, &TimeZone::system()).trim_end().to_owned())?;
+        output::eprint(&text::unknown(&found.body).unwrap_or_default());
+        Ok(found.body.rows.len())
     }
 }

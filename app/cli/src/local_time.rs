@@ -1,10 +1,9 @@
 //! Times for people: in the zone of this machine, in which commands also read them. Agents and JSON use UTC.
 
-use crate::output::cell;
+use crate::output::escaped;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use regex::{Captures, Regex};
-use serde_json::Value;
 use std::sync::LazyLock;
 
 /// A form that `-since` and `-at` read.
@@ -21,9 +20,9 @@ pub fn formatted(time: &str, pattern: &str, zone: &TimeZone) -> Option<String> {
     Some(time.parse::<Timestamp>().ok()?.to_zoned(zone.clone()).strftime(pattern).to_string())
 }
 
-/// A time of a response; any other value as a cell.
-pub fn time(time: &Value, zone: &TimeZone) -> String {
-    time.as_str().and_then(|text| formatted(text, FORMAT, zone)).unwrap_or_else(|| cell(time))
+/// A time of a response; any other text is only escaped.
+pub fn time(time: &str, zone: &TimeZone) -> String {
+    formatted(time, FORMAT, zone).unwrap_or_else(|| escaped(time).into_owned())
 }
 
 /// A sentence of the agent, with its times in the zone of this machine.

@@ -2,12 +2,12 @@
 
 use super::failure::Outcome;
 use super::flags::ClientFlags;
-use super::output::{self, Format, cell, items};
+use super::output::{self, Format};
 use super::status;
+use api::{HolderState, Sink};
 use clap::{Args, Subcommand};
 use client::{Query, path};
 use http::Method;
-use serde_json::Value;
 
 /// Lists the sinks of the agent with their state and errors.
 #[derive(Args)]
@@ -70,37 +70,43 @@ impl Sinks {
         }
 
         let client = self.client.client()?;
-        let found = client.get_json("/v1/rutter/sinks", &Query::new()).await;
+        let found = client.get_typed::<Vec<Sink>>("/v1/rutter/sinks", &Query::new()).await;
         let found = found.map_err(|why| format!("Error listing sinks: {why}"))?;
-        let sinks = items(&found);
-        self.format.print(&found, || table(sinks))?;
-        status::outcome(sinks)
+        let sinks = &found.body;
+        self.format.print(&found.json, || table(sinks))?;
+        status::outcome(sinks.iter().any(|sink| !sink.diagnostics.is_empty()))
     }
 }
 
-fn table(sinks: &[Value]) -> String {
+fn name(sink: &Sink) -> String {
+    format!("{}/{}", sink.kind, sink.name)
+}
+
+fn table(sinks: &[Sink]) -> String {
     if sinks.is_empty() {
         return "No sink is configured".to_owned();
     }
     let header = ["Sink", "State", "Index", "Behind"];
     let mut rows = vec![header.map(str::to_owned).to_vec()];
     rows.extend(sinks.iter().map(|sink| {
-        let index = if sink["Index"].is_null() { "-".to_owned() } else { cell(&sink["Index"]) };
-        let behind = status::time(&sink["BehindSeconds"], "-");
-        vec![status::name(sink), cell(&sink["State"]), index, behind]
+        let index = sink.index.map_or("-".to_owned(), |index| index.to_string());
+        let behind = sink.behind_seconds.map_or("-".to_owned(), status::time);
+        vec![name(sink), sink.state.to_string(), index, behind]
     }));
 
-    if sinks.iter().any(|sink| sink["Holder"].is_string()) {
+    if sinks.iter().any(|sink| sink.holder.is_some()) {
         rows[0].push("Writer".to_owned());
         for (row, sink) in rows[1..].iter_mut().zip(sinks) {
-            let has_writer = sink["Holder"].is_string() && sink["HolderState"] != "vacant";
-            row.push(if has_writer { cell(&sink["Holder"]) } else { "-".to_owned() });
+            row.push(match &sink.holder {
+                Some(holder) if sink.holder_state != Some(HolderState::Vacant) => holder.clone(),
+                _ => "-".to_owned(),
+            });
         }
     }
 
     let mut text = output::columns(&rows);
     for sink in sinks {
-        status::add_diagnostics(&mut text, &status::name(sink), &sink["Complaints"]);
+        status::add_diagnostics(&mut text, &name(sink), &sink.diagnostics);
     }
     text
 }
@@ -122,6 +128,6 @@ mod tests {
                         haproxy/edge  current  71     -\n\
                         haproxy/test  waiting  -      1m\n\n\
                         haproxy/test: label is invalid (1)\n  app /web: …";
-        assert_eq!(table(sinks.as_array().expect("a list")), expected);
+        assert_eq!(table(&serde_json::from_value::<Vec<_>>(sinks).unwrap()), expected);
     }
 }

@@ -337,7 +337,7 @@ fn report(Archive { provenance, id, size, contents, sealed_key }: &Archive) -> V
 
 fn pretty(report: &Value) -> String {
     let meta = report["Meta"].as_object().into_iter().flatten();
-    let cell = |value| local_time::time(value, &TimeZone::system());
+    let cell = |value| local_time::time(&output::cell(value), &TimeZone::system());
     let meta: Vec<_> = meta.map(|(key, value)| vec![key.clone(), cell(value)]).collect();
     let row = |cells: [&str; 3]| cells.map(str::to_owned).to_vec();
     let mut tables = vec![row(["Type", "Count", "Size"]), row(["----"; 3])];

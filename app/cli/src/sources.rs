@@ -2,12 +2,12 @@
 
 use super::failure::Outcome;
 use super::flags::ClientFlags;
-use super::output::{self, Format, cell, items};
+use super::output::{self, Format};
 use super::status;
+use api::{Source, SourceRemoval, SourceState};
 use clap::{Args, Subcommand};
 use client::{Query, path};
 use http::Method;
-use serde_json::Value;
 
 /// The most parts of a source in the table.
 const MAX_PARTS: usize = 20;
@@ -62,14 +62,13 @@ impl Remove {
         let query = Query::new().with_some("node", self.node.as_deref());
 
         let response = client.request(Method::DELETE, &path, &query, "").await;
-        let removed = response.and_then(|response| response.json());
+        let removed = response.and_then(|response| response.parse::<SourceRemoval>());
         let removed =
             removed.map_err(|why| format!("Error removing the source: {}", status::reason(why)))?;
 
         output::print(&format!(
             "Removed {} with its instances ({})",
-            self.source,
-            cell(&removed["Instances"])
+            self.source, removed.instances
         ));
         Ok(())
     }
@@ -83,15 +82,19 @@ impl Sources {
         }
 
         let client = self.client.client()?;
-        let found = client.get_json("/v1/rutter/sources", &Query::new()).await;
+        let found = client.get_typed::<Vec<Source>>("/v1/rutter/sources", &Query::new()).await;
         let found = found.map_err(|why| format!("Error listing sources: {why}"))?;
-        let sources = items(&found);
-        self.format.print(&found, || table(sources))?;
-        status::outcome(sources)
+        let sources = &found.body;
+        self.format.print(&found.json, || table(sources))?;
+        status::outcome(sources.iter().any(|source| !source.diagnostics.is_empty()))
     }
 }
 
-fn table(sources: &[Value]) -> String {
+fn name(source: &Source) -> String {
+    format!("{}/{}", source.kind, source.name)
+}
+
+fn table(sources: &[Source]) -> String {
     if sources.is_empty() {
         return "No source is configured".to_owned();
     }
@@ -99,23 +102,24 @@ fn table(sources: &[Value]) -> String {
     let mut rows = vec![header.map(str::to_owned).to_vec()];
     for source in sources {
         rows.push(vec![
-            status::name(source),
-            cell(&source["State"]),
+            name(source),
+            source.state.to_string(),
             read_at(source),
-            cell(&source["Listed"]),
-            cell(&source["InCatalog"]),
-            cell(&source["Held"]),
+            source.listed.to_string(),
+            source.in_catalog.to_string(),
+            source.retained.to_string(),
         ]);
-        for part in items(&source["Parts"])
+        for part in source
+            .parts
             .iter()
-            .filter(|it| it["State"] != "current" || it["Complete"] == false)
+            .filter(|it| it.state != SourceState::Current || !it.complete)
             .take(MAX_PARTS)
         {
-            let listed = if part["Complete"] == true { "-" } else { "in part" };
+            let listed = if part.complete { "-" } else { "in part" };
             rows.push(vec![
-                format!("  {}", cell(&part["Name"])),
-                cell(&part["State"]),
-                read_at(part),
+                format!("  {}", part.name),
+                part.state.to_string(),
+                ago(part.age_seconds),
                 listed.into(),
                 "-".into(),
                 "-".into(),
@@ -124,22 +128,23 @@ fn table(sources: &[Value]) -> String {
     }
     let mut text = output::columns(&rows);
     for source in sources {
-        status::add_diagnostics(&mut text, &status::name(source), &source["Complaints"]);
+        status::add_diagnostics(&mut text, &name(source), &source.diagnostics);
     }
     text
 }
 
 /// When a source was read last, and by which node if that is another one.
-fn read_at(source: &Value) -> String {
-    match (&source["RunsOn"], &source["AgeSeconds"]) {
-        (node @ Value::String(_), Value::Null) => format!("by {}", cell(node)),
-        (node @ Value::String(_), age) => {
-            format!("{} ago by {}", status::time(age, ""), cell(node))
-        }
-        (_, Value::Null) if source["State"] == "vacant" => "-".to_owned(),
-        (_, Value::Null) => "never".to_owned(),
-        (_, age) => format!("{} ago", status::time(age, "")),
+fn read_at(source: &Source) -> String {
+    match (&source.runs_on, source.age_seconds) {
+        (Some(node), None) => format!("by {node}"),
+        (Some(node), age) => format!("{} by {node}", ago(age)),
+        (None, None) if source.state == SourceState::Vacant => "-".to_owned(),
+        (None, age) => ago(age),
     }
+}
+
+fn ago(seconds: Option<f64>) -> String {
+    seconds.map_or("never".to_owned(), |seconds| format!("{} ago", status::time(seconds)))
 }
 
 #[cfg(test)]
@@ -163,6 +168,6 @@ mod tests {
                         file/b   reading  never   0       0           0\n\
                         mesos/c  standby  by n2   0       7           0\n\n\
                         file/b: file is no text (1)\n  b.txt:1: \\x1b";
-        assert_eq!(table(sources.as_array().expect("a list")), expected);
+        assert_eq!(table(&serde_json::from_value::<Vec<_>>(sources).unwrap()), expected);
     }
 }

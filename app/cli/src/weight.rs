@@ -1,13 +1,14 @@
 //! `rutter weight`: lists, sets or removes the weights by which the instances of a service share its traffic.
 
-use super::failure::Outcome;
+use super::failure::{CommandFailure, Outcome};
 use super::flags::ClientFlags;
-use super::output::{self, Format, cell, items};
+use super::output::{self, Format};
 use super::status;
+use api::{WeightEffect, WeightRule};
 use clap::Args;
-use client::{Query, path};
+use client::{Query, Typed, path};
 use http::Method;
-use serde_json::Value;
+use serde::de::DeserializeOwned;
 
 /// Lists, sets or removes weights.
 #[derive(Args)]
@@ -45,27 +46,27 @@ impl Weight {
     /// Sends the request and prints its result.
     pub async fn run(self) -> Outcome {
         if self.reset {
-            let was_set = self.send(Method::DELETE).await?;
-            let text = if was_set == true {
+            let was_set = self.send::<bool>(Method::DELETE).await?;
+            let text = if was_set.body {
                 "Removed the weight"
             } else {
                 "No weight was set with these flags"
             };
-            return self.format.print(&was_set, || text.to_owned());
+            return self.format.print(&was_set.json, || text.to_owned());
         }
 
         let Some(weight) = self.weight else {
-            let rules = self.send(Method::GET).await?;
-            return self.format.print(&rules, || table(items(&rules)));
+            let rules = self.send::<Vec<WeightRule>>(Method::GET).await?;
+            return self.format.print(&rules.json, || table(&rules.body));
         };
 
-        let response = self.send(Method::PUT).await?;
-        self.format.print(&response, || {
-            format!("Set the weight {weight}; instances selected now: {}", response["Instances"])
+        let response = self.send::<WeightEffect>(Method::PUT).await?;
+        self.format.print(&response.json, || {
+            format!("Set the weight {weight}; instances selected now: {}", response.body.instances)
         })
     }
 
-    async fn send(&self, method: Method) -> Result<Value, super::failure::CommandFailure> {
+    async fn send<T: DeserializeOwned>(&self, method: Method) -> Result<Typed<T>, CommandFailure> {
         let path = path("/v1/rutter/weights/", self.service.as_deref().unwrap_or_default());
         let query = Query::new()
             .with_some("id", self.id.as_deref())
@@ -74,19 +75,24 @@ impl Weight {
             .with_some("weight", self.weight.map(|weight| weight.to_string()).as_deref());
 
         let response = self.client.client()?.request(method, &path, &query, "").await;
-        Ok(response.and_then(|response| response.json()).map_err(status::reason)?)
+        Ok(response.and_then(|response| response.typed()).map_err(status::reason)?)
     }
 }
 
-fn table(rules: &[Value]) -> String {
+fn table(rules: &[WeightRule]) -> String {
     const COLUMNS: [&str; 5] = ["Service", "ID", "Node", "Tag", "Weight"];
     if rules.is_empty() {
         return "No weight is set".to_owned();
     }
 
-    let or_any = |value: &Value| if value == "" { "*".to_owned() } else { cell(value) };
     let mut rows = vec![COLUMNS.map(str::to_owned).to_vec()];
-    rows.extend(rules.iter().map(|rule| COLUMNS.map(|column| or_any(&rule[column])).to_vec()));
+    for WeightRule { service, id, node, tag, weight } in rules {
+        rows.push(vec![service.clone(), or_any(id), or_any(node), or_any(tag), weight.to_string()]);
+    }
 
     output::columns(&rows)
+}
+
+fn or_any(selector: &str) -> String {
+    if selector.is_empty() { "*".to_owned() } else { selector.to_owned() }
 }

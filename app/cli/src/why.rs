@@ -7,11 +7,11 @@ mod explanation;
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
 use super::local_time;
-use super::output::{self, Format, items};
+use super::output::{self, Format};
 use anstream::{AutoStream, ColorChoice};
+use api::{Explanation, NameKind};
 use clap::{Args, ValueEnum};
 use client::path;
-use serde_json::Value;
 use std::fmt;
 
 /// Explains why the instances of a service are returned or withheld.
@@ -92,32 +92,38 @@ impl Why {
             .with_some("from", self.from.as_deref())
             .with_some("type", self.qtype.as_deref())
             .with_some("edns", edns.as_deref());
-        let found = client.get_json(&path("/v1/rutter/why/", name), &query).await;
+        let found = client.get_typed(&path("/v1/rutter/why/", name), &query).await;
         let found = found.map_err(|error| {
             local_time::sentence(&format!("Error querying the explanation: {error}"))
         })?;
         match self.format {
-            Format::Json => output::print_json(&found, "    ")?,
+            Format::Json => output::print_json(&found.json, "    ")?,
             Format::Pretty => {
                 let now = jiff::Timestamp::now();
                 let colours = Colours::of_stdout();
                 let url = client.url();
-                let text = explanation::Explanation { response: &found, colours, now, url: &url };
+                let text =
+                    explanation::Explanation { response: &found.body, colours, now, url: &url };
                 // Not escaped again: it contains colour codes, and its texts are escaped already.
                 output::print_bytes(text.to_string().trim_end().as_bytes());
             }
         }
-        if is_served(&found) { Ok(()) } else { Err(CommandFailure::silent(NOTHING_SERVED)) }
+        if is_served(&found.body) { Ok(()) } else { Err(CommandFailure::silent(NOTHING_SERVED)) }
     }
 }
 
 /// Whether any protocol returns an instance of the service; for a node, whether it exists.
-fn is_served(found: &Value) -> bool {
-    match found["Kind"].as_str() {
-        Some(kind) if kind == "service" || kind == "name" && !found["Instances"][0].is_null() => {
-            items(&found["Doors"]).iter().any(|protocol| protocol["Served"].as_u64() > Some(0))
-        }
-        _ => found["Absence"].is_null(),
+fn is_served(found: &Explanation) -> bool {
+    let is_about_instances = match found.kind {
+        NameKind::Service => true,
+        NameKind::Name => !found.instances.is_empty(),
+        NameKind::Node | NameKind::Other(_) => false,
+    };
+
+    if is_about_instances {
+        found.protocols.iter().any(|protocol| protocol.served > 0)
+    } else {
+        found.absence.is_none()
     }
 }
 
@@ -166,9 +172,11 @@ mod tests {
             let protocols = served.map(|served| json!({"Served": served}));
             json!({"Kind": "service", "Doors": protocols})
         };
-        assert!(is_served(&service([0, 1])));
-        assert!(!is_served(&service([0, 0])));
-        assert!(is_served(&json!({"Kind": "node"})));
-        assert!(!is_served(&json!({"Kind": "node", "Absence": {"Name": "no_such_node"}})));
+        let is_served = |json| is_served(&serde_json::from_value(json).unwrap());
+
+        assert!(is_served(service([0, 1])));
+        assert!(!is_served(service([0, 0])));
+        assert!(is_served(json!({"Kind": "node"})));
+        assert!(!is_served(json!({"Kind": "node", "Absence": {"Name": "no_such_node"}})));
     }
 }

@@ -376,10 +376,12 @@ impl InventoryReader {
         let listing = self.system.read(path).await?;
         let body = listing.ok_or_else(|| self.system.rejected("GET", path, "status 404"))?.body;
 
-        let list = |name: &str| body[name].as_array().into_iter().flatten();
-        found.managed.extend(list("Nodes").map(|name| Id::node(text(name))));
-        found.managed.extend(list("Instances").map(|it| Id::instance(text(&it[0]), text(&it[1]))));
-        found.managed.extend(list("Checks").map(|it| Id::check(text(&it[0]), text(&it[1]))));
+        let api::ManagedEntries { nodes, instances, checks } = serde_json::from_value(body)
+            .map_err(|error| self.system.rejected("GET", path, &error.to_string()))?;
+
+        found.managed.extend(nodes.iter().map(|name| Id::node(name)));
+        found.managed.extend(instances.iter().map(|[node, id]| Id::instance(node, id)));
+        found.managed.extend(checks.iter().map(|[node, id]| Id::check(node, id)));
 
         // A node whose liveness check rutter maintains is a member of its cluster, so the node is managed too.
         let members = found.managed.iter().filter(|id| is_check(id, LIVENESS)).filter_map(Id::host);

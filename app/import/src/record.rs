@@ -15,7 +15,6 @@ use super::moved::Awaited;
 use super::row::Part;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
@@ -88,10 +87,10 @@ pub struct Update {
 
 impl Record {
     /// Parses the pages; the error is the name of one that is damaged.
-    pub fn parse(pages: &Map<String, Value>) -> Result<Record, String> {
+    pub fn parse(pages: &BTreeMap<String, String>) -> Result<Record, String> {
         let mut record = Record::default();
         for (name, text) in pages {
-            record.add_page(name, text.as_str().unwrap_or_default()).ok_or_else(|| name.clone())?;
+            record.add_page(name, text).ok_or_else(|| name.clone())?;
         }
         Ok(record)
     }
@@ -209,14 +208,14 @@ mod tests {
         let head = Head { phases: [(Part::Keys, Phase::Switched)].into(), ..Head::default() };
         let mut record = Record::default();
         let update = Update { head, marks };
-        let pages: Map<_, _> =
-            record.apply(&update).into_iter().map(|(name, text)| (name, text.into())).collect();
+        let pages: BTreeMap<_, _> =
+            record.apply(&update).into_iter().map(|(name, text)| (name, text.unwrap())).collect();
         let expected = json!({
             "catalog-00": "7 s a b c\n",
             "keys-ff": "ffffffffffffffff B 1 = 0\n",
             "head": r#"{"datacenter":"","phases":{"keys":"switched"},"indexes":{}}"#,
         });
-        assert_eq!(Value::Object(pages.clone()), expected);
+        assert_eq!(json!(pages), expected);
         assert_eq!(Record::parse(&pages).as_ref(), Ok(&record));
         assert_eq!(record.apply(&update), []);
         let removal = Update { marks: vec![(Part::Catalog, 7, None)], ..Update::default() };
@@ -228,7 +227,7 @@ mod tests {
         for (name, text) in
             [("head", "{"), ("keys-00", "1 b 2"), ("keys-00", "1 x 2 = 0"), ("x-00", "")]
         {
-            let pages = Map::from_iter([(name.to_owned(), text.into())]);
+            let pages = BTreeMap::from_iter([(name.to_owned(), text.into())]);
             assert_eq!(Record::parse(&pages), Err(name.to_owned()));
         }
     }

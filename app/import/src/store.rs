@@ -2,11 +2,12 @@
 //! may do so at the same time, so each write names the revision that it is based on.
 
 use super::record::{Phase, Record, Update};
-use super::row::{Part, text};
+use super::row::Part;
 use super::system::{Error, System};
+use api::{ImportRecord, ImportUpdate};
 use client::Query;
 use http::{Method, StatusCode};
-use serde_json::{Map, Value};
+use serde_json::json;
 
 const READ: &str = "/v1/rutter/import";
 const WRITE: &str = "/v1/rutter/import/record";
@@ -33,8 +34,7 @@ impl Store {
         let query = Query::new().with_some("known", known);
         let response = rutter.send(Method::GET, READ, query, Vec::new()).await?;
 
-        let body = response.json().unwrap_or_default();
-        let Some(revision) = body["Revision"].as_str() else {
+        let Ok(ImportRecord { revision, pages }) = response.parse() else {
             return Err(Error::Rejected(match response.status {
                 StatusCode::FORBIDDEN => format!(
                     "{}: {}; pass a management token of rutter with -token",
@@ -50,14 +50,14 @@ impl Store {
             }));
         };
 
-        if let Some(pages) = body["Pages"].as_object() {
+        if let Some(pages) = &pages {
             self.record = Record::parse(pages).map_err(|page| {
                 Error::Rejected(format!(
                     "page {page} of the import's record is damaged or of a newer version; -forget removes the record"
                 ))
             })?;
         }
-        self.revision = Some(revision.to_owned());
+        self.revision = Some(revision);
         Ok(())
     }
 
@@ -96,21 +96,22 @@ async fn put(
 ) -> Result<Option<String>, Error> {
     let mut pages = pages.into_iter().peekable();
     while pages.peek().is_some() {
-        let mut batch = Map::new();
+        let mut batch = ImportUpdate::default();
         let mut bytes = 0;
         while bytes < BATCH_BYTES
             && let Some((name, page)) = pages.next()
         {
             bytes += page.as_ref().map_or(0, String::len);
-            batch.insert(name, page.into());
+            batch.0.insert(name, page);
         }
 
         let query = Query::new().with("known", &revision);
-        let body = Value::Object(batch).to_string();
+        let body = json!(batch).to_string();
         let response = rutter.send(Method::PUT, WRITE, query, body.into()).await?;
         match response.status {
             StatusCode::OK => {
-                revision = text(&response.json().unwrap_or_default()["Revision"]).to_owned()
+                revision =
+                    response.parse().map(|saved: ImportRecord| saved.revision).unwrap_or_default();
             }
             StatusCode::CONFLICT => return Ok(None),
             _ => return Err(rutter.rejected("PUT", WRITE, &rutter.diagnostic(&response))),

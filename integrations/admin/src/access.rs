@@ -1,12 +1,12 @@
 //! `GET /v1/rutter/quotas`: what the token's quotas allow and use. `GET /v1/rutter/audit`: who changed what.
 
 use super::response::of_view;
+use api::{AuditEntry, Quota, QuotaUsage};
 use catalog::Interest;
 use catalog::acl::quotas::{LIMITS, limits, usage};
 use jiff::Timestamp;
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{ReadInput, ReadOutput};
-use serde_json::json;
 
 /// The number of entries in a response without `limit`.
 const DEFAULT_ENTRIES: usize = 100;
@@ -22,17 +22,17 @@ pub fn quotas(input: &ReadInput) -> Result<ReadOutput, Stop> {
         let used = usage(input.view, input.tenant(), quota, most.map(|most| most.is_some()))?;
         let amount = |name| {
             let at = LIMITS.iter().position(|limit| *limit == name)?;
-            Some(json!({ "Limit": most[at]?, "Used": used[at] }))
+            Some(QuotaUsage { limit: most[at]?, used: used[at] })
         };
-        list.push(json!({
-            "Name": quota.name,
-            "WritesPerSecond": quota.writes_per_second,
-            "KeyPrefix": quota.key_prefix,
-            "Keys": amount("keys"),
-            "Bytes": amount("bytes"),
-            "ServicePrefix": quota.service_prefix,
-            "Instances": amount("instances"),
-        }));
+        list.push(Quota {
+            name: quota.name.to_string(),
+            writes_per_second: quota.writes_per_second,
+            key_prefix: quota.key_prefix.to_string(),
+            keys: amount("keys"),
+            bytes: amount("bytes"),
+            service_prefix: quota.service_prefix.to_string(),
+            instances: amount("instances"),
+        });
     }
     Ok(of_view(input, &list))
 }
@@ -53,15 +53,15 @@ pub fn audit(input: &ReadInput) -> Result<ReadOutput, Stop> {
         let author = &entry.author;
         let rows = entry.changed();
         let time = Timestamp::from_millisecond(entry.time.0.cast_signed());
-        json!({
-            "Index": index.0,
-            "Time": format!("{:.3}", time.unwrap_or_default()),
-            "Accessor": author.actor,
-            "Request": author.request,
-            "Address": author.remote,
-            "Changed": rows[..rows.len().min(MAX_ROWS)],
-            "MoreChanged": rows.len().saturating_sub(MAX_ROWS),
-        })
+        AuditEntry {
+            index: index.0,
+            time: format!("{:.3}", time.unwrap_or_default()),
+            accessor: author.actor.to_string(),
+            request: author.request.to_string(),
+            address: author.remote.to_string(),
+            more_changed: rows.len().saturating_sub(MAX_ROWS),
+            changed: rows.into_iter().take(MAX_ROWS).collect(),
+        }
     });
     Ok(of_view(input, &shapes.collect::<Vec<_>>()))
 }

@@ -1,5 +1,6 @@
 //! `/v1/rutter/agents` and `/v1/rutter/shut-out/`: what servers allow client agents, and which of them they refuse.
 
+use api::{AffectedAgent, AgentRulesChange};
 use catalog::acl::Change;
 use catalog::{Command, NodeKey, View};
 use consul_api::members;
@@ -9,22 +10,12 @@ use rutter_core::{Condition, ConditionKind, Consistency, MemberStatus};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use std::sync::Arc;
 
 const TENANT: Tenant = Tenant::DEFAULT;
 
 /// The most nodes that are or were shut out. Every agent has their names.
 const MAX_EXCLUSIONS: usize = 10_000;
-
-/// The body of a `PUT`; what is absent stays as it is.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase", deny_unknown_fields)]
-struct Requested {
-    trust: Option<bool>,
-    require_tokens: Option<bool>,
-}
 
 /// `GET agents`: the rules, and the agents that depend on them.
 pub async fn rules(call: Call) -> Result<Answer, Problem> {
@@ -37,7 +28,7 @@ pub async fn rules(call: Call) -> Result<Answer, Problem> {
 /// `PUT agents`. Nothing is written with `?dry-run`, or without `?force` if agents would be affected.
 pub async fn set_rules(mut call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
-    let requested: Requested = serde_json::from_slice(&call.body().await?)
+    let requested: AgentRulesChange = serde_json::from_slice(&call.body().await?)
         .map_err(|it| Problem::Decode(it.to_string()))?;
     let (view, old) = current(&call).await?;
     let new = AgentRules {
@@ -55,7 +46,7 @@ pub async fn set_rules(mut call: Call) -> Result<Answer, Problem> {
         write(&call, vec![view.acl(TENANT).put(Object::AgentRules(new))]).await?;
     }
     let mut shape = shape(&view, if is_applied { new } else { old }, &affected);
-    shape["Applied"] = is_applied.into();
+    shape.applied = Some(is_applied);
     Ok(Answer::json(&shape))
 }
 
@@ -161,16 +152,21 @@ async fn affected(call: &Call, view: &View, old: AgentRules, new: AgentRules) ->
     found
 }
 
-fn shape(view: &View, rules: AgentRules, affected: &[Condition]) -> Value {
-    let agent =
-        |it: &Condition| json!({ "Node": it.node, "Kind": it.kind.word(), "Text": it.text });
-    json!({
-        "ACLs": view.acl_settings().is_some(),
-        "Trust": rules.are_trusted,
-        "RequireTokens": rules.need_tokens,
-        "ShutOut": view.acl(TENANT).shut_out().collect::<Value>(),
-        "Affected": affected.iter().map(agent).collect::<Value>(),
-    })
+fn shape(view: &View, rules: AgentRules, affected: &[Condition]) -> api::AgentRules {
+    let affected = affected.iter().map(|it| AffectedAgent {
+        node: it.node.clone(),
+        kind: it.kind.word().to_owned(),
+        text: it.text.clone(),
+    });
+
+    api::AgentRules {
+        acls: view.acl_settings().is_some(),
+        trust: rules.are_trusted,
+        require_tokens: rules.need_tokens,
+        shut_out: view.acl(TENANT).shut_out().map(str::to_owned).collect(),
+        affected: affected.collect(),
+        applied: None,
+    }
 }
 
 fn flag(call: &Call, name: &str) -> Result<bool, Problem> {

@@ -4,14 +4,14 @@
 
 use super::leases;
 use super::response::seconds;
+use api::{Convergence, LaggingConsumer};
 use consul_api::params;
 use model::Index;
 use rutter_core::{Consistency, Finding, Position, SinkReport, Subscriber};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
-use rutter_http::diagnostics::{DiagnosticJson, by_cause};
+use rutter_http::diagnostics::by_cause;
 use rutter_http::problem::Problem;
-use serde::Serialize;
 use std::time::Duration;
 
 /// The DNS table in responses.
@@ -19,28 +19,6 @@ const DNS: &str = "dns";
 
 /// How often the leader is asked how far the sinks on other nodes are.
 const PAUSE: Duration = Duration::from_millis(250);
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Convergence<'r> {
-    /// The index that was waited for.
-    index: u64,
-    /// All consumers: `dns`, sinks as `KIND/NAME`, and protocols that push, such as `xds`.
-    consumers: Vec<&'r str>,
-    /// Those that have not applied the index.
-    missing: Vec<Missing<'r>>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Missing<'r> {
-    name: &'r str,
-    /// The index up to which it has applied the catalog.
-    index: Option<u64>,
-    behind_seconds: Option<f64>,
-    #[serde(rename = "Complaints")]
-    diagnostics: Vec<DiagnosticJson<'r>>,
-}
 
 /// Waits for `index`, by default the newest, for `wait` at most.
 pub async fn converge(call: Call) -> Result<Answer, Problem> {
@@ -85,49 +63,34 @@ pub async fn converge(call: Call) -> Result<Answer, Problem> {
     let missing = all.iter().filter(|(name, position)| {
         position.index(index) != Some(index) && elsewhere.iter().all(|sink| sink.name != *name)
     });
-    let missing = missing.map(|(name, position)| Missing {
-        name,
+    let missing = missing.map(|(name, position)| LaggingConsumer {
+        name: (*name).to_owned(),
         index: position.index(newest).map(|index| index.0),
         behind_seconds: position.behind().map(seconds),
         diagnostics: by_cause(diagnostics_of(&reports, name)),
     });
-    let clients = behind_clients(&call, index);
-    let others = elsewhere.iter().chain(&clients).map(|it| Missing {
-        name: &it.name,
-        index: it.index.map(|index| index.0),
-        behind_seconds: it.behind.map(seconds),
-        diagnostics: by_cause(&it.diagnostics),
-    });
-    let missing = missing.chain(others).collect();
-    let consumers = all
-        .iter()
-        .map(|(name, _)| *name)
-        .chain(subscribers.iter().map(|it| it.protocol()))
-        .collect();
+    let mut missing = Vec::from_iter(missing);
+    missing.extend(elsewhere);
+    missing.extend(behind_clients(&call, index));
+
+    let protocols = subscribers.iter().map(|it| it.protocol());
+    let consumers = all.iter().map(|(name, _)| *name).chain(protocols).map(str::to_owned).collect();
     Ok(Answer::json(&Convergence { index: index.0, consumers, missing }))
 }
 
-/// A consumer outside of this process that has not applied the index.
-struct Lagging {
-    name: String,
-    index: Option<Index>,
-    behind: Option<Duration>,
-    diagnostics: Vec<Finding>,
-}
-
-async fn behind_elsewhere(call: &Call, index: Index) -> Vec<Lagging> {
+async fn behind_elsewhere(call: &Call, index: Index) -> Vec<LaggingConsumer> {
     let reports = leases::sinks_behind(call, index).await;
 
-    let lagging = reports.iter().map(|lease| Lagging {
+    let lagging = reports.iter().map(|lease| LaggingConsumer {
         name: leases::name(&lease.owner),
-        index: leases::status(lease).and_then(|status| status.applied),
-        behind: leases::status(lease).and_then(|status| status.behind),
-        diagnostics: leases::diagnostics(lease),
+        index: leases::status(lease).and_then(|status| status.applied).map(|index| index.0),
+        behind_seconds: leases::status(lease).and_then(|status| status.behind).map(seconds),
+        diagnostics: by_cause(&leases::diagnostics(lease)),
     });
     lagging.collect()
 }
 
-fn behind_clients(call: &Call, index: Index) -> Vec<Lagging> {
+fn behind_clients(call: &Call, index: Index) -> Vec<LaggingConsumer> {
     let diagnostic = |it: &Subscriber| Finding::failure("client is behind", it.to_string());
 
     let mut lagging = Vec::new();
@@ -137,11 +100,11 @@ fn behind_clients(call: &Call, index: Index) -> Vec<Lagging> {
             continue;
         }
 
-        lagging.push(Lagging {
+        lagging.push(LaggingConsumer {
             name: protocol.protocol().to_owned(),
-            index: clients.iter().map(|it| it.version).min().flatten(),
-            behind: None,
-            diagnostics: clients.iter().map(diagnostic).collect(),
+            index: clients.iter().map(|it| it.version).min().flatten().map(|index| index.0),
+            behind_seconds: None,
+            diagnostics: by_cause(&Vec::from_iter(clients.iter().map(diagnostic))),
         });
     }
 

@@ -3,19 +3,10 @@
 //! It is computed for each request, which takes as long as writing a snapshot.
 
 use super::response::of_view;
+use api::Digest;
 use catalog::Watch;
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{ReadInput, ReadOutput};
-use serde::Serialize;
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct DigestShape {
-    /// The index of the last entry that is applied.
-    index: u64,
-    /// Servers with the same index must have the same digest.
-    digest: String,
-}
 
 /// Returns the digest of the catalog on this server.
 pub fn digest(input: &ReadInput) -> Result<ReadOutput, Stop> {
@@ -29,5 +20,5 @@ pub fn digest(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let index = input.view.index().0;
     let digest = format!("{:032x}", input.view.digest());
     let watches = vec![Watch::Nodes(input.tenant())];
-    Ok(ReadOutput { watches, ..of_view(input, &DigestShape { index, digest }) })
+    Ok(ReadOutput { watches, ..of_view(input, &Digest { index, digest }) })
 }

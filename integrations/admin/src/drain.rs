@@ -8,6 +8,7 @@ mod recheck;
 
 use super::leases;
 use super::response::seconds;
+use api::{Drain, DrainUse, DrainedInstance, UseState};
 use catalog::why::{Judge, Terms, nearest};
 use catalog::{Command, InstanceKey, NodeKey, ServiceKey, View, drain};
 use consul_api::params;
@@ -17,52 +18,12 @@ use rutter_core::{Consistency, Finding, Position};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// How often the connections of sinks are counted. Proxies do not report changes of these.
 const PAUSE: Duration = Duration::from_millis(250);
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct DrainShape {
-    instances: Vec<InstanceShape>,
-    /// What still uses the instances; empty if nothing does.
-    uses: Vec<Use>,
-    /// Whether some of them are served, and no other instance of their service is.
-    are_last: bool,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct InstanceShape {
-    node: String,
-    #[serde(rename = "ID")]
-    id: String,
-    service: String,
-    is_draining: bool,
-    reason: String,
-}
-
-/// Something that still uses an instance.
-#[derive(Debug, PartialEq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Use {
-    /// `dns`, a sink as `KIND/NAME`, or a protocol that pushes.
-    by: String,
-    /// `served` or `cached` by DNS, or of the others: `unapplied`, `connections` or `unknown`.
-    state: &'static str,
-    /// The number of connections, if they are known.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    connections: Option<u64>,
-    /// How long clients may still use an earlier DNS response.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    seconds: Option<f64>,
-    /// The same in words.
-    text: String,
-}
 
 /// The instances that a request is about.
 type Subject<'v> = Vec<&'v Arc<Row<Instance>>>;
@@ -194,9 +155,10 @@ pub async fn uses(call: Call) -> Result<Answer, Problem> {
             }
         }
 
-        let names: Vec<String> =
-            uses.iter().map(|one| format!("{}:{}", one.by, one.state)).collect();
-        if names.join(",") != known || Instant::now() >= ends || call.ending.is_cancelled() {
+        if DrainUse::parameter(&uses) != known
+            || Instant::now() >= ends
+            || call.ending.is_cancelled()
+        {
             return Ok(answer(&view, &subject, uses));
         }
         drop(view);
@@ -205,10 +167,10 @@ pub async fn uses(call: Call) -> Result<Answer, Problem> {
 }
 
 /// What still uses an instance.
-async fn uses_of(call: &Call, view: &View, row: &Row<Instance>) -> Vec<Use> {
+async fn uses_of(call: &Call, view: &View, row: &Row<Instance>) -> Vec<DrainUse> {
     let key = key_of(row);
     let check = view.draining(Tenant::DEFAULT, row);
-    let mut uses: Vec<Use> = dns_use(call, view, row, check).into_iter().collect();
+    let mut uses: Vec<DrainUse> = dns_use(call, view, row, check).into_iter().collect();
     for all in &call.context.subscribers {
         let by = all.protocol().to_owned();
         let clients = all.using(&key);
@@ -218,7 +180,8 @@ async fn uses_of(call: &Call, view: &View, row: &Row<Instance>) -> Vec<Use> {
             clients.len(),
             super::subscribers::named(call, &clients)
         );
-        let unapplied = Use { by, state: "unapplied", connections: None, seconds: None, text };
+        let unapplied =
+            DrainUse { by, state: UseState::Unapplied, connections: None, seconds: None, text };
         uses.extend((!clients.is_empty()).then_some(unapplied));
     }
     let Some(sinks) = &call.context.sinks else { return uses };
@@ -249,27 +212,29 @@ fn sink_use(
     by: String,
     id: &str,
     connections: Option<Result<Option<u64>, Finding>>,
-) -> Option<Use> {
+) -> Option<DrainUse> {
     let (state, connections, text) = match connections {
         None => return Some(unapplied(by)),
         Some(Ok(None | Some(0))) => return None,
-        Some(Ok(Some(1))) => ("connections", Some(1), format!("{by} has 1 connection to {id}")),
+        Some(Ok(Some(1))) => {
+            (UseState::Connections, Some(1), format!("{by} has 1 connection to {id}"))
+        }
         Some(Ok(Some(count))) => {
-            ("connections", Some(count), format!("{by} has {count} connections to {id}"))
+            (UseState::Connections, Some(count), format!("{by} has {count} connections to {id}"))
         }
         Some(Err(Finding { cause, detail, .. })) => {
             let text = format!("the connections of {by} are not known: {cause}: {detail}");
-            ("unknown", None, text)
+            (UseState::Unknown, None, text)
         }
     };
-    Some(Use { by, state, connections, seconds: None, text })
+    Some(DrainUse { by, state, connections, seconds: None, text })
 }
 
 /// The use by a sink that does not know yet that the instances are draining.
-fn unapplied(by: String) -> Use {
+fn unapplied(by: String) -> DrainUse {
     let text = format!("{by} has not applied the change yet");
 
-    Use { by, state: "unapplied", connections: None, seconds: None, text }
+    DrainUse { by, state: UseState::Unapplied, connections: None, seconds: None, text }
 }
 
 /// Whether clients may still get an instance from DNS, or from a response that they have kept.
@@ -278,15 +243,15 @@ fn dns_use(
     view: &View,
     row: &Row<Instance>,
     check: Option<&Arc<Row<Check>>>,
-) -> Option<Use> {
+) -> Option<DrainUse> {
     let names = call.context.names.as_ref()?;
     let presence = names.presence(view, &key_of(row));
     let dns = |state, seconds, text| {
-        Some(Use { by: "dns".to_owned(), state, connections: None, seconds, text })
+        Some(DrainUse { by: "dns".to_owned(), state, connections: None, seconds, text })
     };
     if presence.is_served {
         return dns(
-            "served",
+            UseState::Served,
             None,
             format!("DNS serves {}; see `rutter why {}@{}`", row.id, row.service, row.node),
         );
@@ -299,7 +264,7 @@ fn dns_use(
         row.id,
         left.as_secs_f64().ceil()
     );
-    dns("cached", Some(seconds(left)), text)
+    dns(UseState::Cached, Some(seconds(left)), text)
 }
 
 /// Finds `SERVICE@NODE`, or an instance by its id, among those that the token may read. Of two rows for the same task,
@@ -339,10 +304,10 @@ fn subject<'v>(call: &Call, view: &'v View) -> Result<Subject<'v>, Problem> {
     Ok(rows)
 }
 
-fn answer(view: &View, subject: &Subject<'_>, uses: Vec<Use>) -> Answer {
+fn answer(view: &View, subject: &Subject<'_>, uses: Vec<DrainUse>) -> Answer {
     let shape = |row: &&Arc<Row<Instance>>| {
         let check = view.draining(Tenant::DEFAULT, row);
-        InstanceShape {
+        DrainedInstance {
             node: row.node.to_string(),
             id: row.id.to_string(),
             service: row.service.to_string(),
@@ -350,8 +315,8 @@ fn answer(view: &View, subject: &Subject<'_>, uses: Vec<Use>) -> Answer {
             reason: check.map(|check| check.output.to_string()).unwrap_or_default(),
         }
     };
-    let are_last = are_last(view, subject);
-    Answer::json(&DrainShape { instances: subject.iter().map(shape).collect(), uses, are_last })
+    let are_last = Some(are_last(view, subject));
+    Answer::json(&Drain { instances: subject.iter().map(shape).collect(), uses, are_last })
 }
 
 /// Whether draining the instances would leave their service without one that is served.

@@ -3,35 +3,19 @@
 //! It only removes their checks (`catalog/damping`). The leader finds that in the history, and counts from zero.
 
 use super::drain::write_for_subject;
+use api::{FlappingRelease, ReleasedInstance};
 use catalog::Command;
 use model::Tenant;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use serde::Serialize;
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct ReleaseShape {
-    instances: Vec<InstanceShape>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct InstanceShape {
-    node: String,
-    #[serde(rename = "ID")]
-    id: String,
-    service: String,
-    was_withheld: bool,
-}
 
 /// Releases the instances, and returns for each whether it was withheld.
 pub async fn release(call: Call) -> Result<Answer, Problem> {
     let mut instances = Vec::new();
     write_for_subject(&call, |view, row| {
         let check = view.damping(Tenant::DEFAULT, row);
-        instances.push(InstanceShape {
+        instances.push(ReleasedInstance {
             node: row.node.to_string(),
             id: row.id.to_string(),
             service: row.service.to_string(),
@@ -40,5 +24,5 @@ pub async fn release(call: Call) -> Result<Answer, Problem> {
         Vec::from_iter(check.map(|it| Command::RemoveCheck(it.node.clone(), it.id.clone())))
     })
     .await?;
-    Ok(Answer::json(&ReleaseShape { instances }))
+    Ok(Answer::json(&FlappingRelease { instances }))
 }

@@ -8,9 +8,10 @@ pub mod limits;
 mod similar;
 mod subject;
 
-use super::why::types::TraceShape;
+use super::why::authors;
+use api::{Action, BlamedField, BlamedRow, History};
 use catalog::timeline::{Change, RowId, Subject, Version};
-use fields::{Difference, Fields, RowShape, differences, fields, may_read};
+use fields::{Fields, differences, fields, identify, may_read};
 use model::Index;
 use rutter_http::answer::json;
 use rutter_http::problem::{Problem, Stop};
@@ -23,58 +24,6 @@ const DEFAULT_CHANGES: usize = 100;
 
 /// The most changes or rows in a response.
 const MAX_ROWS: usize = 10_000;
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Response<T> {
-    /// `service`, `node`, `key`, `prefix`, `sessions` or `everything`.
-    subject: &'static str,
-    /// The index after which changes are included.
-    since: u64,
-    /// The index of the view.
-    index: u64,
-    /// The oldest state that history reaches, and the time of its first entry.
-    oldest_index: u64,
-    oldest_time: String,
-    /// Whether rows were omitted because of their number.
-    more: bool,
-    rows: Vec<T>,
-    /// Whether the name has neither rows nor changes that the token may read.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    is_unknown: bool,
-    /// The most similar name, if it is unknown.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    nearest: Option<String>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct ChangeShape {
-    #[serde(flatten)]
-    entry: TraceShape,
-    /// `created`, `changed` or `removed`.
-    action: &'static str,
-    #[serde(flatten)]
-    row: RowShape,
-    fields: Vec<Difference>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct BlamedRow {
-    #[serde(flatten)]
-    row: RowShape,
-    fields: Vec<BlamedField>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct BlamedField {
-    name: String,
-    value: String,
-    /// The entry that gave it this value; `None` if that is before the history.
-    set: Option<TraceShape>,
-}
 
 /// `GET history`: the changes, the newest first. A blocking query waits for the next one.
 pub fn history(input: &ReadInput) -> Result<ReadOutput, Stop> {
@@ -143,11 +92,11 @@ pub fn blame(input: &ReadInput) -> Result<ReadOutput, Stop> {
     }
     let blamed = rows.iter().map(|(id, version)| {
         let field = |(name, value)| {
-            let set = entries[id].get(&name).map(|index| TraceShape::of(input, *index));
+            let set = entries[id].get(&name).map(|index| authors::trace(input, *index));
             BlamedField { name, value, set }
         };
         BlamedRow {
-            row: RowShape::of(version),
+            row: identify(version),
             fields: fields(version).into_iter().map(field).collect(),
         }
     });
@@ -168,23 +117,23 @@ fn fields_of(version: Option<&Version>) -> Fields {
 }
 
 /// A change as the caller may see it; `None` if that is nothing.
-fn shape(input: &ReadInput, subject: &Subject, change: Change) -> Option<ChangeShape> {
+fn shape(input: &ReadInput, subject: &Subject, change: Change) -> Option<api::Change> {
     let readable = |version: Option<Version>| version.filter(|it| may_read(input, subject, it));
     let before = readable(change.before);
     let after = readable(change.after);
     let (action, version) = match (&before, &after) {
         (None, None) => return None,
-        (None, Some(after)) => ("created", after),
-        (Some(_), Some(after)) => ("changed", after),
-        (Some(before), None) => ("removed", before),
+        (None, Some(after)) => (Action::Created, after),
+        (Some(_), Some(after)) => (Action::Changed, after),
+        (Some(before), None) => (Action::Removed, before),
     };
     let fields = differences(&fields_of(before.as_ref()), &fields_of(after.as_ref()));
     // A check is written again when the tags of its instance change.
     if fields.is_empty() && matches!(version, Version::Check(_)) {
         return None;
     }
-    let entry = TraceShape::known(input, change.index, &change.entry);
-    Some(ChangeShape { entry, action, row: RowShape::of(version), fields })
+    let trace = authors::trace_of_entry(input, change.index, &change.entry);
+    Some(api::Change { trace, action, row: identify(version), fields })
 }
 
 fn respond<T: Serialize>(
@@ -199,7 +148,7 @@ fn respond<T: Serialize>(
     let has_name = !matches!(subject, Subject::Everything(_) | Subject::Sessions(_));
     let is_unknown = has_name && rows.is_empty() && !subject::is_known(input, subject)?;
     let nearest = if is_unknown { similar::name(input, subject)? } else { None };
-    let response = Response {
+    let response = History {
         subject: subject::kind(subject),
         since: since.max(oldest).0,
         index: view.index().0,

@@ -4,6 +4,7 @@
 //! values, so every request needs `acl:write`.
 
 use super::response::of_view;
+use api::{ImportRecord, ImportUpdate, ManagedEntries};
 use catalog::{Command, ConfigEntryKey, Operation, Outcome, View};
 use http::StatusCode;
 use model::{ConfigEntry, Index, Owner};
@@ -12,8 +13,7 @@ use rutter_http::call::Call;
 use rutter_http::imported::{KIND, REVISION};
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{ReadInput, ReadOutput};
-use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
+use serde_json::{Value, json};
 
 /// The most pages of a record.
 const MAX_PAGES: usize = 2048;
@@ -21,8 +21,10 @@ const MAX_PAGES: usize = 2048;
 /// The longest name of a page.
 const MAX_NAME: usize = 64;
 
-fn text_of(entry: &ConfigEntry) -> Value {
-    serde_json::from_str::<Value>(&entry.body).map_or(Value::Null, |mut body| body["Text"].take())
+fn text_of(entry: &ConfigEntry) -> String {
+    let body: Value = serde_json::from_str(&entry.body).unwrap_or_default();
+
+    body["Text"].as_str().unwrap_or_default().to_owned()
 }
 
 fn put(name: &str, text: &str, unchanged: Option<Index>) -> Command {
@@ -41,12 +43,12 @@ pub fn record(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let revision = input.view.config_entry(&ConfigEntryKey::new(input.tenant(), KIND, REVISION))?;
     let revision = revision.value.map_or_else(|| "".into(), |row| text_of(row));
     if input.call.query.given("known").is_some_and(|known| revision == known) {
-        return Ok(of_view(input, &json!({ "Revision": revision })));
+        return Ok(of_view(input, &ImportRecord { revision, pages: None }));
     }
     let rows = input.view.config_entries(input.tenant(), KIND)?.value.into_iter();
     let rows = rows.filter(|row| row.name != REVISION);
-    let pages: Map<_, _> = rows.map(|row| (row.name.to_string(), text_of(row))).collect();
-    Ok(of_view(input, &json!({ "Revision": revision, "Pages": pages })))
+    let pages = rows.map(|row| (row.name.to_string(), text_of(row))).collect();
+    Ok(of_view(input, &ImportRecord { revision, pages: Some(pages) }))
 }
 
 /// `GET managed`: the rows of the catalog that agents, sources, the leader or another API maintain.
@@ -59,16 +61,16 @@ pub fn managed(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let nodes = view.nodes(tenant)?.value.into_iter().filter(|row| is_managed(&row.owner));
     let instances = view.services(tenant)?.value.into_iter().filter(|row| is_managed(&row.owner));
     let checks = view.checks(tenant)?.value.into_iter().filter(|row| is_managed(&row.owner));
-    let body = json!({
-        "Nodes": Vec::from_iter(nodes.map(|row| row.name.as_str())),
-        "Instances": Vec::from_iter(instances.map(|row| [row.node.as_str(), row.id.as_str()])),
-        "Checks": Vec::from_iter(checks.map(|row| [row.node.as_str(), row.id.as_str()])),
-    });
+    let body = ManagedEntries {
+        nodes: nodes.map(|row| row.name.to_string()).collect(),
+        instances: instances.map(|row| [row.node.to_string(), row.id.to_string()]).collect(),
+        checks: checks.map(|row| [row.node.to_string(), row.id.to_string()]).collect(),
+    };
     Ok(of_view(input, &body))
 }
 
 /// The names of the stored entries, and the revision with the index of its entry.
-async fn stored(call: &Call) -> Result<(Vec<String>, Value, Index), Problem> {
+async fn stored(call: &Call) -> Result<(Vec<String>, String, Index), Problem> {
     let read = |view: &View| {
         let auth = view.authorizer(&call.token);
         Problem::unless(auth.acl_write(), "acl:write", "")?;
@@ -86,7 +88,7 @@ async fn stored(call: &Call) -> Result<(Vec<String>, Value, Index), Problem> {
 /// new revision, or 409 if the record has another one than `known`.
 pub async fn write(mut call: Call) -> Result<Answer, Problem> {
     let (names, revision, index) = stored(&call).await?;
-    let pages: BTreeMap<String, Option<String>> = serde_json::from_slice(&call.body().await?)
+    let ImportUpdate(pages) = serde_json::from_slice(&call.body().await?)
         .map_err(|error| Problem::Decode(error.to_string()))?;
     let is_name = |name: &String| {
         let is_plain = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
@@ -111,7 +113,7 @@ pub async fn write(mut call: Call) -> Result<Answer, Problem> {
     let does = |command| Operation { does: Some(Box::new(command)), ..Operation::default() };
     let commands = vec![Command::Transact(commands.map(does).collect())];
     match call.propose(call.here(), &call.authorizer(), commands).await? {
-        Outcome::Done(_) => Ok(Answer::json(&json!({ "Revision": next }))),
+        Outcome::Done(_) => Ok(Answer::json(&ImportRecord { revision: next, pages: None })),
         // Only the condition on the revision can fail.
         Outcome::Refused(_) => Ok(conflict()),
     }

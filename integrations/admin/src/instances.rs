@@ -4,7 +4,8 @@
 //! With `id`, the one row also has the registration and the checks.
 
 use crate::response::{of_view, shortened};
-use crate::why::types::TraceShape;
+use crate::why::authors;
+use api::{CheckedNode, InstanceDetails, InstanceRow, Instances, OwnedCheck, Withheld};
 use catalog::why::{Cause, Judge, Terms};
 use catalog::{Health, Interest, NodeKey, Offer, ServiceKey};
 use consul_api::catalog::{datacenter, may_read};
@@ -13,10 +14,9 @@ use consul_api::types::{BareCheck, NodeService, NodeShape};
 use model::{Check, Folded, NodeName, Row, ServiceName};
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{ReadInput, ReadOutput};
-use serde::Serialize;
-use serde_json::value::{RawValue, to_raw_value};
-use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use serde_json::json;
+use serde_json::value::to_raw_value;
+use std::collections::BTreeSet;
 
 /// The size at which no more rows are added, about 30,000 of them. Withheld instances come first.
 const MAX_BYTES: usize = 8 << 20;
@@ -27,54 +27,11 @@ const MAX_CHECKS: usize = 200;
 /// The longest output of a check in a row.
 const MAX_OUTPUT: usize = 160;
 
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Table {
-    /// For a node: its registration and its own checks.
-    #[serde(skip_serializing_if = "Value::is_null")]
-    node: Value,
-    /// The number of omitted instances.
-    more: usize,
-    rows: Vec<Box<RawValue>>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct RowShape<'v> {
-    #[serde(rename = "ID")]
-    id: &'v str,
-    node: &'v str,
-    service: &'v str,
-    address: &'v str,
-    port: i64,
-    tags: Vec<&'v str>,
-    meta: BTreeMap<&'v str, &'v str>,
-    owner: &'v str,
-    /// The numbers of passing, warning and critical checks, with those of the node.
-    checks: [usize; 3],
-    /// The first cause for which all agents withhold it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    withheld: Option<Withheld>,
-    #[serde(skip_serializing_if = "Value::is_null")]
-    details: Value,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Withheld {
-    name: &'static str,
-    text: String,
-    output: String,
-}
-
-impl Withheld {
-    fn of(cause: &Cause) -> Withheld {
-        // The reason for maintenance is in the notes.
-        let output =
-            cause.check().map(|it| if it.output.is_empty() { &it.notes } else { &it.output });
-        let output = output.map(|text| shortened(text, MAX_OUTPUT)).unwrap_or_default();
-        Withheld { name: cause.name(), text: cause.to_string(), output }
-    }
+fn summarise(cause: &Cause) -> Withheld {
+    // The reason for maintenance is in the notes.
+    let output = cause.check().map(|it| if it.output.is_empty() { &it.notes } else { &it.output });
+    let output = output.map(|text| shortened(text, MAX_OUTPUT)).unwrap_or_default();
+    Withheld { name: cause.name().to_owned(), text: cause.to_string(), output }
 }
 
 /// Returns the instances of `service`, of `node`, or of both; `tag` and `passing` are those of the explained query.
@@ -91,7 +48,7 @@ pub fn instances(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let (services, node) = match (query.given("service"), on) {
         (Some(name), _) => {
             Problem::unless(input.auth.service_read(name), "service:read", name)?;
-            (BTreeSet::from([ServiceKey::new(tenant, &ServiceName::new(name))]), Value::Null)
+            (BTreeSet::from([ServiceKey::new(tenant, &ServiceName::new(name))]), None)
         }
         (None, Some(name)) => {
             Problem::unless(input.auth.node_read(name), "node:read", name)?;
@@ -111,8 +68,8 @@ pub fn instances(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let mut rows = Vec::new();
     let mut bytes = 0;
     for (offer, withheld) in all {
-        let details = if id.is_some() { details(input, &offer) } else { Value::Null };
-        let row = to_raw_value(&RowShape { details, ..row(input, &offer, withheld) });
+        let details = id.is_some().then(|| details(input, &offer));
+        let row = to_raw_value(&InstanceRow { details, ..row(input, &offer, withheld) });
         let row = row.expect("shapes have text keys");
         bytes += row.get().len();
         rows.push(row);
@@ -120,7 +77,7 @@ pub fn instances(input: &ReadInput) -> Result<ReadOutput, Stop> {
             break;
         }
     }
-    Ok(of_view(input, &Table { node, more: count - rows.len(), rows }))
+    Ok(of_view(input, &Instances { node, more: count - rows.len(), rows }))
 }
 
 /// The readable instances of a service, each with the first cause for which it is withheld.
@@ -150,60 +107,64 @@ fn judged<'v>(
     let with_cause = |offer: Offer<'v>| {
         let cause =
             [&by_health, &by_query].into_iter().find_map(|judge| judge.judge(offer.instance).err());
-        (offer, cause.as_deref().map(Withheld::of))
+        (offer, cause.as_deref().map(summarise))
     };
     Ok(offers.into_iter().map(with_cause).collect())
 }
 
-fn row<'v>(input: &ReadInput, offer: &Offer<'v>, withheld: Option<Withheld>) -> RowShape<'v> {
+fn row(input: &ReadInput, offer: &Offer<'_>, withheld: Option<Withheld>) -> InstanceRow {
     let row = offer.instance;
     let mut checks = [0; 3];
     input.view.checks_for(input.tenant(), row).for_each(|it| checks[Health::of(it) as usize] += 1);
     let address = if row.address.is_empty() { &offer.node.address } else { &row.address };
-    RowShape {
-        id: row.id.as_str(),
-        node: offer.node.name.as_str(),
-        service: row.service.as_str(),
-        address: address.as_str(),
+    InstanceRow {
+        id: row.id.to_string(),
+        node: offer.node.name.to_string(),
+        service: row.service.to_string(),
+        address: address.to_string(),
         port: row.port,
-        tags: row.tags.iter().map(|tag| tag.as_str()).collect(),
-        meta: row.meta.iter().flatten().map(|(key, it)| (key.as_str(), it.as_str())).collect(),
-        owner: row.owner.as_str(),
+        tags: row.tags.iter().map(|tag| tag.to_string()).collect(),
+        meta: row
+            .meta
+            .iter()
+            .flatten()
+            .map(|(key, it)| (key.to_string(), it.to_string()))
+            .collect(),
+        owner: row.owner.to_string(),
         checks,
         withheld,
-        details: Value::Null,
+        details: None,
     }
 }
 
-fn details(input: &ReadInput, offer: &Offer<'_>) -> Value {
+fn details(input: &ReadInput, offer: &Offer<'_>) -> InstanceDetails {
     let row = offer.instance;
-    let (checks, more) = checks(input.view.checks_for(input.tenant(), row).map(|it| &**it));
-    json!({
-        "Service": NodeService(row),
-        "Registered": TraceShape::of(input, row.created),
-        "Checks": checks,
-        "MoreChecks": more,
-    })
+    let (checks, more_checks) = checks(input.view.checks_for(input.tenant(), row).map(|it| &**it));
+
+    InstanceDetails {
+        service: json!(NodeService(row)),
+        registered: authors::trace(input, row.created),
+        checks,
+        more_checks,
+    }
 }
 
-/// A node as Consul's API has it, with its checks; `null` if there is none.
-fn node(input: &ReadInput, key: &NodeKey) -> Result<Value, Stop> {
-    let Some(row) = input.view.node(key)?.value else { return Ok(Value::Null) };
-    let (checks, more) = checks(input.view.node_checks(key).map(|it| &**it));
-    let mut node = json!(NodeShape(row, datacenter(input)));
-    node["Checks"] = checks.into();
-    node["MoreChecks"] = more.into();
-    Ok(node)
+/// A node as Consul's API has it, with its checks.
+fn node(input: &ReadInput, key: &NodeKey) -> Result<Option<CheckedNode>, Stop> {
+    let Some(row) = input.view.node(key)?.value else { return Ok(None) };
+    let (checks, more_checks) = checks(input.view.node_checks(key).map(|it| &**it));
+
+    Ok(Some(CheckedNode { node: json!(NodeShape(row, datacenter(input))), checks, more_checks }))
 }
 
 /// The checks as Consul's API has them, with their owners, and the number of omitted ones.
-fn checks<'v>(all: impl Iterator<Item = &'v Row<Check>>) -> (Vec<Value>, usize) {
+fn checks<'v>(all: impl Iterator<Item = &'v Row<Check>>) -> (Vec<OwnedCheck>, usize) {
     let mut all = Vec::from_iter(all);
     all.sort_by_key(|check| std::cmp::Reverse(Health::of(check)));
-    let shape = |check: &&Row<Check>| {
-        let mut shape = json!(BareCheck(check));
-        shape["Owner"] = check.owner.as_str().into();
-        shape
-    };
-    (all.iter().take(MAX_CHECKS).map(shape).collect(), all.len().saturating_sub(MAX_CHECKS))
+
+    let listed = all
+        .iter()
+        .take(MAX_CHECKS)
+        .map(|check| OwnedCheck { check: json!(BareCheck(check)), owner: check.owner.to_string() });
+    (listed.collect(), all.len().saturating_sub(MAX_CHECKS))
 }

@@ -4,13 +4,12 @@
 //! and gets the names that match a search, with `word`.
 
 use crate::response::{of_view, shortened};
+use api::{LabelList, LabelRow};
 use catalog::{IfCached, Interest, NodeKey, ServiceKey};
 use consul_api::catalog::may_read;
 use model::{Folded, Owner, Text, TextMap};
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{ReadInput, ReadOutput};
-use serde::Serialize;
-use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// The most names, and the most words, in a request.
@@ -20,12 +19,6 @@ const MAX_WORDS: usize = 16;
 /// The most labels of each kind that are returned for a name, and the length at which one is cut off.
 const MAX_LABELS: usize = 12;
 const MAX_LABEL: usize = 200;
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Response {
-    rows: Vec<Value>,
-}
 
 /// What an instance or a node is searched by.
 struct Labels<'v> {
@@ -76,9 +69,9 @@ pub fn labels(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let mut rows = Vec::new();
     if words.is_empty() {
         for name in names {
-            rows.push(summary(&name, &of(input, &name)?));
+            rows.push(LabelRow::Labels(summary(&name, &of(input, &name)?)));
         }
-        return Ok(of_view(input, &Response { rows }));
+        return Ok(of_view(input, &LabelList { rows }));
     }
     let all: Vec<Folded> = match &input.call.rest[..] {
         b"nodes" => view.nodes(tenant)?.value.iter().map(|row| row.name.fold()).collect(),
@@ -86,10 +79,10 @@ pub fn labels(input: &ReadInput) -> Result<ReadOutput, Stop> {
     };
     for name in all {
         if of(input, &name)?.iter().any(|labels| labels.matches(&name, &words)) {
-            rows.push(name.as_str().into());
+            rows.push(LabelRow::Match(name.to_string()));
         }
     }
-    Ok(of_view(input, &Response { rows }))
+    Ok(of_view(input, &LabelList { rows }))
 }
 
 /// Those of each instance that the token may read.
@@ -118,17 +111,17 @@ fn of_node<'v>(input: &'v ReadInput, name: &Folded) -> IfCached<Vec<Labels<'v>>>
 }
 
 /// The distinct labels of a name.
-fn summary(name: &Folded, all: &[Labels]) -> Value {
+fn summary(name: &Folded, all: &[Labels]) -> api::Labels {
     let first = |texts: &BTreeSet<&str>| {
         Vec::from_iter(texts.iter().take(MAX_LABELS).map(|text| shortened(text, MAX_LABEL)))
     };
     let tags = all.iter().flat_map(|it| it.tags).map(Text::as_str).collect();
     let pairs = Vec::from_iter(all.iter().take(MAX_LABELS).flat_map(Labels::pairs));
-    json!({
-        "Name": name.as_str(),
-        "Tags": first(&tags),
-        "MoreTags": tags.len().saturating_sub(MAX_LABELS),
-        "Meta": first(&pairs.iter().map(String::as_str).collect()),
-        "Sources": first(&all.iter().filter_map(Labels::source).collect()),
-    })
+    api::Labels {
+        name: name.to_string(),
+        tags: first(&tags),
+        more_tags: tags.len().saturating_sub(MAX_LABELS),
+        meta: first(&pairs.iter().map(String::as_str).collect()),
+        sources: first(&all.iter().filter_map(Labels::source).collect()),
+    }
 }

@@ -4,6 +4,7 @@
 //! those with the same permissions get the same bytes, which are made once. Decision 0032.
 
 use crate::overviews::{List, Overviews, Request};
+use api::{Overview, OverviewRow, RowSummary};
 use bytes::Bytes;
 use catalog::timeline::{Subject, Version};
 use catalog::{Authorizer, Health, IfCached, Interest, NodeKey, ServiceKey, View};
@@ -17,25 +18,12 @@ use rutter_http::blocked::{Data, reject_if};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{Body, ReadOutput};
-use serde::Serialize;
-use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{sleep_until, timeout};
 
 /// After this time without a change, a line without rows is sent, which has the age of the list.
 const HEARTBEAT: Duration = Duration::from_secs(15);
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Overview {
-    index: u64,
-    known_leader: bool,
-    age_seconds: u64,
-    is_whole: bool,
-    /// Of a removed row there is only the name.
-    rows: Vec<Value>,
-}
 
 /// Returns a list as this node has it, with its age if there is no leader.
 pub async fn overview(mut call: Call) -> Result<Answer, Problem> {
@@ -173,14 +161,24 @@ fn make(
             List::Nodes if permissions.node_read(name.as_str()) => node(view, permissions, &name)?,
             _ => continue,
         };
-        rows.extend(row.or_else(|| (!is_whole).then(|| json!([name.as_str()]))));
+        match row {
+            Some(row) => rows.push(row),
+            None if is_whole => {}
+            None => rows.push(OverviewRow { key: name.to_string(), summary: None, spelling: None }),
+        }
     }
     let index = view.index().max(Index(1));
     let mut text = Vec::new();
     let age_seconds = if has_leader { 0 } else { age.as_secs() };
     append(
         &mut text,
-        &Overview { index: index.0, known_leader: has_leader, age_seconds, is_whole, rows },
+        &Overview {
+            index: index.0,
+            known_leader: Some(has_leader),
+            age_seconds: Some(age_seconds),
+            is_whole,
+            rows,
+        },
     );
     text.push(b'\n');
     let body = Body::Raw(if request.gzip { compressed(&text) } else { text.into() });
@@ -218,11 +216,11 @@ fn changed(view: &View, request: &Request) -> IfCached<BTreeSet<Folded>> {
     Ok(services)
 }
 
-/// `[folded name, passing, warning, critical]`, and the name as it is spelled if that differs.
-fn service(view: &View, permissions: &Authorizer, name: &Folded) -> IfCached<Option<Value>> {
+/// The row of a service; `None` if the token may read none of its instances.
+fn service(view: &View, permissions: &Authorizer, name: &Folded) -> IfCached<Option<OverviewRow>> {
     let counts = health_counts(view, permissions, name)?;
 
-    Ok(counts.map(|counts| row(name, counts.by_health.map(Value::from), counts.name)))
+    Ok(counts.map(|counts| row(name, RowSummary::Service(counts.by_health), counts.name)))
 }
 
 /// The instances of a service.
@@ -260,21 +258,21 @@ fn health_counts<'v>(
     Ok(spelled.map(|name| HealthCounts { name, by_health: counts }))
 }
 
-/// `[folded name, address, instances, health of its own checks from 0 to 2]`, and the name as for a service.
-fn node(view: &View, permissions: &Authorizer, name: &Folded) -> IfCached<Option<Value>> {
+/// The row of a node; `None` if there is no such node.
+fn node(view: &View, permissions: &Authorizer, name: &Folded) -> IfCached<Option<OverviewRow>> {
     let key = NodeKey { tenant: permissions.tenant(), node: name.clone() };
     let Some(node) = view.node(&key)?.value else { return Ok(None) };
     let instances =
         view.instances_on(&key)?.iter().filter(|row| permissions.instance_read(row)).count();
-    let health = Health::worst(view.node_checks(&key)) as u8;
-    Ok(Some(row(
-        name,
-        [node.address.as_str().into(), instances.into(), health.into()],
-        node.name.as_str(),
-    )))
+    let health = Health::worst(view.node_checks(&key)) as u64;
+
+    let summary =
+        RowSummary::Node { address: node.address.to_string(), instances: instances as u64, health };
+    Ok(Some(row(name, summary, node.name.as_str())))
 }
 
-fn row(name: &Folded, cells: [Value; 3], spelled: &str) -> Value {
-    let spelled = (spelled != name.as_str()).then(|| spelled.into());
-    std::iter::once(name.as_str().into()).chain(cells).chain(spelled).collect()
+fn row(name: &Folded, summary: RowSummary, spelled: &str) -> OverviewRow {
+    let spelling = (spelled != name.as_str()).then(|| spelled.to_owned());
+
+    OverviewRow { key: name.to_string(), summary: Some(summary), spelling }
 }

@@ -10,7 +10,6 @@ use rutter_core::{Consistency, HolderState, LeaseReport, Reconciler, WriteError,
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use serde_json::json;
 
 /// Removes the rows of a source. With `node`, it is the source that this node had for itself.
 pub async fn source(call: Call) -> Result<Answer, Problem> {
@@ -40,7 +39,7 @@ pub async fn source(call: Call) -> Result<Answer, Problem> {
         return Err(taken_meanwhile());
     }
 
-    Ok(Answer::json(&json!({ "Instances": report.in_catalog })))
+    Ok(Answer::json(&api::SourceRemoval { instances: report.in_catalog }))
 }
 
 /// Frees the lease of a sink, so that nothing waits for the sink any more.

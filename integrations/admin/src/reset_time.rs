@@ -13,5 +13,5 @@ pub async fn reset_time(call: Call) -> Result<Answer, Problem> {
     Problem::unless(permissions.operator_write(), "operator:write", "")?;
     let catalog = call.requested_datacenter()?;
     call.write(catalog, &permissions, vec![Command::SetTime(Timestamp(0))], "").await?;
-    Ok(Answer::json(&serde_json::json!({ "Time": time_text(catalog.reader.view().time()) })))
+    Ok(Answer::json(&api::ClusterTime { time: time_text(catalog.reader.view().time()) }))
 }

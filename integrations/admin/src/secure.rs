@@ -1,10 +1,10 @@
 //! `/v1/rutter/secure`: the steps of `rutter operator secure`.
 
+use api::{NodeFiles, SecuringMember, SecuringProgress};
 use rutter_core::Securing;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
 fn problem(error: rutter_core::SecuringError) -> Problem {
@@ -29,8 +29,9 @@ fn must_manage(call: &Call) -> Result<(), Problem> {
 pub async fn progress(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
     let progress = securing(&call)?.progress().await.map_err(problem)?;
-    let members = progress.members.iter().map(|(name, done)| json!({"Name": name, "Done": done}));
-    Ok(Answer::json(&json!({"Next": progress.next, "Members": members.collect::<Value>()})))
+
+    let members = progress.members.into_iter().map(|(name, done)| SecuringMember { name, done });
+    Ok(Answer::json(&SecuringProgress { next: progress.next, members: members.collect() }))
 }
 
 /// `PUT step/:name`.
@@ -53,7 +54,7 @@ pub async fn files(call: Call) -> Result<Answer, Problem> {
         _ => return Err(Problem::bad("a new node is a server or an agent")),
     };
     let files = securing(&call)?.files_for_new_node(is_server).await.map_err(problem)?;
-    Ok(Answer::json(
-        &files.into_iter().map(|(path, text)| (path, text.into())).collect::<Map<_, _>>(),
-    ))
+
+    let files = files.into_iter().map(|(path, text)| (path, text.into()));
+    Ok(Answer::json(&NodeFiles(files.collect())))
 }

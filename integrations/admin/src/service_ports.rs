@@ -4,6 +4,7 @@
 //! because that search is too long for the log's thread.
 
 use super::weights::{steer, writable_service};
+use api::{PortReservation, ServicePort};
 use catalog::steering::{Change, MAX_SERVICES};
 use catalog::{Authorizer, IfCached, ServiceKey, View};
 use http::StatusCode;
@@ -12,7 +13,6 @@ use rutter_core::Consistency;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use serde_json::json;
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 use std::ops::RangeInclusive;
@@ -43,7 +43,9 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
             let is_requested = only.is_empty() || *service == only;
             if is_requested && permissions.service_read(service.as_str()) {
                 rows.extend(
-                    steering.port.map(|port| json!({ "Service": service.as_str(), "Port": port })),
+                    steering
+                        .port
+                        .map(|port| ServicePort { service: service.to_string(), port: port.get() }),
                 );
             }
         }
@@ -62,7 +64,7 @@ pub async fn reserve(call: Call) -> Result<Answer, Problem> {
 
     let key = ServiceKey::new(Tenant::DEFAULT, &service.as_str().into());
     let reserved = |port: NonZeroU16, is_new: bool| {
-        Answer::json(&json!({ "Service": service, "Port": port, "IsNew": is_new }))
+        Answer::json(&PortReservation { service: service.clone(), port: port.get(), is_new })
     };
     let turn = call.state(SearchTurn::default);
     let _turn = turn.0.lock().await;

@@ -2,40 +2,17 @@
 
 use super::leases;
 use super::response::seconds;
+use api::SinkState;
 use consul_api::permissions::must_write_agent;
 use http::{Method, StatusCode};
 use model::Index;
 use rutter_core::{Finding, HolderState, LeaseReport, Page, SinkReport, Sinks};
 use rutter_http::answer::{Answer, Content};
 use rutter_http::call::Call;
-use rutter_http::diagnostics::{DiagnosticJson, by_cause, failure};
+use rutter_http::diagnostics::{by_cause, failure};
 use rutter_http::problem::Problem;
 use rutter_http::sink_pages;
-use serde::Serialize;
 use std::time::Duration;
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct SinkShape<'r> {
-    kind: &'r str,
-    name: &'r str,
-    /// `waiting` before it was applied completely, then `current` or `behind`.
-    state: &'static str,
-    /// Up to which index of the catalog it is applied.
-    index: Option<u64>,
-    /// How long it has been behind the catalog.
-    behind_seconds: Option<f64>,
-    /// For a sink with one writer: the node that has its lease, or had it last. The other fields are about that node.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    holder: Option<&'r str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    holder_state: Option<&'static str>,
-    /// For such a sink: the time since any node has written successfully.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    age_seconds: Option<f64>,
-    #[serde(rename = "Complaints")]
-    diagnostics: Vec<DiagnosticJson<'r>>,
-}
 
 /// A sink, as this agent or its writer has reported it.
 #[derive(Default)]
@@ -83,23 +60,23 @@ impl From<SinkReport> for Sink {
     }
 }
 
-fn shape(sink: &Sink) -> SinkShape<'_> {
+fn shape(sink: &Sink) -> api::Sink {
     let (kind, name) = sink.label.split_once('/').unwrap_or((&sink.label, ""));
     let lease = sink.lease.as_ref();
     let state = match (sink.index, sink.behind) {
-        (None, _) => "waiting",
-        (_, Some(_)) => "behind",
-        _ => "current",
+        (None, _) => SinkState::Waiting,
+        (_, Some(_)) => SinkState::Behind,
+        _ => SinkState::Current,
     };
 
-    SinkShape {
-        kind,
-        name,
+    api::Sink {
+        kind: kind.to_owned(),
+        name: name.to_owned(),
         state,
         index: sink.index.map(|index| index.0),
         behind_seconds: sink.behind.map(seconds),
-        holder: lease.and_then(|lease| lease.holder.as_ref()).map(|holder| holder.as_str()),
-        holder_state: lease.map(leases::state_word),
+        holder: lease.and_then(|lease| lease.holder.as_ref()).map(ToString::to_string),
+        holder_state: lease.map(|lease| leases::state_word(lease).into()),
         age_seconds: lease.and_then(|lease| lease.since_success).map(seconds),
         diagnostics: by_cause(&sink.diagnostics),
     }
@@ -160,7 +137,7 @@ mod tests {
             "BehindSeconds": 1.2, "Complaints": [],
         });
         assert_eq!(json!(shape(&report(Some(7), Some(1234)))), expected);
-        assert_eq!(shape(&report(None, Some(1))).state, "waiting");
-        assert_eq!(shape(&report(Some(7), None)).state, "current");
+        assert_eq!(shape(&report(None, Some(1))).state, SinkState::Waiting);
+        assert_eq!(shape(&report(Some(7), None)).state, SinkState::Current);
     }
 }

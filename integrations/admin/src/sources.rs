@@ -3,59 +3,20 @@
 
 use super::leases;
 use super::response::seconds;
+use api::{SourcePart, SourceState};
 use reconcile::doctor;
 use rutter_core::{Finding, HolderState, LeaseReport, SourceReport};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
-use rutter_http::diagnostics::{DiagnosticJson, by_cause};
+use rutter_http::diagnostics::by_cause;
 use rutter_http::problem::Problem;
-use serde::Serialize;
 use std::time::Duration;
-
-#[derive(Serialize, Default)]
-#[serde(rename_all = "PascalCase")]
-struct SourceShape<'r> {
-    kind: String,
-    name: String,
-    owner: &'r str,
-    /// `standby` if another node runs a source of this agent, `reading` before the first successful read, `failing` if the
-    /// last read failed, `stale` if a read is overdue, otherwise `current`. A source that this agent does not configure
-    /// is `elsewhere` or `vacant`.
-    state: &'static str,
-    /// The node that runs the source, if it is another one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    runs_on: Option<&'r str>,
-    /// The node that has the source's lease, or had it last.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    holder: Option<&'r str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    holder_state: Option<&'static str>,
-    /// The age of the last successful read, on any node.
-    age_seconds: Option<f64>,
-    listed: usize,
-    in_catalog: usize,
-    held: usize,
-    #[serde(rename = "Complaints")]
-    diagnostics: Vec<DiagnosticJson<'r>>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    parts: Vec<PartShape<'r>>,
-}
 
 /// A source, as this agent and the leader know it.
 struct Source {
     own: Option<SourceReport>,
     lease: Option<LeaseReport>,
     diagnostics: Vec<Finding>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct PartShape<'r> {
-    name: &'r str,
-    state: &'static str,
-    age_seconds: Option<f64>,
-    complete: bool,
-    error: Option<&'r str>,
 }
 
 /// Lists the sources of this agent by kind and name, and then the others.
@@ -91,26 +52,26 @@ pub async fn sources(call: Call) -> Result<Answer, Problem> {
 }
 
 impl Source {
-    fn shape(&self) -> SourceShape<'_> {
+    fn shape(&self) -> api::Source {
         let mut shape = self.own.as_ref().map(shape).unwrap_or_default();
         shape.diagnostics = by_cause(&self.diagnostics);
 
         let Some(lease) = &self.lease else { return shape };
-        shape.holder = lease.holder.as_ref().map(|holder| holder.as_str());
-        shape.holder_state = Some(leases::state_word(lease));
+        shape.holder = lease.holder.as_ref().map(ToString::to_string);
+        shape.holder_state = Some(leases::state_word(lease).into());
 
         if self.own.is_none()
             && let Some(scope) = lease.owner.as_source()
         {
             shape.kind = scope.kind.to_string();
             shape.name = scope.name.to_string();
-            shape.owner = lease.owner.as_str();
+            shape.owner = lease.owner.to_string();
 
             if lease.state == HolderState::Vacant {
-                shape.state = "vacant";
+                shape.state = SourceState::Vacant;
             } else {
-                shape.state = "elsewhere";
-                shape.runs_on = shape.holder;
+                shape.state = SourceState::Elsewhere;
+                shape.runs_on = shape.holder.clone();
             }
         }
 
@@ -118,7 +79,7 @@ impl Source {
             let status = leases::status(lease);
             shape.age_seconds = lease.since_success.map(seconds);
             shape.listed = status.map_or(0, |status| status.listed);
-            shape.held = status.map_or(0, |status| status.held);
+            shape.retained = status.map_or(0, |status| status.held);
             shape.in_catalog = lease.in_catalog;
         }
 
@@ -126,41 +87,41 @@ impl Source {
     }
 }
 
-fn shape(report: &SourceReport) -> SourceShape<'_> {
-    let parts = report.parts.iter().map(|part| PartShape {
-        name: &part.name,
+fn shape(report: &SourceReport) -> api::Source {
+    let parts = report.parts.iter().map(|part| SourcePart {
+        name: part.name.to_string(),
         state: state(part.age, part.error.is_some(), part.is_stale),
         age_seconds: part.age.map(seconds),
         complete: part.is_complete,
-        error: part.error.as_deref(),
+        error: part.error.clone(),
     });
     let state = match report.runs_on {
-        Some(_) => "standby",
+        Some(_) => SourceState::Standby,
         None => state(report.age, report.is_failing, report.is_stale),
     };
-    SourceShape {
+    api::Source {
         kind: report.kind.to_owned(),
         name: report.name.clone(),
-        owner: &report.owner,
+        owner: report.owner.clone(),
         state,
-        runs_on: report.runs_on.as_deref(),
+        runs_on: report.runs_on.clone(),
         holder: None,
         holder_state: None,
         age_seconds: report.age.map(seconds),
         listed: report.listed,
         in_catalog: report.in_catalog,
-        held: report.held,
+        retained: report.held,
         diagnostics: by_cause(&report.diagnostics),
         parts: parts.collect(),
     }
 }
 
-fn state(age: Option<Duration>, is_failing: bool, is_stale: bool) -> &'static str {
+fn state(age: Option<Duration>, is_failing: bool, is_stale: bool) -> SourceState {
     match age {
-        _ if is_failing => "failing",
-        None => "reading",
-        Some(_) if is_stale => "stale",
-        Some(_) => "current",
+        _ if is_failing => SourceState::Failing,
+        None => SourceState::Reading,
+        Some(_) if is_stale => SourceState::Stale,
+        Some(_) => SourceState::Current,
     }
 }
 
@@ -234,8 +195,11 @@ mod tests {
         assert_eq!(json!(shape(&report)), expected);
         let state =
             |age, is_failing| shape(&SourceReport { age, is_failing, ..report.clone() }).state;
-        assert_eq!((state(None, false), state(None, true)), ("reading", "failing"));
-        assert_eq!(state(report.age, true), "failing");
+        assert_eq!(
+            (state(None, false), state(None, true)),
+            (SourceState::Reading, SourceState::Failing)
+        );
+        assert_eq!(state(report.age, true), SourceState::Failing);
         let standby = SourceReport { runs_on: Some("n2".to_owned()), age: None, ..report.clone() };
         let standby = json!(shape(&standby));
         assert_eq!((&standby["State"], &standby["RunsOn"]), (&json!("standby"), &json!("n2")));

@@ -3,6 +3,7 @@
 //! Each event is a whole response, and its id is that response's index. So a client resumes at any node by sending the
 //! id, and needs no event that it has missed. Source: WHATWG, "HTML", section "Server-sent events". Decision 0032.
 
+use api::{StreamEnd, StreamStatus};
 use bytes::Bytes;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderName, HeaderValue, StatusCode};
@@ -214,8 +215,8 @@ impl Events {
                 self.step = Step::Nothing;
                 let Answer { status, content, .. } = self.follower.failed(&problem);
                 let text = if let Content::Text(text) = content { text } else { Bytes::new() };
-                let data =
-                    json!({ "Status": status.as_u16(), "Error": String::from_utf8_lossy(&text) });
+                let error = String::from_utf8_lossy(&text).into_owned();
+                let data = json!(StreamEnd { status: status.as_u16(), error });
                 format!("event: end\ndata: {data}\n\n").into()
             }
         })
@@ -227,7 +228,7 @@ impl Events {
         if std::mem::replace(&mut self.had_leader, has_leader) && has_leader {
             return String::new();
         }
-        let data = json!({ "KnownLeader": has_leader, "AgeSeconds": age.as_secs() });
+        let data = json!(StreamStatus { known_leader: has_leader, age_seconds: age.as_secs() });
         format!("event: status\ndata: {data}\n\n")
     }
 

@@ -5,7 +5,6 @@ use model::Index;
 use reconcile::doctor::Finding;
 use rutter_core::{Subscriber, Subscribers};
 use rutter_http::call::Call;
-use serde::Serialize;
 use std::time::Duration;
 
 /// The first and the longest pause between two looks at the acknowledgements.
@@ -15,26 +14,6 @@ const PAUSES: algorithms::Backoff =
 /// The most clients that a sentence names, and that `why` lists.
 const MAX_NAMED: usize = 5;
 const MAX_LISTED: usize = 100;
-
-/// A [`Subscriber`].
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct ClientShape {
-    protocol: &'static str,
-    #[serde(rename = "ID")]
-    id: String,
-    address: String,
-    name: String,
-    version: Option<u64>,
-    current: bool,
-    rejected_version: Option<u64>,
-    error: Option<String>,
-    /// Why it is refused or gets nothing.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    problem: Option<String>,
-    /// The same in words.
-    text: String,
-}
 
 /// Waits until no client lacks a change up to this index.
 pub async fn reached(all: &dyn Subscribers, index: Index) {
@@ -52,7 +31,7 @@ pub fn named(call: &Call, clients: &[Subscriber]) -> String {
 }
 
 /// The clients of a service, those that are not current first, and how many more there are.
-pub fn of_service(call: &Call, service: &ServiceKey) -> (Vec<ClientShape>, usize) {
+pub fn of_service(call: &Call, service: &ServiceKey) -> (Vec<api::Subscriber>, usize) {
     if call.must_read_agent().is_err() {
         return (Vec::new(), 0);
     }
@@ -64,8 +43,8 @@ pub fn of_service(call: &Call, service: &ServiceKey) -> (Vec<ClientShape>, usize
     }));
     all.sort();
     let more = all.len().saturating_sub(MAX_LISTED);
-    let shapes = all.into_iter().take(MAX_LISTED).map(|(it, protocol)| ClientShape {
-        protocol,
+    let shapes = all.into_iter().take(MAX_LISTED).map(|(it, protocol)| api::Subscriber {
+        protocol: protocol.to_owned(),
         text: it.to_string(),
         id: it.id,
         address: it.address.to_string(),

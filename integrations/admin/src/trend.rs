@@ -4,12 +4,12 @@
 //! it may read.
 
 use crate::response::of_view;
+use api::{Trend, TrendPoint};
 use catalog::timeline::Version;
 use catalog::{Health, IfCached, Interest, NodeKey, ServiceKey};
 use model::{Folded, Index, Phase, ServiceName};
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{ReadInput, ReadOutput};
-use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// With more points than three times this, the window is divided into so many intervals. Each keeps its worst, its best
@@ -18,20 +18,6 @@ const INTERVALS: u64 = 200;
 
 /// Instances or checks that are passing, warning and critical.
 type Counts = [i64; 3];
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Trend {
-    index: u64,
-    /// The time of the view, in milliseconds since 1970.
-    time: u64,
-    /// The oldest first. The first has the numbers at `since`, or at the beginning of the window.
-    rows: Vec<Point>,
-}
-
-/// The time in milliseconds since 1970, the index, and the numbers from then on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-struct Point(u64, u64, Counts);
 
 /// An instance on a node.
 #[derive(Default)]
@@ -171,24 +157,24 @@ pub fn trend(input: &ReadInput) -> Result<ReadOutput, Stop> {
             change.before.iter().for_each(|version| tally.count(version, 1));
         }
         if tally.total != after {
-            points.push(Point(entry[0].entry.time.0, entry[0].index.0, after));
+            points.push(TrendPoint(entry[0].entry.time.0, entry[0].index.0, after));
         }
     }
     let began = view.history().next().map_or(view.time(), |(_, entry)| entry.time);
-    points.push(Point(began.0, since.max(view.state().window().oldest).0, tally.total));
+    points.push(TrendPoint(began.0, since.max(view.state().window().oldest).0, tally.total));
     points.reverse();
     let trend = Trend { index: view.index().0, time: view.time().0, rows: thinned(points) };
     Ok(of_view(input, &trend))
 }
 
-fn thinned(points: Vec<Point>) -> Vec<Point> {
+fn thinned(points: Vec<TrendPoint>) -> Vec<TrendPoint> {
     let [first, later @ .., last] = &points[..] else { return points };
     if later.len() as u64 <= 3 * INTERVALS {
         return points;
     }
     let width = last.0.saturating_sub(first.0) / INTERVALS + 1;
-    let interval = |point: &Point| point.0.saturating_sub(first.0) / width;
-    let healthy = |point: &&Point| point.2[0] + point.2[1];
+    let interval = |point: &TrendPoint| point.0.saturating_sub(first.0) / width;
+    let healthy = |point: &&TrendPoint| point.2[0] + point.2[1];
     let mut kept = vec![*first];
     for part in points[1..].chunk_by(|one, other| interval(one) == interval(other)) {
         let extremes = [part.iter().min_by_key(healthy), part.iter().max_by_key(healthy)];
@@ -206,7 +192,7 @@ mod tests {
     #[test]
     fn a_short_outage_is_kept_among_many_points() {
         let healthy = |at| if at == 4_321 { 0 } else { 5 + at as i64 % 2 };
-        let all = Vec::from_iter((0..10_000).map(|at| Point(at * 7, at, [healthy(at), 0, 0])));
+        let all = Vec::from_iter((0..10_000).map(|at| TrendPoint(at * 7, at, [healthy(at), 0, 0])));
         let kept = thinned(all.clone());
         assert!(kept.len() as u64 <= 3 * INTERVALS + 1, "{} points", kept.len());
         assert!([0, 4_321, 9_999].iter().all(|at| kept.contains(&all[*at])));

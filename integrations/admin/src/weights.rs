@@ -9,22 +9,10 @@ use rutter_core::Consistency;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use serde::Serialize;
 use std::num::NonZeroU16;
 
 /// The longest name of a service, and the longest part of a selector.
 const MAX_NAME_BYTES: usize = 1024;
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct RuleShape<'v> {
-    service: &'v str,
-    #[serde(rename = "ID")]
-    id: &'v str,
-    node: &'v str,
-    tag: &'v str,
-    weight: NonZeroU16,
-}
 
 /// `GET`: the weights of a service, or without a name those of all services.
 pub async fn list(call: Call) -> Result<Answer, Problem> {
@@ -35,11 +23,7 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
     call.evaluate(view, |view| Ok(Answer::json(&rules(view, &permissions, &only)?))).await
 }
 
-fn rules<'v>(
-    view: &'v View,
-    permissions: &Authorizer,
-    only: &Folded,
-) -> IfCached<Vec<RuleShape<'v>>> {
+fn rules(view: &View, permissions: &Authorizer, only: &Folded) -> IfCached<Vec<api::WeightRule>> {
     let mut shapes = Vec::new();
 
     for (service, steering) in view.all_steering(permissions.tenant())? {
@@ -50,12 +34,12 @@ fn rules<'v>(
 
         for WeightRule { selector: Selector { id, node, tag }, weight } in &steering.weights {
             if node.is_empty() || permissions.node_read(node.as_str()) {
-                shapes.push(RuleShape {
-                    service: service.as_str(),
-                    id: id.as_str(),
-                    node: node.as_str(),
-                    tag: tag.as_str(),
-                    weight: *weight,
+                shapes.push(api::WeightRule {
+                    service: service.to_string(),
+                    id: id.to_string(),
+                    node: node.to_string(),
+                    tag: tag.to_string(),
+                    weight: weight.get(),
                 });
             }
         }
@@ -83,7 +67,7 @@ pub async fn set(call: Call) -> Result<Answer, Problem> {
     };
     let instances = call.evaluate(call.here().reader.view(), count).await?;
 
-    Ok(Answer::json(&serde_json::json!({ "Instances": instances })))
+    Ok(Answer::json(&api::WeightEffect { instances }))
 }
 
 /// `DELETE`: removes the weight that was set with the same parameters. The response says whether there was one.

@@ -4,7 +4,7 @@
 //! the conditions are those that its endpoints filter by. Everything else is read from the view and the log's
 //! history.
 
-mod authors;
+pub(super) mod authors;
 mod denied;
 mod edges;
 mod options;
@@ -13,10 +13,11 @@ mod quoting;
 mod remedy;
 mod requests;
 mod subject;
-pub(super) mod types;
+mod types;
 mod warnings;
 
 use super::response::of_view;
+use api::{Cause, Elsewhere, ExplainedInstance, Gone, NameKind};
 use catalog::why::{Causes, Judge, Terms, nearest};
 use catalog::{Interest, NodeKey, Offer, ServiceKey, Watch};
 use consul_api::catalog::{datacenter, may_read};
@@ -32,9 +33,7 @@ use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{ReadInput, ReadOutput};
 use std::collections::BTreeMap;
 use subject::Subject;
-use types::{
-    CauseShape, ElsewhereShape, Explanation, GoneShape, InstanceShape, ProtocolShape, TraceShape,
-};
+use types::{Explanation, set_absence};
 
 /// The most removed instances that are listed.
 const MAX_GONE: usize = 10;
@@ -87,7 +86,9 @@ struct ServiceQuery {
 /// The instances of a service, and the response of each protocol.
 struct ServiceOutcome<'v> {
     judged: Vec<JudgedInstance<'v>>,
-    protocols: Vec<ProtocolShape>,
+    protocols: Vec<api::Protocol>,
+    /// Why the DNS response is empty.
+    dns_absence: Option<Absence>,
 }
 
 struct Explainer<'s, 'c> {
@@ -100,12 +101,11 @@ impl Explainer<'_, '_> {
         let input = self.input;
         let tenant = self.input.tenant();
         let key = ServiceKey::new(tenant, &ServiceName::new(query.service.as_str()));
-        let ServiceOutcome { judged, protocols } = self.judged(&key, query)?;
-        let mut answer = Explanation::new("service", &query.service, input);
+        let ServiceOutcome { judged, protocols, dns_absence } = self.judged(&key, query)?;
+        let mut answer = types::explanation(NameKind::Service, &query.service, input);
         answer.tag = query.tag.clone().unwrap_or_default();
         answer.node = query.node.clone().unwrap_or_default();
         if judged.is_empty() {
-            let dns_absence = protocols.iter().find_map(|protocol| protocol.absence);
             self.missing(&mut answer, query, &key, dns_absence)?;
         }
         (answer.unsynced, answer.more_unsynced) = self.unsynced(&key);
@@ -132,7 +132,7 @@ impl Explainer<'_, '_> {
         dns_absence: Option<Absence>,
     ) -> Result<(), Stop> {
         if dns_absence == Some(Absence::NoSuchDatacenter) {
-            answer.absence(Absence::NoSuchDatacenter);
+            set_absence(answer, Absence::NoSuchDatacenter);
             answer.nearest = Some(datacenter(self.input).to_owned());
             return Ok(());
         }
@@ -149,21 +149,21 @@ impl Explainer<'_, '_> {
             Some(_) if known => (Absence::NotOnNode, None),
             _ => (Absence::NoSuchService, self.nearest_service(&query.service)?),
         };
-        answer.absence(absence);
+        set_absence(answer, absence);
         answer.nearest = nearest;
         answer.elsewhere = known.then_some(elsewhere);
         Ok(())
     }
 
     /// The nodes that have the service and that the caller may read.
-    fn elsewhere(&self, key: &ServiceKey) -> Result<ElsewhereShape, Stop> {
+    fn elsewhere(&self, key: &ServiceKey) -> Result<Elsewhere, Stop> {
         let offers = self.input.view.service(key)?.into_iter();
         let seen = offers.filter(|offer| may_read(self.input, offer));
         let mut nodes: Vec<&str> = seen.map(|offer| offer.node.name.as_str()).collect();
         nodes.dedup();
         let count = nodes.len();
         let nodes = nodes.into_iter().take(MAX_NODES).map(str::to_owned).collect();
-        Ok(ElsewhereShape { nodes, count })
+        Ok(Elsewhere { nodes, count })
     }
 
     /// Determines for each instance whether DNS and HTTP serve it.
@@ -171,8 +171,8 @@ impl Explainer<'_, '_> {
         let input = self.input;
         let tenant = self.input.tenant();
         let mut dns = self.options.includes(Protocol::Dns).then(|| self.query_dns(query));
-        let elsewhere = matches!(&dns, Some((_, Some(answer)))
-            if answer.absence == Some(Absence::NoSuchDatacenter));
+        let dns_absence = dns.as_ref().and_then(|(_, answer)| answer.as_ref()?.absence);
+        let elsewhere = dns_absence == Some(Absence::NoSuchDatacenter);
         let offers = match query.node.as_deref() {
             _ if elsewhere => Vec::new(),
             Some(node) => input.view.service_on(key, &NodeName::new(node))?,
@@ -208,14 +208,14 @@ impl Explainer<'_, '_> {
         let mut protocols = Vec::new();
         if let Some((question, answer)) = dns {
             let served = count_served(|judged| judged.dns.as_ref());
-            protocols.push(ProtocolShape::dns(question, answer, served, judged.len()));
+            protocols.push(types::dns_response(question, answer, served, judged.len()));
         }
         if http.is_some() && !elsewhere {
             let question = self.options.request(&query.service, query.tag.as_deref());
             let served = count_served(|judged| judged.http.as_ref());
-            protocols.push(ProtocolShape::http(question, served, judged.len()));
+            protocols.push(types::http_response(question, served, judged.len()));
         }
-        Ok(ServiceOutcome { judged, protocols })
+        Ok(ServiceOutcome { judged, protocols, dns_absence })
     }
 
     /// The default DNS name of a service.
@@ -254,10 +254,12 @@ impl Explainer<'_, '_> {
     fn node(&self, node: &str, name: Option<&str>) -> Result<Explanation, Stop> {
         let input = self.input;
         let tenant = self.input.tenant();
-        let mut answer = Explanation::new("node", node, input);
+        let mut answer = types::explanation(NameKind::Node, node, input);
         answer.node = node.to_owned();
         answer.tag = self.options.tag.clone().unwrap_or_default();
         let key = NodeKey::new(tenant, &NodeName::new(node));
+
+        let mut dns_absence = None;
         // DNS has the addresses of nodes only as they are now.
         if self.options.includes(Protocol::Dns) && !input.view.is_past() {
             let own = input.call.names().and_then(|names| names.of_node(node));
@@ -265,24 +267,24 @@ impl Explainer<'_, '_> {
                 .map(str::to_owned)
                 .or(own)
                 .map_or_else(Default::default, |name| self.query_name(&name, "ANY", None));
-            answer.protocols.push(ProtocolShape::dns(question, dns_answer, 0, 0));
+            dns_absence = dns_answer.as_ref().and_then(|answer| answer.absence);
+            answer.protocols.push(types::dns_response(question, dns_answer, 0, 0));
         }
         let Some(row) = input.view.node(&key)?.value else {
-            answer.absence(Absence::NoSuchNode);
+            set_absence(&mut answer, Absence::NoSuchNode);
             answer.nearest = self.nearest_node(node)?;
             return Ok(answer);
         };
-        let dns_absence = answer.protocols.iter().find_map(|protocol| protocol.absence);
         if dns_absence == Some(Absence::NoSuchDatacenter) {
-            answer.absence(Absence::NoSuchDatacenter);
+            set_absence(&mut answer, Absence::NoSuchDatacenter);
             answer.nearest = Some(datacenter(input).to_owned());
             return Ok(answer);
         }
-        answer.registered = Some(TraceShape::of(input, row.created));
+        answer.registered = Some(authors::trace(input, row.created));
         answer.owner = row.owner.to_string();
         answer.address = row.address.to_string();
         let checks = input.view.node_checks(&key).take(types::MAX_CHECKS);
-        answer.checks = checks.map(|check| types::CheckShape::of(check)).collect();
+        answer.checks = checks.map(|check| types::check(check)).collect();
         // Names that differ only in case are the same service.
         let mut services: BTreeMap<ServiceKey, &ServiceName> = BTreeMap::new();
         for instance in input.view.instances_on(&key)? {
@@ -306,10 +308,10 @@ impl Explainer<'_, '_> {
     /// Explains a name in a DNS zone that is neither a service nor a node, or a reverse name. In other zones than
     /// Consul's, the response has the instances that the name refers to.
     fn name(&self, name: &str, default_type: &'static str) -> Result<Explanation, Stop> {
-        let mut answer = Explanation::new("name", name, self.input);
+        let mut answer = types::explanation(NameKind::Name, name, self.input);
         let (question, mut dns_answer) = self.query_name(name, default_type, None);
         if let Some(absence) = dns_answer.as_ref().and_then(|dns_answer| dns_answer.absence) {
-            answer.absence(absence);
+            set_absence(&mut answer, absence);
         }
         let listed =
             dns_answer.as_mut().map(|dns_answer| std::mem::take(&mut dns_answer.instances));
@@ -317,7 +319,7 @@ impl Explainer<'_, '_> {
             self.of_dns(listed.unwrap_or_default(), preferred_zone(dns_answer.as_ref()).as_ref())?;
         answer.warnings = warnings::of(self.input, name, &judged);
         let served = judged.iter().filter(|judged| judged.is_served()).count();
-        answer.protocols.push(ProtocolShape::dns(question, dns_answer, served, judged.len()));
+        answer.protocols.push(types::dns_response(question, dns_answer, served, judged.len()));
         (answer.instances, answer.more_instances) = render_instances(self.input, judged);
         Ok(answer)
     }
@@ -351,7 +353,7 @@ impl Explainer<'_, '_> {
     }
 
     /// The instances of this node's agent that are not in the catalog, or are there with another owner.
-    fn unsynced(&self, key: &ServiceKey) -> (Vec<InstanceShape>, usize) {
+    fn unsynced(&self, key: &ServiceKey) -> (Vec<ExplainedInstance>, usize) {
         let ReadInput { view, call, auth } = self.input;
         let datacenters = &call.context.datacenters;
         if view.is_past() || !datacenter(self.input).eq_ignore_ascii_case(datacenters.own()) {
@@ -368,12 +370,12 @@ impl Explainer<'_, '_> {
         let unsynced = own.filter_map(|own| {
             let row = view.instance(&on.instance(&own.id)).ok().flatten();
             let cause = match row {
-                None => CauseShape::plain(
+                None => Cause::plain(
                     "unsynced",
                     "registered with the agent, but not in the catalog yet",
                     "wait for the agent's next sync; if that fails, the agent's log has the reason",
                 ),
-                Some(row) if row.owner != owner => CauseShape::plain(
+                Some(row) if row.owner != owner => Cause::plain(
                     "taken",
                     format!(
                         "registered with the agent, but its id is taken in the catalog by {}, for service {}",
@@ -383,21 +385,21 @@ impl Explainer<'_, '_> {
                 ),
                 Some(_) => return None,
             };
-            Some(InstanceShape::unsynced(&own, &owner, cause))
+            Some(types::unsynced(&own, &owner, cause))
         });
-        let mut unsynced: Vec<InstanceShape> = unsynced.collect();
+        let mut unsynced: Vec<ExplainedInstance> = unsynced.collect();
         let more = unsynced.len().saturating_sub(MAX_INSTANCES);
         unsynced.truncate(MAX_INSTANCES);
         (unsynced, more)
     }
 
-    fn gone(&self, key: &ServiceKey, node: Option<&str>) -> Vec<GoneShape> {
+    fn gone(&self, key: &ServiceKey, node: Option<&str>) -> Vec<Gone> {
         let on = node.map(Folded::new);
         let gone = self.input.view.gone(key, MAX_GONE, |row| {
             self.input.auth.node_read(row.node.as_str())
                 && on.as_ref().is_none_or(|on| row.node.fold() == *on)
         });
-        gone.into_iter().map(|gone| GoneShape::of(self.input, gone)).collect()
+        gone.into_iter().map(|gone| types::gone(self.input, gone)).collect()
     }
 
     fn node_is_known(&self, node: &str) -> Result<bool, Stop> {

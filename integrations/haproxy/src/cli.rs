@@ -85,9 +85,12 @@ impl Sink {
 
 /// The name of the agent's only HAProxy.
 async fn only_sink(client: &Client) -> Result<String, CommandFailure> {
-    let sinks = client.get_json("/v1/rutter/sinks", &Query::new()).await.map_err(status::reason)?;
-    let sinks = items(&sinks).iter().filter(|sink| sink["Kind"] == "haproxy");
-    let names: Vec<String> = sinks.map(|sink| cell(&sink["Name"])).collect();
+    let sinks = client
+        .get_typed::<Vec<api::Sink>>("/v1/rutter/sinks", &Query::new())
+        .await
+        .map_err(status::reason)?;
+    let sinks = sinks.body.into_iter().filter(|sink| sink.kind == "haproxy");
+    let names: Vec<String> = sinks.map(|sink| sink.name).collect();
     match &names[..] {
         [name] => Ok(name.clone()),
         [] => Err("No sink \"haproxy\" is configured".into()),
@@ -96,6 +99,8 @@ async fn only_sink(client: &Client) -> Result<String, CommandFailure> {
 }
 
 /// A JSON object as text: values one per line, then each list of objects as a table.
+///
+/// It names no field of [`api::HaproxyStatus`], so it also prints those that a newer agent has added.
 fn describe(object: &Value) -> String {
     let members = object.as_object().into_iter().flatten();
     let is_table =

@@ -144,13 +144,17 @@ impl Pages {
         ))
     }
 
-    fn summary(&self) -> serde_json::Value {
+    fn summary(&self) -> api::TemplateStatus {
         let status = lock(&self.status);
-        json!({
-            "Destination": self.options.destination.display().to_string(), "Syntax": status.syntax.map(Syntax::name),
-            "Renderings": status.renderings, "Replaced": status.installs, "Failed": status.failures,
-            "Listen": self.address.map(|address| address.to_string()),
-        })
+
+        api::TemplateStatus {
+            destination: self.options.destination.display().to_string(),
+            syntax: status.syntax.map(|syntax| syntax.name().to_owned()),
+            renderings: status.renderings,
+            replaced: status.installs,
+            failed: status.failures,
+            listen: self.address.map(|address| address.to_string()),
+        }
     }
 
     fn health(&self) -> serde_json::Value {
@@ -235,7 +239,7 @@ impl SinkAccess for Pages {
         Box::pin(async move {
             let syntax = self.options.syntax.or(lock(&self.status).syntax);
             Some(match (page, syntax) {
-                ("status", _) => Ok(Page::Json(self.summary().to_string())),
+                ("status", _) => Ok(Page::Json(json!(self.summary()).to_string())),
                 ("health", _) => Ok(Page::Json(format!("{:#}", self.health()))),
                 ("metrics", _) => Ok(Page::Text(lock(&self.status).metrics())),
                 ("reload", _) => {

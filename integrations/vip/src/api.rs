@@ -4,6 +4,7 @@
 use crate::endpoints::{Endpoint, Standing};
 use crate::local::{LocalEndpoint, LocalFront, LocalVips};
 use crate::table::Table;
+use api::{EndpointState, RetainedVip, VipEndpoint, VipList, VirtualIp};
 use catalog::vip::Range;
 use catalog::why::nearest;
 use catalog::{Authorizer, Interest, View};
@@ -14,13 +15,12 @@ use rutter_http::act;
 use rutter_http::answer::Answer;
 use rutter_http::blocked::Data::Services;
 use rutter_http::call::Call;
-use rutter_http::diagnostics::{DiagnosticJson, by_cause, failure};
+use rutter_http::diagnostics::{by_cause, failure};
 use rutter_http::dialect::{Class::Bulk, Route, Verb::Get};
 use rutter_http::problem::Problem;
-use serde::Serialize;
 use serde_json::json;
 use std::any::Any;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// The endpoints on the agent's port.
@@ -31,63 +31,6 @@ pub const ROUTES: &[Route] = &[
 ];
 
 const TENANT: Tenant = Tenant::DEFAULT;
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct ListShape<'v> {
-    #[serde(rename = "VIPs")]
-    vips: Vec<VipShape<'v>>,
-    /// The ranges of this node's sink, or else those of the catalog.
-    ranges: Vec<String>,
-    /// The names without instances that still have an address.
-    held: Vec<HeldShape>,
-    #[serde(rename = "Complaints")]
-    diagnostics: Vec<DiagnosticJson<'v>>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct HeldShape {
-    name: String,
-    address: IpAddr,
-    /// Milliseconds since 1970.
-    unused_since: u64,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct VipShape<'v> {
-    #[serde(rename = "VIP")]
-    vip: String,
-    protocol: String,
-    port: u16,
-    addresses: Vec<IpAddr>,
-    /// How this node serves it; `None` if it does not.
-    datapath: Option<&'static str>,
-    /// Why this node's sink does not serve it.
-    error: Option<&'v str>,
-    /// The connections on this node since the start.
-    connections: u64,
-    endpoints: Vec<EndpointShape<'v>>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct EndpointShape<'v> {
-    address: SocketAddr,
-    weight: u32,
-    state: &'static str,
-    node: &'v str,
-    service: &'v str,
-    #[serde(rename = "ID")]
-    id: &'v str,
-    is_near: bool,
-    is_left_out: bool,
-    open: u64,
-    total: Option<u64>,
-    failures: Option<u64>,
-    latency_seconds: Option<f64>,
-}
 
 /// The virtual IPs of a view.
 struct Listing {
@@ -107,14 +50,18 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
         findings.map(|it| Finding::bad_input(it.cause, it.detail.clone())).collect();
     let names =
         listing.local.ranges.iter().flat_map(|range| listing.view.vip_names(TENANT, *range));
-    let held = names.filter(|(name, _)| may_read(name)).filter_map(|(name, row)| {
+    let retained = names.filter(|(name, _)| may_read(name)).filter_map(|(name, row)| {
         let unused_since = row.unused_since?.0;
-        Some(HeldShape { name: format!("{name}.{ZONE}"), address: row.address, unused_since })
+        Some(RetainedVip {
+            name: format!("{name}.{ZONE}"),
+            address: row.address.to_string(),
+            unused_since,
+        })
     });
-    Ok(Answer::json(&ListShape {
+    Ok(Answer::json(&VipList {
         vips: listing.shapes().map(|(_, shape)| shape).collect(),
         ranges: listing.local.ranges.iter().map(Range::to_string).collect(),
-        held: held.collect(),
+        retained: retained.collect(),
         diagnostics: by_cause(&findings),
     }))
 }
@@ -152,7 +99,7 @@ pub async fn one(call: Call) -> Result<Answer, Problem> {
 pub async fn as_dcos(call: Call) -> Result<Answer, Problem> {
     let listing = Listing::of(&call).await?;
     let vips = listing.shapes().filter(|(_, it)| !it.endpoints.is_empty()).map(|(_, it)| {
-        let endpoint = |one: &EndpointShape| json!({"ip": one.address.ip(), "port": one.address.port()});
+        let endpoint = |one: &VipEndpoint| json!({"ip": one.address.ip(), "port": one.address.port()});
         json!({"vip": it.vip, "protocol": it.protocol, "backend": Vec::from_iter(it.endpoints.iter().map(endpoint))})
     });
     Ok(Answer::json(&vips.collect::<Vec<_>>()))
@@ -183,14 +130,14 @@ impl Listing {
     }
 
     /// The virtual IPs, except those whose endpoints the token may not read.
-    fn shapes(&self) -> impl Iterator<Item = (&Key, VipShape<'_>)> {
+    fn shapes(&self) -> impl Iterator<Item = (&Key, VirtualIp)> {
         self.table.vips().iter().filter_map(|(key, all)| {
             let shape = self.shape(key, all);
             (all.is_empty() || !shape.endpoints.is_empty()).then_some((key, shape))
         })
     }
 
-    fn shape<'v>(&'v self, key: &Key, all: &'v [Endpoint]) -> VipShape<'v> {
+    fn shape(&self, key: &Key, all: &[Endpoint]) -> VirtualIp {
         let fronts: &[LocalFront] = self.local.fronts.get(key).map_or(&[], Vec::as_slice);
         let has_family =
             |range: &&Range| range.first().is_ipv4() || all.iter().any(|it| it.address.is_ipv6());
@@ -206,37 +153,37 @@ impl Listing {
             self.authorizer.service_read(it.instance.service.as_str())
                 && self.authorizer.node_read(it.node.name.as_str())
         };
-        let endpoint = |it: &'v Endpoint| {
+        let endpoint = |it: &Endpoint| {
             let local = fronts.iter().find_map(|front| front.endpoints.get(&it.address));
             endpoint_shape(it, has_ready, local.copied().unwrap_or_default())
         };
         let error = fronts.iter().find_map(|front| front.error.as_ref());
-        VipShape {
+        VirtualIp {
             vip: key.to_string(),
             protocol: key.protocol.to_string(),
             port: key.port,
             addresses,
-            datapath: fronts.first().map(|front| front.datapath),
-            error: error.or(self.local.refused.get(key)).map(String::as_str),
+            datapath: fronts.first().map(|front| front.datapath.into()),
+            error: error.or(self.local.refused.get(key)).cloned(),
             connections: fronts.iter().map(|front| front.connections).sum(),
             endpoints: all.iter().filter(may_read).map(endpoint).collect(),
         }
     }
 }
 
-fn endpoint_shape(endpoint: &Endpoint, has_ready: bool, local: LocalEndpoint) -> EndpointShape<'_> {
-    EndpointShape {
+fn endpoint_shape(endpoint: &Endpoint, has_ready: bool, local: LocalEndpoint) -> VipEndpoint {
+    VipEndpoint {
         address: endpoint.address,
         weight: endpoint.weight_among(has_ready),
         state: match endpoint.standing {
-            Standing::Ready => "ready",
-            Standing::LastResort | Standing::Drained => "draining",
-            Standing::Unhealthy => "unhealthy",
-            Standing::Killing => "killing",
+            Standing::Ready => EndpointState::Ready,
+            Standing::LastResort | Standing::Drained => EndpointState::Draining,
+            Standing::Unhealthy => EndpointState::Unhealthy,
+            Standing::Killing => EndpointState::Killing,
         },
-        node: endpoint.node.name.as_str(),
-        service: endpoint.instance.service.as_str(),
-        id: endpoint.instance.id.as_str(),
+        node: endpoint.node.name.to_string(),
+        service: endpoint.instance.service.to_string(),
+        id: endpoint.instance.id.to_string(),
         is_near: local.is_near,
         is_left_out: local.is_left_out,
         open: local.open,

@@ -1,12 +1,13 @@
 //! `rutter vip`: lists, explains and tests virtual IPs.
 
+use api::{Datapath, EndpointState, VipEndpoint, VipList, VirtualIp};
 use clap::{Args, Subcommand};
-use client::Query;
 use client::failure::{CommandFailure, Outcome};
 use client::flags::ClientFlags;
-use client::output::{self, Format, cell, items};
+use client::output::{self, Format, escaped};
 use client::status;
-use serde_json::Value;
+use client::{Query, Typed};
+use serde::de::DeserializeOwned;
 use std::net::{IpAddr, SocketAddr, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
@@ -60,68 +61,67 @@ impl integration::Run for Vip {
     fn execute(self) -> Outcome {
         let is_well = match self.command {
             Command::List(shown) => {
-                let found = shown.print("", list)?;
-                items(&found["Complaints"]).is_empty()
-                    && items(&found["VIPs"]).iter().all(|it| it["Error"].is_null())
+                let Typed { body, json } = get::<VipList>(&shown.client, "/v1/rutter/vips")?;
+                shown.format.print(&json, || list(&body))?;
+
+                body.diagnostics.is_empty() && body.vips.iter().all(|it| it.error.is_none())
             }
             Command::Explain { vip, shown } => {
-                let text = |found: &Value| {
-                    items(found).iter().map(explain).collect::<Vec<_>>().join("\n\n")
-                };
-                items(&shown.print(&vip, text)?)
-                    .iter()
-                    .all(|it| it["Error"].is_null() && eligible(it).next().is_some())
+                let Typed { body, json } = find(&shown.client, &vip)?;
+                shown
+                    .format
+                    .print(&json, || Vec::from_iter(body.iter().map(explain)).join("\n\n"))?;
+
+                body.iter().all(|it| it.error.is_none() && eligible(it).next().is_some())
             }
-            Command::Test { vip, client } => test(items(&get(&client, &vip)?)),
+            Command::Test { vip, client } => test(&find(&client, &vip)?.body),
         };
         if is_well { Ok(()) } else { Err(CommandFailure::silent(2)) }
     }
 }
 
-impl Shown {
-    fn print(self, vip: &str, text: impl Fn(&Value) -> String) -> Result<Value, CommandFailure> {
-        let found = get(&self.client, vip)?;
-        self.format.print(&found, || text(&found))?;
-        Ok(found)
+/// The virtual IPs with this name or address.
+fn find(client: &ClientFlags, vip: &str) -> Result<Typed<Vec<VirtualIp>>, CommandFailure> {
+    match vip.trim_start_matches('/') {
+        // An empty name selects nothing, and its JSON is the whole list.
+        "" => Ok(Typed { body: Vec::new(), json: get::<VipList>(client, "/v1/rutter/vips")?.json }),
+        vip => get(client, &client::path("/v1/rutter/vips/", vip)),
     }
 }
 
-fn get(client: &ClientFlags, vip: &str) -> Result<Value, CommandFailure> {
+fn get<T: DeserializeOwned>(client: &ClientFlags, path: &str) -> Result<Typed<T>, CommandFailure> {
     let client = client.client()?;
-    let path = match vip.trim_start_matches('/') {
-        "" => "/v1/rutter/vips".to_owned(),
-        vip => client::path("/v1/rutter/vips/", vip),
-    };
+
     client::run(async {
-        let found = client.get_json(&path, &Query::new()).await;
+        let found = client.get_typed(path, &Query::new()).await;
         Ok(found.map_err(|why| format!("Error reading virtual IPs: {why}"))?)
     })
 }
 
-fn eligible(vip: &Value) -> impl Iterator<Item = &Value> {
-    items(&vip["Endpoints"]).iter().filter(|endpoint| endpoint["Weight"] != 0)
+fn eligible(vip: &VirtualIp) -> impl Iterator<Item = &VipEndpoint> {
+    vip.endpoints.iter().filter(|endpoint| endpoint.weight != 0)
 }
 
-fn or_dash(value: &Value) -> String {
-    match value {
-        Value::Array(all) if !all.is_empty() => all.iter().map(cell).collect::<Vec<_>>().join(","),
-        Value::Null | Value::Array(_) => "-".to_owned(),
-        other => cell(other),
+fn addresses(vip: &VirtualIp) -> String {
+    if vip.addresses.is_empty() {
+        return "-".to_owned();
     }
+
+    Vec::from_iter(vip.addresses.iter().map(IpAddr::to_string)).join(",")
 }
 
-fn list(found: &Value) -> String {
-    let vips = items(&found["VIPs"]);
+fn list(found: &VipList) -> String {
+    let vips = &found.vips;
     let mut rows =
         vec![["VIP", "Protocol", "Address", "Eligible", "Datapath"].map(str::to_owned).to_vec()];
     rows.extend(vips.iter().map(|vip| {
-        let endpoints = format!("{}/{}", eligible(vip).count(), items(&vip["Endpoints"]).len());
+        let endpoints = format!("{}/{}", eligible(vip).count(), vip.endpoints.len());
         vec![
-            cell(&vip["VIP"]),
-            cell(&vip["Protocol"]),
-            or_dash(&vip["Addresses"]),
+            vip.vip.clone(),
+            vip.protocol.clone(),
+            addresses(vip),
             endpoints,
-            or_dash(&vip["Datapath"]),
+            vip.datapath.as_ref().map_or("-", Datapath::as_str).to_owned(),
         ]
     }));
     let mut text = if vips.is_empty() {
@@ -129,40 +129,40 @@ fn list(found: &Value) -> String {
     } else {
         output::columns(&rows)
     };
-    for error in vips.iter().map(|vip| &vip["Error"]).filter(|error| !error.is_null()) {
-        text += &format!("\n\nNot served: {}", cell(error));
+    for error in vips.iter().filter_map(|vip| vip.error.as_ref()) {
+        text += &format!("\n\nNot served: {}", escaped(error));
     }
-    status::add_diagnostics(&mut text, "Catalog", &found["Complaints"]);
+    status::add_diagnostics(&mut text, "Catalog", &found.diagnostics);
     text
 }
 
-fn explain(vip: &Value) -> String {
-    let here = match vip["Datapath"].as_str() {
-        _ if !vip["Error"].is_null() => format!("Not served: {}", cell(&vip["Error"])),
-        Some("kernel") => {
-            format!("Served by the kernel; connections so far: {}", vip["Connections"])
+fn explain(vip: &VirtualIp) -> String {
+    let here = match (&vip.error, &vip.datapath) {
+        (Some(error), _) => format!("Not served: {}", escaped(error)),
+        (None, Some(Datapath::Kernel)) => {
+            format!("Served by the kernel; connections so far: {}", vip.connections)
         }
-        Some("user") => format!("Served in user space; connections so far: {}", vip["Connections"]),
+        (None, Some(Datapath::User)) => {
+            format!("Served in user space; connections so far: {}", vip.connections)
+        }
         _ => "Not served: this agent needs a sink \"vip\" with a datapath".to_owned(),
     };
     let mut rows =
         vec![["Endpoint", "Instance", "Weight", "Open", "State"].map(str::to_owned).to_vec()];
-    for endpoint in items(&vip["Endpoints"]) {
-        let instance = format!("{}@{}", cell(&endpoint["Service"]), cell(&endpoint["Node"]));
-        let mut state = cell(&endpoint["State"]);
-        match state.as_str() {
-            "unhealthy" => state += &format!("; see `rutter why {instance}`"),
-            _ if endpoint["IsLeftOut"] == true => {
-                state += ", but left out because connections failed"
-            }
-            _ if endpoint["IsNear"] == true => state += ", preferred",
+    for endpoint in &vip.endpoints {
+        let instance = format!("{}@{}", endpoint.service, endpoint.node);
+        let mut state = endpoint.state.to_string();
+        match endpoint.state {
+            EndpointState::Unhealthy => state += &format!("; see `rutter why {instance}`"),
+            _ if endpoint.is_left_out => state += ", but left out because connections failed",
+            _ if endpoint.is_near => state += ", preferred",
             _ => {}
         }
         rows.push(vec![
-            cell(&endpoint["Address"]),
+            endpoint.address.to_string(),
             instance,
-            cell(&endpoint["Weight"]),
-            cell(&endpoint["Open"]),
+            endpoint.weight.to_string(),
+            endpoint.open.to_string(),
             state,
         ]);
     }
@@ -171,39 +171,29 @@ fn explain(vip: &Value) -> String {
     } else {
         "\nNo endpoint is eligible, so new connections are refused"
     };
-    let name = cell(&vip["VIP"]);
-    let protocol = cell(&vip["Protocol"]);
-    format!(
-        "{name} ({protocol}) at {}\n{here}\n{}{end}",
-        or_dash(&vip["Addresses"]),
-        output::columns(&rows)
-    )
+    let name = escaped(&vip.vip);
+    let protocol = escaped(&vip.protocol);
+    format!("{name} ({protocol}) at {}\n{here}\n{}{end}", addresses(vip), output::columns(&rows))
 }
 
 /// Prints a line for each attempt, and returns whether all succeeded.
-fn test(vips: &[Value]) -> bool {
+fn test(vips: &[VirtualIp]) -> bool {
     let mut is_well = true;
     for vip in vips {
-        let port =
-            vip["Port"].as_u64().and_then(|port| u16::try_from(port).ok()).unwrap_or_default();
-        let own =
-            items(&vip["Addresses"]).iter().filter_map(|ip| ip.as_str()?.parse::<IpAddr>().ok());
-        let mut all: Vec<_> = own.map(|ip| ("VIP", SocketAddr::new(ip, port))).collect();
+        let mut all =
+            Vec::from_iter(vip.addresses.iter().map(|ip| ("VIP", SocketAddr::new(*ip, vip.port))));
         // Without a datapath, the address may be that of a foreign host.
-        if !vip["Error"].is_null() || !matches!(vip["Datapath"].as_str(), Some("kernel" | "user")) {
+        if vip.error.is_some() || !matches!(vip.datapath, Some(Datapath::Kernel | Datapath::User)) {
             output::print(&format!(
                 "VIP {}: not served by this agent; see `rutter vip explain`",
-                cell(&vip["VIP"])
+                escaped(&vip.vip)
             ));
             is_well = false;
             all = Vec::new();
         }
-        all.extend(
-            eligible(vip)
-                .filter_map(|it| Some(("endpoint", it["Address"].as_str()?.parse().ok()?))),
-        );
+        all.extend(eligible(vip).map(|it| ("endpoint", it.address)));
         for (kind, address) in all {
-            let result = if vip["Protocol"] == "udp" { send(address) } else { connect(address) };
+            let result = if vip.protocol == "udp" { send(address) } else { connect(address) };
             is_well &= result.is_ok();
             output::print(&format!(
                 "{kind} {address}: {}",

@@ -1,44 +1,35 @@
 //! What the commands share that show the state of sources and sinks.
 
 use super::failure::{CommandFailure, Outcome};
-use super::output::{cell, items};
+use super::output::escaped;
 use crate::ClientError;
-use serde_json::Value;
+use api::Diagnostic;
 use std::time::Duration;
 
 /// The exit code if something is wrong that the output explains.
 pub const HAS_DIAGNOSTICS: u8 = 2;
 
-/// Fails if one of these has diagnostics.
-pub fn outcome(all: &[Value]) -> Outcome {
-    let is_well = |one: &Value| items(&one["Complaints"]).is_empty();
-    if all.iter().all(is_well) { Ok(()) } else { Err(CommandFailure::silent(HAS_DIAGNOSTICS)) }
-}
-
-/// `KIND/NAME`.
-pub fn name(one: &Value) -> String {
-    format!("{}/{}", cell(&one["Kind"]), cell(&one["Name"]))
+/// Fails, without a further message, if the output has shown diagnostics.
+pub fn outcome(has_diagnostics: bool) -> Outcome {
+    if has_diagnostics { Err(CommandFailure::silent(HAS_DIAGNOSTICS)) } else { Ok(()) }
 }
 
 /// Appends the diagnostics about something, by cause.
-pub fn add_diagnostics(text: &mut String, name: &str, diagnostics: &Value) {
-    for diagnostic in items(diagnostics) {
-        let cause = cell(&diagnostic["Cause"]);
-        let count = cell(&diagnostic["Count"]);
-        text.push_str(&format!("\n\n{name}: {cause} ({count})"));
-        for detail in items(&diagnostic["Details"]) {
-            text.push_str(&format!("\n  {}", cell(detail)));
+pub fn add_diagnostics(text: &mut String, name: &str, diagnostics: &[Diagnostic]) {
+    for Diagnostic { cause, count, details } in diagnostics {
+        text.push_str(&format!("\n\n{}: {} ({count})", escaped(name), escaped(cause)));
+        for detail in details {
+            text.push_str(&format!("\n  {}", escaped(detail)));
         }
     }
 }
 
-/// A time in words, such as `5m`; `none` if there is none.
-pub fn time(seconds: &Value, none: &str) -> String {
-    match seconds.as_f64() {
-        None => none.to_owned(),
-        Some(seconds) if seconds < 60.0 => format!("{seconds:.0}s"),
-        Some(seconds) if seconds < 3600.0 => format!("{:.0}m", seconds / 60.0),
-        Some(seconds) => format!("{:.0}h", seconds / 3600.0),
+/// A duration in its largest unit, such as `5m`.
+pub fn time(seconds: f64) -> String {
+    match seconds {
+        ..60.0 => format!("{seconds:.0}s"),
+        ..3600.0 => format!("{:.0}m", seconds / 60.0),
+        _ => format!("{:.0}h", seconds / 3600.0),
     }
 }
 

@@ -2,12 +2,13 @@
 
 use crate::failure::Outcome;
 use crate::flags::ClientFlags;
-use crate::output::{self, Format, cell, items};
+use crate::output::{self, Format, escaped};
 use crate::status;
+use api::{AgentRules, AgentRulesChange};
 use clap::Args;
 use client::{Query, path};
 use http::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// Shows or sets what servers allow client agents beyond their tokens.
 #[derive(Args)]
@@ -63,15 +64,16 @@ impl Agents {
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
         let query = Query::new().with_flag("dry-run", self.dry_run).with_flag("force", self.force);
-        let body = json!({ "Trust": self.trust, "RequireTokens": self.require_tokens }).to_string();
+        let change = AgentRulesChange { trust: self.trust, require_tokens: self.require_tokens };
+        let body = json!(change).to_string();
         let found = match self.trust.or(self.require_tokens) {
-            None => client.get_json(PATH, &Query::new()).await,
-            Some(_) => client.put(PATH, &query, body).await.and_then(|response| response.json()),
+            None => client.get_typed::<AgentRules>(PATH, &Query::new()).await,
+            Some(_) => client.put(PATH, &query, body).await.and_then(|response| response.typed()),
         };
         let found = found
             .map_err(|why| format!("Error with the rules for agents: {}", status::reason(why)))?;
-        self.format.print(&found, || pretty(&found))?;
-        match found["Applied"] == false && !self.dry_run {
+        self.format.print(&found.json, || pretty(&found.body))?;
+        match found.body.applied == Some(false) && !self.dry_run {
             true => {
                 Err("Nothing was changed. Upgrade these agents or give them tokens, or add -force."
                     .to_owned()
@@ -82,16 +84,16 @@ impl Agents {
     }
 }
 
-fn pretty(found: &Value) -> String {
-    let mut text = format!("Trust: {}\nRequire tokens: {}", found["Trust"], found["RequireTokens"]);
-    let shut_out: Vec<_> = items(&found["ShutOut"]).iter().map(cell).collect();
+fn pretty(found: &AgentRules) -> String {
+    let mut text = format!("Trust: {}\nRequire tokens: {}", found.trust, found.require_tokens);
+    let shut_out: Vec<_> = found.shut_out.iter().map(|node| escaped(node)).collect();
     if !shut_out.is_empty() {
         text += &format!("\nShut out: {}", shut_out.join(", "));
     }
     let affected: String =
-        items(&found["Affected"]).iter().map(|it| format!("\n- {}", cell(&it["Text"]))).collect();
-    text + &match (found["Applied"].as_bool(), affected.is_empty()) {
-        _ if found["ACLs"] == false => {
+        found.affected.iter().map(|it| format!("\n- {}", escaped(&it.text))).collect();
+    text + &match (found.applied, affected.is_empty()) {
+        _ if !found.acls => {
             "\nThe cluster has no ACLs, so every agent may do everything.".to_owned()
         }
         (Some(false), true) => "\nThe change would affect no agent.".to_owned(),

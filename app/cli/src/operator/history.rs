@@ -3,6 +3,7 @@
 use crate::failure::Outcome;
 use crate::flags::ClientFlags;
 use crate::{output, status};
+use api::HistoryLimits;
 use clap::Args;
 use client::Query;
 use http::Method;
@@ -42,14 +43,11 @@ impl History {
             .iter()
             .fold(Query::new(), |query, (name, it)| query.with_some(name, it.as_deref()));
         let limits = client.request(method, "/v1/rutter/history-limits", &query, "").await;
-        let limits = limits.and_then(|response| response.json()).map_err(status::reason)?;
-        if self.format == output::Format::Json {
-            return output::print_json(&limits, "    ");
-        }
+        let limits = limits.and_then(|response| response.typed()).map_err(status::reason)?;
 
-        for name in ["Entries", "Bytes", "Age"] {
-            output::print(&format!("{name} = {}", output::cell(&limits[name])));
-        }
-        Ok(())
+        let HistoryLimits { entries, bytes, age } = limits.body;
+        self.format.print(&limits.json, || {
+            format!("Entries = {entries}\nBytes = {bytes}\nAge = {}", output::escaped(&age))
+        })
     }
 }

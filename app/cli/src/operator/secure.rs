@@ -7,6 +7,7 @@ mod transition;
 use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
 use crate::output;
+use api::{NodeFiles, SecuringProgress};
 use clap::Args;
 use client::{Client, ClientError, Query};
 use serde_json::Value;
@@ -171,10 +172,10 @@ impl Secure {
 
 async fn next(client: &Client) -> Result<Option<String>, CommandFailure> {
     let query = Query::new().with_timeout(STEP_LIMIT);
-    let progress = repeat(|| client.get(PATH, &query)).await.and_then(|response| response.json());
+    let progress = repeat(|| client.get_typed::<SecuringProgress>(PATH, &query)).await;
     let progress =
         progress.map_err(|error| format!("No further step was taken:\n{}", cause(error)))?;
-    Ok(progress["Next"].as_str().map(str::to_owned))
+    Ok(progress.body.next)
 }
 
 async fn send_step(session: &mut tokens::Session<'_>, name: &str) -> Result<(), String> {
@@ -192,12 +193,15 @@ async fn send_step(session: &mut tokens::Session<'_>, name: &str) -> Result<(), 
 
 async fn prepare(client: &Client, directory: &Path, is_server: bool) -> Outcome {
     let path = format!("{PATH}/files/{}", if is_server { "server" } else { "agent" });
-    let files =
-        client.request(http::Method::POST, &path, &Query::new(), "").await.and_then(|it| it.json());
-    let files = files.map_err(|error| format!("No file was written: {}", cause(error)))?;
+    let files = client
+        .request(http::Method::POST, &path, &Query::new(), "")
+        .await
+        .and_then(|it| it.parse());
+    let NodeFiles(files) =
+        files.map_err(|error| format!("No file was written: {}", cause(error)))?;
 
     // The file with the steps is written last, because `-if-new` concludes from it that the others exist.
-    let mut files = Vec::from_iter(files.as_object().into_iter().flatten());
+    let mut files = Vec::from_iter(&files);
     files.sort_by_key(|(name, _)| *name == config::steps::FILE);
 
     for (name, text) in files {

@@ -2,10 +2,12 @@
 
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
-use crate::output::{self, Format, cell, items};
+use crate::output::{self, Format};
 use crate::status;
+use api::{Overview, OverviewRow, RowSummary};
 use clap::Args;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 
 const COLUMNS: [&str; 5] = ["Service", "Instances", "Passing", "Warning", "Critical"];
 
@@ -27,32 +29,54 @@ impl List {
     pub async fn run(self) -> Outcome {
         let client = self.connection.client()?;
         let query = self.connection.query();
-        let found = client.get_json("/v1/rutter/overview/services", &query).await;
+        let found = client.get_typed::<Overview>("/v1/rutter/overview/services", &query).await;
         let found =
             found.map_err(|why| format!("Error listing services: {}", status::reason(why)))?;
-        if found["KnownLeader"] == false {
-            let age = status::time(&found["AgeSeconds"], "");
+        let overview = found.body;
+
+        if overview.known_leader == Some(false) {
+            let age = status::time(overview.age_seconds.unwrap_or_default() as f64);
             output::eprint(&format!("Warning: there is no leader; this list is {age} old"));
         }
-        let services = items(&found["Rows"]).iter().map(service).collect();
-        self.format.print(&services, || table(&services))
+
+        let services = Vec::from_iter(overview.rows.into_iter().filter_map(Listed::of));
+        self.format.print(&json!(services), || table(&services))
     }
 }
 
-/// A row of the overview has the folded name, three counts, and the name as it is spelled if that differs.
-fn service(row: &Value) -> Value {
-    let counts = [1, 2, 3].map(|at| row[at].as_u64().unwrap_or_default());
-    json!({
-        "Service": row.get(4).unwrap_or(&row[0]),
-        "Instances": counts.iter().sum::<u64>(),
-        "Passing": counts[0],
-        "Warning": counts[1],
-        "Critical": counts[2],
-    })
+/// A service as this command prints it. Unlike a row of the overview, its JSON names the fields.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listed {
+    service: String,
+    instances: u64,
+    passing: u64,
+    warning: u64,
+    critical: u64,
 }
 
-fn table(services: &Value) -> String {
-    let rows = items(services).iter().map(|it| COLUMNS.map(|name| cell(&it[name])).to_vec());
-    let head = COLUMNS.map(str::to_owned).to_vec();
-    output::columns(&[head].into_iter().chain(rows).collect::<Vec<_>>())
+impl Listed {
+    fn of(row: OverviewRow) -> Option<Listed> {
+        let RowSummary::Service([passing, warning, critical]) = row.summary? else { return None };
+        let service = row.spelling.unwrap_or(row.key);
+
+        Some(Listed {
+            service,
+            instances: passing + warning + critical,
+            passing,
+            warning,
+            critical,
+        })
+    }
+}
+
+fn table(services: &[Listed]) -> String {
+    let mut rows = vec![COLUMNS.map(str::to_owned).to_vec()];
+    for Listed { service, instances, passing, warning, critical } in services {
+        let mut row = vec![service.clone()];
+        row.extend([instances, passing, warning, critical].map(u64::to_string));
+        rows.push(row);
+    }
+
+    output::columns(&rows)
 }

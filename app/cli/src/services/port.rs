@@ -2,12 +2,12 @@
 
 use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
-use crate::output::{self, Format, cell, items};
+use crate::output::{self, Format};
 use crate::status;
+use api::{PortReservation, ServicePort};
 use clap::Args;
 use client::{Client, Query, path};
 use http::Method;
-use serde_json::Value;
 
 const ROUTE: &str = "/v1/rutter/service-ports/";
 
@@ -34,13 +34,6 @@ pub struct Port {
     client: ClientFlags,
 }
 
-/// The service port of a service.
-pub struct Reservation {
-    pub port: u64,
-    /// Whether the service had none before.
-    pub is_new: bool,
-}
-
 impl Port {
     /// Sends the requests and prints the result.
     pub async fn run(self) -> Outcome {
@@ -57,11 +50,13 @@ impl Port {
             reserve(&client, name, port).await?;
         }
 
-        let found =
-            client.get_json(&path(ROUTE, name), &Query::new()).await.map_err(status::reason)?;
-        match items(&found) {
-            all if name.is_empty() => self.format.print(&found, || table(all)),
-            [own, ..] => self.format.print(own, || cell(&own["Port"])),
+        let found = client
+            .get_typed::<Vec<ServicePort>>(&path(ROUTE, name), &Query::new())
+            .await
+            .map_err(status::reason)?;
+        match found.body.as_slice() {
+            all if name.is_empty() => self.format.print(&found.json, || table(all)),
+            [own, ..] => self.format.print(&found.json[0], || own.port.to_string()),
             [] => Err(CommandFailure {
                 text: format!("{name} has no service port"),
                 code: status::HAS_DIAGNOSTICS,
@@ -70,26 +65,20 @@ impl Port {
     }
 }
 
-fn table(ports: &[Value]) -> String {
+fn table(ports: &[ServicePort]) -> String {
     let mut rows = vec![vec!["Service".to_owned(), "Port".to_owned()]];
-    rows.extend(ports.iter().map(|row| vec![cell(&row["Service"]), cell(&row["Port"])]));
+    rows.extend(ports.iter().map(|row| vec![row.service.clone(), row.port.to_string()]));
 
     output::columns(&rows)
 }
 
 /// Reserves a port for a service, or with 0 any free port.
-pub async fn reserve(client: &Client, service: &str, port: u16) -> Result<Reservation, String> {
+pub async fn reserve(client: &Client, service: &str, port: u16) -> Result<PortReservation, String> {
     let response = client.put(&path(ROUTE, service), &Query::new().with("port", port), "").await;
 
-    match response.and_then(|response| response.json()) {
-        Ok(found) => Ok(Reservation {
-            port: found["Port"].as_u64().unwrap_or_default(),
-            is_new: found["IsNew"] == true,
-        }),
-        Err(error) => {
-            Err(format!("Error reserving a service port for {service}: {}", status::reason(error)))
-        }
-    }
+    response.and_then(|response| response.parse()).map_err(|error| {
+        format!("Error reserving a service port for {service}: {}", status::reason(error))
+    })
 }
 
 async fn release(client: &Client, service: &str) -> Result<(), String> {
@@ -101,7 +90,7 @@ async fn release(client: &Client, service: &str) -> Result<(), String> {
 }
 
 /// Undoes a reservation whose registration has failed. A port that the service had before stays.
-pub async fn cancel(client: &Client, service: &str, reservation: Option<Reservation>) {
+pub async fn cancel(client: &Client, service: &str, reservation: Option<PortReservation>) {
     if reservation.is_some_and(|reservation| reservation.is_new)
         && let Err(error) = release(client, service).await
     {

@@ -4,9 +4,11 @@
 
 use super::Colours;
 use crate::local_time::sentence;
-use crate::output::{escaped, escaped_json, items};
-use serde_json::Value;
-use std::borrow::Cow;
+use crate::output::{escaped, escaped_json};
+use api::{
+    Edge, ExplainedInstance, Gone, NameKind, Origin, Protocol, ProtocolName, RemedyRequest, Trace,
+    Verdict,
+};
 use std::fmt::{self, Display, Formatter};
 
 /// The maximum number of instances that are printed; JSON has more.
@@ -24,7 +26,7 @@ const MAX_BODY_LENGTH: usize = 1_000;
 /// An explanation; its `Display` is the text.
 pub struct Explanation<'f> {
     /// The agent's response.
-    pub response: &'f Value,
+    pub response: &'f api::Explanation,
     /// Whether and how to colour the text.
     pub colours: Colours,
     /// The current time, to print ages.
@@ -33,109 +35,110 @@ pub struct Explanation<'f> {
     pub url: &'f str,
 }
 
-fn text<'v>(value: &'v Value, key: &str) -> Cow<'v, str> {
-    escaped(value[key].as_str().unwrap_or_default())
-}
-
-fn texts<'v>(value: &'v Value, key: &str) -> Vec<Cow<'v, str>> {
-    list(value, key).iter().filter_map(Value::as_str).map(escaped).collect()
-}
-
-fn list<'v>(value: &'v Value, key: &str) -> &'v [Value] {
-    items(&value[key])
-}
-
-fn count(value: &Value, key: &str) -> usize {
-    value[key].as_u64().and_then(|count| usize::try_from(count).ok()).unwrap_or(0)
-}
-
 /// Writes which permission a token lacks, and the deciding rule if the response has it.
-fn lacking_permission(f: &mut Formatter<'_>, whose: &str, denied: &Value) -> fmt::Result {
-    write!(f, "  withheld: {whose} lacks {}", text(denied, "Right"))?;
+fn lacking_permission(
+    f: &mut Formatter<'_>,
+    whose: &str,
+    right: &str,
+    reason: &str,
+) -> fmt::Result {
+    write!(f, "  withheld: {whose} lacks {}", escaped(right))?;
 
-    let reason = text(denied, "Reason");
     if !reason.is_empty() {
-        write!(f, ": {reason}")?;
+        write!(f, ": {}", escaped(reason))?;
     }
     writeln!(f)
+}
+
+fn label(protocol: &ProtocolName) -> String {
+    match protocol {
+        ProtocolName::Dns | ProtocolName::Http => protocol.as_str().to_uppercase(),
+        ProtocolName::Catalog | ProtocolName::Other(_) => escaped(protocol.as_str()).into_owned(),
+    }
 }
 
 impl Display for Explanation<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         self.head(f)?;
-        for protocol in list(self.response, "Doors") {
+        for protocol in &self.response.protocols {
             self.protocol(f, protocol)?;
         }
-        for denied in list(self.response, "Denied") {
-            let whose = if denied["Protocol"] == "dns" { "the token of DNS" } else { "this token" };
-            lacking_permission(f, whose, denied)?;
+        for denied in &self.response.denied {
+            let whose = if denied.protocol == ProtocolName::Dns {
+                "the token of DNS"
+            } else {
+                "this token"
+            };
+            lacking_permission(f, whose, &denied.right, &denied.reason)?;
         }
-        for denied in list(self.response, "DeniedToProxies") {
-            lacking_permission(f, &format!("the token of {}", text(denied, "Sink")), denied)?;
+        for denied in &self.response.denied_to_proxies {
+            lacking_permission(
+                f,
+                &format!("the token of {}", escaped(&denied.sink)),
+                &denied.right,
+                &denied.reason,
+            )?;
         }
-        for warning in list(self.response, "Warnings") {
-            writeln!(f, "  warning: {}", escaped(warning.as_str().unwrap_or_default()))?;
+        for warning in &self.response.warnings {
+            writeln!(f, "  warning: {}", escaped(warning))?;
         }
-        let clients = list(self.response, "Clients");
+        let clients = &self.response.clients;
         for client in clients.iter().take(MAX_CLIENTS) {
-            writeln!(f, "  {:<5} {}", text(client, "Protocol"), text(client, "Text"))?;
+            writeln!(f, "  {:<5} {}", escaped(&client.protocol), escaped(&client.text))?;
         }
-        let more = clients.len().saturating_sub(MAX_CLIENTS) + count(self.response, "MoreClients");
+        let more = clients.len().saturating_sub(MAX_CLIENTS) + self.response.more_clients;
         if more > 0 {
             writeln!(f, "        … and {more} more clients")?;
         }
-        if self.response["MayHide"] == true && self.response["Absence"].is_null() {
+        if self.response.may_hide && self.response.absence.is_none() {
             writeln!(f, "  ACLs may hide other services or nodes")?;
         }
         // Withheld instances first: they are what the user is looking for.
-        let mut instances: Vec<&Value> = list(self.response, "Instances").iter().collect();
+        let mut instances: Vec<_> = self.response.instances.iter().collect();
         instances.sort_by_key(|instance| is_served(instance));
         for instance in instances.iter().take(MAX_INSTANCES) {
             self.instance(f, instance)?;
         }
         self.omitted(f, instances.len())?;
-        let unsynced = list(self.response, "Unsynced");
+        let unsynced = &self.response.unsynced;
         for instance in unsynced.iter().take(MAX_INSTANCES) {
             self.instance(f, instance)?;
         }
-        let more =
-            unsynced.len().saturating_sub(MAX_INSTANCES) + count(self.response, "MoreUnsynced");
+        let more = unsynced.len().saturating_sub(MAX_INSTANCES) + self.response.more_unsynced;
         if more > 0 {
             writeln!(
                 f,
                 "\n… and {more} more that are registered with the agent but not in the catalog"
             )?;
         }
-        for gone in list(self.response, "Gone") {
+        for gone in &self.response.gone {
             self.gone(f, gone)?;
         }
         Ok(())
     }
 }
 
-fn is_served(instance: &Value) -> bool {
-    list(instance, "Verdicts")
-        .iter()
-        .chain(list(instance, "Edges"))
-        .all(|verdict| verdict["Served"] == true || is_only_a_note(verdict))
+fn is_served(instance: &ExplainedInstance) -> bool {
+    instance.verdicts.iter().all(|verdict| verdict.served || is_only_a_note(verdict))
+        && instance.edges.iter().all(|edge| edge.served)
 }
 
 /// Whether a verdict follows from this agent's token for DNS, and so says nothing about the instance.
-fn is_only_a_note(verdict: &Value) -> bool {
-    matches!(list(verdict, "Causes"), [cause] if cause["Name"] == "unseen")
+fn is_only_a_note(verdict: &Verdict) -> bool {
+    matches!(verdict.causes.as_slice(), [cause] if cause.name == "unseen")
 }
 
 impl Explanation<'_> {
     /// Prints how many instances and services are not printed. `returned` is the number of instances in the response.
     fn omitted(&self, f: &mut Formatter<'_>, returned: usize) -> fmt::Result {
-        let beyond = count(self.response, "MoreInstances");
+        let beyond = self.response.more_instances;
         let more = returned.saturating_sub(MAX_INSTANCES) + beyond;
         match (more, beyond) {
             (0, _) => {}
             (_, 0) => writeln!(f, "\n… and {more} more: -format=json has them all")?,
             _ => writeln!(f, "\n… and {more} more: -format=json has {returned} in all")?,
         }
-        match count(self.response, "MoreServices") {
+        match self.response.more_services {
             0 => Ok(()),
             1 => writeln!(f, "\n… and 1 more service: query SERVICE@NODE"),
             services => writeln!(f, "\n… and {services} more services: query SERVICE@NODE"),
@@ -143,71 +146,66 @@ impl Explanation<'_> {
     }
 
     fn head(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let kind = text(self.response, "Kind");
-        let name = text(self.response, "Name");
+        let kind = escaped(self.response.kind.as_str());
+        let name = escaped(&self.response.name);
         write!(f, "{} {}", kind, self.colours.strong(name))?;
-        let tag = text(self.response, "Tag");
-        let node = text(self.response, "Node");
+        let tag = escaped(&self.response.tag);
+        let node = escaped(&self.response.node);
         if !tag.is_empty() {
             write!(f, " with tag {tag}")?;
         }
-        if kind == "service" && !node.is_empty() {
+        if self.response.kind == NameKind::Service && !node.is_empty() {
             write!(f, " on {node}")?;
         }
-        if self.response["Absence"].is_object() {
-            write!(f, ": {}", self.colours.bad(text(&self.response["Absence"], "Text")))?;
+        if let Some(absence) = &self.response.absence {
+            write!(f, ": {}", self.colours.bad(escaped(&absence.text)))?;
         }
         writeln!(f)?;
-        if self.response["Nearest"].is_string() {
-            writeln!(f, "  did you mean {}?", self.colours.strong(text(self.response, "Nearest")))?;
+        if let Some(nearest) = &self.response.nearest {
+            writeln!(f, "  did you mean {}?", self.colours.strong(escaped(nearest)))?;
         }
         self.elsewhere(f)?;
-        self.registration(f, self.response)
+        self.registration(f, self.response.registered.as_ref(), &self.response.owner)
     }
 
     /// Prints who registered a node or an instance, and who owns it.
-    fn registration(&self, f: &mut Formatter<'_>, row: &Value) -> fmt::Result {
-        if row["Registered"].is_null() {
-            return Ok(());
-        }
-        writeln!(
-            f,
-            "  registered {}; owner: {}",
-            self.trace(&row["Registered"]),
-            text(row, "Owner")
-        )
+    fn registration(
+        &self,
+        f: &mut Formatter<'_>,
+        registered: Option<&Trace>,
+        owner: &str,
+    ) -> fmt::Result {
+        let Some(registered) = registered else { return Ok(()) };
+
+        writeln!(f, "  registered {}; owner: {}", self.trace(registered), escaped(owner))
     }
 
     /// Prints the nodes where the service is registered, if it is not on the requested one.
     fn elsewhere(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let elsewhere = &self.response["Elsewhere"];
-        let nodes = texts(elsewhere, "Nodes");
-        if nodes.is_empty() {
-            return Ok(());
-        }
-        let named = u64::try_from(nodes.len()).unwrap_or(u64::MAX);
-        let more = elsewhere["Count"].as_u64().unwrap_or(0).saturating_sub(named);
+        let Some(api::Elsewhere { nodes, count }) = &self.response.elsewhere else { return Ok(()) };
+
+        let more = count.saturating_sub(nodes.len());
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        writeln!(f, "  it is on {}{more}", nodes.join(", "))
+        writeln!(f, "  it is on {}{more}", escaped(&nodes.join(", ")))
     }
 
-    fn protocol(&self, f: &mut Formatter<'_>, protocol: &Value) -> fmt::Result {
-        let label = if protocol["Door"] == "dns" { "DNS" } else { "HTTP" };
-        write!(f, "  {label:<5} ")?;
-        let served = protocol["Served"].as_u64();
-        let all = protocol["Instances"].as_u64();
-        if text(self.response, "Kind") == "service" {
-            let count = format!("serves {} of {}", served.unwrap_or(0), all.unwrap_or(0));
-            let all_served = served == all && served > Some(0);
+    fn protocol(&self, f: &mut Formatter<'_>, protocol: &Protocol) -> fmt::Result {
+        write!(f, "  {:<5} ", label(&protocol.protocol))?;
+
+        let served = protocol.served;
+        let all = protocol.instances;
+        if self.response.kind == NameKind::Service {
+            let count = format!("serves {served} of {all}");
+            let all_served = served == all && served > 0;
             let count = if all_served { self.colours.good(count) } else { self.colours.bad(count) };
             write!(f, "{count}")?;
-        } else if let Some(records) = protocol["Records"].as_u64() {
-            write!(f, "{} with {records} record{}", text(protocol, "Code"), plural(records))?;
+        } else if let Some(records) = protocol.records {
+            write!(f, "{} with {records} record{}", escaped(&protocol.code), plural(records))?;
         } else {
             write!(f, "no response of its own")?;
         }
-        let asked = text(protocol, "Asked");
-        let reason = text(protocol, "Reason");
+        let asked = escaped(&protocol.asked);
+        let reason = escaped(&protocol.reason);
         if !reason.is_empty() {
             write!(f, " ({reason})")?;
         }
@@ -215,156 +213,149 @@ impl Explanation<'_> {
             true => writeln!(f)?,
             false => writeln!(f, "  {}", self.colours.faint(asked))?,
         }
-        match &protocol["Preference"] {
-            Value::Null => Ok(()),
-            preference => writeln!(f, "        {}", text(preference, "Text")),
+        match &protocol.preference {
+            None => Ok(()),
+            Some(preference) => writeln!(f, "        {}", escaped(&preference.text)),
         }
     }
 
-    fn instance(&self, f: &mut Formatter<'_>, instance: &Value) -> fmt::Result {
-        let id = text(instance, "ID");
-        let node = text(instance, "Node");
+    fn instance(&self, f: &mut Formatter<'_>, instance: &ExplainedInstance) -> fmt::Result {
+        let id = escaped(&instance.id);
+        let node = escaped(&instance.node);
         let served = is_served(instance);
         let name = format!("{id} on {node}");
         let name = if served { self.colours.good(name) } else { self.colours.bad(name) };
-        write!(f, "\n{name}, {}:{}", text(instance, "Address"), instance["Port"])?;
-        let ports = list(instance, "Ports").iter();
+        write!(f, "\n{name}, {}:{}", escaped(&instance.address), instance.port)?;
+        let ports = instance.ports.iter();
         let ports: Vec<String> =
-            ports.map(|port| format!("{} {}", text(port, "Name"), port["Port"])).collect();
+            ports.map(|port| format!("{} {}", escaped(&port.name), port.port)).collect();
         if !ports.is_empty() {
             write!(f, ", ports {}", ports.join(", "))?;
         }
-        let tags = texts(instance, "Tags");
+        let tags = &instance.tags;
         if !tags.is_empty() {
-            write!(f, ", tags {}", tags.join(" "))?;
+            write!(f, ", tags {}", escaped(&tags.join(" ")))?;
         }
-        if let Some(is_near) = instance["Near"].as_bool() {
+        if let Some(is_near) = instance.near {
             let distance = if is_near { "near" } else { "far" };
-            match text(instance, "AvailabilityZone").as_ref() {
+            match escaped(instance.availability_zone.as_deref().unwrap_or_default()).as_ref() {
                 "" => write!(f, ", {distance} (no zone)")?,
                 zone => write!(f, ", {distance} (zone {zone})")?,
             }
         }
         writeln!(f)?;
-        self.registration(f, instance)?;
-        if !instance["Held"].is_null() {
-            writeln!(f, "  held: {}", sentence(&text(&instance["Held"], "Text")))?;
+        self.registration(f, instance.registered.as_ref(), &instance.owner)?;
+        if let Some(retention) = &instance.retained {
+            writeln!(f, "  held: {}", sentence(&escaped(&retention.text)))?;
         }
-        let checks = list(instance, "Checks").iter().take(MAX_CHECKS).map(|check| {
-            let of = if check["OfNode"] == true { " of the node" } else { "" };
-            format!("{}{of} {}", text(check, "CheckID"), text(check, "Status"))
+        let checks = instance.checks.iter().take(MAX_CHECKS).map(|check| {
+            let of = if check.of_node { " of the node" } else { "" };
+            format!("{}{of} {}", escaped(&check.id), escaped(&check.status))
         });
         let checks: Vec<String> = checks.collect();
         if !checks.is_empty() {
             writeln!(f, "  checks: {}", checks.join(", "))?;
         }
-        for verdict in list(instance, "Verdicts") {
+        for verdict in &instance.verdicts {
             self.verdict(f, verdict)?;
         }
-        list(instance, "Edges").iter().try_for_each(|edge| self.edge(f, edge))
+        instance.edges.iter().try_for_each(|edge| self.edge(f, edge))
     }
 
-    fn edge(&self, f: &mut Formatter<'_>, edge: &Value) -> fmt::Result {
-        let state = text(edge, "State");
-        let state =
-            if edge["Served"] == true { self.colours.good(state) } else { self.colours.bad(state) };
-        writeln!(f, "  {}: {state}", text(edge, "Sink"))?;
+    fn edge(&self, f: &mut Formatter<'_>, edge: &Edge) -> fmt::Result {
+        let state = escaped(&edge.state);
+        let state = if edge.served { self.colours.good(state) } else { self.colours.bad(state) };
+        writeln!(f, "  {}: {state}", escaped(&edge.sink))?;
         let details =
-            [("server", text(edge, "Server")), ("last check", text(edge, "LastCheck"))].into_iter();
-        let details =
-            details.chain(texts(edge, "Complaints").into_iter().map(|it| ("complaint", it)));
+            [("server", escaped(&edge.server)), ("last check", escaped(&edge.last_check))]
+                .into_iter();
+        let details = details.chain(edge.diagnostics.iter().map(|it| ("complaint", escaped(it))));
         details
             .filter(|it| !it.1.is_empty())
             .try_for_each(|(name, value)| writeln!(f, "        {name}: {value}"))
     }
 
-    fn verdict(&self, f: &mut Formatter<'_>, verdict: &Value) -> fmt::Result {
-        let protocol = text(verdict, "Door");
-        let label = match protocol.as_ref() {
-            "dns" => "DNS",
-            "http" => "HTTP",
-            other => other,
-        };
-        let causes = list(verdict, "Causes");
+    fn verdict(&self, f: &mut Formatter<'_>, verdict: &Verdict) -> fmt::Result {
+        let label = label(&verdict.protocol);
+        let causes = &verdict.causes;
         let Some((first, others)) = causes.split_first() else {
             return writeln!(f, "  {label:<5} {}", self.colours.good("served"));
         };
-        let cause = sentence(&text(first, "Text"));
+        let cause = sentence(&escaped(&first.text));
         let kind = if is_only_a_note(verdict) {
             self.colours.faint("note")
         } else {
             self.colours.bad("withheld")
         };
         writeln!(f, "  {label:<5} {kind}: {cause}")?;
-        if let Some(output) = first["Output"].as_str() {
+        if let Some(output) = &first.output {
             let line = output.lines().next().unwrap_or_default();
             writeln!(f, "        output: {}", sentence(&escaped(line)))?;
         }
-        let remedy = sentence(&text(first, "Remedy"));
+        let remedy = sentence(&escaped(&first.remedy));
         if !remedy.is_empty() {
             writeln!(f, "        remedy: {remedy}")?;
         }
-        for request in list(first, "Requests") {
+        for request in &first.requests {
             self.request(f, request)?;
         }
         for other in others {
-            writeln!(f, "        also: {}", sentence(&text(other, "Text")))?;
+            writeln!(f, "        also: {}", sentence(&escaped(&other.text)))?;
         }
         Ok(())
     }
 
     /// Prints a request as a `curl` command, unless it is long. A request that only the agent of another node accepts is
     /// not printed: the remedy describes it.
-    fn request(&self, f: &mut Formatter<'_>, request: &Value) -> fmt::Result {
-        let body = &request["Body"];
+    fn request(&self, f: &mut Formatter<'_>, request: &RemedyRequest) -> fmt::Result {
+        let body = &request.body;
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        if self.url.is_empty() || request["Node"].is_string() || body.len() > MAX_BODY_LENGTH {
+        if self.url.is_empty() || !request.node.is_empty() || body.len() > MAX_BODY_LENGTH {
             return Ok(());
         }
-        let method = text(request, "Method");
-        let path = text(request, "Path");
+        let method = escaped(&request.method);
+        let path = escaped(&request.path);
         let body = escaped_json(&body).replace('\'', r"'\''");
         writeln!(f, "        curl -X {method} '{}{path}' -d '{body}'", self.url)
     }
 
-    fn gone(&self, f: &mut Formatter<'_>, gone: &Value) -> fmt::Result {
-        let name = format!("{} on {}", text(gone, "ID"), text(gone, "Node"));
-        let removed = self.trace(&gone["Removed"]);
+    fn gone(&self, f: &mut Formatter<'_>, gone: &Gone) -> fmt::Result {
+        let name = format!("{} on {}", escaped(&gone.id), escaped(&gone.node));
+        let removed = self.trace(&gone.removed);
         writeln!(f, "\n{}\n  deregistered {removed}", self.colours.bad(name))
     }
 
     /// Formats when, by whom and through which API a change was made; or how far back the history reaches.
-    fn trace(&self, change: &Value) -> String {
-        let index = &change["Index"];
-        if change["Beyond"].is_string() {
-            let beyond = text(change, "Beyond");
-            return format!("at index {index}; details are no longer stored ({beyond})");
+    fn trace(&self, change: &Trace) -> String {
+        let index = change.index;
+        if let Some(beyond) = &change.beyond {
+            return format!("at index {index}; details are no longer stored ({})", escaped(beyond));
         }
-        let ago = text(change, "Time").parse().map_or(String::new(), |then: jiff::Timestamp| {
-            ago(self.now.as_second().saturating_sub(then.as_second()))
-        });
-        let mut trace = ago;
-        let actor = text(change, "Actor");
-        if !actor.is_empty() {
+
+        let mut trace = String::new();
+        if let Some(Ok(then)) = change.time.as_deref().map(str::parse::<jiff::Timestamp>) {
+            trace += &ago(self.now.as_second().saturating_sub(then.as_second()));
+        }
+        if let Some(actor) = change.actor.as_deref().filter(|actor| !actor.is_empty()) {
             trace += &format!(" by {actor}");
         }
-        if change["ActorDescription"].is_string() {
-            trace += &format!(" (\"{}\")", text(change, "ActorDescription"));
+        if let Some(description) = &change.actor_description {
+            trace += &format!(" (\"{description}\")");
         }
-        match text(change, "Door").as_ref() {
-            "http" => trace += " through HTTP",
-            "agent" => trace += " through its agent",
-            _ => {}
+        match change.origin {
+            Some(Origin::Http) => trace += " through HTTP",
+            Some(Origin::Agent) => trace += " through its agent",
+            Some(Origin::Leader | Origin::Other(_)) | None => {}
         }
-        let remote = text(change, "Remote");
-        if !remote.is_empty() {
+        if let Some(remote) = change.remote.as_deref().filter(|remote| !remote.is_empty()) {
             trace += &format!(" from {remote}");
         }
-        trace + &format!(" (index {index})")
+
+        format!("{} (index {index})", escaped(&trace))
     }
 }
 
-fn plural(count: u64) -> &'static str {
+fn plural(count: usize) -> &'static str {
     if count == 1 { "" } else { "s" }
 }
 
@@ -406,6 +397,7 @@ mod tests {
                      {"Text": "it has no tag \"v1\"", "Remedy": "x"}]}]},
             ],
         });
+        let found = serde_json::from_value(found).unwrap();
         let now = "2026-01-01T00:03:00Z".parse().expect("a time");
         let text =
             Explanation { response: &found, colours: Colours(false), now, url: "" }.to_string();
@@ -444,6 +436,7 @@ mod tests {
             }],
             "Gone": [{"ID": evil, "Node": evil, "Removed": {"Index": 1, "Beyond": evil}}],
         });
+        let found = serde_json::from_value(found).unwrap();
         let now = jiff::Timestamp::UNIX_EPOCH;
         let url = "http://localhost:8500";
         let text = Explanation { response: &found, colours: Colours(false), now, url }.to_string();
@@ -470,6 +463,7 @@ mod tests {
                 "Kind": "service", "Name": "web", "Instances": instances(returned),
                 "MoreInstances": beyond, "MoreServices": services,
             });
+            let found = serde_json::from_value(found).unwrap();
             let now = jiff::Timestamp::UNIX_EPOCH;
             let text =
                 Explanation { response: &found, colours: Colours(false), now, url: "" }.to_string();

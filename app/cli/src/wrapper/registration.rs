@@ -4,7 +4,7 @@
 //! wrapper learns from its next heartbeat that an agent has lost it.
 
 use super::warn;
-use crate::output::{items, text};
+use crate::output::text;
 use client::{Client, ClientError, Query, path};
 use serde_json::{Value, json};
 use std::convert::Infallible;
@@ -94,7 +94,7 @@ impl<'c> Registration<'c> {
         };
 
         let query = Query::new().with_flag("by-id", true);
-        while !items(&self.client.get_json(&path, &query).await?["Uses"]).is_empty() {
+        while !self.client.get_typed::<api::Drain>(&path, &query).await?.body.uses.is_empty() {
             // If the heartbeat expired, proxies would take the instance for dead.
             self.send_heartbeat().await?;
             sleep(DRAIN_POLL).await;

@@ -1,7 +1,8 @@
 //! Drains that outlive their instances.
 
-use super::{DrainShape, InstanceShape, write_for_subject};
+use super::write_for_subject;
 use crate::weights::steer;
+use api::{Drain, DrainedInstance};
 use catalog::steering::{Change, Selector};
 use catalog::{IfCached, View, drain};
 use consul_api::params;
@@ -60,10 +61,10 @@ pub(super) async fn end(call: &mut Call) -> Result<Option<Answer>, Problem> {
         }
     }
 
-    Ok(Some(Answer::json(&DrainShape { instances, uses: Vec::new(), are_last: false })))
+    Ok(Some(Answer::json(&Drain { instances, uses: Vec::new(), are_last: Some(false) })))
 }
 
-fn find(call: &Call, view: &View) -> IfCached<Vec<InstanceShape>> {
+fn find(call: &Call, view: &View) -> IfCached<Vec<DrainedInstance>> {
     let subject = call.name();
     let (name, node) = subject.rsplit_once('@').unwrap_or_default();
     let permissions = call.authorizer();
@@ -77,7 +78,7 @@ fn find(call: &Call, view: &View) -> IfCached<Vec<InstanceShape>> {
             && Folded::same(check.node.as_str(), node)
             && permissions.service_read(check.service.as_str())
         {
-            found.push(InstanceShape {
+            found.push(DrainedInstance {
                 node: check.node.to_string(),
                 id: check.instance.to_string(),
                 service: check.service.to_string(),

@@ -3,6 +3,7 @@
 //! The names are those of Consul's JSON, with a dot between the levels. Fields with their default value are omitted.
 
 use crate::response::shortened;
+use api::{ChangedField, HistoryRow, RowKind};
 use catalog::timeline::{Subject, Version};
 use catalog::{Authorizer, ValueDigest};
 use consul_api::types::{BareCheck, NodeService, NodeShape, SessionShape};
@@ -10,7 +11,6 @@ use consul_api::{config, query};
 use model::{Owner, Phase};
 use rutter_http::blocked::Data;
 use rutter_http::read::ReadInput;
-use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,47 +34,19 @@ const OMITTED: [&str; 10] = [
 /// The fields of a row by name.
 pub type Fields = BTreeMap<String, String>;
 
-/// Which row it is.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct RowShape {
-    /// `node`, `instance`, `check`, `key`, `session`, `query` or `config`.
-    kind: &'static str,
-    /// Its id or name.
-    name: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    node: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    service: String,
-    /// The index of the entry that wrote this version.
-    modify_index: u64,
-}
-
-/// A field with different values; `None` where it is not set.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Difference {
-    /// The field.
-    pub name: String,
-    before: Option<String>,
-    after: Option<String>,
-}
-
-impl RowShape {
-    /// Names a row.
-    pub fn of(version: &Version) -> RowShape {
-        let (kind, name, node) = match version {
-            Version::Node(row) => ("node", row.name.to_string(), ""),
-            Version::Instance(row) => ("instance", row.id.to_string(), row.node.as_str()),
-            Version::Check(row) => ("check", row.id.to_string(), row.node.as_str()),
-            Version::Key(key, ..) => ("key", key.to_string(), ""),
-            Version::Session(row) => ("session", row.id.to_string(), row.node.as_str()),
-            Version::Query(row) => ("query", row.id.to_string(), ""),
-            Version::ConfigEntry(row) => ("config", format!("{}/{}", row.kind, row.name), ""),
-        };
-        let service = version.service().unwrap_or_default().to_owned();
-        RowShape { kind, name, node: node.to_owned(), service, modify_index: version.modified().0 }
-    }
+/// Names a version of a row.
+pub fn identify(version: &Version) -> HistoryRow {
+    let (kind, name, node) = match version {
+        Version::Node(row) => (RowKind::Node, row.name.to_string(), ""),
+        Version::Instance(row) => (RowKind::Instance, row.id.to_string(), row.node.as_str()),
+        Version::Check(row) => (RowKind::Check, row.id.to_string(), row.node.as_str()),
+        Version::Key(key, ..) => (RowKind::Key, key.to_string(), ""),
+        Version::Session(row) => (RowKind::Session, row.id.to_string(), row.node.as_str()),
+        Version::Query(row) => (RowKind::Query, row.id.to_string(), ""),
+        Version::ConfigEntry(row) => (RowKind::Config, format!("{}/{}", row.kind, row.name), ""),
+    };
+    let service = version.service().unwrap_or_default().to_owned();
+    HistoryRow { kind, name, node: node.to_owned(), service, modify_index: version.modified().0 }
 }
 
 /// Whether the endpoints of a row's table return it to this caller.
@@ -86,7 +58,7 @@ fn is_blocked(settings: &rutter_http::Settings, version: &Version) -> bool {
     if settings.block_endpoints.is_empty() {
         return false;
     }
-    let RowShape { name, node, service, .. } = RowShape::of(version);
+    let HistoryRow { name, node, service, .. } = identify(version);
     let (data, name) = match version {
         Version::Node(_) => (Data::Nodes, name),
         Version::Check(_) if service.is_empty() => (Data::Nodes, node),
@@ -197,11 +169,11 @@ fn flatten(name: String, value: &Value, fields: &mut Fields) {
 }
 
 /// The fields whose values differ.
-pub fn differences(before: &Fields, after: &Fields) -> Vec<Difference> {
+pub fn differences(before: &Fields, after: &Fields) -> Vec<ChangedField> {
     let shown = |text: Option<&String>| text.map(|text| shortened(text, MAX_VALUE));
     let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     let changed = names.into_iter().filter(|name| before.get(*name) != after.get(*name));
-    let difference = |name: &String| Difference {
+    let difference = |name: &String| ChangedField {
         name: name.clone(),
         before: shown(before.get(name)),
         after: shown(after.get(name)),

@@ -5,7 +5,6 @@ use rutter_core::Consistency;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use serde_json::json;
 use std::ops::RangeInclusive;
 
 /// With less history, client agents would get all their rows again after most changes. More would take the memory of
@@ -58,5 +57,5 @@ async fn present(call: &Call) -> Result<HistoryLimits, Problem> {
 fn answer(limits: HistoryLimits) -> Answer {
     let nanos = i64::try_from(limits.age_ms).unwrap_or(i64::MAX).saturating_mul(1_000_000);
     let age = gocompat::duration::format(nanos);
-    Answer::json(&json!({ "Entries": limits.entries, "Bytes": limits.bytes, "Age": age }))
+    Answer::json(&api::HistoryLimits { entries: limits.entries, bytes: limits.bytes, age })
 }

@@ -1,6 +1,7 @@
 //! Finds the rows that a request for history is about.
 
 use super::fields::may_read;
+use api::HistorySubject;
 use catalog::timeline::Subject;
 use catalog::{KvRowKey, NodeKey, ServiceKey};
 use model::{Folded, Index, NodeName, ServiceName};
@@ -111,13 +112,13 @@ fn must_read(input: &ReadInput, subject: &Subject) -> Result<(), Problem> {
 }
 
 /// The kind of a subject, for the response.
-pub fn kind(subject: &Subject) -> &'static str {
+pub fn kind(subject: &Subject) -> HistorySubject {
     match subject {
-        Subject::Everything(_) | Subject::Registry(_) => "everything",
-        Subject::Service(..) => "service",
-        Subject::Node(_) => "node",
-        Subject::Key(_) => "key",
-        Subject::Prefix(_) => "prefix",
-        Subject::Sessions(_) => "sessions",
+        Subject::Everything(_) | Subject::Registry(_) => HistorySubject::Everything,
+        Subject::Service(..) => HistorySubject::Service,
+        Subject::Node(_) => HistorySubject::Node,
+        Subject::Key(_) => HistorySubject::Key,
+        Subject::Prefix(_) => HistorySubject::Prefix,
+        Subject::Sessions(_) => HistorySubject::Sessions,
     }
 }

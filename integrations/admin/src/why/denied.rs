@@ -1,11 +1,11 @@
 //! The permissions whose lack withholds instances of a service: from the caller over HTTP, from everybody over DNS, and from
 //! the clients of this agent's proxies.
 
+use api::{Denied, DeniedToProxy, ProtocolName};
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, IfCached, ServiceKey};
 use rutter_core::TokenUse;
 use rutter_http::read::ReadInput;
-use serde::Serialize;
 use std::collections::BTreeSet;
 
 /// The most permissions that are listed for one token.
@@ -14,33 +14,12 @@ const MOST: usize = 10;
 /// What the tokens between a service and its clients lack.
 #[derive(Default)]
 pub struct Denials {
-    pub protocols: Vec<DeniedShape>,
-    pub proxies: Vec<DeniedToProxyShape>,
+    pub protocols: Vec<Denied>,
+    pub proxies: Vec<DeniedToProxy>,
 }
 
-/// A permission that the token of a protocol lacks.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct DeniedShape {
-    /// `dns` or `http`.
-    protocol: &'static str,
-    #[serde(flatten)]
-    lack: Lack,
-}
-
-/// A permission that the token of a proxy lacks.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct DeniedToProxyShape {
-    /// `KIND/NAME`.
-    sink: String,
-    #[serde(flatten)]
-    lack: Lack,
-}
-
-#[derive(Serialize, PartialEq, Eq, PartialOrd, Ord)]
-#[serde(rename_all = "PascalCase")]
-struct Lack {
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct MissingPermission {
     /// `service:read` or `node:read`.
     right: String,
     /// The deciding rule; empty unless the caller may read ACLs.
@@ -56,10 +35,10 @@ struct Needs<'a> {
 }
 
 impl Needs<'_> {
-    fn unmet_by(&self, permissions: &Authorizer) -> Vec<Lack> {
+    fn unmet_by(&self, permissions: &Authorizer) -> Vec<MissingPermission> {
         let nodes = self.nodes.iter().map(|node| (Resource::Node, *node));
 
-        let mut lacks = BTreeSet::new();
+        let mut missing = BTreeSet::new();
         for (resource, name) in nodes.chain([(Resource::Service, self.service)]) {
             if permissions.allows(resource, name, Access::Read) {
                 continue;
@@ -70,10 +49,11 @@ impl Needs<'_> {
             } else {
                 String::new()
             };
-            lacks.insert(Lack { right: format!("{}:read", resource.as_str()), reason });
+            missing
+                .insert(MissingPermission { right: format!("{}:read", resource.as_str()), reason });
         }
 
-        lacks.into_iter().take(MOST).collect()
+        missing.into_iter().take(MOST).collect()
     }
 }
 
@@ -97,9 +77,11 @@ pub fn of(input: &ReadInput, key: &ServiceKey) -> IfCached<Denials> {
 
     let context = &input.call.context;
     let of_dns = input.view.authorizer(&context.settings.access.tokens.get(TokenUse::Dns));
-    for (protocol, permissions) in [("dns", &of_dns), ("http", input.auth)] {
-        let lacks = needs.unmet_by(permissions).into_iter();
-        denials.protocols.extend(lacks.map(|lack| DeniedShape { protocol, lack }));
+    for (protocol, permissions) in [(ProtocolName::Dns, &of_dns), (ProtocolName::Http, input.auth)]
+    {
+        for MissingPermission { right, reason } in needs.unmet_by(permissions) {
+            denials.protocols.push(Denied { protocol: protocol.clone(), right, reason });
+        }
     }
 
     // Nobody knows which proxies ran in the past, or with which tokens.
@@ -107,8 +89,10 @@ pub fn of(input: &ReadInput, key: &ServiceKey) -> IfCached<Denials> {
         && let Some(sinks) = &context.sinks
     {
         for proxy in sinks.proxy_tokens() {
-            for lack in needs.unmet_by(&input.view.authorizer(&proxy.token)) {
-                denials.proxies.push(DeniedToProxyShape { sink: proxy.sink.clone(), lack });
+            for MissingPermission { right, reason } in
+                needs.unmet_by(&input.view.authorizer(&proxy.token))
+            {
+                denials.proxies.push(DeniedToProxy { sink: proxy.sink.clone(), right, reason });
             }
         }
     }

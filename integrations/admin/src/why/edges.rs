@@ -1,28 +1,15 @@
 //! What the proxies of this agent's sinks say of instances.
 
+use api::Edge;
 use catalog::InstanceKey;
 use rutter_http::read::ReadInput;
-use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// A [`rutter_core::AtEdge`], with its sink.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct EdgeShape {
-    sink: String,
-    server: String,
-    served: bool,
-    state: String,
-    last_check: String,
-    #[serde(rename = "Complaints")]
-    diagnostics: Vec<String>,
-}
 
 /// The states of these instances. Diagnostics can name other apps, so they need the right to read the agent.
 pub fn of(
     input: &ReadInput,
     instances: &BTreeSet<InstanceKey>,
-) -> BTreeMap<InstanceKey, Vec<EdgeShape>> {
+) -> BTreeMap<InstanceKey, Vec<Edge>> {
     let call = input.call;
     let mut found = BTreeMap::<_, Vec<_>>::new();
     if input.view.is_past() {
@@ -38,7 +25,7 @@ pub fn of(
             .iter()
             .flat_map(|it| it.explain(instances, datacenter))
         {
-            found.entry(key).or_default().push(EdgeShape {
+            found.entry(key).or_default().push(Edge {
                 sink: format!("{}/{}", report.kind, report.name),
                 server: edge.server,
                 served: edge.is_served,

@@ -3,7 +3,8 @@
 //! A service may have any number of instances. All are evaluated and counted, but describing an instance is
 //! much more expensive. So their number is limited, and withheld instances come first.
 
-use super::types::{CauseShape, InstanceShape, NOT_IN_DNS, Verdict};
+use super::types::{self, NOT_IN_DNS};
+use api::{Cause, ExplainedInstance, ProtocolName, Verdict};
 use catalog::Offer;
 use catalog::why::{Causes, Judge, MAX_EXPLAINED};
 use model::{Folded, Text};
@@ -37,7 +38,7 @@ pub enum Outcome {
     /// The reasons why it is withheld; served if there are none.
     Causes(Causes),
     /// It is withheld for a reason that does not depend on the instance.
-    External(CauseShape),
+    External(Cause),
     /// This agent's DNS may not read it. The causes are those for which the DNS of any agent withholds it.
     Unseen(Causes),
 }
@@ -48,20 +49,23 @@ impl Outcome {
         matches!(self, Outcome::Causes(causes) if causes.is_empty())
     }
 
-    fn verdict(self, input: &ReadInput, protocol: &'static str, offer: &Offer<'_>) -> Verdict {
+    fn verdict(self, input: &ReadInput, protocol: ProtocolName, offer: &Offer<'_>) -> Verdict {
         match self {
-            Outcome::Causes(causes) => Verdict::new(input, protocol, offer, &causes),
-            Outcome::External(cause) => Verdict::out(protocol, cause),
+            Outcome::Causes(causes) => types::verdict(input, protocol, offer, &causes),
+            Outcome::External(cause) => types::withheld(protocol, cause),
             // Clients show the output and the remedy only of the first cause, so the instance's own causes come first.
             Outcome::Unseen(causes) => {
-                Verdict::new(input, protocol, offer, &causes).also_withheld_by(unseen(&causes))
+                let mut verdict = types::verdict(input, protocol, offer, &causes);
+                verdict.served = false;
+                verdict.causes.push(unseen(&causes));
+                verdict
             }
         }
     }
 }
 
 /// The cause for an instance that this agent's DNS may not read.
-fn unseen(other_causes: &Causes) -> CauseShape {
+fn unseen(other_causes: &Causes) -> Cause {
     let text = if other_causes.is_empty() {
         "this agent's DNS has no right to read it; other agents may serve it"
     } else {
@@ -69,7 +73,7 @@ fn unseen(other_causes: &Causes) -> CauseShape {
     };
     let remedy = "query an agent whose DNS token may read its service and its node, or set acl.tokens.dns here";
 
-    CauseShape::plain("unseen", text, remedy)
+    Cause::plain("unseen", text, remedy)
 }
 
 impl JudgedInstance<'_> {
@@ -78,11 +82,12 @@ impl JudgedInstance<'_> {
         [&self.dns, &self.http].into_iter().flatten().all(Outcome::is_served)
     }
 
-    fn shape(self, input: &ReadInput) -> InstanceShape {
-        let mut shape = InstanceShape::of(input, &self.offer);
+    fn shape(self, input: &ReadInput) -> ExplainedInstance {
+        let mut shape = types::instance(input, &self.offer);
         let zone = self.offer.instance.availability_zone(self.offer.node);
         shape.near = self.preferred_zone.map(|preferred| zone == Some(&preferred));
-        for (protocol, outcome) in [("dns", self.dns), ("http", self.http)] {
+        for (protocol, outcome) in [(ProtocolName::Dns, self.dns), (ProtocolName::Http, self.http)]
+        {
             shape
                 .verdicts
                 .extend(outcome.map(|outcome| outcome.verdict(input, protocol, &self.offer)));
@@ -171,7 +176,7 @@ impl<'v> DnsOutcomes<'v> {
         match self.absence {
             None => {
                 let remedy = "register it under a name of at most 63 bytes without a dot";
-                Outcome::External(CauseShape::plain("name", NOT_IN_DNS, remedy))
+                Outcome::External(Cause::plain("name", NOT_IN_DNS, remedy))
             }
             // The instance is registered, so DNS can deny its service only because it may not read that.
             Some(None | Some(Absence::NoSuchService)) => {
@@ -186,7 +191,7 @@ impl<'v> DnsOutcomes<'v> {
                     Absence::UnknownToken => "set acl.tokens.dns to a valid token".to_owned(),
                     _ => default_name.map_or_else(String::new, |name| format!("query {name}")),
                 };
-                Outcome::External(CauseShape::plain(absence.name(), absence.text(), remedy))
+                Outcome::External(Cause::plain(absence.name(), absence.text(), remedy))
             }
         }
     }

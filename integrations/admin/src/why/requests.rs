@@ -3,42 +3,27 @@
 //! Programs can send them unchanged. The text for people is in `remedy`.
 
 use super::quoting::path_segment;
+use api::RemedyRequest;
 use catalog::why::Remedy;
 use consul_api::catalog::datacenter;
 use consul_api::types::{BareCheck, NO_PROXY, NodeService};
 use model::{Check, Instance, Row};
 use rutter_http::read::ReadInput;
-use serde::Serialize;
 use serde_json::{Value, json};
 
-/// A request to this agent, or to that of another node.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct RequestShape {
-    method: &'static str,
-    path: String,
-    #[serde(skip_serializing_if = "Value::is_null")]
-    body: Value,
-    /// The node whose agent must get the request; empty for any agent.
-    #[serde(skip_serializing_if = "String::is_empty")]
-    node: String,
+fn to_any_agent(path: &str, body: Value) -> RemedyRequest {
+    to_agent("", path.to_owned(), body)
 }
 
-impl RequestShape {
-    fn any(path: &str, body: Value) -> RequestShape {
-        RequestShape { method: "PUT", path: path.to_owned(), body, node: String::new() }
-    }
-
-    fn agent(node: &str, path: String, body: Value) -> RequestShape {
-        RequestShape { method: "PUT", path, body, node: node.to_owned() }
-    }
+fn to_agent(node: &str, path: String, body: Value) -> RemedyRequest {
+    RemedyRequest { method: "PUT".to_owned(), path, body, node: node.to_owned() }
 }
 
 /// The request of a remedy; `None` if no request can achieve it.
-pub fn request(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Option<RequestShape> {
+pub fn request(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Option<RemedyRequest> {
     Some(match remedy {
         Remedy::Register(check) => pass(input, check),
-        Remedy::Deregister(check) | Remedy::EndDrain(check) | Remedy::Release(check) => RequestShape::any(
+        Remedy::Deregister(check) | Remedy::EndDrain(check) | Remedy::Release(check) => to_any_agent(
             "/v1/catalog/deregister",
             json!({
                 "Datacenter": datacenter(input),
@@ -49,13 +34,13 @@ pub fn request(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Optio
         Remedy::Resume(check) => {
             let path = match check.instance.as_str() {
                 "" => "/v1/agent/maintenance?enable=false".to_owned(),
-id => format!("/v1/agent/service/maintenance/{}?enable=false", path_segment(id)?),
-};
-            RequestShape::agent(check.node.as_str(), path, Value::Null)
+                id => format!("/v1/agent/service/maintenance/{}?enable=false", path_segment(id)?),
+            };
+            to_agent(check.node.as_str(), path, Value::Null)
         }
         Remedy::Report(check) => {
             let path = format!("/v1/agent/check/pass/{}", path_segment(check.id.as_str())?);
-            RequestShape::agent(check.node.as_str(), path, Value::Null)
+            to_agent(check.node.as_str(), path, Value::Null)
         }
         Remedy::Tag { asked, .. } => tagged(input, row, asked)?,
         Remedy::SameTask(_)
@@ -69,11 +54,11 @@ id => format!("/v1/agent/service/maintenance/{}?enable=false", path_segment(id)?
         | Remedy::Resolve(_)
         | Remedy::HostName
         | Remedy::Far => return None,
-})
+    })
 }
 
 /// Registers the check again with the status `passing`.
-fn pass(input: &ReadInput, row: &Row<Check>) -> RequestShape {
+fn pass(input: &ReadInput, row: &Row<Check>) -> RemedyRequest {
     let mut check = json!(BareCheck(row));
     check["Status"] = "passing".into();
     let stale = ["Output", "CreateIndex", "ModifyIndex", "ServiceName", "ServiceTags", "Node"];
@@ -84,11 +69,11 @@ fn pass(input: &ReadInput, row: &Row<Check>) -> RequestShape {
         "SkipNodeUpdate": true,
         "Check": check,
     });
-    RequestShape::any("/v1/catalog/register", body)
+    to_any_agent("/v1/catalog/register", body)
 }
 
 /// Registers the instance again with an additional tag, through its owner.
-fn tagged(input: &ReadInput, row: &Row<Instance>, tag: &str) -> Option<RequestShape> {
+fn tagged(input: &ReadInput, row: &Row<Instance>, tag: &str) -> Option<RemedyRequest> {
     let mut service = json!(NodeService(row));
     let tags = row.tags.iter().map(|own| own.as_str()).chain([tag]);
     service["Tags"] = tags.collect();
@@ -101,7 +86,7 @@ fn tagged(input: &ReadInput, row: &Row<Instance>, tag: &str) -> Option<RequestSh
             "SkipNodeUpdate": true,
             "Service": service,
         });
-        return Some(RequestShape::any("/v1/catalog/register", body));
+        return Some(to_any_agent("/v1/catalog/register", body));
     }
     if !row.owner.as_str().starts_with("agent/") {
         return None;
@@ -109,7 +94,7 @@ fn tagged(input: &ReadInput, row: &Row<Instance>, tag: &str) -> Option<RequestSh
     let name = service["Service"].take();
     tidy(&mut service, &["Service"]);
     service["Name"] = name;
-    Some(RequestShape::agent(node, "/v1/agent/service/register".to_owned(), service))
+    Some(to_agent(node, "/v1/agent/service/register".to_owned(), service))
 }
 
 /// Removes these members and those with default values, because people also read the JSON.

@@ -1,54 +1,9 @@
 //! The page `status`: what a person wants to know of HAProxy.
 
 use super::access::Snapshot;
-use serde::Serialize;
+use api::{HaproxyApp, HaproxyDiagnostic, HaproxyStatus, HaproxyWorker};
 use sinks::ServerState;
 use std::time::{Duration, SystemTime};
-
-#[derive(Serialize)]
-struct Status {
-    configuration: String,
-    version: String,
-    pid: Option<i32>,
-    started_by: &'static str,
-    problem: Option<String>,
-    is_up_to_date: bool,
-    pending_reload: Option<String>,
-    is_reloading: bool,
-    most_connections: usize,
-    reloads: u64,
-    last_reload: Option<String>,
-    last_reload_seconds_ago: Option<u64>,
-    last_reload_took_ms: Option<u128>,
-    last_reload_error: Option<String>,
-    servers_up: usize,
-    servers_down: usize,
-    servers_draining: usize,
-    servers_in_maintenance: usize,
-    servers_with_last_connections: usize,
-    apps_left_out: Vec<App>,
-    #[serde(rename = "complaints")]
-    diagnostics: Vec<Diagnostic>,
-    old_workers: Vec<Worker>,
-}
-
-#[derive(Serialize)]
-struct App {
-    app: String,
-}
-
-#[derive(Serialize)]
-struct Diagnostic {
-    cause: &'static str,
-    detail: String,
-}
-
-#[derive(Serialize)]
-struct Worker {
-    pid: i32,
-    age_seconds: u64,
-    connections: Option<u64>,
-}
 
 /// The page. Blocks for some milliseconds, or for seconds if HAProxy hangs.
 pub fn json(snapshot: &Snapshot) -> String {
@@ -56,7 +11,7 @@ pub fn json(snapshot: &Snapshot) -> String {
     let count = |state| snapshot.servers.iter().filter(|one| **one == state).count();
     let last = found.last.as_ref();
     let ago = |at: SystemTime| at.elapsed().unwrap_or(Duration::ZERO).as_secs();
-    let status = Status {
+    let status = HaproxyStatus {
         configuration: found.config.display().to_string(),
         version: found.version,
         pid: found.pid,
@@ -64,7 +19,8 @@ pub fn json(snapshot: &Snapshot) -> String {
             None => "not running",
             Some(_) if found.is_started_by_us => "rutter",
             Some(_) => "another program",
-        },
+        }
+        .to_owned(),
         problem: found.problem,
         is_up_to_date: snapshot.is_complete,
         pending_reload: snapshot.reload.clone(),
@@ -73,19 +29,23 @@ pub fn json(snapshot: &Snapshot) -> String {
         reloads: found.reloads,
         last_reload: last.map(|last| last.reason.clone()),
         last_reload_seconds_ago: last.map(|last| ago(last.at)),
-        last_reload_took_ms: last.map(|last| last.took.as_millis()),
+        last_reload_took_ms: last.map(|last| last.took.as_millis().try_into().unwrap_or(u64::MAX)),
         last_reload_error: last.and_then(|last| last.outcome.clone().err()),
         servers_up: count(ServerState::Up),
         servers_down: count(ServerState::Down),
         servers_draining: count(ServerState::Draining),
         servers_in_maintenance: count(ServerState::Maintenance),
         servers_with_last_connections: snapshot.removals,
-        apps_left_out: snapshot.left_out.iter().map(|app| App { app: app.to_string() }).collect(),
+        apps_left_out: snapshot
+            .left_out
+            .iter()
+            .map(|app| HaproxyApp { app: app.to_string() })
+            .collect(),
         diagnostics: snapshot
             .diagnostics
             .iter()
-            .map(|diagnostic| Diagnostic {
-                cause: diagnostic.cause,
+            .map(|diagnostic| HaproxyDiagnostic {
+                cause: diagnostic.cause.to_owned(),
                 detail: diagnostic.detail.clone(),
             })
             .collect(),
@@ -93,7 +53,7 @@ pub fn json(snapshot: &Snapshot) -> String {
             .workers
             .iter()
             .filter(|worker| worker.is_old)
-            .map(|worker| Worker {
+            .map(|worker| HaproxyWorker {
                 pid: worker.pid,
                 age_seconds: worker.age.as_secs(),
                 connections: worker.connections,

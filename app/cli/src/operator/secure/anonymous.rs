@@ -3,6 +3,7 @@
 use super::transition::{self, POLICY, Situation, Transition};
 use super::{PATH, STEP_LIMIT, cause, repeat};
 use crate::output::{items, text};
+use api::SecuringProgress;
 use catalog::acl::Rules;
 use client::{Client, Query};
 use serde_json::{Value, json};
@@ -53,7 +54,9 @@ async fn read(client: &Client, path: &str, query: Query) -> Result<Value, String
 }
 
 async fn situation(client: &Client) -> Result<Situation, String> {
-    let progress = read(client, PATH, Query::new().with_timeout(STEP_LIMIT)).await?;
+    let query = Query::new().with_timeout(STEP_LIMIT);
+    let progress =
+        repeat(|| client.get_typed::<SecuringProgress>(PATH, &query)).await.map_err(cause)?;
     let raft = read(client, "/v1/operator/raft/configuration", Query::new()).await?;
     let datacenters = read(client, "/v1/catalog/datacenters", Query::new()).await?;
     let token = read(client, &token_path(), consistent().with_flag("expanded", true)).await?;
@@ -62,9 +65,9 @@ async fn situation(client: &Client) -> Result<Situation, String> {
     let leader = leader.ok_or("the cluster has no leader")?;
 
     let mut denying_nodes = Vec::new();
-    for member in items(&progress["Members"]) {
-        if items(&member["Done"]).contains(&json!("deny-by-default")) {
-            denying_nodes.push(text(&member["Name"]).to_owned());
+    for member in progress.body.members {
+        if member.done.iter().any(|step| step == "deny-by-default") {
+            denying_nodes.push(member.name);
         }
     }
     // The settings of a leader that has just left apply until its successor replaces them.

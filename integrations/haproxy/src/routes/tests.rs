@@ -370,7 +370,7 @@ fn the_mode_depends_on_labels_and_health_checks() {
     check("HTTP", 0, &[tcp], (false, true));
     check("HTTP", 1, &[], (false, false));
     check("HTTP", 1, &[other], (true, true));
-    check("MESOS_HTTPS", 1, &[other, tcp], (true, true));
+    check("MESOS_HTTPS", 1, &[other, tcp], (false, true));
     check("TCP", 1, &[other], (false, true));
 }
 

@@ -4,14 +4,15 @@
 //! |---|---|
 //! | `split`, `loose`, `objects` | JSON: large documents in chunks, values of any type, the objects of both APIs |
 //! | `state`, `records`, `task`, `members` | what is read: the whole state, the stream of events |
-//! | `cluster`, `tasks` | what is known, changed by both |
-//! | `listing`, `masters`, `ids` | from there to the set that is published |
+//! | `cluster`, `tasks`, `election` | what is known, changed by both |
+//! | `listing`, `masters`, `pods`, `ids` | from there to the set that is published |
 //! | `leader`, `zookeeper` | which master leads |
 //! | `session`, `tracker` | the loop, and what it publishes when |
 //!
 //! All but the last two lines is pure.
 
 pub mod cluster;
+mod election;
 mod ids;
 mod leader;
 pub mod listing;
@@ -19,6 +20,7 @@ pub mod loose;
 pub mod masters;
 mod members;
 mod objects;
+mod pods;
 pub mod records;
 mod session;
 mod split;

@@ -228,10 +228,12 @@ impl Shared {
 fn event(world: &World, change: &Change<'_>) -> Option<Value> {
     match change {
         Change::Placed(task) => Some(operator::added(&state::task(world, task))),
-        Change::State(task) | Change::Health(task) => {
-            Some(operator::updated(&state::task(world, task)))
+        Change::State(task) => Some(operator::updated(&state::task(world, task))),
+        Change::Health(task) => {
+            state::is_checked_by_mesos(task).then(|| operator::updated(&state::task(world, task)))
         }
-        Change::Lost(agent) => Some(operator::removed(&agent.id)),
+        // A master announces only the removal of an agent that has shut down or was replaced, not an unreachable agent.
+        Change::Lost(_) => None,
         Change::Defined(_) | Change::Deployed(_) | Change::Deleted(_) => None,
     }
 }

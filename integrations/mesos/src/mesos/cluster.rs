@@ -4,12 +4,13 @@
 //! leader keeps the tasks of those agents, which run on. An event changes one object. A missing task has ended if the
 //! master lists it as completed.
 
+use super::election::Election;
 use super::ids;
 use super::members::{Agent, Framework, HostPort};
 use super::objects::{Record, Update};
 use super::state::{Marks, Snapshot, StateOnly};
 use super::task::{State, Task};
-use super::tasks::{Tasks, key};
+use super::tasks::{Key, Tasks, key};
 use model::{Instance, InstanceId, Text};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -43,6 +44,7 @@ pub struct Cluster {
     pub earlier: Vec<(InstanceId, Text)>,
     /// When a read last found a new task that waits for its start or its health; `None` if none waits.
     pub waits_since: Option<Duration>,
+    election: Election,
     marks: Arc<Marks>,
 }
 
@@ -89,7 +91,12 @@ impl Cluster {
 
     /// Takes over a whole read. `now` is the time since the start. One that lacks tasks without a reason is to be
     /// confirmed by another read.
-    pub fn replace(&mut self, snapshot: Snapshot, now: Duration) -> Effect {
+    pub fn replace(&mut self, mut snapshot: Snapshot, now: Duration) -> Effect {
+        self.election.note(&snapshot, now);
+        let awaits_registry = self.election.awaits_registry(now);
+        snapshot.is_recovering |= awaits_registry;
+        self.keep_newer_results(&mut snapshot.tasks);
+
         let (listed, over): (Vec<_>, Vec<_>) =
             snapshot.tasks.into_iter().partition(|task| task.state.is_listed());
         let mut tasks = Tasks::new(listed);
@@ -100,10 +107,12 @@ impl Cluster {
             &mut missing,
             snapshot.completed.iter().chain(over.iter().map(|task| &task.id)),
         );
+
         let waits_since =
             changed.iter().any(|task| task.is_waiting()).then_some(now).or(self.waits_since);
         let still_waits = waits_since.is_some() && tasks.iter().any(|task| task.is_waiting());
         self.waits_since = if still_waits { waits_since } else { None };
+
         let frameworks = snapshot.frameworks.into_iter().map(|framework| self.complete(framework));
         let mut frameworks: BTreeMap<Text, Arc<Framework>> =
             frameworks.map(|framework| (framework.id.clone(), Arc::new(framework))).collect();
@@ -118,10 +127,12 @@ impl Cluster {
             self.returned =
                 agents.keys().chain(frameworks.values().map(|it| &it.name)).cloned().collect();
             add_missing(&mut frameworks, &self.frameworks);
+            self.keep_former(&mut agents, &tasks);
             add_missing(&mut agents, &self.agents);
         } else {
             self.keep_former(&mut agents, &tasks);
         }
+
         let is_less = !missing.is_empty();
         self.is_more_changed = true;
         is_changed |= is_less
@@ -130,6 +141,7 @@ impl Cluster {
             || frameworks != self.frameworks
             || snapshot.is_recovering != self.is_recovering
             || snapshot.unreadable != self.unreadable;
+
         self.tasks = tasks;
         self.agents = agents;
         self.frameworks = frameworks;
@@ -141,7 +153,22 @@ impl Cluster {
             self.leader = leader;
             self.marks = Arc::new(marks);
         }
-        Effect { is_changed, needs_read: is_less }
+        Effect { is_changed, needs_read: is_less || awaits_registry }
+    }
+
+    /// Keeps the health results that the master has replaced by an older status.
+    ///
+    /// An agent sends a status again until the framework acknowledges it. After a failover, that can be the status from
+    /// before the first health check, and the master stores whichever status arrives last.
+    fn keep_newer_results(&self, tasks: &mut [Arc<Task>]) {
+        for task in tasks.iter_mut().filter(|it| it.state == State::Running && it.is_waiting()) {
+            if let Some(known) = self.tasks.get(key(task))
+                && known.running.timestamp > task.running.timestamp
+                && task.running.timestamp > 0.0
+            {
+                Arc::make_mut(task).running = known.running.clone();
+            }
+        }
     }
 
     /// Ends the missing and the earlier tasks that have one of these ids. Returns whether there are any.
@@ -195,8 +222,7 @@ impl Cluster {
                 let Some(agent) = record.agent_added.0.as_ref().map(Agent::new) else {
                     return Effect::NONE;
                 };
-                self.agents.insert(agent.id.clone(), Arc::new(agent));
-                Effect::CHANGED
+                self.add_agent(agent)
             }
             "AGENT_REMOVED" => {
                 let id = Text::new(&record.agent_removed.agent.0);
@@ -228,6 +254,26 @@ impl Cluster {
         }
     }
 
+    fn add_agent(&mut self, agent: Agent) -> Effect {
+        // The master has just added the tasks that a returning agent still runs. It drops the others without an event.
+        self.end_tasks(|task| task.agent == agent.id && task.state == State::Unreachable);
+        self.agents.insert(agent.id.clone(), Arc::new(agent));
+
+        // After a failover, only a read shows which of the retained tasks have ended meanwhile.
+        Effect { is_changed: true, needs_read: self.is_recovering }
+    }
+
+    /// Withdraws the agent of a task. The master sends no event for an agent that is unreachable or marked as gone.
+    fn lose_agent_of(&mut self, task: Key<'_>) {
+        let agent = self.tasks.get(task).and_then(|task| self.agents.get_mut(&task.agent));
+
+        if let Some(agent) = agent.filter(|agent| !agent.is_gone) {
+            Arc::make_mut(agent).is_gone = true;
+            self.ended.extend(ids::of_agent(&agent.id));
+            self.is_more_changed = true;
+        }
+    }
+
     fn put_task(&mut self, task: Arc<Task>) -> Effect {
         self.changed.insert(task.id.clone());
         if task.state.is_listed() {
@@ -249,6 +295,10 @@ impl Cluster {
             State::Lost if AGENT_LOST.contains(&&*update.status.reason.0) => State::Unreachable,
             state => state,
         };
+        if state == State::Unreachable || named.0 == "TASK_GONE_BY_OPERATOR" {
+            self.lose_agent_of((&id, &framework));
+        }
+
         if !state.is_listed() {
             let is_changed = self.tasks.remove((&id, &framework));
             self.ended.extend(ids::of_task(&Task { id, framework, ..Task::default() }));

@@ -6,6 +6,7 @@ use super::cluster::Cluster;
 use super::ids;
 use super::masters::Masters;
 use super::members::{Agent, Framework};
+use super::pods::Sidecars;
 use super::task::{State, Task};
 use crate::hosts::Hosts;
 use crate::task::{Health, ListedTask};
@@ -33,6 +34,7 @@ pub struct Listing {
     frameworks: BTreeMap<Text, Text>,
     /// The agent of each task whose agent or framework is not listed.
     waiting: BTreeMap<Text, Text>,
+    sidecars: Sidecars,
     masters: Masters,
     /// The addresses that agents and frameworks had before the start, until the first set.
     earlier_addresses: BTreeMap<InstanceId, Vec<IpAddr>>,
@@ -103,6 +105,8 @@ impl Listing {
             self.place(cluster, hosts);
             self.list_members(cluster, hosts);
         }
+
+        self.sidecars.update(&cluster.tasks, &mut cluster.changed);
         for id in std::mem::take(&mut cluster.changed) {
             let item = self.item(cluster, &id);
             self.set.put(&id, item);
@@ -190,7 +194,13 @@ impl Listing {
                 }
                 continue;
             };
-            match listed(task, place, framework, std::mem::replace(&mut is_second, true)) {
+
+            let found = listed(task, place, framework, is_second);
+            is_second = true;
+
+            let found =
+                if self.sidecars.contains(id) { found.listed_as_sidecar() } else { found.listed() };
+            match found {
                 Some(listed) => item.instances.push(listed),
                 None => item.diagnostics.push(Finding::bad_input(
                     "task has no usable name",
@@ -209,8 +219,8 @@ impl Listing {
     }
 }
 
-/// A task as an instance; `None` if it cannot have a service's name. With `is_second`, another framework has its id too.
-fn listed(task: &Task, place: &Place, framework: &Text, is_second: bool) -> Option<Listed> {
+/// What a task's instance is made of. With `is_second`, another framework has its id too.
+fn listed(task: &Task, place: &Place, framework: &Text, is_second: bool) -> ListedTask {
     let [first, second] = ids::of_task(task);
     let health = task.is_checked().then(|| Health {
         name: "health".into(),
@@ -229,7 +239,7 @@ fn listed(task: &Task, place: &Place, framework: &Text, is_second: bool) -> Opti
         ports: task.ports.clone(),
         app: None,
     };
-    let listed = ListedTask {
+    ListedTask {
         id: if is_second { second } else { first },
         host: place.host.clone(),
         task: facts,
@@ -237,8 +247,7 @@ fn listed(task: &Task, place: &Place, framework: &Text, is_second: bool) -> Opti
         phase: task.phase(place.is_draining),
         labels: task.labels.clone(),
         health: health.into_iter().collect(),
-    };
-    listed.listed()
+    }
 }
 
 /// The hosts without an address, each with a task that has none because of it.

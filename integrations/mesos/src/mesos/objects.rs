@@ -145,6 +145,7 @@ object! {
     State {
         pid: Word<'de> = "pid",
         leader: Word<'de> = "leader",
+        elected_time: Number = "elected_time",
         recovered_agents: Vec<Present> = "recovered_slaves",
         /// `None` if there is no such list.
         agents: Option<Vec<Present>> = "slaves",

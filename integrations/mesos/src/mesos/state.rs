@@ -120,6 +120,8 @@ pub struct StateOnly {
     pub master: Text,
     /// The leading master.
     pub leader: Text,
+    /// When that master was elected, in seconds by its own clock.
+    pub elected_at: Option<f64>,
     /// The tasks by their JSON.
     pub marks: Marks,
 }
@@ -193,7 +195,8 @@ impl StateReader {
         let marks = mem::take(&mut parts.marks);
         let master = Text::new(&state.pid.0);
         let leader = Text::new(&state.leader.0);
-        let state_only = Some(StateOnly { master, leader, marks });
+        let state_only =
+            Some(StateOnly { master, leader, elected_at: state.elected_time.0, marks });
         let is_recovering = !state.recovered_agents.is_empty();
         Ok(Snapshot { state: state_only, ..parts.snapshot(is_recovering) })
     }

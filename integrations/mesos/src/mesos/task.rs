@@ -9,6 +9,7 @@ const MAX_PORTS: usize = 1_024;
 
 const DOCKER_ADDRESS: &str = "Docker.NetworkSettings.IPAddress";
 const MESOS_ADDRESS: &str = "MesosContainerizer.NetworkSettings.IPAddress";
+const HEALTH_UPDATED: &str = "REASON_TASK_HEALTH_CHECK_STATUS_UPDATED";
 const SCOPE: &str = "network-scope";
 
 /// A task.
@@ -38,6 +39,8 @@ pub struct Task {
     pub has_own_address: bool,
     /// Whether the agent checks its health.
     pub has_health_check: bool,
+    /// Whether a status has said that it is being killed, and no later status that it runs.
+    pub was_told_to_stop: bool,
     /// The newest status that says that it runs.
     pub running: Running,
 }
@@ -120,6 +123,7 @@ impl Task {
                 .iter()
                 .chain(task.container.docker.as_deref())
                 .any(|it| is_routed(&it.name.0)),
+            was_told_to_stop: false,
             running: Running::default(),
         };
         for status in &task.statuses {
@@ -128,16 +132,25 @@ impl Task {
         read
     }
 
-    /// Notes a status if it is the newest one with `TASK_RUNNING`.
+    /// Notes the next status of the task.
     pub fn note(&mut self, status: &objects::Status<'_>) {
-        let timestamp = status.timestamp.0.unwrap_or_default();
-        if State::parse(&status.state.0) == State::Running && timestamp >= self.running.timestamp {
-            // The containers of a pod have their network only in their status.
-            self.has_own_address |=
-                status.container.networks.iter().any(|it| is_routed(&it.name.0));
-            let addresses = addresses(status);
-            self.running = Running { timestamp, healthy: status.healthy.0, addresses };
+        let state = State::parse(&status.state.0);
+        if state == State::Killing {
+            self.was_told_to_stop = true;
         }
+
+        // The time is the agent's, whose clock may have been set back. So a health result counts whenever it arrives.
+        let timestamp = status.timestamp.0.unwrap_or_default();
+        let is_outdated = timestamp < self.running.timestamp && status.reason.0 != HEALTH_UPDATED;
+        if state != State::Running || is_outdated {
+            return;
+        }
+
+        // The containers of a pod have their network only in their status.
+        self.has_own_address |= status.container.networks.iter().any(|it| is_routed(&it.name.0));
+        self.was_told_to_stop = false;
+        self.running =
+            Running { timestamp, healthy: status.healthy.0, addresses: addresses(status) };
     }
 
     /// The text that its service is named after.
@@ -167,6 +180,8 @@ impl Task {
             State::Running if is_draining => Phase::Draining,
             State::Running => Phase::Running,
             State::Killing => Phase::Killing,
+            // A proxy keeps using an unreachable task, which must not bring back one that was shutting down.
+            State::Unreachable if self.was_told_to_stop => Phase::Killing,
             State::Unreachable => Phase::Unreachable,
             _ => Phase::Staging,
         }

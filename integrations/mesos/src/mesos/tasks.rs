@@ -45,7 +45,19 @@ impl Tasks {
             .take_while(move |task| task.id == *id)
     }
 
+    /// The tasks whose ids begin with this text.
+    pub fn with_prefix(&self, prefix: &str) -> impl Iterator<Item = &Task> {
+        let first = self.0.partition_point(|task| task.id.as_str() < prefix);
+
+        self.0[first..].iter().map(Arc::as_ref).take_while(move |task| task.id.starts_with(prefix))
+    }
+
     /// The task with a key.
+    pub fn get(&self, key: Key<'_>) -> Option<&Task> {
+        Some(&self.0[self.find(key).ok()?])
+    }
+
+    /// The task with a key, for changing it.
     pub fn get_mut(&mut self, key: Key<'_>) -> Option<&mut Arc<Task>> {
         let at = self.find(key).ok()?;
         Some(&mut self.0[at])

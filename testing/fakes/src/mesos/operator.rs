@@ -68,6 +68,13 @@ pub fn updated(task: &Value) -> Value {
     let mut status = last.map_or_else(|| json!({}), |last| status_of(task, &last));
     status["state"] = task["state"].clone();
     status["task_id"] = json!({ "value": task["id"] });
+
+    if task["state"] == "TASK_UNREACHABLE" {
+        status["reason"] = json!("REASON_AGENT_REMOVED");
+    } else if task["state"] == "TASK_RUNNING" && status["healthy"].is_boolean() {
+        status["reason"] = json!("REASON_TASK_HEALTH_CHECK_STATUS_UPDATED");
+    }
+
     json!({
         "type": "TASK_UPDATED",
         "task_updated": {
@@ -75,11 +82,6 @@ pub fn updated(task: &Value) -> Value {
             "state": task["state"],
         },
     })
-}
-
-/// The event of an agent that the master has removed.
-pub fn removed(agent: &str) -> Value {
-    json!({ "type": "AGENT_REMOVED", "agent_removed": { "agent_id": { "value": agent } } })
 }
 
 fn task(task: &Value) -> Value {

@@ -84,10 +84,10 @@ fn name(task: &Task) -> String {
     task.app.split('/').rev().filter(|segment| !segment.is_empty()).collect::<Vec<_>>().join(".")
 }
 
-fn is_checked_by_mesos(task: &Task) -> bool {
+pub(super) fn is_checked_by_mesos(task: &Task) -> bool {
     let checks = task.definition["healthChecks"].as_array().into_iter().flatten();
     let protocols = checks.filter_map(|check| check["protocol"].as_str());
-    protocols.into_iter().any(|protocol| protocol.starts_with("MESOS_"))
+    protocols.into_iter().any(|protocol| protocol.starts_with("MESOS_") || protocol == "COMMAND")
 }
 
 fn statuses(task: &Task) -> Vec<Value> {
@@ -102,7 +102,8 @@ fn statuses(task: &Task) -> Vec<Value> {
     } else if !task.health.is_empty() && is_checked_by_mesos(task) {
         let mut last = status(task.state, task.changed);
         last["healthy"] = json!(task.health.iter().all(|health| health.alive));
-        all.push(last);
+        // A master keeps only the last of several statuses with the same state.
+        all = vec![last];
     }
     all
 }

@@ -1,5 +1,7 @@
 //! The golden stream, and events that masters send in an order of their own.
 
+mod master;
+
 use super::super::loose;
 use super::super::records::{Received, Records};
 use super::super::state::{STATE, StateReader};

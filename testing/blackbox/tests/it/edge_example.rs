@@ -1,10 +1,14 @@
 //! The examples with proxies in front of Marathon: `examples/edge` and `examples/service-ports`.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context, Result, ensure};
 use blackbox::example::{PLAY, Play, outputs_of};
 
-const TOOLS: &[&str] =
-    &["curl", "dig", "haproxy", "ip", "nginx", "nsenter", "python3", "setpriv", "unshare", "wrk"];
+const TOOLS: &[&str] = &[
+    "curl", "dig", "haproxy", "ip", "nginx", "nsenter", "openssl", "python3", "setpriv", "unshare",
+    "wrk",
+];
 
 #[test]
 #[ignore = "full tier: other programs"]
@@ -30,6 +34,16 @@ fn every_host_offers_the_service_port_with_and_without_marathon() -> Result<()> 
         let instances = responses.iter().map(|text| text.matches("Hello from").count());
         // Through the bridge, through servicerouter after scaling, and through rutter's own proxy.
         ensure!(instances.eq([2, 3, 2]), "{output}");
+    }
+
+    // By the virtual host, with a sticky session, and over TLS.
+    for (command, requests, tasks) in
+        [("curl -H \"Host:", 4, 2), ("curl --cookie-jar", 4, 1), ("curl --cacert", 1, 1)]
+    {
+        let text = outputs_of(&output, command).concat();
+        let responses = Vec::from_iter(text.lines().filter(|line| line.starts_with("Hello from")));
+        let different = BTreeSet::from_iter(&responses);
+        ensure!(responses.len() == requests && different.len() == tasks, "{command}: {output}");
     }
     ensure!(!output.contains("curl: ("), "a request has failed:\n{output}");
     Ok(())

@@ -9,6 +9,7 @@ mod raft;
 mod recover;
 mod reset_time;
 mod secure;
+pub(crate) mod silence;
 mod usage;
 
 use super::failure::Outcome;
@@ -37,6 +38,8 @@ enum Command {
     Raft(raft::Raft),
     /// Set the cluster's time to that of the servers' clocks
     ResetTime(reset_time::ResetTime),
+    /// Silence findings that are intended
+    Silence(silence::Silence),
     /// Give a running cluster TLS, a gossip key and ACLs
     Secure(secure::Secure),
     /// Shut a client agent out of the cluster
@@ -55,6 +58,7 @@ impl Operator {
             Command::Health(command) => command.run().await,
             Command::History(command) => command.run().await,
             Command::Raft(command) => command.run().await,
+            Command::Silence(command) => command.run().await,
             Command::ResetTime(command) => command.run().await,
             Command::Secure(command) => command.run().await,
             Command::ShutOut(command) => command.run().await,

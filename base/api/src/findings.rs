@@ -16,6 +16,9 @@ pub struct Doctor {
     pub skipped: Vec<Skipped>,
     /// At most 1,000 findings of each kind.
     pub findings: Vec<Finding>,
+    /// The number of silenced findings, which are neither listed nor counted above. It is omitted if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silenced: Option<usize>,
 }
 
 words! {
@@ -71,6 +74,30 @@ pub struct Health {
     /// The number of members in each state.
     pub members: MemberCounts,
     /// What needs attention, the worst first.
+    pub findings: Vec<HealthFinding>,
+    /// What operators have declared as intended. It is omitted if there are no silences.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub silences: Vec<Silence>,
+}
+
+/// Keeps intended findings out of alerts and exit codes.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Silence {
+    /// The kind of the findings that it covers.
+    pub kind: String,
+    /// The node that they must be about, or empty for any.
+    pub node: String,
+    /// The service that they must be about, or empty for any.
+    pub service: String,
+    /// The source or sink that they must be about, as `KIND/NAME`, or empty for any.
+    pub component: String,
+    /// Why they are intended, in the operator's words.
+    pub reason: String,
+    /// When it expires, in RFC 3339; `null` if it stays until it is removed.
+    pub expires: Option<String>,
+    /// The findings that it covers now.
     pub findings: Vec<HealthFinding>,
 }
 
@@ -128,4 +155,7 @@ pub struct HealthFinding {
     /// What you can do about it. Older agents omit it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remedy: Option<String>,
+    /// The causes without the remedy. Older agents omit it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
 }

@@ -81,7 +81,7 @@ pub trait Wan: Send + Sync {
     fn force_leave(&self, name: &str, prune: bool) -> bool;
 
     /// What needs an operator's attention.
-    fn problems(&self) -> Vec<crate::Condition>;
+    fn problems(&self) -> Vec<crate::Finding>;
 
     /// The state of the replication of ACLs, as the leader of the own datacenter has it.
     fn replication(&self) -> BoxFuture<'_, Result<Replication, MembershipError>>;

@@ -107,7 +107,7 @@ impl JobStatus {
     /// The first few diagnostics, each as one text of a limited length.
     pub fn excerpt<'d>(diagnostics: impl IntoIterator<Item = &'d Finding>) -> Vec<String> {
         let as_text = |diagnostic: &Finding| {
-            let mut text = format!("{}: {}", diagnostic.cause, diagnostic.detail);
+            let mut text = format!("{}: {}", diagnostic.cause, diagnostic.public_detail());
             text.truncate(text.floor_char_boundary(MAX_DIAGNOSTIC_BYTES));
             text
         };

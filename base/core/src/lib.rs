@@ -12,7 +12,6 @@ mod absence;
 mod backups;
 mod balanced;
 mod certificates;
-mod conditions;
 mod consumers;
 mod credential;
 mod datacenters;
@@ -50,7 +49,6 @@ pub use backups::{
 };
 pub use balanced::{BalancedApp, BalancedTask};
 pub use certificates::{AuthorityChange, CertificateError, Certificates, Issued, NodeCertificate};
-pub use conditions::{Condition, ConditionKind, Urgency};
 pub use consumers::{Consumers, Position};
 pub use credential::{Credential, Denied};
 pub use datacenters::{
@@ -59,7 +57,10 @@ pub use datacenters::{
 pub use entry_points::{EntryKind, EntryPoint, EntryPoints};
 pub use failover::fail_over;
 pub use fatal::first_failure;
-pub use finding::Finding;
+pub use finding::{
+    Component, Finding, FindingKind, MAX_FINDINGS_OF_NODE, Reporter, Severity, Subject, bounded,
+    published_findings, sort_worst_first,
+};
 pub use join::{Expect, Join, Lookup, LookupError, PendingLookup};
 pub use key_versions::KeyVersions;
 pub use leases::{

@@ -1,6 +1,6 @@
 //! The members of the datacenter, and its servers.
 
-use crate::{BoxFuture, Condition, Credential};
+use crate::{BoxFuture, Credential, Finding};
 use model::{Autopilot, Index};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -152,7 +152,7 @@ pub trait Membership: Send + Sync {
     ) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>>;
 
     /// The faults that this node and the servers see now, also without a leader.
-    fn conditions(&self, credential: Credential) -> BoxFuture<'_, Vec<Condition>>;
+    fn findings(&self, credential: Credential) -> BoxFuture<'_, Vec<Finding>>;
 
     /// The configuration of autopilot, and the index of its last change. With `is_stale`, a server does not request the
     /// leader's confirmation.

@@ -108,6 +108,19 @@ pub struct SourceReport {
     pub diagnostics: Vec<Finding>,
 }
 
+impl SourceReport {
+    /// All its diagnostics. Those that are faults of a service have that service as their subject.
+    pub fn findings(&self) -> Vec<Finding> {
+        let faults =
+            std::collections::BTreeSet::from_iter(self.faults.iter().map(|(_, fault)| fault));
+        let general = self.diagnostics.iter().filter(|finding| !faults.contains(finding));
+        let of_services =
+            self.faults.iter().map(|(service, fault)| fault.clone().about_service(service));
+
+        general.cloned().chain(of_services).collect()
+    }
+}
+
 /// The state of a [`Part`], for operators.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PartReport {

@@ -26,6 +26,9 @@ pub trait Subscribers: Send + Sync {
         found: &mut EntryPoints,
     );
 
+    /// What keeps clients from getting their endpoints now. The findings name no service.
+    fn findings(&self) -> Vec<crate::Finding>;
+
     /// The instances of a service that DNS serves and this protocol cannot, each with the reason.
     fn left_out(&self, view: &View, service: &ServiceKey) -> Vec<(InstanceKey, &'static str)>;
 }

@@ -13,61 +13,20 @@ pub use symptoms::Symptom;
 use catalog::assessment::CheckRole;
 use catalog::timeline::{Subject, Version};
 use catalog::{Authorizer, IfCached, Interest, Offer, View};
+use findings::{Finding, FindingKind};
 use model::{Check, Folded, Index, Instance, Nanos, Owner, Row, Status, Tenant, Timestamp};
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 /// How long a new check may be without a result, besides its interval. Agents delay the first run at random.
 const FIRST_RESULT_MS: u64 = 60_000;
 
-/// Something that is wrong, or may be.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Finding {
-    /// How certain it is that clients are affected.
-    pub severity: Severity,
-    /// The rule, as a word for programs.
-    pub kind: &'static str,
-    /// The service, if it is about one.
-    pub service: String,
-    /// The node, if it is about one.
-    pub node: String,
-    /// The id of the instance, if it is about one.
-    pub instance: String,
-    /// What is wrong.
-    pub text: String,
-    /// What to do.
-    pub advice: Cow<'static, str>,
-}
-
-/// How certain it is that clients are affected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Severity {
-    /// They are.
-    Problem,
-    /// It may be intended, or end by itself.
-    Note,
-}
-
-impl Finding {
-    /// A problem that is about nothing in particular yet.
-    pub fn new(kind: &'static str, text: impl Into<String>, advice: &'static str) -> Finding {
-        let [service, node, instance] = Default::default();
-        let severity = Severity::Problem;
-        let text = text.into();
-        Finding { severity, kind, service, node, instance, text, advice: advice.into() }
-    }
-
-    /// The same as a note, if the condition holds.
-    pub fn note_if(self, is_note: bool) -> Finding {
-        Finding { severity: if is_note { Severity::Note } else { self.severity }, ..self }
-    }
-
-    fn of(self, row: &Instance) -> Finding {
-        let service = row.service.to_string();
-        let node = row.node.to_string();
-        Finding { service, node, instance: row.id.to_string(), ..self }
-    }
+/// Makes an instance the subject of a finding.
+pub fn about_row(finding: Finding, row: &Instance) -> Finding {
+    finding
+        .about_service(row.service.as_str())
+        .about_node(row.node.as_str())
+        .about_instance(row.id.as_str())
 }
 
 /// Examines the instances and checks that a token may read.
@@ -86,7 +45,7 @@ pub fn examine(view: &View, permissions: &Authorizer, now: Timestamp) -> IfCache
         });
         for offer in &offers {
             let found = [address(offer, is_one_machine), port(offer.instance)];
-            findings.extend(found.into_iter().flatten().map(|it| it.of(offer.instance)));
+            findings.extend(found.into_iter().flatten().map(|it| about_row(it, offer.instance)));
         }
         findings.extend(duplicates(&offers));
         findings.extend(merges(of_sources(&offers).map(|it| &it.instance.claim)));
@@ -97,9 +56,10 @@ pub fn examine(view: &View, permissions: &Authorizer, now: Timestamp) -> IfCache
 
 /// What is wrong with the names and addresses that sources have given to these instances.
 pub fn of_imported(offers: &[Offer<'_>]) -> Vec<Finding> {
-    let addresses = of_sources(offers).filter_map(|it| Some(address(it, true)?.of(it.instance)));
+    let addresses =
+        of_sources(offers).filter_map(|it| Some(about_row(address(it, true)?, it.instance)));
     let mut findings = merges(of_sources(offers).map(|it| &it.instance.claim));
-    findings.extend(addresses.filter(|it| it.kind == "address"));
+    findings.extend(addresses.filter(|it| it.kind == FindingKind::Address));
     findings
 }
 
@@ -147,7 +107,6 @@ pub fn is_host_name(address: &str) -> bool {
 }
 
 fn address(offer: &Offer<'_>, is_one_machine: bool) -> Option<Finding> {
-    const ADVICE: &str = "register an IP address or a host name that other machines reach";
     let row = offer.instance;
     let address = address_of(offer);
     let ip = address.parse::<IpAddr>().ok();
@@ -155,40 +114,40 @@ fn address(offer: &Offer<'_>, is_one_machine: bool) -> Option<Finding> {
         () if !row.socket_path.is_empty() => return None,
         // An instance of Cloud Map may consist of attributes alone.
         () if address.is_empty() && row.cloud_map.is_some() => return None,
-        () if address.is_empty() => ("address", "neither it nor its node has an address".into()),
+        () if address.is_empty() => {
+            (FindingKind::Address, "neither it nor its node has an address".into())
+        }
         () if is_local(address) && is_one_machine && is_local(&offer.node.address) => {
             let text = format!(
                 "{address} is a loopback address, which works only while all clients are on this machine"
             );
-            let note = Finding::new("loopback", text, ADVICE).note_if(true);
+            let note = FindingKind::LoopbackInstance.finding(text).into_note();
             return if row.address.is_empty() { None } else { Some(note) };
         }
         () if is_local(address) => (
-            "loopback",
+            FindingKind::LoopbackInstance,
             format!("{address} is a loopback address: each client connects to its own machine"),
         ),
 
         () if ip.is_none() && !is_host_name(address) => {
-            ("address", format!("{address:?} is neither an IP address nor a host name"))
+            (FindingKind::Address, format!("{address:?} is neither an IP address nor a host name"))
         }
-        () => ("address", dead_address(ip?)?),
+        () => (FindingKind::Address, dead_address(ip?)?),
     };
-    Some(Finding::new(kind, text, ADVICE))
+    Some(kind.finding(text))
 }
 
 fn port(row: &Row<Instance>) -> Option<Finding> {
-    const ADVICE: &str = "register the port on which it listens";
     match row.port {
         1..=65535 => None,
         0 if !row.socket_path.is_empty() => None,
         // Tasks without ports and instances of Cloud Map without SRV records are usual.
         0 => Some(
-            Finding::new("port", "it has port 0, to which no client can connect", ADVICE)
+            FindingKind::Port
+                .finding("it has port 0, to which no client can connect")
                 .note_if(row.mesos.is_some() || row.cloud_map.is_some()),
         ),
-        port => {
-            Some(Finding::new("port", format!("port {port} is not between 1 and 65535"), ADVICE))
-        }
+        port => Some(FindingKind::Port.finding(format!("port {port} is not between 1 and 65535"))),
     }
 }
 
@@ -207,7 +166,7 @@ fn duplicates(offers: &[Offer<'_>]) -> Vec<Finding> {
                 "{} on {} has the same address {address} and port {}, so that endpoint gets a larger share",
                 other.id, other.node, row.port
             );
-            findings.push(Finding::new("duplicate", text, "deregister one of them").of(row));
+            findings.push(about_row(FindingKind::Duplicate.finding(text), row));
         }
     }
     findings
@@ -235,15 +194,14 @@ fn checks(
                 "check {id:?} never runs: it is registered in the catalog, and stays {}",
                 check.status
             );
-            Finding::new("check", text, "register it with the agent of its node")
+            FindingKind::Check.finding(text).with_remedy("register it with the agent of its node")
         } else if Symptom::of(check) == Some(Symptom::MalformedTarget) {
             let text = format!("check {id:?} can never pass: {}", check.output);
-            Finding::new("check", text, Symptom::MalformedTarget.remedy())
+            FindingKind::Check.finding(text).with_remedy(Symptom::MalformedTarget.remedy())
         } else if is_critical && is_without_result(check) {
             let text =
                 format!("check {id:?} has had no result since it was registered, and is critical");
-            Finding::new("check", text, "see that its agent runs it, or that its program reports")
-                .note_if(is_new(view, check, now))
+            FindingKind::Check.finding(text).note_if(is_new(view, check, now))
         } else if is_critical && check.output == outputs::TTL_EXPIRED {
             // The comparison is exact on purpose: a longer output quotes a report, so the check has had one.
             if never_reported.is_none() {
@@ -254,13 +212,19 @@ fn checks(
                 continue;
             }
             let text = format!("check {id:?} has never had a report, and its TTL has expired");
-            Finding::new("check", text, "let its program report to /v1/agent/check/pass/ID")
+            FindingKind::Check
+                .finding(text)
+                .with_remedy("let its program report to /v1/agent/check/pass/ID")
         } else {
             continue;
         };
-        let service = check.service.to_string();
-        let instance = check.instance.to_string();
-        findings.push(Finding { service, node: check.node.to_string(), instance, ..finding });
+
+        findings.push(
+            finding
+                .about_service(check.service.as_str())
+                .about_node(check.node.as_str())
+                .about_instance(check.instance.as_str()),
+        );
     }
     Ok(findings)
 }

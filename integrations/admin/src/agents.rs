@@ -6,7 +6,7 @@ use catalog::{Command, NodeKey, View};
 use consul_api::members;
 use model::acl::{AgentRules, Exclusion, Kind, Object};
 use model::{Folded, Tenant};
-use rutter_core::{Condition, ConditionKind, Consistency, MemberStatus};
+use rutter_core::{Consistency, Finding, FindingKind, MemberStatus};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -124,39 +124,41 @@ async fn current(call: &Call) -> Result<(Arc<View>, AgentRules), Problem> {
 }
 
 /// The agents that would lose something by a change of the rules, and the nodes of which that is not known.
-async fn affected(call: &Call, view: &View, old: AgentRules, new: AgentRules) -> Vec<Condition> {
+async fn affected(call: &Call, view: &View, old: AgentRules, new: AgentRules) -> Vec<Finding> {
     let ends_trust = old.are_trusted && !new.are_trusted;
     let needs_tokens = new.need_tokens && !old.need_tokens;
     if !(ends_trust || needs_tokens) || view.acl_settings().is_none() {
         return Vec::new();
     }
     let Some(membership) = call.membership() else { return Vec::new() };
-    let mut found = membership.conditions(call.credential()).await;
+    let mut found = membership.findings(call.credential()).await;
     found.retain(|it| match it.kind {
-        ConditionKind::AgentTrusted => ends_trust && !it.node.is_empty(),
-        ConditionKind::AgentWithoutToken => needs_tokens,
-        ConditionKind::Unreachable | ConditionKind::Rejected => true,
+        FindingKind::AgentTrusted => ends_trust && !it.subject.node.is_empty(),
+        FindingKind::AgentWithoutToken => needs_tokens,
+        FindingKind::Unreachable | FindingKind::Rejected => true,
         _ => false,
     });
     let members = membership.members();
     found.retain(|it| {
-        !members.iter().any(|member| member.status == MemberStatus::Left && member.name == it.node)
+        !members
+            .iter()
+            .any(|member| member.status == MemberStatus::Left && member.name == it.subject.node)
     });
     let failed = members.iter().filter(|member| member.status == MemberStatus::Failed);
     found.extend(failed.map(|it| {
-        ConditionKind::Unreachable
+        FindingKind::Unreachable
             .about(&it.name, format!("{} has failed, so what it needs is not known", it.name))
     }));
-    found.sort();
+    rutter_core::sort_worst_first(&mut found);
     found.dedup();
     found
 }
 
-fn shape(view: &View, rules: AgentRules, affected: &[Condition]) -> api::AgentRules {
+fn shape(view: &View, rules: AgentRules, affected: &[Finding]) -> api::AgentRules {
     let affected = affected.iter().map(|it| AffectedAgent {
-        node: it.node.clone(),
+        node: it.subject.node.clone(),
         kind: it.kind.word().to_owned(),
-        text: it.text.clone(),
+        text: it.detail.clone(),
     });
 
     api::AgentRules {

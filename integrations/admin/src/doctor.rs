@@ -4,17 +4,16 @@
 
 mod resolvers;
 
-use super::findings::{self, Viewer};
+use super::findings::{self, Silenced, Viewer};
+use api::Skipped;
 use catalog::{Authorizer, IfCached, View};
 use consul_api::{blocking::with_meta, params};
-use reconcile::doctor::{Finding, Severity, examine};
-use rutter_core::{Condition, ConditionKind, MemberError, NameQuestion, Names, Urgency};
+use reconcile::doctor::examine;
+use rutter_core::{Finding, FindingKind, MemberError, NameQuestion, Names, Severity};
 use rutter_http::answer::{Answer, json};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{Body, ReadOutput};
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
 
 /// The most findings of one kind that are listed; the others are counted.
 const MAX_OF_A_KIND: usize = 1_000;
@@ -30,83 +29,132 @@ const FEWEST_TOO_LARGE: usize = 4;
 
 const SRV: u16 = 33;
 
+/// The cluster's list of findings, together with the comparison of all clocks.
+#[derive(Default)]
+struct ClusterFindings {
+    findings: Vec<Finding>,
+    silenced: Vec<Silenced>,
+    has_compared_clocks: bool,
+}
+
 /// Examines what the token may read; 200 whatever is found.
 pub async fn doctor(call: Call) -> Result<Answer, Problem> {
     let reader = &*call.requested_datacenter()?.reader;
     let mut options = params::read_options(&call)?;
-    let permissions = call.authorizer();
-    // The members and names of another datacenter are known only there.
-    let is_own = call.remote.is_none();
-    // It contacts all members, so it is for operators.
-    let pool =
-        if is_own && permissions.operator_read() { call.context.pool.as_ref() } else { None };
-    let of_members = async {
-        let viewer = Viewer::of(&call);
-        let (of_clocks, report) = tokio::join!(pool?.clocks(), findings::report(&viewer));
 
-        let mut findings = clocks(of_clocks);
-        findings.retain(|it| permissions.node_read(&it.node));
-        findings.extend(report.findings.into_iter().filter_map(of_cluster));
-        Some(findings)
-    };
-    let (view, of_members) = match tokio::join!(options.view(reader), of_members) {
-        (Ok(view), of_members) => (view, of_members),
-        // They say why there is no view.
-        (Err(_), Some(findings)) if !findings.is_empty() => {
-            return Ok(Answer::json(&shape(findings, &["catalog"])));
+    let (view, cluster) = tokio::join!(options.view(reader), of_cluster(&call));
+    let view = match view {
+        Ok(view) => view,
+        // The findings say why there is no view.
+        Err(_) if !cluster.findings.is_empty() => {
+            return Ok(Answer::json(&diagnosis(Vec::new(), &[], &cluster, vec![Skipped::Catalog])));
         }
-        (Err(error), _) => return Err(error.into()),
+        Err(error) => return Err(error.into()),
     };
+
     let permissions = view.authorizer(&call.token);
-    let names = if is_own { call.context.names.as_deref() } else { None };
-    let mut of_sources = super::sources::findings(&call);
-    of_sources.extend(super::leases::findings(&call).await);
+    // The names of another datacenter are known only there.
+    let names = if call.remote.is_none() { call.context.names.as_deref() } else { None };
+
+    let mut skipped = Vec::new();
+    if names.is_none() {
+        skipped.push(Skipped::Dns);
+    }
+    if !cluster.has_compared_clocks {
+        skipped.push(Skipped::Clocks);
+    }
+    if !permissions.reads_registry() {
+        skipped.push(Skipped::Hidden);
+    }
+
+    let mut of_components = super::sources::findings(&call);
+    of_components.extend(super::leases::findings(&call).await);
+
     let report = |view: &View| -> Result<ReadOutput, Stop> {
         let mut findings = examine(view, &permissions, reader.now())?;
-        findings.extend(
-            names.map(|names| of_dns(names, view, &permissions)).transpose()?.into_iter().flatten(),
-        );
+        if let Some(names) = names {
+            findings.extend(of_dns(names, view, &permissions)?);
+        }
         for service in view.service_keys(permissions.tenant())? {
             findings.extend(super::subscribers::findings(&call, view, &permissions, service));
         }
-        findings.extend(of_members.iter().flatten().chain(&of_sources).cloned());
-        let skipped = [
-            ("dns", names.is_none()),
-            ("clocks", of_members.is_none()),
-            ("hidden", !permissions.reads_registry()),
-        ];
-        let skipped =
-            skipped.into_iter().filter_map(|(name, is_skipped)| is_skipped.then_some(name));
-        let body = Body::Json(json(&shape(findings, &skipped.collect::<Vec<_>>())));
+
+        let body =
+            Body::Json(json(&diagnosis(findings, &of_components, &cluster, skipped.clone())));
         Ok(ReadOutput { body, index: view.index(), watches: Vec::new(), filtered: false })
     };
+
     let found = call.search(view, || None, report).await?;
     Ok(with_meta(Answer::list(found.body), found.index, options.contact(reader), false))
 }
 
-fn shape(mut findings: Vec<Finding>, skipped: &[&str]) -> Value {
-    findings.sort();
+/// This contacts all members, so it finds nothing unless an operator asks for the own datacenter.
+async fn of_cluster(call: &Call) -> ClusterFindings {
+    let viewer = Viewer::of(call);
+    if call.remote.is_some() || !viewer.permissions.operator_read() {
+        return ClusterFindings::default();
+    }
+
+    let comparison = async { Some(call.context.pool.as_ref()?.clocks().await) };
+    let (compared, report) = tokio::join!(comparison, findings::report(&viewer));
+    let has_compared_clocks = compared.is_some();
+
+    let mut findings = clocks(compared.unwrap_or_default());
+    findings.retain(|it| viewer.permissions.node_read(&it.subject.node));
+    // The comparison of all clocks says more than the list.
+    findings.extend(report.findings.into_iter().filter(|it| it.kind != FindingKind::Clock));
+    findings.extend(report.advice);
+
+    ClusterFindings { findings, silenced: report.silenced, has_compared_clocks }
+}
+
+/// Merges the findings about the catalog with the others, and applies the silences and the bound.
+fn diagnosis(
+    mut findings: Vec<Finding>,
+    of_components: &[Finding],
+    cluster: &ClusterFindings,
+    skipped: Vec<Skipped>,
+) -> api::Doctor {
+    let listed = cluster.findings.iter().filter(|it| !is_covered(it, of_components));
+    findings.extend(listed.chain(of_components).cloned());
+
+    let mut silenced = 0;
+    for Silenced { silence, findings: listed } in &cluster.silenced {
+        silenced += listed.iter().filter(|it| !is_covered(it, of_components)).count();
+        silenced += findings.extract_if(.., |it| silence.matches(it)).count();
+    }
+
+    rutter_core::sort_worst_first(&mut findings);
+    findings.sort_by_key(group);
+    let groups = findings.chunk_by(|one, other| group(one) == group(other));
     let problems = findings.iter().filter(|it| it.severity == Severity::Problem).count();
-    let mut counts = BTreeMap::new();
-    let listed = findings.iter().filter(|it| {
-        let count = counts.entry((it.severity, it.kind)).or_insert(0);
-        *count += 1;
-        *count <= MAX_OF_A_KIND
-    });
-    let shapes = listed.map(|it| {
-        json!({
-            "Severity": if it.severity == Severity::Problem { "problem" } else { "note" },
-            "Kind": it.kind,
-            "Service": it.service,
-            "Node": it.node,
-            "Instance": it.instance,
-            "Text": it.text,
-            "Advice": it.advice,
-        })
-    });
-    let shapes: Value = shapes.collect();
-    let notes = findings.len() - problems;
-    json!({ "Problems": problems, "Notes": notes, "Skipped": skipped, "Findings": shapes })
+
+    api::Doctor {
+        problems,
+        notes: findings.len() - problems,
+        skipped,
+        findings: groups.flat_map(|alike| alike.iter().take(MAX_OF_A_KIND)).map(entry).collect(),
+        silenced: (silenced > 0).then_some(silenced),
+    }
+}
+
+fn group(finding: &Finding) -> impl Ord + use<> {
+    (finding.severity, kind_word(finding))
+}
+
+fn entry(finding: &Finding) -> api::Finding {
+    api::Finding {
+        severity: match finding.severity {
+            Severity::Problem => api::Severity::Problem,
+            Severity::Note => api::Severity::Note,
+        },
+        kind: kind_word(finding).to_owned(),
+        service: finding.subject.service.clone(),
+        node: finding.subject.node.clone(),
+        instance: finding.subject.instance.clone(),
+        text: finding.public_detail().to_owned(),
+        advice: finding.remedy().to_owned(),
+    }
 }
 
 fn of_dns(names: &dyn Names, view: &View, permissions: &Authorizer) -> IfCached<Vec<Finding>> {
@@ -128,8 +176,7 @@ fn of_dns(names: &dyn Names, view: &View, permissions: &Authorizer) -> IfCached<
             of_size.and_then(|name| size(names, view, name)),
             name.as_ref().and_then(|name| resolvers::of_set(names, view, name, offers.len())),
         ];
-        let about = |it| Finding { service: service.to_owned(), ..it };
-        findings.extend(found.into_iter().flatten().map(about));
+        findings.extend(found.into_iter().flatten().map(|it| it.about_service(service)));
 
         let readable = offers.iter().filter(|offer| permissions.instance_read(offer.instance));
         findings.extend(readable.filter_map(|offer| resolvers::of_host_name(names, offer)));
@@ -140,20 +187,19 @@ fn of_dns(names: &dyn Names, view: &View, permissions: &Authorizer) -> IfCached<
             continue;
         }
         let found = of_name(name, names.of_node(name).is_some());
-        findings.extend(found.map(|it| Finding { node: name.to_owned(), ..it }));
+        findings.extend(found.map(|it| it.about_node(name)));
     }
     Ok(findings)
 }
 
 fn of_name(name: &str, is_in_dns: bool) -> Option<Finding> {
-    const ADVICE: &str = "use a name of at most 63 letters, digits and hyphens";
     let has_only =
         |more: &[u8]| name.bytes().all(|it| it.is_ascii_alphanumeric() || more.contains(&it));
     if !is_in_dns {
-        return Some(Finding::new("dns-name", "DNS cannot carry this name", ADVICE));
+        return Some(FindingKind::DnsName.finding("DNS cannot carry this name"));
     }
     let text = "this name is no valid host name, so resolvers and URL parsers may reject it";
-    (!has_only(b"-.")).then(|| Finding::new("dns-name", text, ADVICE).note_if(has_only(b"-._")))
+    (!has_only(b"-.")).then(|| FindingKind::DnsName.finding(text).note_if(has_only(b"-._")))
 }
 
 fn size(names: &dyn Names, view: &View, name: &str) -> Option<Finding> {
@@ -177,30 +223,30 @@ fn size(names: &dyn Names, view: &View, name: &str) -> Option<Finding> {
     );
 
     if !names.marks_truncation() {
-        let advice =
-            "set dns_config.enable_truncate, so that clients get the other instances over TCP";
-        return (by_udp.records < by_tcp).then(|| Finding::new("answer-size", text, advice));
+        return (by_udp.records < by_tcp).then(|| FindingKind::AnswerSize.finding(text));
     }
 
     let advice = "clients that need all instances must use HTTP";
-    (by_tcp < served).then(|| Finding::new("answer-size", text, advice).note_if(true))
+    (by_tcp < served).then(|| FindingKind::AnswerSize.finding(text).with_remedy(advice).into_note())
 }
 
-/// A finding of the cluster's list, unless `doctor` has a more detailed one for the same fault.
-fn of_cluster(condition: Condition) -> Option<Finding> {
-    // It compares the clocks of all members, and lists sources and sinks also for a token that is no operator's.
-    if matches!(
-        condition.kind,
-        ConditionKind::Clock | ConditionKind::Failing | ConditionKind::Abandoned
-    ) {
-        return None;
+/// Whether `doctor` has found the same fault of a source or sink by itself, and in more detail.
+fn is_covered(listed: &Finding, of_components: &[Finding]) -> bool {
+    of_components.iter().any(|own| {
+        // The leader's finding about a lease is about no node.
+        let is_same_node =
+            listed.subject.node.is_empty() || own.subject.node == listed.subject.node;
+
+        is_same_node && own.kind == listed.kind && own.subject.component == listed.subject.component
+    })
+}
+
+/// Scripts select the findings of sources and sinks by the kinds `source` and `sink`.
+fn kind_word(finding: &Finding) -> &'static str {
+    match &finding.subject.component {
+        Some(component) => component.word(),
+        None => finding.kind.word(),
     }
-
-    let advice = condition.remedy().to_owned().into();
-    let Condition { kind, node, text, .. } = condition;
-    let finding = Finding { node, advice, ..Finding::new(kind.word(), text, "") };
-
-    Some(finding.note_if(kind.urgency() == Urgency::Note))
 }
 
 /// The members whose clock differs from the median of all.
@@ -217,15 +263,17 @@ fn clocks(members: Vec<(String, Result<i64, MemberError>)>) -> Vec<Finding> {
                 let seconds = ahead.unsigned_abs().saturating_add(500) / 1000;
                 let side = if ahead > 0 { "ahead of" } else { "behind" };
                 let text = format!("its clock is {seconds} s {side} those of the other members");
-                Finding::new("clock", text, ConditionKind::Clock.advice())
+                FindingKind::Clock.finding(text)
             }
             Err(why) => {
                 let advice = "see that this agent reaches its gossip port over TCP";
-                Finding::new("clock", format!("its clock is not known: {why}"), advice)
-                    .note_if(true)
+                FindingKind::Clock
+                    .finding(format!("its clock is not known: {why}"))
+                    .with_remedy(advice)
+                    .into_note()
             }
         };
-        Some(Finding { node, ..finding })
+        Some(finding.about_node(&node))
     };
     members.into_iter().filter_map(finding).collect()
 }
@@ -238,7 +286,8 @@ mod tests {
     fn check(ahead: &[i64], expected: &[&str]) {
         let members = ahead.iter().enumerate().map(|(n, ahead)| (format!("n{n}"), Ok(*ahead)));
         let found = clocks(members.collect());
-        let short = |it: &Finding| format!("{} {}", it.node, &it.text[13..it.text.len() - 27]);
+        let short =
+            |it: &Finding| format!("{} {}", it.subject.node, &it.detail[13..it.detail.len() - 27]);
         assert_eq!(found.iter().map(short).collect::<Vec<_>>(), expected);
     }
 

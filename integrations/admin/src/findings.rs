@@ -1,25 +1,26 @@
-//! Collects the one list of findings: what the servers see, and what follows from the state of servers and members.
+//! Collects the one list of findings: what the nodes publish, and what follows from the state of servers and members.
 //!
 //! `health` and the web page show the list, `doctor` adds the findings about rows to it, and `gauge` counts it. It is
 //! also made without a leader, from what this node knows. Decision 0050.
 
+mod components;
 mod gauge;
 mod servers;
+mod visibility;
 
-pub(super) use gauge::count_for_ever;
 pub(super) use servers::name;
 
 use super::leases;
+use super::silences::{self, Silence};
 use catalog::{Authorizer, View};
 use consul_api::autopilot::Server;
 use consul_api::members;
-use rutter_core::{Condition, ConditionKind, Credential, Member, MemberStatus};
+use rutter_core::{BoxFuture, Credential, Finding, FindingKind, LeaseReport, Member, MemberStatus};
 use rutter_http::Context;
-use rutter_http::call::Call;
+use rutter_http::call::{Call, HttpState};
 use std::collections::BTreeSet;
-
-/// Stands for the names that the viewer may not read.
-const HIDDEN_NODE: &str = "at least one node that the token may not read";
+use std::sync::Arc;
+use visibility::Visibility;
 
 /// Who wants to know the findings.
 pub(super) struct Viewer<'v> {
@@ -45,17 +46,36 @@ pub(super) struct Report {
     pub members: Vec<Member>,
     pub servers: Vec<Server>,
     /// What needs attention, the worst first.
-    pub findings: Vec<Condition>,
+    pub findings: Vec<Finding>,
+    /// What operators have declared as intended. These findings are not in the list above.
+    pub silenced: Vec<Silenced>,
+    /// What could be better, but needs no attention. Only `doctor` shows it.
+    pub advice: Vec<Finding>,
+}
+
+/// A silence, and the findings that it covers now.
+pub(super) struct Silenced {
+    pub silence: Silence,
+    pub findings: Vec<Finding>,
+}
+
+/// Publishes the findings of this node's sources and sinks, and on a server keeps the gauge current.
+pub(super) fn run_for_ever(shared: Arc<HttpState>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let context = &shared.context;
+        tokio::join!(components::publish_for_ever(context), gauge::count_for_ever(context));
+    })
 }
 
 /// Examines the servers, and collects what they see.
 pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
     let context = viewer.context;
     let members = members::of_datacenter(context);
-    let (examined, seen, leases) = tokio::join!(
+    let (examined, seen, leases, silences) = tokio::join!(
         servers::examine(viewer, &members),
         seen_by_nodes(viewer),
-        leases::reports_for(viewer)
+        leases::reports_for(viewer),
+        silences::active(&*context.datacenters.here().reader)
     );
 
     let has_leader = examined.is_some();
@@ -64,56 +84,88 @@ pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
     let mut findings = servers::findings(&servers, &members, has_leader, seen);
     findings.extend(of_failed_members(&members, &servers));
     findings.extend(of_restore(&context.datacenters.here().reader.view()));
-    findings.extend(leases.iter().filter_map(leases::condition));
+    add_leases(&mut findings, &leases);
     findings.extend(context.datacenters.wan().iter().flat_map(|wan| wan.problems()));
 
-    hide_nodes(&mut findings, &servers, &viewer.permissions);
-    findings.sort();
-    findings.dedup();
+    // Silences select by the real names, so they are applied before any name is hidden.
+    let visibility = Visibility { servers: &servers, permissions: &viewer.permissions };
+    let mut silenced = Vec::new();
+    for silence in silences {
+        let covered = findings.extract_if(.., |finding| silence.matches(finding)).collect();
+        silenced.push(Silenced {
+            silence: visibility.silence(silence),
+            findings: visibility.findings(covered),
+        });
+    }
 
-    Report { members, servers, findings }
+    let mut findings = visibility.findings(findings);
+    let advice = findings.extract_if(.., |finding| !finding.kind.is_listed()).collect();
+
+    Report { members, servers, findings, silenced, advice }
 }
 
-/// The faults that this node and the servers see, each once.
-async fn seen_by_nodes(viewer: &Viewer<'_>) -> Vec<Condition> {
-    let Some(membership) = &viewer.context.membership else { return Vec::new() };
-    let mut conditions = membership.conditions(viewer.credential.clone()).await;
+/// Adds the leader's findings about the sources and sinks that have a lease. They replace the holder's own report of the
+/// same failure, because they have no delay and also cover holders of older versions.
+fn add_leases(findings: &mut Vec<Finding>, reports: &[LeaseReport]) {
+    for report in reports {
+        let Some(of_lease) = leases::finding(report) else { continue };
+        let holder = report.holder.as_ref().map_or("", |holder| holder.as_str());
 
-    // Several nodes see the same fault, each in its own words. The words of the nearest node come first, and stay.
-    let mut seen = BTreeSet::new();
-    conditions.retain(|it| {
-        let has_several_of_a_node = matches!(
-            it.kind,
-            ConditionKind::AgentRefused | ConditionKind::TokenGone | ConditionKind::TokenExpires
-        );
-        let text = has_several_of_a_node.then(|| it.text.clone());
-
-        it.kind.is_fault() && seen.insert((it.kind, it.node.clone(), text))
-    });
-
-    conditions
-}
-
-/// `operator:read` includes the names of servers, but not those of other nodes.
-fn hide_nodes(findings: &mut [Condition], servers: &[Server], permissions: &Authorizer) {
-    for finding in findings {
-        let is_server = servers.iter().any(|server| name(server) == finding.node);
-        if finding.node.is_empty() || is_server || permissions.node_read(&finding.node) {
-            continue;
-        }
-
-        *finding = finding.kind.about("", format!("{}: {HIDDEN_NODE}", finding.kind.word()));
+        findings.retain(|other| {
+            other.kind != of_lease.kind
+                || other.subject.component != of_lease.subject.component
+                || other.subject.node != holder
+        });
+        findings.push(of_lease);
     }
 }
 
-fn of_failed_members(members: &[Member], servers: &[Server]) -> Vec<Condition> {
+/// The faults that this node and the servers see, each once.
+async fn seen_by_nodes(viewer: &Viewer<'_>) -> Vec<Finding> {
+    let Some(membership) = &viewer.context.membership else { return Vec::new() };
+    let mut findings = membership.findings(viewer.credential.clone()).await;
+
+    // Several nodes see the same fault, each in its own words. The words of the nearest node come first, and stay.
+    let mut seen = BTreeSet::new();
+    findings.retain(|it| {
+        let text = (it.is_published || !has_several_observers(it.kind)).then(|| it.detail.clone());
+
+        it.kind.is_shared() && seen.insert((it.kind, it.subject.clone(), text))
+    });
+
+    findings
+}
+
+/// Whether several nodes can see one fault of this kind, and describe it differently.
+fn has_several_observers(kind: FindingKind) -> bool {
+    use FindingKind as Kind;
+
+    matches!(
+        kind,
+        Kind::RootKeyMissing
+            | Kind::Clone
+            | Kind::Rejected
+            | Kind::AddressReused
+            | Kind::NotJoined
+            | Kind::Unreachable
+            | Kind::SlowLink
+            | Kind::Loopback
+            | Kind::NoUdp
+            | Kind::Clock
+            | Kind::AgentSilent
+            | Kind::AgentDisk
+            | Kind::AgentTrusted
+            | Kind::TaskFailed
+    )
+}
+
+fn of_failed_members(members: &[Member], servers: &[Server]) -> Vec<Finding> {
     let is_in_log = |member: &Member| servers.iter().any(|server| name(server) == member.name);
     let failed = members.iter().filter(|it| it.status == MemberStatus::Failed && !is_in_log(it));
     let failed = Vec::from_iter(failed);
 
     let finding = |member: &Member| {
-        ConditionKind::MembersFailed
-            .about(&member.name, format!("member {} has failed", member.name))
+        FindingKind::MembersFailed.about(&member.name, format!("member {} has failed", member.name))
     };
 
     // Several members share the advice of the kind, so that a lost rack is one entry.
@@ -130,12 +182,12 @@ fn of_failed_members(members: &[Member], servers: &[Server]) -> Vec<Condition> {
 }
 
 /// What a forced restore has left open.
-fn of_restore(view: &View) -> Option<Condition> {
+fn of_restore(view: &View) -> Option<Finding> {
     if view.tables().restored.0 == 0 {
         return None;
     }
 
-    let unprotected = |text: &str| ConditionKind::Unprotected.about("", text.to_owned());
+    let unprotected = |text: &str| FindingKind::Unprotected.finding(text.to_owned());
     let protection = view.protection();
 
     match (protection.settings, protection.is_bootstrapped) {

@@ -2,13 +2,14 @@
 //!
 //! Unlike autopilot's health, it also responds without a leader, with what this node knows.
 
-use super::findings::{self, Report, Viewer, name};
+use super::findings::{self, Report, Silenced, Viewer, name};
 use consul_api::autopilot::{Server, tolerance};
-use rutter_core::{Condition, MemberStatus};
+use model::Timestamp;
+use rutter_core::{Finding, MemberStatus};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use serde_json::{Value, json};
+use rutter_http::read::time_text;
 
 /// The most causes that one entry names; the others are counted.
 const NAMED_MAX: usize = 5;
@@ -20,32 +21,57 @@ const FIRST_WORDS: [&str; 9] =
 /// Returns the state of the cluster; 200 whatever it is.
 pub async fn health(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
-    let Report { members, servers, findings } = findings::report(&Viewer::of(&call)).await;
+    let report = findings::report(&Viewer::of(&call)).await;
 
-    // A fault of a thousand agents is one entry.
-    let entries =
-        findings.chunk_by(|one, other| one.kind == other.kind && one.remedy == other.remedy);
-    let count = |status| members.iter().filter(|member| member.status == status).count();
-
-    Ok(Answer::json(&json!({
-        "Leader": servers.iter().find(|one| one.known.server.is_leader).map(name),
-        "FailureTolerance": tolerance(&servers),
-        "Servers": servers.iter().map(server_shape).collect::<Value>(),
-        "Members": {
-            "Alive": count(MemberStatus::Alive),
-            "Failed": count(MemberStatus::Failed),
-            "Left": count(MemberStatus::Left),
-        },
-        "Findings": entries.map(entry_shape).collect::<Value>(),
-    })))
+    Ok(Answer::json(&summary(&report)))
 }
 
-/// The entry for findings with the same kind and remedy, of which there is at least one.
-fn entry_shape(findings: &[Condition]) -> Value {
+/// Converts a report into the body of the response.
+pub(crate) fn summary(report: &Report) -> api::Health {
+    let Report { members, servers, findings, silenced, .. } = report;
+    let count = |status| members.iter().filter(|member| member.status == status).count();
+    let leader = servers.iter().find(|one| one.known.server.is_leader);
+
+    api::Health {
+        leader: leader.map(|leader| name(leader).to_owned()),
+        failure_tolerance: tolerance(servers),
+        servers: servers.iter().map(server).collect(),
+        members: api::MemberCounts {
+            alive: count(MemberStatus::Alive),
+            failed: count(MemberStatus::Failed),
+            left: count(MemberStatus::Left),
+        },
+        findings: entries(findings),
+        silences: silenced.iter().map(silence).collect(),
+    }
+}
+
+/// Groups sorted findings, so that a fault of a thousand agents is one entry.
+fn entries(findings: &[Finding]) -> Vec<api::HealthFinding> {
+    let mut entries = Vec::new();
+
+    for alike in
+        findings.chunk_by(|one, other| one.kind == other.kind && one.severity == other.severity)
+    {
+        let mut alike = Vec::from_iter(alike);
+        alike.sort_by_key(|finding| group(finding));
+        entries.extend(alike.chunk_by(|one, other| group(one) == group(other)).map(entry));
+    }
+
+    entries
+}
+
+/// Each source and sink has entries of its own, so that none is only counted in the entry of another.
+fn group(finding: &Finding) -> impl Ord {
+    (&finding.subject.component, &finding.remedy)
+}
+
+/// The entry for findings with the same kind, severity and remedy, of which there is at least one.
+fn entry(findings: &[&Finding]) -> api::HealthFinding {
     let first = &findings[0];
     let named = &findings[..findings.len().min(NAMED_MAX)];
 
-    let mut causes = Vec::from_iter(named.iter().map(|it| it.text.as_str())).join("; ");
+    let mut causes = Vec::from_iter(named.iter().map(|it| it.detail.as_str())).join("; ");
     if findings.len() > named.len() {
         causes += &format!(" and {} more", findings.len() - named.len());
     }
@@ -55,29 +81,43 @@ fn entry_shape(findings: &[Condition]) -> Value {
     }
 
     let mut nodes =
-        Vec::from_iter(named.iter().map(|it| it.node.as_str()).filter(|it| !it.is_empty()));
+        Vec::from_iter(named.iter().map(|it| it.subject.node.as_str()).filter(|it| !it.is_empty()));
+    nodes.sort_unstable();
     nodes.dedup();
 
-    json!({
-        "Kind": first.kind.word(),
-        "Text": format!("{causes}. Remedy: {}.", first.remedy()),
-        "Urgency": first.kind.urgency().word(),
-        "Nodes": nodes,
-        "Remedy": first.remedy(),
-    })
+    api::HealthFinding {
+        kind: first.kind.word().to_owned(),
+        text: format!("{causes}. Remedy: {}.", first.remedy()),
+        urgency: Some(first.severity.word().to_owned()),
+        nodes: Some(nodes.into_iter().map(str::to_owned).collect()),
+        remedy: Some(first.remedy().to_owned()),
+        cause: Some(causes),
+    }
 }
 
-fn server_shape(server: &Server) -> Value {
+fn silence(Silenced { silence, findings }: &Silenced) -> api::Silence {
+    api::Silence {
+        kind: silence.kind.clone(),
+        node: silence.node.clone(),
+        service: silence.service.clone(),
+        component: silence.component.clone(),
+        reason: silence.reason.clone(),
+        expires: silence.expires_ms.map(|expiry| time_text(Timestamp(expiry))),
+        findings: entries(findings),
+    }
+}
+
+fn server(server: &Server) -> api::HealthServer {
     let known = &server.known;
 
-    json!({
-        "Name": name(server),
-        "Address": known.server.address,
-        "Status": server.role(),
-        "NodeStatus": server.serf_status(),
-        "Healthy": server.is_healthy,
-        "LastContactSeconds": known.last_contact.map(|age| age.as_secs_f64()),
-        "EntriesBehind": known.last_contact.map(|_| server.behind),
-        "DiskFreeBytes": known.disk.map(|disk| disk.free),
-    })
+    api::HealthServer {
+        name: name(server).to_owned(),
+        address: known.server.address.clone(),
+        status: server.role().to_owned(),
+        node_status: server.serf_status().to_owned(),
+        healthy: server.is_healthy,
+        last_contact_seconds: known.last_contact.map(|age| age.as_secs_f64()),
+        entries_behind: known.last_contact.map(|_| server.behind),
+        disk_free_bytes: known.disk.map(|disk| disk.free),
+    }
 }

@@ -5,10 +5,7 @@
 use crate::findings::Viewer;
 use catalog::View;
 use model::{Index, NodeName, Owner, Tenant};
-use reconcile::doctor;
-use rutter_core::{
-    Condition, ConditionKind, Finding, HolderState, JobStatus, LeaseReport, sink_of,
-};
+use rutter_core::{Component, Finding, FindingKind, HolderState, JobStatus, LeaseReport, sink_of};
 use rutter_http::call::Call;
 
 /// Requests the leader's reports, as far as the caller may see them.
@@ -110,6 +107,10 @@ pub(super) fn name(owner: &Owner) -> String {
     sink_of(owner).or_else(of_source).unwrap_or_else(|| owner.to_string())
 }
 
+fn component(report: &LeaseReport) -> Component {
+    report.sink().map_or_else(|| Component::Source(name(&report.owner)), Component::Sink)
+}
+
 /// What is wrong with the job of a lease, for a node that does not run it.
 pub(super) fn diagnostics(report: &LeaseReport) -> Vec<Finding> {
     let holder = report.holder.as_ref().map_or("a node", NodeName::as_str);
@@ -175,7 +176,7 @@ fn remedy_of_vacancy(report: &LeaseReport) -> String {
 }
 
 /// The finding about a source or sink that runs once for the whole cluster, if it does not work.
-pub(super) fn condition(report: &LeaseReport) -> Option<Condition> {
+pub(super) fn finding(report: &LeaseReport) -> Option<Finding> {
     let name = name(&report.owner);
 
     let status = match &report.state {
@@ -183,7 +184,10 @@ pub(super) fn condition(report: &LeaseReport) -> Option<Condition> {
         HolderState::Vacant => {
             let text = format!("no node runs {name}: {}", left_behind(report));
             return Some(
-                ConditionKind::Abandoned.about("", text).with_remedy(remedy_of_vacancy(report)),
+                FindingKind::Abandoned
+                    .finding(text)
+                    .with_remedy(remedy_of_vacancy(report))
+                    .about_component(component(report)),
             );
         }
         // A silent holder loses its lease within seconds.
@@ -196,15 +200,19 @@ pub(super) fn condition(report: &LeaseReport) -> Option<Condition> {
         return None;
     }
 
-    let kind = if report.sink().is_some() { "sink" } else { "source" };
+    let component = component(report);
     let cause = diagnostics(report).into_iter().next()?.detail;
-    let finding = ConditionKind::Failing.about("", format!("the {kind} {name} fails: {cause}"));
+    let finding = FindingKind::Failing.finding(format!("{component} fails: {cause}"));
 
-    Some(finding.with_remedy(format!("see `rutter {kind}s`")))
+    Some(
+        finding
+            .with_remedy(format!("see `rutter {}s`", component.word()))
+            .about_component(component),
+    )
 }
 
 /// The sources and sinks that fail on another node, and those that no node runs, for `doctor`.
-pub(super) async fn findings(call: &Call) -> Vec<doctor::Finding> {
+pub(super) async fn findings(call: &Call) -> Vec<Finding> {
     if call.remote.is_some() || call.must_read_agent().is_err() {
         return Vec::new();
     }
@@ -212,25 +220,19 @@ pub(super) async fn findings(call: &Call) -> Vec<doctor::Finding> {
     let mut findings = Vec::new();
     for report in reports(call).await {
         let is_sink = report.sink().is_some();
-        let is_well = report.state != HolderState::Silent && condition(&report).is_none();
+        let is_well = report.state != HolderState::Silent && finding(&report).is_none();
 
         // The sources of this node have findings of their own.
         if is_well || !is_sink && is_held_here(call, &report) {
             continue;
         }
 
-        let (kind, advice) = if is_sink {
-            ("sink", "see `rutter sinks`")
-        } else {
-            ("source", "see `rutter sources`")
-        };
-        findings.extend(diagnostics(&report).first().map(|Finding { cause, detail, .. }| {
-            doctor::Finding::new(
-                kind,
-                format!("{}: {cause}: {detail}", name(&report.owner)),
-                advice,
-            )
-        }));
+        let Some(first) = diagnostics(&report).into_iter().next() else { continue };
+        let component = component(&report);
+        let detail = format!("{}: {}: {}", component.name(), first.cause, first.detail);
+        let remedy = format!("see `rutter {}s`", component.word());
+        let kind = finding(&report).map_or(FindingKind::Failing, |listed| listed.kind);
+        findings.push(kind.finding(detail).with_remedy(remedy).about_component(component));
     }
 
     findings

@@ -30,6 +30,7 @@ mod secure;
 mod service_metrics;
 mod service_ports;
 mod session_keys;
+mod silences;
 mod sinks;
 mod sources;
 mod stream;
@@ -53,7 +54,7 @@ use rutter_http::{act, wait};
 /// What it adds to the program.
 pub static INTEGRATION: Integration = Integration {
     routes: ROUTES,
-    task: Some(findings::count_for_ever),
+    task: Some(findings::run_for_ever),
     web_page: Some(WebPage { file: ui::file, report_hidden: hidden::notice }),
     ..Integration::new("admin")
 };
@@ -106,6 +107,7 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/service-ports/", Bulk, &[(Get, act!(service_ports::list)), (Put, wait!(service_ports::reserve)), (Delete, act!(service_ports::release))]).showing(&[Services]),
     Route::new("/v1/rutter/session-keys/", Read, &[(Get, act!(session_keys::session_keys))]).showing(&[Keys]),
     Route::new("/v1/rutter/shut-out/", Write, &[(Put, act!(agents::shut_out)), (Delete, act!(agents::admit))]),
+    Route::new("/v1/rutter/silences/", Write, &[(Put, act!(silences::put)), (Delete, act!(silences::remove))]),
     Route::new("/v1/rutter/sinks", Read, &[(Get, act!(sinks::sinks))]),
     Route::new("/v1/rutter/sinks/", Read, &[(Get, SINK_PAGE), (Put, SINK_PAGE), (Post, SINK_PAGE), (Delete, act!(removal::sink))]),
     Route::new("/v1/rutter/sources", Read, &[(Get, act!(sources::sources))]),

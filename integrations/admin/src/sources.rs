@@ -4,8 +4,7 @@
 use super::leases;
 use super::response::seconds;
 use api::{SourcePart, SourceState};
-use reconcile::doctor;
-use rutter_core::{Finding, HolderState, LeaseReport, SourceReport};
+use rutter_core::{Component, Finding, FindingKind, HolderState, LeaseReport, SourceReport};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::diagnostics::by_cause;
@@ -125,35 +124,35 @@ fn state(age: Option<Duration>, is_failing: bool, is_stale: bool) -> SourceState
     }
 }
 
-/// What only the sources of this agent know: the names and addresses that they could not use, and that they are not current.
-pub(super) fn findings(call: &Call) -> Vec<doctor::Finding> {
-    const ADVICE: &str = "see `rutter sources`";
+/// What the sources of this agent cannot use, and which of them are not current. Unlike the cluster's list, this has no
+/// delay and no bound, and needs only `agent:read`.
+pub(super) fn findings(call: &Call) -> Vec<Finding> {
     if call.remote.is_some() || call.must_read_agent().is_err() {
         return Vec::new();
     }
 
-    let sources = call.context.sources.as_ref();
-    let mut findings = Vec::new();
     let node = call.context.identity.node_name.as_str();
-    for report in sources.map(|sources| sources.reports()).unwrap_or_default() {
-        let finding = |text: String| doctor::Finding {
-            node: node.to_owned(),
-            ..doctor::Finding::new(
-                "source",
-                format!("{}/{}: {text}", report.kind, report.name),
-                ADVICE,
-            )
-        };
-        findings.extend(
-            (report.is_failing || report.is_stale).then(|| finding("it is not current".to_owned())),
-        );
-        // A container may have ports that are not meant for clients.
-        findings.extend(report.faults.iter().map(|(service, it)| doctor::Finding {
-            service: service.to_string(),
-            ..finding(format!("{}: {}", it.cause, it.detail)).note_if(true)
-        }));
+    let reports = call.context.sources.iter().flat_map(|sources| sources.reports());
+    reports.flat_map(findings_of).map(|finding| finding.about_node(node)).collect()
+}
+
+fn findings_of(report: SourceReport) -> impl Iterator<Item = Finding> {
+    let mut findings = report.findings();
+    findings.retain(|finding| finding.kind != FindingKind::Failing);
+    for finding in &mut findings {
+        finding.detail = format!("{}: {}", finding.cause, finding.detail);
     }
-    findings
+
+    if report.is_failing || report.is_stale {
+        findings.push(FindingKind::Failing.finding("it is not current"));
+    }
+
+    let name = format!("{}/{}", report.kind, report.name);
+    findings.into_iter().map(move |mut finding| {
+        finding.detail = format!("{name}: {}", finding.detail);
+        finding.remedy.get_or_insert_with(|| "see `rutter sources`".to_owned());
+        finding.about_component(Component::Source(name.clone()))
+    })
 }
 
 #[cfg(test)]

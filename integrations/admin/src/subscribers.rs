@@ -2,8 +2,8 @@
 
 use catalog::{Authorizer, ServiceKey, View};
 use model::Index;
-use reconcile::doctor::Finding;
-use rutter_core::{Subscriber, Subscribers};
+use reconcile::doctor::about_row;
+use rutter_core::{Finding, FindingKind, Subscriber, Subscribers};
 use rutter_http::call::Call;
 use std::time::Duration;
 
@@ -65,8 +65,6 @@ pub fn findings(
     permissions: &Authorizer,
     service: &ServiceKey,
 ) -> Vec<Finding> {
-    const ADVICE: &str =
-        "register it with a plain service name, an IP address, a port and a weight above 0";
     if call.remote.is_some() {
         return Vec::new();
     }
@@ -76,15 +74,8 @@ pub fn findings(
         .flat_map(|of| of.left_out(view, service).into_iter().map(|it| (of.protocol(), it)));
     let findings = left_out.filter_map(|(protocol, (key, why))| {
         let row = view.instance(&key).ok()?.filter(|row| permissions.instance_read(row))?;
-        let finding =
-            Finding::new(protocol, format!("clients of {protocol} do not get it: {why}"), ADVICE)
-                .note_if(true);
-        Some(Finding {
-            service: row.service.to_string(),
-            node: row.node.to_string(),
-            instance: row.id.to_string(),
-            ..finding
-        })
+        let detail = format!("clients of {protocol} do not get it: {why}");
+        Some(about_row(FindingKind::Xds.finding(detail), row))
     });
     findings.collect()
 }

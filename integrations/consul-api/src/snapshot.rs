@@ -11,7 +11,7 @@ use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use model::acl::Secret;
 use rutter_core::{
-    BACKUP_SECRET_HEADER, BackupError, Backups, ConditionKind, Consistency, RestoreRequest,
+    BACKUP_SECRET_HEADER, BackupError, Backups, Consistency, FindingKind, RestoreRequest,
     SaveRequest,
 };
 use rutter_http::answer::{Answer, Content, Stream};
@@ -100,10 +100,10 @@ async fn missing_key(call: &Call) -> Option<String> {
         return None;
     }
 
-    let conditions = call.membership()?.conditions(call.credential()).await;
-    let missing = conditions.into_iter().find(|it| it.kind == ConditionKind::RootKeyMissing)?;
+    let findings = call.membership()?.findings(call.credential()).await;
+    let missing = findings.into_iter().find(|it| it.kind == FindingKind::RootKeyMissing)?;
 
-    Some(format!("The snapshot is restored, but {}. Remedy: {}.", missing.text, missing.remedy()))
+    Some(format!("The snapshot is restored, but {}. Remedy: {}.", missing.detail, missing.remedy()))
 }
 
 /// The secret that protects the key of the active root in an archive.

@@ -49,14 +49,19 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
     let attributes = Attributes::of(&container.config);
     let ports = ports(container, &attributes);
     let mut converted = Converted::default();
+
+    if ports.is_empty() && is_selected(&attributes, None, rules) {
+        let detail = format!(
+            "container {}: expose or publish one, or set SERVICE_IGNORE=true",
+            container.name
+        );
+        converted.diagnostics.push(Finding::remark("container has no port", detail));
+    }
+
     let mut report = |cause, what: String| {
         let detail = format!("container {}: {what}", container.name);
         converted.diagnostics.push(Finding::bad_input(cause, detail));
     };
-
-    if ports.is_empty() && is_selected(&attributes, None, rules) {
-        report("container has no port", "expose or publish one, or set SERVICE_IGNORE=true".into());
-    }
 
     // As in Registrator, a port that is ignored counts too.
     let reachable = ports.iter().filter(|port| endpoint(network, **port, rules).is_some()).count();
@@ -83,7 +88,8 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
         let detail = format!("container {}: port {ports}: {fix}", container.name);
         (
             name.unwrap_or(default_name(container)).into(),
-            Finding::bad_input("port cannot be reached", detail),
+            // A container may have ports that are not meant for clients.
+            Finding::remark("port cannot be reached", detail),
         )
     });
 

@@ -2,7 +2,7 @@
 
 use catalog::{Command, Condition, Expectation, Operation, RowName, View};
 use model::{Author, Check, CheckDefinition, Index, Nanos, Origin, Owner, Row, Tenant};
-use rutter_core::{CatalogAccess, Prober, Proposal, WriteError};
+use rutter_core::{CatalogAccess, FindingKind, Prober, Proposal, Reporter, WriteError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -36,12 +36,18 @@ impl Runner {
 
     /// Runs until the future is dropped.
     pub async fn run(mut self) {
+        let reporter = Reporter::new();
+
         loop {
             self.follow_catalog().await;
 
             // The next pass repeats what fails.
             if let Err(error) = self.write_results().await {
                 warn!(%error, "result of an external check not written");
+                let detail = format!("the results of external checks are not written: {error}");
+                reporter.set([FindingKind::Failing.finding(detail)]);
+            } else {
+                reporter.clear();
             }
 
             sleep(PERIOD).await;

@@ -4,13 +4,13 @@ use crate::settings::Shortage;
 use model::Text;
 use rutter_core::Finding;
 use std::fmt::{Display, Write};
+use std::ops::Deref;
 
 /// A [`Finding`] that may be about one app. It sorts by cause and detail first, as a `Finding` does.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EdgeDiagnostic {
-    pub cause: &'static str,
-    /// The whole text. It begins with the name of the app, if there is one.
-    pub detail: String,
+    /// Its detail begins with the name of the app, if there is one.
+    finding: Finding,
     about: Option<About>,
     /// Set if the diagnostic only says that this machine lacks something that the default settings need.
     pub shortage: Option<Shortage>,
@@ -48,7 +48,11 @@ impl EdgeDiagnostic {
 
         let mut detail = prefix;
         let _ = write!(detail, "{message}");
-        EdgeDiagnostic { cause, detail, about: Some(about), shortage: None }
+        EdgeDiagnostic {
+            finding: Finding::bad_input(cause, detail),
+            about: Some(about),
+            shortage: None,
+        }
     }
 
     pub fn with_shortage(self, shortage: Option<Shortage>) -> EdgeDiagnostic {
@@ -64,17 +68,22 @@ impl EdgeDiagnostic {
 
 /// The result is about no app.
 impl From<Finding> for EdgeDiagnostic {
-    fn from(Finding { cause, detail, .. }: Finding) -> EdgeDiagnostic {
-        EdgeDiagnostic { cause, detail, about: None, shortage: None }
+    fn from(finding: Finding) -> EdgeDiagnostic {
+        EdgeDiagnostic { finding, about: None, shortage: None }
     }
 }
 
 impl From<EdgeDiagnostic> for Finding {
-    fn from(EdgeDiagnostic { cause, detail, about, .. }: EdgeDiagnostic) -> Finding {
-        match about {
-            Some(_) => Finding::bad_input(cause, detail),
-            None => Finding::failure(cause, detail),
-        }
+    fn from(diagnostic: EdgeDiagnostic) -> Finding {
+        diagnostic.finding
+    }
+}
+
+impl Deref for EdgeDiagnostic {
+    type Target = Finding;
+
+    fn deref(&self) -> &Finding {
+        &self.finding
     }
 }
 

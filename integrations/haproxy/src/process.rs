@@ -209,7 +209,7 @@ impl Process {
             process.0.start_last(false).unwrap_or(Ok(()))
         };
         let started = self.in_background(start).await?;
-        started.map_err(|detail| Finding::failure("HAProxy not started", detail))
+        started.map_err(|detail| Finding::failure("HAProxy not started", detail).quoting_output())
     }
 
     /// Writes the configuration without a reload, after its changes were made in the running HAProxy.

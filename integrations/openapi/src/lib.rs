@@ -23,6 +23,7 @@ const FILES: &[(&str, &str)] = &[
     ("integrations", include_str!("../document/integrations.yaml")),
     ("agent", include_str!("../document/agent.yaml")),
     ("operator", include_str!("../document/operator.yaml")),
+    ("silences", include_str!("../document/silences.yaml")),
     ("acl", include_str!("../document/acl.yaml")),
     ("protection", include_str!("../document/protection.yaml")),
     ("mesh", include_str!("../document/mesh.yaml")),

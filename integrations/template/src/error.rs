@@ -37,7 +37,7 @@ impl From<Finding> for UpdateError {
 
 impl From<UpdateError> for Finding {
     fn from(UpdateError { cause, detail }: UpdateError) -> Finding {
-        let cause = match cause {
+        let text = match cause {
             Cause::NotLoaded => "template cannot be loaded",
             Cause::NotRendered => "template failed",
             Cause::WaitsForKey => "template waits for a key",
@@ -46,6 +46,11 @@ impl From<UpdateError> for Finding {
             Cause::NotReloaded => "reload failed",
             Cause::Other(text) => text,
         };
-        Finding::failure(cause, detail)
+        let finding = Finding::failure(text, detail);
+
+        match cause {
+            Cause::NotRendered | Cause::Rejected | Cause::NotReloaded => finding.quoting_output(),
+            Cause::NotLoaded | Cause::WaitsForKey | Cause::NotWritten | Cause::Other(_) => finding,
+        }
     }
 }

@@ -265,7 +265,7 @@ impl TemplateSink {
         }
         self.since = None;
         let warnings =
-            status.warnings.iter().map(|(cause, detail)| Finding::failure(cause, detail.clone()));
+            status.warnings.iter().map(|(cause, detail)| Finding::bad_input(cause, detail.clone()));
         let failure = status.failure.clone().map(Finding::from);
         self.diagnostics =
             failure.into_iter().chain(warnings).chain(self.pages.unserved()).collect();

@@ -36,13 +36,25 @@ pub struct Datapaths {
     /// The fronts that are not served.
     errors: BTreeMap<Front, Finding>,
     refused: u64,
+    /// What has gone wrong in [`Datapaths::open`], and lasts until the sink starts again.
+    open_failure: Option<Finding>,
 }
 
 impl Datapaths {
     /// Nothing is opened yet.
     pub fn new(options: Options, source: Option<IpAddr>) -> Datapaths {
         let (kernel, routes, proxy, planned, errors) = Default::default();
-        Datapaths { options, source, kernel, routes, proxy, planned, errors, refused: 0 }
+        Datapaths {
+            options,
+            source,
+            kernel,
+            routes,
+            proxy,
+            planned,
+            errors,
+            refused: 0,
+            open_failure: None,
+        }
     }
 
     /// Selects the datapath. Returns what reports changes of the kernel's table by others.
@@ -58,9 +70,13 @@ impl Datapaths {
             }
             // The table of an earlier run would get the connections first. With a loopback range it may be another agent's.
             (_, Ok(mut kernel)) if !is_loopback => {
-                kernel
-                    .remove()
-                    .unwrap_or_else(|error| warn!(%error, "old table of virtual IPs not removed"));
+                if let Err(error) = kernel.remove() {
+                    let detail = format!(
+                        "{error}; run `nft delete table inet {TABLE}`, and restart the agent"
+                    );
+                    self.open_failure =
+                        Some(Finding::failure("old table cannot be removed", detail));
+                }
                 None
             }
             _ => None,
@@ -70,7 +86,12 @@ impl Datapaths {
             "virtual IPs are served"
         );
         let monitor = self.kernel.as_ref()?.as_ref().ok()?.monitor();
-        monitor.inspect_err(|error| warn!(%error, "changes of nftables cannot be followed")).ok()
+        if let Err(error) = &monitor {
+            let finding =
+                Finding::failure("changes of nftables cannot be followed", error.to_string());
+            self.open_failure = Some(finding.into_note());
+        }
+        monitor.ok()
     }
 
     /// Makes the next call of [`Datapaths::apply`] read the routes again, and perhaps write the whole table.
@@ -127,7 +148,7 @@ impl Datapaths {
         let detail = "connections were refused; raise max_connections".to_owned();
         let full = (std::mem::replace(&mut self.refused, refused) < refused)
             .then_some(Finding::failure("too many connections", detail));
-        self.errors.values().cloned().chain(full).collect()
+        self.errors.values().chain(&self.open_failure).cloned().chain(full).collect()
     }
 
     /// The plan that was applied last.

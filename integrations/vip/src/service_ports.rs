@@ -129,5 +129,5 @@ fn diagnostic(app: &AppName, owner: &AppName, port: u16) -> Finding {
         app.id, owner.id
     );
 
-    Finding::failure("service port is taken", detail)
+    Finding::bad_input("service port is taken", detail)
 }

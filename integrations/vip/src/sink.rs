@@ -177,7 +177,7 @@ impl VipSink {
             let detail =
                 "another program changed the table `inet rutter`, and it was written again"
                     .to_owned();
-            diagnostics.push(Finding::failure("kernel's table was changed", detail));
+            diagnostics.push(Finding::failure("kernel's table was changed", detail).into_note());
         }
         Applied { is_complete, diagnostics }
     }

@@ -59,6 +59,8 @@ pub struct Origin {
     pub has_endpoints: bool,
     /// Whether it has none because the client's token may not read them.
     pub is_denied: bool,
+    /// Whether clusters were left out, because one client cannot request that many.
+    pub is_truncated: bool,
 }
 
 /// A key in the catalog of a datacenter, which is `None` for the local datacenter.

@@ -24,7 +24,7 @@ use consensus::{Consensus, Server};
 use futures_util::future::{Either, select};
 use gossip::{Gossip, Status};
 use prost::Message;
-use rutter_core::{BoxFuture, Condition, ConditionKind};
+use rutter_core::{BoxFuture, Finding, FindingKind};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -168,7 +168,7 @@ impl Clones {
     }
 
     /// A clone that was stopped recently.
-    pub fn condition(&self) -> Option<Condition> {
+    pub fn finding(&self) -> Option<Finding> {
         let StoppedClone { claim: Claim { name, address, .. }, at } =
             self.loser.borrow().clone()?;
         let text = format!(
@@ -176,7 +176,7 @@ impl Clones {
             self.own.name
         );
 
-        (self.uptime() < at + REPORTED_TIME).then(|| ConditionKind::Clone.about(&name, text))
+        (self.uptime() < at + REPORTED_TIME).then(|| FindingKind::Clone.about(&name, text))
     }
 
     /// Exchanges claims with the process at this address, if one responds there.

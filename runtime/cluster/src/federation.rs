@@ -25,7 +25,7 @@ use algorithms::sync::lock;
 use gossip::Member;
 use model::Node;
 use rutter_core::RemoteDatacenter;
-use rutter_core::{Condition, ConditionKind};
+use rutter_core::{Finding, FindingKind};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -133,7 +133,7 @@ impl Datacenters {
 
     /// The findings for an operator: shared names, unreachable datacenters, differing clocks, and a
     /// missing primary.
-    fn problems(&self) -> Vec<Condition> {
+    fn problems(&self) -> Vec<Finding> {
         let twins = lock(&self.twins).clone();
         let mut problems =
             Vec::from_iter(twins.into_iter().map(|text| problem(text, TWINS_REMEDY)));
@@ -177,6 +177,6 @@ const TWINS_REMEDY: &str = "if one of them has data from before a recovery, stop
                             start it; otherwise give the others another -datacenter";
 
 /// A finding about other datacenters.
-fn problem(text: String, remedy: &str) -> Condition {
-    ConditionKind::Datacenter.about("", text).with_remedy(remedy)
+fn problem(text: String, remedy: &str) -> Finding {
+    FindingKind::Datacenter.finding(text).with_remedy(remedy)
 }

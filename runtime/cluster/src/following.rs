@@ -10,7 +10,7 @@ use crate::local_state::MEMBERS_MAX;
 use crate::members::Members;
 use crate::tags::{ServerTags, server_address, servers};
 use gossip::{Gossip, Member, Status};
-use rutter_core::Join;
+use rutter_core::{Finding, FindingKind, Join, Reporter};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +33,7 @@ pub(crate) async fn follow(this: Arc<Members>, gossip: Gossip, addresses: Arc<Ad
     let mut leadership = this.consensus.leadership();
     let mut last_step = None;
     let mut has_warned_of_join = false;
+    let reporter = Reporter::new();
     let mut remembered = Remembered::default();
 
     loop {
@@ -67,7 +68,10 @@ pub(crate) async fn follow(this: Arc<Members>, gossip: Gossip, addresses: Arc<Ad
             } else if is_new {
                 report_step(&step);
             }
+            reporter.set(obstacle(&step));
             last_step = Some(step);
+        } else {
+            reporter.clear();
         }
 
         // Gossip can update the list in place only while nobody holds it.
@@ -142,6 +146,18 @@ pub(crate) async fn search(
             return;
         }
     }
+}
+
+/// What an operator must change before a cluster can be created.
+fn obstacle(step: &Step) -> Option<Finding> {
+    let reason = match step {
+        Step::Wait { expected: 0, found: 2.. } => "no server has -bootstrap-expect",
+        Step::Blocked(reason) => reason,
+        Step::Wait { .. } | Step::Join(_) | Step::Found(_) => return None,
+    };
+
+    let finding = FindingKind::NotJoined.finding(format!("no cluster is created: {reason}"));
+    Some(finding.with_remedy("start all servers with the same -bootstrap-expect"))
 }
 
 fn report_step(step: &Step) {

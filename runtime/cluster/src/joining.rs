@@ -21,7 +21,7 @@ use algorithms::backoff::Jitter;
 use futures_util::future::join_all;
 use gossip::{Expected, Gossip, JoinError, Member};
 use rutter_core::Join;
-use rutter_core::{Condition, ConditionKind};
+use rutter_core::{Finding, FindingKind};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -45,7 +45,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 /// of all others.
 const MAX_FOUND: usize = 256;
 
-/// The most addresses whose problem a condition names.
+/// The most addresses whose problem a finding names.
 const MAX_NAMED: usize = 5;
 
 /// Whose members a node joins after its start.
@@ -175,9 +175,9 @@ impl SearchState {
     }
 
     /// The finding that the node `own` can join no other node, with the causes.
-    pub fn condition(&self, own: &str) -> Option<Condition> {
+    pub fn finding(&self, own: &str) -> Option<Finding> {
         let text = format!("{own} can join no other node: {}", self.causes()?);
-        Some(ConditionKind::NotJoined.about(own, text))
+        Some(FindingKind::NotJoined.about(own, text))
     }
 }
 

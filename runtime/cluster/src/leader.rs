@@ -30,7 +30,9 @@ use critical::{Critical, Overdue};
 use damping::Damping;
 use member_sync::{MemberSync, SyncState};
 use model::{Author, Origin, Owner, Tenant};
-use rutter_core::{CatalogAccess, Consistency, Proposal, Restores, Subscription};
+use rutter_core::{
+    CatalogAccess, Consistency, FindingKind, Proposal, Reporter, Restores, Subscription,
+};
 use servers::LogServers;
 use sessions::{Epoch, SessionTimers};
 use std::collections::BTreeSet;
@@ -45,6 +47,9 @@ use unconfirmed::DoubtedNodes;
 
 /// How long after a rejected or failed write a duty tries again.
 const RETRY: Duration = Duration::from_secs(1);
+
+/// The duties retry independently, so one success does not end the finding about a rejected write.
+static REJECTED_WRITES: Reporter = Reporter::new();
 
 /// If the task wakes this much too late, the process was starved of CPU time. Renewals may then be
 /// waiting unread, so sessions are extended.
@@ -384,6 +389,9 @@ impl Runner {
                 catalog::Outcome::Done(_) => Ok(()),
                 catalog::Outcome::Refused(refusal) => {
                     warn!(%refusal, "write of a leader's duty rejected");
+                    // The refusal may name any node or service, so it stays in the log.
+                    let detail = "the catalog keeps rejecting the leader's own writes";
+                    REJECTED_WRITES.repeat(FindingKind::Failing.finding(detail), RETRY * 3);
                     Err(())
                 }
             },

@@ -11,7 +11,7 @@
 //! | the members of the datacenter and the servers of the log, for operators | `membership` |
 //! | what a server does with the members: as the leader, and otherwise | `leader/servers`, `leader/member_sync`; `following` |
 //! | the configuration of autopilot, and the health of servers | `autopilot`, `health` |
-//! | two servers with one identity; faults between nodes, for operators | `clones`; `conditions` |
+//! | two servers with one identity; faults between nodes, for operators | `clones`; `findings` |
 //! | agents that no server hears from; tokens that expire | `leader/silence`; `tokens_in_use` |
 //! | why the leader hands over when its disk is full | `leader/room` |
 //! | the time of day and the log's time | `clock` |
@@ -36,10 +36,10 @@ mod bootstrap;
 mod client;
 mod clock;
 mod clones;
-mod conditions;
 mod coordinates;
 mod error;
 mod federation;
+mod findings;
 mod following;
 mod formats;
 mod forward;

@@ -25,7 +25,7 @@ use algorithms::sync::lock;
 use consensus::{ChangeError, Consensus, Server, Status};
 use gossip::{Affiliation, Gossip};
 use net::peers::Identity;
-use rutter_core::{LogServer, MembershipError, ServerRef};
+use rutter_core::{LogServer, MembershipError, Reporter, ServerRef};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -36,6 +36,8 @@ use tracing::{error, info, warn};
 /// The message of a server that an operator has removed.
 pub(crate) const REMOVED: &str = "an operator removed this server from its cluster; to add it again, stop it, move \
                                   its data directory away and start it";
+
+static UNPUBLISHED_TAGS: Reporter = Reporter::new();
 
 /// How long a change may take, with the election of a new leader.
 const CHANGE_LIMIT: Duration = Duration::from_secs(10);
@@ -116,8 +118,14 @@ impl Members {
         let mut tags = self.own.tags.clone();
         new.add_to(&mut tags);
         match gossip.set_tags(tags) {
-            Ok(()) => *published = new,
-            Err(error) => error!(%error, "this server cannot publish what others must know of it"),
+            Ok(()) => {
+                *published = new;
+                UNPUBLISHED_TAGS.clear();
+            }
+            Err(error) => {
+                error!(%error, "this server cannot publish what others must know of it");
+                UNPUBLISHED_TAGS.set([crate::findings::of_unpublished_tags(error)]);
+            }
         }
     }
 

@@ -4,12 +4,12 @@ use crate::members::{Members, alone};
 use crate::network::{Handler, Kind};
 use crate::protocol::operator::{Request, encode};
 use crate::tags::shown;
-use crate::{conditions, health};
+use crate::{findings, health};
 use bytes::Bytes;
 use gossip::Gossip;
 use model::{Autopilot, Index};
 use rutter_core::{
-    BoxFuture, Condition, Credential, LogServer, Member, Membership, MembershipError, ServerHealth,
+    BoxFuture, Credential, Finding, LogServer, Member, Membership, MembershipError, ServerHealth,
     ServerRef,
 };
 use std::net::SocketAddr;
@@ -93,8 +93,8 @@ impl Membership for Members {
         Box::pin(health::examine(self))
     }
 
-    fn conditions(&self, _: Credential) -> BoxFuture<'_, Vec<Condition>> {
-        Box::pin(conditions::of_all(self))
+    fn findings(&self, _: Credential) -> BoxFuture<'_, Vec<Finding>> {
+        Box::pin(findings::of_all(self))
     }
 
     fn autopilot(
@@ -150,11 +150,11 @@ impl Handler for Operator {
     fn answer(&self, kind: Kind, request: Bytes) -> BoxFuture<'static, Bytes> {
         let members = Arc::clone(&self.0);
         Box::pin(async move {
-            if kind == Kind::Conditions {
-                return crate::protocol::conditions::encode(conditions::of_this(&members).await);
+            if kind == Kind::Findings {
+                return crate::protocol::findings::encode(findings::of_this(&members).await);
             }
             if kind == Kind::Followers {
-                return crate::protocol::conditions::encode_followers(members.agents.followers());
+                return crate::protocol::findings::encode_followers(members.agents.followers());
             }
             // What remains is `Kind::Operate`: either a query for this server's state, or a change of the servers.
             if let Some(state) = health::answer(&members, &request) {

@@ -109,7 +109,7 @@ pub(crate) struct Answers {
     pub consensus: Consensus,
     /// For [`Kind::Write`], [`Kind::Read`], [`Kind::Renew`] and [`Kind::Lease`].
     pub forward: Arc<dyn Handler>,
-    /// For [`Kind::Operate`], [`Kind::Conditions`] and [`Kind::Followers`].
+    /// For [`Kind::Operate`], [`Kind::Findings`] and [`Kind::Followers`].
     pub servers: Arc<dyn Handler>,
     /// For [`Kind::Agent`].
     pub agents: Arc<dyn AgentHandler>,
@@ -144,9 +144,7 @@ impl Answer for Answers {
             Kind::Write | Kind::Read | Kind::Renew | Kind::Lease => {
                 self.forward.answer(kind, request)
             }
-            Kind::Operate | Kind::Conditions | Kind::Followers => {
-                self.servers.answer(kind, request)
-            }
+            Kind::Operate | Kind::Findings | Kind::Followers => self.servers.answer(kind, request),
             Kind::Clock => self.clock.answer(kind, request),
             Kind::Claim => self.clones.answer(kind, request),
             Kind::RootKey => self.root_keys.answer(kind, request),

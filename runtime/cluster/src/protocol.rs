@@ -4,9 +4,9 @@
 
 pub mod agents;
 pub mod authority;
-pub mod conditions;
 mod failure;
 pub mod federation;
+pub mod findings;
 mod forwarded;
 pub mod leader;
 pub mod leases;
@@ -36,7 +36,7 @@ pub(crate) enum Kind {
     /// A message from a copy of the receiver, to decide which of the two keeps running.
     Claim = 14,
     /// A request for the faults that the receiver sees.
-    Conditions = 15,
+    Findings = 15,
     /// A request about leases.
     Lease = 16,
     /// A request for the client agents that follow the receiver.
@@ -49,7 +49,7 @@ impl Kind {
         Kind::Lease,
         Kind::Clock,
         Kind::Claim,
-        Kind::Conditions,
+        Kind::Findings,
         Kind::RootKey,
         Kind::Log,
         Kind::Write,

@@ -6,7 +6,7 @@
 
 use catalog::View;
 use model::{Tenant, Timestamp};
-use rutter_core::{Condition, ConditionKind, TokenInUse};
+use rutter_core::{Finding, FindingKind, TokenInUse};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -39,12 +39,12 @@ impl TokensInUse {
 }
 
 /// The finding about a token that a node uses, if it is missing, has expired or expires soon.
-pub(crate) fn condition(
+pub(crate) fn finding(
     view: &View,
     node: &str,
     used: &TokenInUse,
     now: Timestamp,
-) -> Option<Condition> {
+) -> Option<Finding> {
     // Without ACLs, no token is needed.
     view.acl_settings()?;
 
@@ -53,7 +53,7 @@ pub(crate) fn condition(
     let Some(token) = stored.filter(|token| token.expires.is_none_or(|end| now < end)) else {
         let text =
             format!("the token that {node} uses for {purpose} does not exist or has expired");
-        return Some(ConditionKind::TokenGone.about(node, text));
+        return Some(FindingKind::TokenGone.about(node, text));
     };
 
     let end = token.expires?;
@@ -68,7 +68,7 @@ pub(crate) fn condition(
         minutes => format!("{} h", minutes / 60),
     };
     let text = format!("the token that {node} uses for {purpose} expires in {left}");
-    Some(ConditionKind::TokenExpires.about(node, text))
+    Some(FindingKind::TokenExpires.about(node, text))
 }
 
 /// How long before its end a token with this lifetime is reported.

@@ -237,6 +237,7 @@ impl<H: Host> BackgroundTask<H> {
             shared.space.as_ref().map_or(Ok(()), |space| space.admit_snapshot(bytes))
         };
         let result = H::offload(move || snapshots.create(meta, content, &may_continue)).await;
+        self.shared.set_snapshot_error(result.as_ref().err().map(ToString::to_string));
         let bytes = match result {
             Ok(bytes) => bytes,
             Err(error) if self.shared.is_stopping() => {

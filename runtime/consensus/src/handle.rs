@@ -138,6 +138,8 @@ pub struct Status {
     pub log_syncs: u64,
     /// How long a sync of the log takes, if the disk is slow enough to need attention.
     pub slow_sync: Option<Duration>,
+    /// Why the last snapshot could not be written; `None` once one has succeeded.
+    pub snapshot_error: Option<String>,
     /// Number of appends since the start, and their total duration including the sync.
     pub appends: (u64, Duration),
     /// Number of snapshots since the start, and their total duration.

@@ -63,6 +63,7 @@ pub(crate) struct EngineState {
     removed: AtomicBool,
     /// Why each other server refused the last request that it refused.
     refusals: Mutex<BTreeMap<u64, String>>,
+    snapshot_error: Mutex<Option<String>>,
 }
 
 impl EngineState {
@@ -84,6 +85,7 @@ impl EngineState {
             fatal: watch::Sender::new(None),
             removed: AtomicBool::new(false),
             refusals: Mutex::default(),
+            snapshot_error: Mutex::default(),
         }
     }
 
@@ -142,6 +144,16 @@ impl EngineState {
                 "this server was removed from the cluster; it has no leader until it is added again"
             );
         }
+    }
+
+    /// Why the last snapshot could not be written.
+    pub(crate) fn snapshot_error(&self) -> Option<String> {
+        lock(&self.snapshot_error).clone()
+    }
+
+    /// Records the result of a snapshot.
+    pub(crate) fn set_snapshot_error(&self, error: Option<String>) {
+        *lock(&self.snapshot_error) = error;
     }
 
     /// Logs that a server refuses the requests of this one, unless the reason is the same as before.

@@ -62,6 +62,7 @@ impl<H: Host> Running<H> {
             log_bytes: log.bytes,
             log_syncs: log.syncs,
             slow_sync: self.log.slow_sync(),
+            snapshot_error: self.shared.snapshot_error(),
             appends: totals(&self.shared.counts.appends, &self.shared.counts.append_us),
             snapshots: totals(&self.shared.counts.snapshots, &self.shared.counts.snapshot_us),
             queued,

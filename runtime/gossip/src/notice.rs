@@ -12,7 +12,7 @@ pub struct Notice {
 }
 
 /// What is wrong with a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoticeKind {
     /// It responds over TCP, and not over UDP.
     NoUdp,
@@ -23,4 +23,6 @@ pub enum NoticeKind {
     /// It was rejected, because [`MEMBERS_MAX`](crate::MEMBERS_MAX) members are alive. It is the latest such node; its name
     /// is empty if only changes about it have arrived.
     NoRoom,
+    /// Its messages keep being refused for this reason. Its name is not known.
+    Refused(String),
 }

@@ -10,6 +10,7 @@ mod exchange;
 mod exclusion;
 mod keys;
 mod publishing;
+mod refusals;
 mod report;
 mod requests;
 
@@ -330,6 +331,7 @@ impl Shell {
     /// Counts a message without a valid key, and logs it at most once a minute.
     fn unreadable(&self, from: SocketAddr, reason: Unreadable) {
         Counters::add(&self.counters.dropped_unreadable);
+        self.rejections.refusals.add(from, reason, Instant::now());
         if self.counters.may_log(self.started.elapsed()) {
             tracing::warn!(%from, %reason, "message of another node dropped");
         }
@@ -358,6 +360,7 @@ impl Shell {
         let protocol = self.lock();
         notices.extend(protocol.without_udp());
         notices.extend(protocol.lack_of_room().cloned());
+        notices.extend(self.rejections.refusals.lasting(Instant::now()));
         notices
     }
 

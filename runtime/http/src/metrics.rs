@@ -12,7 +12,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
-use rutter_core::{Condition, ConditionKind, WriteError};
+use rutter_core::{Finding, FindingKind, Severity, WriteError};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -161,12 +161,22 @@ impl Metrics {
     }
 
     /// Sets the gauge of each kind of finding to their number in this list.
-    pub fn set_findings(&self, findings: &[Condition]) {
-        for kind in ConditionKind::ALL.iter().filter(|kind| kind.is_fault()) {
-            let labels = FindingLabels { kind: kind.word(), urgency: kind.urgency().word() };
-            let count = findings.iter().filter(|it| it.kind == *kind).count();
+    pub fn set_findings(&self, findings: &[Finding]) {
+        for kind in FindingKind::ALL.iter().filter(|kind| kind.is_listed()) {
+            for severity in [Severity::Problem, Severity::Note] {
+                let labels = FindingLabels { kind: kind.word(), urgency: severity.word() };
+                let count = findings
+                    .iter()
+                    .filter(|it| it.kind == *kind && it.severity == severity)
+                    .count();
 
-            self.findings.get_or_create(&labels).set(count as i64);
+                // Most kinds have only one severity, so the series of the other exists only while it is needed.
+                if count > 0 || severity == kind.severity() {
+                    self.findings.get_or_create(&labels).set(count as i64);
+                } else {
+                    self.findings.remove(&labels);
+                }
+            }
         }
     }
 

@@ -14,7 +14,7 @@ const MAP: &str = "ARCHITECTURE.md";
 const UNLISTED: &[&str] = &["bench", "fuzz", "testing", "third_party", "xtask"];
 
 /// What the words `base` and `shared` stand for.
-const BASE: &str = "`algorithms` `api` `model` `gocompat` `policy` `catalog` `reconcile` `core` `dnswire` `net` `os` `pki` `supervisor`";
+const BASE: &str = "`algorithms` `api` `model` `gocompat` `policy` `catalog` `findings` `reconcile` `core` `dnswire` `net` `os` `pki` `supervisor`";
 const SHARED: &str = "base `integration` `client` `sources` `sinks` `http` `dns` `agent`";
 
 /// Libraries that give a pure crate a runtime, sockets, a clock or random numbers.

@@ -26,7 +26,8 @@ pub use checkout::committed_texts;
 pub use modules::normal;
 
 /// The crates that do no IO, read no clock and use no `async`.
-const PURE_CRATES: &[&str] = &["model", "gocompat", "policy", "catalog", "reconcile", "dnswire"];
+const PURE_CRATES: &[&str] =
+    &["model", "gocompat", "policy", "catalog", "findings", "reconcile", "dnswire"];
 
 /// A violation of a rule.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

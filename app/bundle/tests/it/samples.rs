@@ -50,6 +50,7 @@ pub fn sample(pattern: &str) -> (String, &'static str) {
         "/v1/config/" => return (format!("{pattern}service-intentions/web"), ""),
         "/v1/config" => r#"{"Kind":"mesh"}"#,
         "/v1/query" => r#"{"Name":"new","Service":{"Service":"web"}}"#,
+        "/v1/rutter/silences/" => return (format!("{pattern}clock"), ""),
         "/v1/rutter/drain/" | "/v1/rutter/flapping/" => return (format!("{pattern}{name}@n1"), ""),
         _ => "",
     };

@@ -82,10 +82,10 @@ fn quoted_if_needed(text: String) -> String {
     if text.is_empty() || text.contains([' ', '"']) { format!("{text:?}") } else { text }
 }
 
-/// Returns a response of the agent without the node's metadata and the texts of findings.
+/// Returns a response of the agent without the node's metadata, the silences and the texts of findings.
 pub fn document(mut document: Value) -> Value {
     let Some(fields) = document.as_object_mut() else { return document };
-    fields.retain(|name, _| name != "Meta");
+    fields.retain(|name, _| name != "Meta" && name != "Silences");
 
     let findings = fields.get_mut("Findings").and_then(Value::as_array_mut);
     for finding in findings.into_iter().flatten().filter_map(Value::as_object_mut) {

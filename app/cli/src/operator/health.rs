@@ -3,10 +3,9 @@
 use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
 use crate::local_time;
-use crate::output::{self, Format, cell, items};
+use crate::output::{self, Format, escaped};
 use clap::Args;
 use client::Query;
-use serde_json::Value;
 
 /// The exit code if something needs attention; 1 means that the agent could not be queried.
 const NEEDS_ATTENTION: u8 = 2;
@@ -30,54 +29,62 @@ impl Health {
     /// Prints the state of the cluster.
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        let found = client.get_json("/v1/rutter/health", &Query::new()).await;
+        let found = client.get_typed::<api::Health>("/v1/rutter/health", &Query::new()).await;
         let found =
             found.map_err(|error| format!("Error querying the cluster's health: {error}"))?;
-        self.format.print(&found, || pretty(&found))?;
-        match items(&found["Findings"]) {
-            [] => Ok(()),
-            _ => Err(CommandFailure::silent(NEEDS_ATTENTION)),
+        self.format.print(&found.json, || pretty(&found.body))?;
+
+        if found.body.findings.is_empty() {
+            Ok(())
+        } else {
+            Err(CommandFailure::silent(NEEDS_ATTENTION))
         }
     }
 }
 
-fn pretty(health: &Value) -> String {
-    let leader = match &health["Leader"] {
-        Value::Null => "none".to_owned(),
-        leader => {
-            format!("{}; servers that may fail: {}", cell(leader), health["FailureTolerance"])
+fn pretty(health: &api::Health) -> String {
+    let leader = match &health.leader {
+        Some(name) => {
+            format!("{}; servers that may fail: {}", escaped(name), health.failure_tolerance)
         }
+        None => "none".to_owned(),
     };
-    let [alive, failed, left] =
-        ["Alive", "Failed", "Left"].map(|status| &health["Members"][status]);
+    let api::MemberCounts { alive, failed, left } = health.members;
+
     let header =
         ["Server", "Address", "Role", "Member", "Healthy", "Last contact", "Behind", "Disk free"];
     let mut rows = vec![header.map(str::to_owned).to_vec()];
-    rows.extend(items(&health["Servers"]).iter().map(row));
-    let findings =
-        items(&health["Findings"]).iter().map(|one| format!("\n- {}", cell(&one["Text"])));
-    let findings = match findings.collect::<String>() {
-        none if none.is_empty() => "Nothing needs attention.".to_owned(),
-        some => format!("Needs attention:{}", local_time::sentence(&some)),
-    };
-    let table = output::columns(&rows);
-    format!(
-        "Leader: {leader}\nMembers: {alive} alive, {failed} failed, {left} left\n\n{table}\n\n{findings}"
-    )
+    rows.extend(health.servers.iter().map(row));
+
+    let mut sections = vec![
+        format!("Leader: {leader}\nMembers: {alive} alive, {failed} failed, {left} left"),
+        output::columns(&rows),
+        super::silence::describe(&health.silences),
+        findings(&health.findings),
+    ];
+    sections.retain(|section| !section.is_empty());
+    sections.join("\n\n")
 }
 
-fn row(server: &Value) -> Vec<String> {
-    let texts =
-        ["Name", "Address", "Status", "NodeStatus", "Healthy"].map(|name| cell(&server[name]));
+fn findings(findings: &[api::HealthFinding]) -> String {
+    if findings.is_empty() {
+        return "Nothing needs attention.".to_owned();
+    }
+
+    let lines = String::from_iter(findings.iter().map(|it| format!("\n- {}", escaped(&it.text))));
+    format!("Needs attention:{}", local_time::sentence(&lines))
+}
+
+fn row(server: &api::HealthServer) -> Vec<String> {
+    let texts = [&server.name, &server.address, &server.status, &server.node_status];
     let figures = [
-        server["LastContactSeconds"].as_f64().map(|age| format!("{:.0}ms", age * 1e3)),
-        server["EntriesBehind"].as_u64().map(|entries| entries.to_string()),
-        server["DiskFreeBytes"]
-            .as_f64()
-            .map(|bytes| format!("{:.1}GiB", bytes / f64::from(1 << 30))),
+        server.last_contact_seconds.map(|age| format!("{:.0}ms", age * 1e3)),
+        server.entries_behind.map(|entries| entries.to_string()),
+        server.disk_free_bytes.map(|bytes| format!("{:.1}GiB", bytes as f64 / f64::from(1 << 30))),
     ];
-    texts
-        .into_iter()
-        .chain(figures.map(|figure| figure.unwrap_or_else(|| "-".to_owned())))
-        .collect()
+
+    let mut row = Vec::from(texts.map(|text| escaped(text).to_string()));
+    row.push(server.healthy.to_string());
+    row.extend(figures.map(|figure| figure.unwrap_or_else(|| "-".to_owned())));
+    row
 }

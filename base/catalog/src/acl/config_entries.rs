@@ -9,6 +9,9 @@ use model::ConfigEntry;
 /// The kind of the entries that have intentions.
 pub(crate) const INTENTIONS: &str = "service-intentions";
 
+/// The kind of the entries that silence findings. Consul's API neither accepts nor lists it.
+pub const SILENCE: &str = "rutter-silence";
+
 /// Where the entries that direct traffic name other services; `*` stands for all items of a list or an object.
 const TARGETS: [(&str, &[&str]); 5] = [
     ("service-resolver", &["Redirect", "Service"]),
@@ -24,6 +27,7 @@ pub fn read(permissions: &Authorizer, kind: &str, name: &str) -> Result<(), Lack
         // Every proxy reads them.
         "proxy-defaults" | "mesh" => Ok(()),
         ConfigEntry::IMPORT => permissions.require(Resource::Acl, "", Access::Write),
+        SILENCE => permissions.require(Resource::Operator, "", Access::Read),
         // The intentions of `*` concern every service.
         INTENTIONS if name == "*" && permissions.allows_any(Resource::Intention, Access::Read) => {
             Ok(())
@@ -40,6 +44,7 @@ pub fn read(permissions: &Authorizer, kind: &str, name: &str) -> Result<(), Lack
 pub fn write(permissions: &Authorizer, kind: &str, name: &str) -> Result<(), Lack> {
     match kind {
         ConfigEntry::IMPORT => permissions.require(Resource::Acl, "", Access::Write),
+        SILENCE => permissions.require(Resource::Operator, "", Access::Write),
         INTENTIONS if name == "*" => permissions
             .require_all(Resource::Intention, "", Access::Write)
             .map_err(|lack| Lack { name: name.to_owned(), ..lack }),

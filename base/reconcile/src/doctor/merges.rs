@@ -2,7 +2,7 @@
 //!
 //! A name loses its case, its signs and its end when it becomes a DNS label, and has no framework or cluster.
 
-use super::Finding;
+use findings::{Finding, FindingKind};
 use model::{Instance, Mesos};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +37,7 @@ pub fn merges<'r>(rows: impl Iterator<Item = &'r Instance>) -> Vec<Finding> {
         let merged: Vec<_> =
             origins.iter().filter(|one| origins.iter().any(|other| one.collides(other))).collect();
         let advice = match merged.first()?.registry {
-            first if merged.iter().all(|it| it.registry == first) => "rename all but one of them",
+            first if merged.iter().all(|it| it.registry == first) => FindingKind::Merged.advice(),
             _ => "put {namespace} into cloud_map.consul_name, and create the services again",
         };
         let names = merged
@@ -48,7 +48,7 @@ pub fn merges<'r>(rows: impl Iterator<Item = &'r Instance>) -> Vec<Finding> {
             "{} have this one name, and get each other's traffic",
             Vec::from_iter(names).join(" and ")
         );
-        Some(Finding { service: service.to_owned(), ..Finding::new("merged", text, advice) })
+        Some(FindingKind::Merged.finding(text).with_remedy(advice).about_service(service))
     });
     findings.collect()
 }

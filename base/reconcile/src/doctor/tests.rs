@@ -30,7 +30,7 @@ fn rig(address: &str) -> Rig {
 fn found(rig: &Rig) -> Vec<String> {
     let permissions = rig.view.authorizer(&Token::default());
     let findings = examine(&rig.view, &permissions, Timestamp(rig.now)).expect("held");
-    findings.iter().map(|it| format!("{:?} {}", it.severity, it.kind)).collect()
+    findings.iter().map(|it| format!("{:?} {}", it.severity, it.kind.word())).collect()
 }
 
 #[track_caller]

@@ -3,8 +3,8 @@
 //! These are notes, because rutter cannot know which resolvers its clients use.
 
 use catalog::{Offer, View};
-use reconcile::doctor::{Finding, is_host_name};
-use rutter_core::{NameQuestion, Names};
+use reconcile::doctor::{about_row, is_host_name};
+use rutter_core::{Finding, FindingKind, NameQuestion, Names};
 
 /// The default of `max-records-per-type`, since BIND 9.18.28.
 const MOST_FOR_BIND: usize = 100;
@@ -16,15 +16,12 @@ const TYPES: [(&str, u16); 3] = [("A", 1), ("AAAA", 28), ("SRV", 33)];
 pub fn of_port(names: &dyn Names) -> Option<Finding> {
     const TEXT: &str = "DNS is on port 53 and has no recursors, so it refuses all other names; programs with musl or \
         behind systemd-resolved may then fail to resolve these";
-    const ADVICE: &str = "set `recursors` to the network's resolvers";
 
-    names.refuses_names_on_port_53().then(|| Finding::new("recursors", TEXT, ADVICE).note_if(true))
+    names.refuses_names_on_port_53().then(|| FindingKind::Recursors.finding(TEXT))
 }
 
 /// The C library and dnsmasq do not follow a CNAME record that comes without the addresses of its target.
 pub fn of_host_name(names: &dyn Names, Offer { node, instance }: &Offer<'_>) -> Option<Finding> {
-    const ADVICE: &str = "set `recursors`, or register an IP address";
-
     let host = if instance.address.is_empty() { &node.address } else { &instance.address };
     if !is_host_name(host) || names.resolves(host) {
         return None;
@@ -34,19 +31,11 @@ pub fn of_host_name(names: &dyn Names, Offer { node, instance }: &Offer<'_>) -> 
         "its address is the host name {host}, and DNS has no recursors for that; programs that query this agent directly, \
          or through dnsmasq or systemd-resolved, get no address"
     );
-    Some(Finding {
-        service: instance.service.to_string(),
-        node: instance.node.to_string(),
-        instance: instance.id.to_string(),
-        ..Finding::new("host-name", text, ADVICE).note_if(true)
-    })
+    Some(about_row(FindingKind::HostName.finding(text), instance))
 }
 
 /// BIND answers SERVFAIL instead of caching a large set of records.
 pub fn of_set(names: &dyn Names, view: &View, name: &str, instances: usize) -> Option<Finding> {
-    const ADVICE: &str =
-        "raise BIND's max-records-per-type, or limit addresses with dns_config.a_record_limit";
-
     if instances <= MOST_FOR_BIND {
         return None;
     }
@@ -59,6 +48,6 @@ pub fn of_set(names: &dyn Names, view: &View, name: &str, instances: usize) -> O
         let text = format!(
             "over TCP it has {records} {type_name} records, and BIND answers SERVFAIL for more than {MOST_FOR_BIND}"
         );
-        (records > MOST_FOR_BIND).then(|| Finding::new("record-set", text, ADVICE).note_if(true))
+        (records > MOST_FOR_BIND).then(|| FindingKind::RecordSet.finding(text))
     })
 }

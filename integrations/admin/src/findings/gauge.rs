@@ -5,9 +5,8 @@
 
 use super::{Viewer, report};
 use catalog::Token;
-use rutter_core::{BoxFuture, Credential};
-use rutter_http::call::HttpState;
-use std::sync::Arc;
+use rutter_core::Credential;
+use rutter_http::Context;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -17,30 +16,26 @@ const LONGEST_PERIOD: Duration = Duration::from_secs(60);
 const PERIOD_FOR_EACH_MEMBER: Duration = Duration::from_millis(250);
 
 /// On a server, for ever: keeps the gauge current.
-pub(crate) fn count_for_ever(shared: Arc<HttpState>) -> BoxFuture<'static, ()> {
-    Box::pin(async move {
-        let context = &shared.context;
-        if !context.identity.server || context.membership.is_none() {
-            return;
-        }
+pub(super) async fn count_for_ever(context: &Context) {
+    if !context.identity.server || context.membership.is_none() {
+        return;
+    }
 
-        // The gauge has no names, so it counts what any token could see.
-        let mut token = Token::default();
-        token.leave_unchecked();
+    // The gauge has no names, so it counts what any token could see.
+    let mut token = Token::default();
+    token.leave_unchecked();
 
-        context.metrics.set_findings(&[]);
-        let mut period = SHORTEST_PERIOD;
+    context.metrics.set_findings(&[]);
+    let mut period = SHORTEST_PERIOD;
 
-        loop {
-            sleep(period).await;
+    loop {
+        sleep(period).await;
 
-            let permissions = context.datacenters.here().reader.view().authorizer(&token);
-            let report =
-                report(&Viewer { context, credential: Credential::OWN, permissions }).await;
-            context.metrics.set_findings(&report.findings);
+        let permissions = context.datacenters.here().reader.view().authorizer(&token);
+        let report = report(&Viewer { context, credential: Credential::OWN, permissions }).await;
+        context.metrics.set_findings(&report.findings);
 
-            let members = u32::try_from(report.members.len()).unwrap_or(u32::MAX);
-            period = (SHORTEST_PERIOD + PERIOD_FOR_EACH_MEMBER * members).min(LONGEST_PERIOD);
-        }
-    })
+        let members = u32::try_from(report.members.len()).unwrap_or(u32::MAX);
+        period = (SHORTEST_PERIOD + PERIOD_FOR_EACH_MEMBER * members).min(LONGEST_PERIOD);
+    }
 }

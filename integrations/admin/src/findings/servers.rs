@@ -5,7 +5,7 @@ use consul_api::autopilot::{Server, judge, tolerance};
 use consul_api::members::{self, is_server};
 use model::Autopilot;
 use rutter_core::{
-    Condition, ConditionKind, Consistency, DiskSpace, LogServer, Member, MemberStatus, ServerHealth,
+    Consistency, DiskSpace, Finding, FindingKind, LogServer, Member, MemberStatus, ServerHealth,
 };
 use rutter_http::Context;
 use std::time::Duration;
@@ -70,8 +70,8 @@ pub(super) fn findings(
     servers: &[Server],
     members: &[Member],
     has_leader: bool,
-    mut seen: Vec<Condition>,
-) -> Vec<Condition> {
+    mut seen: Vec<Finding>,
+) -> Vec<Finding> {
     let mut findings = Vec::from_iter(match has_leader {
         true => of_tolerance(servers),
         false => Some(of_no_leader(servers, &seen)),
@@ -91,20 +91,20 @@ pub(super) fn findings(
     findings
 }
 
-fn of_tolerance(servers: &[Server]) -> Option<Condition> {
+fn of_tolerance(servers: &[Server]) -> Option<Finding> {
     let voters = servers.iter().filter(|one| one.known.server.has_vote).count();
     if voters == 1 || tolerance(servers) > 0 {
         return None;
     }
 
-    let finding = ConditionKind::NoTolerance
-        .about("", "one more failure of a server stops all writes".to_owned());
+    let finding = FindingKind::NoTolerance
+        .finding("one more failure of a server stops all writes".to_owned());
     Some(if voters == 2 { finding.with_remedy("add a third server") } else { finding })
 }
 
-fn of_no_leader(servers: &[Server], seen: &[Condition]) -> Condition {
+fn of_no_leader(servers: &[Server], seen: &[Finding]) -> Finding {
     let finding = |cause: &str| {
-        ConditionKind::NoLeader.about("", format!("there is no leader, so writes fail{cause}"))
+        FindingKind::NoLeader.finding(format!("there is no leader, so writes fail{cause}"))
     };
 
     let voters = Vec::from_iter(servers.iter().filter(|one| one.known.server.has_vote));
@@ -114,9 +114,9 @@ fn of_no_leader(servers: &[Server], seen: &[Condition]) -> Condition {
     }
 
     // A recovery would drop the data of servers that run.
-    if seen.iter().any(|it| it.kind == ConditionKind::Rejected) {
+    if seen.iter().any(|it| it.kind == FindingKind::Rejected) {
         return finding(": servers run, but reject each other's connections")
-            .with_remedy(ConditionKind::Rejected.advice());
+            .with_remedy(FindingKind::Rejected.advice());
     }
 
     let alive = voters.iter().filter(|one| is_alive(one)).count();
@@ -128,29 +128,28 @@ fn of_no_leader(servers: &[Server], seen: &[Condition]) -> Condition {
             .with_remedy("start the others; if they are lost, see `rutter operator raft recover`");
     }
 
-    if seen.iter().any(|it| it.kind == ConditionKind::SlowDisk) {
+    if seen.iter().any(|it| it.kind == FindingKind::SlowDisk) {
         return finding(": the election waits for a slow disk")
-            .with_remedy(ConditionKind::SlowDisk.advice());
+            .with_remedy(FindingKind::SlowDisk.advice());
     }
 
     finding("")
 }
 
-fn of_server(server: &Server, has_leader: bool) -> Option<Condition> {
+fn of_server(server: &Server, has_leader: bool) -> Option<Finding> {
     let name = name(server);
     let address = &server.known.server.address;
-    let finding =
-        |kind: ConditionKind, what: &str| kind.about(name, format!("server {name} {what}"));
+    let finding = |kind: FindingKind, what: &str| kind.about(name, format!("server {name} {what}"));
 
     if server.member.is_none() {
         let remedy =
             format!("start it, or run `rutter operator raft remove-peer -address={address}`");
-        return Some(finding(ConditionKind::ServerDown, "is no member").with_remedy(remedy));
+        return Some(finding(FindingKind::ServerDown, "is no member").with_remedy(remedy));
     }
 
     if !is_alive(server) {
         let remedy = format!("start it, or if it is gone for good run `rutter force-leave {name}`");
-        return Some(finding(ConditionKind::ServerDown, "is down").with_remedy(remedy));
+        return Some(finding(FindingKind::ServerDown, "is down").with_remedy(remedy));
     }
 
     // Without a leader, nothing more is known.
@@ -159,51 +158,55 @@ fn of_server(server: &Server, has_leader: bool) -> Option<Condition> {
     }
 
     Some(if server.is_healthy {
-        finding(ConditionKind::NoVote, "has no vote yet")
+        finding(FindingKind::NoVote, "has no vote yet")
     } else if server.known.last_contact.is_some() && server.behind > 0 {
         finding(
-            ConditionKind::ServerBehind,
+            FindingKind::ServerBehind,
             &format!("lacks {} entries of the leader", server.behind),
         )
     } else {
         let remedy = format!("check that it runs, and that {address} is reachable");
-        finding(ConditionKind::ServerSilent, "has no contact with the leader").with_remedy(remedy)
+        finding(FindingKind::ServerSilent, "has no contact with the leader").with_remedy(remedy)
     })
 }
 
 /// Adds to the finding about a server why others do not reach it.
-fn with_cause(finding: Condition, seen: &mut Vec<Condition>) -> Condition {
-    if finding.kind == ConditionKind::NoVote {
+fn with_cause(finding: Finding, seen: &mut Vec<Finding>) -> Finding {
+    if finding.kind == FindingKind::NoVote {
         return finding;
     }
 
-    let position = |kind| seen.iter().position(|it| it.kind == kind && it.node == finding.node);
+    let position = |kind| {
+        seen.iter().position(|it| it.kind == kind && it.subject.node == finding.subject.node)
+    };
 
     // Removing a server that only has a wrong certificate would do harm, so the usual remedy must not be printed.
-    if position(ConditionKind::Rejected).is_some() {
-        let text = format!("server {} runs, but its connections are rejected", finding.node);
-        return Condition { text, ..finding }.with_remedy(ConditionKind::Rejected.advice());
+    if position(FindingKind::Rejected).is_some() {
+        let text =
+            format!("server {} runs, but its connections are rejected", finding.subject.node);
+        return Finding { detail: text, ..finding }.with_remedy(FindingKind::Rejected.advice());
     }
 
-    match position(ConditionKind::Unreachable) {
-        Some(at) => {
-            Condition { text: format!("{} ({})", finding.text, seen.remove(at).text), ..finding }
-        }
+    match position(FindingKind::Unreachable) {
+        Some(at) => Finding {
+            detail: format!("{} ({})", finding.detail, seen.remove(at).detail),
+            ..finding
+        },
         // The usual remedy would send the operator to the network.
-        None if finding.kind != ConditionKind::ServerDown
-            && position(ConditionKind::SlowDisk).is_some() =>
+        None if finding.kind != FindingKind::ServerDown
+            && position(FindingKind::SlowDisk).is_some() =>
         {
-            finding.with_remedy(ConditionKind::SlowDisk.advice())
+            finding.with_remedy(FindingKind::SlowDisk.advice())
         }
         None => finding,
     }
 }
 
-fn of_disk(server: &Server) -> Option<Condition> {
+fn of_disk(server: &Server) -> Option<Finding> {
     let DiskSpace { free, reserve } = server.known.disk?;
     let kind = match free.checked_sub(reserve) {
-        None => ConditionKind::DiskFull,
-        Some(left) if left < LOW_DISK => ConditionKind::DiskLow,
+        None => FindingKind::DiskFull,
+        Some(left) if left < LOW_DISK => FindingKind::DiskLow,
         Some(_) => return None,
     };
 
@@ -221,7 +224,7 @@ fn of_disk(server: &Server) -> Option<Condition> {
 }
 
 /// A living server that the leader does not add to the log.
-fn of_outsider(member: &Member, servers: &[Server]) -> Option<Condition> {
+fn of_outsider(member: &Member, servers: &[Server]) -> Option<Finding> {
     let is_in_log = servers.iter().any(|one| name(one) == member.name);
     if is_in_log || !is_server(member) || member.status != MemberStatus::Alive {
         return None;
@@ -229,7 +232,7 @@ fn of_outsider(member: &Member, servers: &[Server]) -> Option<Condition> {
 
     // The name of a server is no secret for an operator, so the finding is about no node whose name could be hidden.
     Some(
-        ConditionKind::NotInLog
-            .about("", format!("server {} is a member, but not in the log", member.name)),
+        FindingKind::NotInLog
+            .finding(format!("server {} is a member, but not in the log", member.name)),
     )
 }

@@ -7,7 +7,7 @@ use crate::{sources, subscribers};
 use catalog::why::LIVENESS;
 use catalog::{NodeKey, ServiceKey};
 use model::{Folded, NodeName};
-use rutter_core::ConditionKind;
+use rutter_core::FindingKind;
 use std::collections::BTreeSet;
 
 /// The most warnings for one name.
@@ -23,12 +23,12 @@ pub(super) fn of(input: &ReadInput, service: &str, judged: &[JudgedInstance<'_>]
         findings.extend(
             sources::findings(input.call)
                 .into_iter()
-                .filter(|it| Folded::same(&it.service, service)),
+                .filter(|it| Folded::same(&it.subject.service, service)),
         );
     }
-    let texts = findings.iter().take(MOST).map(|it| match it.instance.as_str() {
-        "" => format!("{}; {}", it.text, it.advice),
-        id => format!("{id} on {}: {}; {}", it.node, it.text, it.advice),
+    let texts = findings.iter().take(MOST).map(|it| match it.subject.instance.as_str() {
+        "" => format!("{}; {}", it.detail, it.remedy()),
+        id => format!("{id} on {}: {}; {}", it.subject.node, it.detail, it.remedy()),
     });
     old_results(input, judged).into_iter().chain(texts).collect()
 }
@@ -47,7 +47,7 @@ fn old_results(input: &ReadInput, judged: &[JudgedInstance<'_>]) -> Vec<String> 
 
         Some(format!(
             "the results of the checks on {node} are at least {seconds} s old, because no server hears from its agent; {}",
-            ConditionKind::AgentSilent.advice()
+            FindingKind::AgentSilent.advice()
         ))
     };
 

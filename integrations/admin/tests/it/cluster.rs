@@ -19,7 +19,7 @@ struct ThreeServers {
     requested: Mutex<Vec<String>>,
     failed: Mutex<Option<String>>,
     free_mib: Mutex<u64>,
-    conditions: Mutex<Vec<rutter_core::Condition>>,
+    findings: Mutex<Vec<rutter_core::Finding>>,
     refusal: Mutex<Option<MembershipError>>,
 }
 
@@ -60,8 +60,8 @@ impl Membership for ThreeServers {
         (1..=3).map(member).collect()
     }
 
-    fn conditions(&self, _: Credential) -> BoxFuture<'_, Vec<rutter_core::Condition>> {
-        Box::pin(std::future::ready(self.conditions.lock().unwrap().clone()))
+    fn findings(&self, _: Credential) -> BoxFuture<'_, Vec<rutter_core::Finding>> {
+        Box::pin(std::future::ready(self.findings.lock().unwrap().clone()))
     }
 
     fn join(&self, address: SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>> {
@@ -314,15 +314,14 @@ async fn what_needs_attention_is_listed_with_the_worst_first() {
 
 #[tokio::test]
 async fn a_missing_server_is_named_with_the_cause() {
-    use rutter_core::ConditionKind::{NoUdp, Rejected, Unreachable};
+    use rutter_core::FindingKind::{NoUdp, Rejected, Unreachable};
     let (face, servers) = three();
     *servers.failed.lock().unwrap() = Some("n3".to_owned());
     face.catalog.set_leadership(Leadership::default());
-    let texts = async |conditions: &[(rutter_core::ConditionKind, &str)]| {
-        let about = |(kind, text): &(rutter_core::ConditionKind, &str)| {
-            kind.about("n3", (*text).to_owned())
-        };
-        *servers.conditions.lock().unwrap() = conditions.iter().map(about).collect();
+    let texts = async |findings: &[(rutter_core::FindingKind, &str)]| {
+        let about =
+            |(kind, text): &(rutter_core::FindingKind, &str)| kind.about("n3", (*text).to_owned());
+        *servers.findings.lock().unwrap() = findings.iter().map(about).collect();
         face.json("/v1/rutter/health").await["Findings"].to_string()
     };
     let dead = texts(&[(Unreachable, "refused"), (NoUdp, "silent"), (Unreachable, "again")]).await;

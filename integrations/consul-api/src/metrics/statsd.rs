@@ -4,6 +4,7 @@
 
 use super::{Families, Json, names};
 use net::secret::UrlText;
+use rutter_core::{FindingKind, Reporter};
 use rutter_http::exposition::{Exposition, INTERVAL, SampleValues};
 use std::error::Error;
 use tokio::net::{UdpSocket, UnixDatagram};
@@ -31,6 +32,9 @@ async fn push_to(metrics: &Exposition, address: Option<&str>, host: String, tags
     let Some(address) = address else { return };
     let mut last = SampleValues { at: Instant::now(), samples: Default::default() };
     let mut has_failed = false;
+    // Longer than one interval, so that a single failure is no finding.
+    let reporter = Reporter::after(INTERVAL * 2);
+
     loop {
         let text =
             names::translate(&metrics.text(), &metrics.telemetry, std::slice::from_ref(&host));
@@ -41,6 +45,15 @@ async fn push_to(metrics: &Exposition, address: Option<&str>, host: String, tags
         let sent = timeout(INTERVAL, send(address, &datagrams))
             .await
             .unwrap_or_else(|late| Err(late.into()));
+
+        reporter.set(sent.as_ref().err().map(|error| {
+            let detail = format!("metrics are not sent to {}: {error}", UrlText(address));
+            FindingKind::Failing
+                .finding(detail)
+                .with_remedy("check the block `telemetry`")
+                .into_note()
+        }));
+
         let had_failed = std::mem::replace(&mut has_failed, sent.is_err());
         if !had_failed && let Err(error) = sent {
             tracing::warn!(address = %UrlText(address), %error, "metrics not sent; check the block telemetry");

@@ -55,7 +55,7 @@ impl<'a> Attempts<'a> {
         }) {
             Ok(()) => return Ok(self.last),
             Err(IsolationFailure::Shared(detail)) => {
-                Finding::failure("HAProxy rejects the configuration", detail)
+                Finding::failure("HAProxy rejects the configuration", detail).quoting_output()
             }
             Err(IsolationFailure::Other(detail)) => Finding::failure(self.cause, detail),
         };

@@ -163,7 +163,8 @@ impl Inner {
             self.copies.keep(&candidate.certificates, &candidate.unusable.certificates)
         {
             let detail = format!("{}: {error}", self.launch.run_directory.display());
-            diagnostics.push(Finding::failure("certificates not copied", detail).into());
+            diagnostics
+                .push(Finding::failure("certificates not copied", detail).into_note().into());
         }
         self.has_written();
         let mut state = lock(&self.state);
@@ -244,6 +245,7 @@ fn restore(target: &Target, previous: Option<Files>, was_running: bool, why: Str
         if was_running { "HAProxy not reloaded" } else { "HAProxy not started" },
         detail,
     )
+    .quoting_output()
 }
 
 fn certificates(binds: &[BindLine]) -> impl Iterator<Item = &str> {

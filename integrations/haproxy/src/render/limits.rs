@@ -42,7 +42,7 @@ pub fn maxconn(
         options.maxconn
     );
     let cause = "the limit of open files is too low";
-    let diagnostic = EdgeDiagnostic::from(Finding::failure(cause, detail));
+    let diagnostic = EdgeDiagnostic::from(Finding::failure(cause, detail).into_note());
     (fits.max(LEAST), Some(diagnostic.with_shortage(Some(Shortage::OpenFiles))))
 }
 

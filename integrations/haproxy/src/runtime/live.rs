@@ -360,7 +360,7 @@ fn overdue_diagnostic(arrival: &Arrival, error: &str) -> Finding {
     let detail = format!(
         "backend {backend}: server {server} at {address}: {error}; it gets traffic as soon as it accepts a connection"
     );
-    Finding::bad_input("server does not accept connections", detail)
+    Finding::remark("server does not accept connections", detail)
 }
 
 #[cfg(test)]

@@ -200,8 +200,8 @@ impl Snapshot {
             "_haproxy_getrender" => Page::Text(self.configuration.text()),
             "_haproxy_getcomplaints" => {
                 let mut text = String::new();
-                for EdgeDiagnostic { cause, detail, .. } in &self.diagnostics {
-                    let _ = writeln!(text, "{cause}: {detail}");
+                for diagnostic in &self.diagnostics {
+                    let _ = writeln!(text, "{}: {}", diagnostic.cause, diagnostic.detail);
                 }
                 Page::Text(text)
             }

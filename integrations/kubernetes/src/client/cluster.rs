@@ -12,6 +12,7 @@ use http::{HeaderValue, Request, Response, StatusCode};
 use kube::client::{Body, ClientBuilder};
 use kube::config::ExecConfig;
 use kube::{Client, Config};
+use rutter_core::{FindingKind, Reporter};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -51,6 +52,7 @@ struct State {
     /// No request is sent before this time.
     paused_until: Instant,
     has_warned_of_clear_text: bool,
+    clear_text: Reporter,
 }
 
 impl Cluster {
@@ -72,6 +74,7 @@ impl Cluster {
             plugin: None,
             paused_until: now,
             has_warned_of_clear_text: false,
+            clear_text: Reporter::new(),
         };
         let cluster = Arc::new(Cluster {
             connection: connection.clone(),
@@ -172,6 +175,12 @@ impl State {
                 "credentials for Kubernetes are sent in clear text; use https:// or remove them"
             );
         }
+
+        self.clear_text.set(exposes_credentials(&config).then(|| {
+            FindingKind::SecretExposed
+                .finding("credentials for Kubernetes are sent in clear text")
+                .with_remedy("use https:// for the API server, or remove the credentials")
+        }));
 
         let client = blocking(move || build(config)).await?;
         self.client = Some(client.clone());

@@ -2,6 +2,7 @@
 //!
 //! If it ends in any other way, both sides are reset, so that neither takes a part for the whole.
 
+use rutter_core::{FindingKind, Reporter};
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::net::{Shutdown, SocketAddr};
@@ -70,6 +71,8 @@ pub(super) async fn serve(
     let accept =
         |cx: &mut Context<'_>| listener.with(|it| it.poll_accept(cx)).unwrap_or(Poll::Pending);
     let mut has_warned = false;
+    let reporter = Reporter::new();
+
     let accepting = async {
         loop {
             match poll_fn(accept).await {
@@ -82,6 +85,10 @@ pub(super) async fn serve(
                     if !std::mem::replace(&mut has_warned, true) {
                         tracing::warn!(front = %pool.front, %error, "cannot accept connections");
                     }
+
+                    let detail = format!("a virtual IP cannot accept connections: {error}");
+                    reporter
+                        .repeat(FindingKind::PortUnavailable.finding(detail), ACCEPT_PAUSE * 50);
                     sleep(ACCEPT_PAUSE).await;
                 }
             }

@@ -13,8 +13,10 @@ use crate::topics::Topic;
 use algorithms::sync::lock;
 use catalog::{Authorizer, InstanceKey, ServiceKey, Token, View};
 use model::Index;
-use rutter_core::{EntryKind, EntryPoints, Names, Subscriber, Subscribers};
+use rutter_core::{EntryKind, EntryPoints, Finding, FindingKind, Names, Subscriber, Subscribers};
 use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// One name of a client that is connected or was refused.
@@ -107,7 +109,7 @@ impl Hub {
         state: &ClientState,
         kind: Kind,
         slot: &Slot<Arc<Topic>>,
-        address: std::net::SocketAddr,
+        address: SocketAddr,
         is_selected: impl Fn(&Subscription<'_>) -> bool,
     ) -> Option<Subscriber> {
         let is_current = LazyCell::new(|| self.is_current(state, kind, slot));
@@ -226,6 +228,24 @@ impl Subscribers for Hub {
         }
     }
 
+    fn findings(&self) -> Vec<Finding> {
+        let mut troubled = BTreeMap::<&'static str, BTreeSet<SocketAddr>>::new();
+
+        let clients = Vec::from_iter(lock(&self.clients).values().cloned());
+        for client in clients {
+            let state = lock(&client.state);
+            let slots = Kind::ALL.iter().flat_map(|kind| state.session.slots(*kind));
+            for cause in slots.filter_map(trouble) {
+                troubled.entry(cause).or_default().insert(client.address);
+            }
+        }
+        self.refusals.for_each(|client, _| {
+            troubled.entry("are refused").or_default().insert(client.address);
+        });
+
+        troubled.into_iter().filter_map(|(cause, clients)| finding(cause, &clients)).collect()
+    }
+
     fn left_out(&self, view: &View, service: &ServiceKey) -> Vec<(InstanceKey, &'static str)> {
         let all = self.topics.dns.endpoints(view, None, service, "", &full_permissions(view));
         let name_problem = unfit_for_cluster(service.service.as_str(), &self.topics.dns);
@@ -235,6 +255,30 @@ impl Subscribers for Hub {
         };
         all.unwrap_or_default().into_iter().filter_map(with_cause).collect()
     }
+}
+
+/// Why a client lacks what it has requested under one name, to follow "clients of xDS".
+fn trouble(slot: &Slot<Arc<Topic>>) -> Option<&'static str> {
+    let origin = &slot.resource()?.origin;
+
+    if slot.rejection.is_some() {
+        Some("reject a response")
+    } else if origin.is_denied {
+        Some("request a service that their token may not read")
+    } else if origin.is_truncated {
+        Some("get only some clusters, because their token may read too many services")
+    } else {
+        None
+    }
+}
+
+/// The finding is only a note, because anyone who reaches the port can cause it.
+fn finding(cause: &'static str, clients: &BTreeSet<SocketAddr>) -> Option<Finding> {
+    let example = clients.first()?.ip();
+    let detail = format!("clients of xDS {cause} ({} in all, such as {example})", clients.len());
+    let remedy = "run `rutter why SERVICE` on that node, which shows each client with its error";
+
+    Some(Finding { cause, ..FindingKind::Failing.finding(detail) }.with_remedy(remedy).into_note())
 }
 
 /// The permissions to read all rows of a view.

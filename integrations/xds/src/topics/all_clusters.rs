@@ -93,7 +93,9 @@ impl Topics {
         let mut names = Vec::from_iter(listed.value.into_iter().map(|it| it.name));
         names.retain(|name| !name.is_empty() && seen.permissions.service_read(name));
         names.retain(|name| unfit_for_cluster(name, &self.dns).is_none());
+        let readable = names.len();
         limit(&mut names);
+        let is_truncated = names.len() < readable;
 
         let mut clusters = Vec::new();
         let mut configured = Vec::new();
@@ -110,7 +112,11 @@ impl Topics {
             // Default settings are not hashed, so that a new service does not make streams resend all endpoints.
             settings: hash_of(configured),
             names: names.into(),
-            origin: Origin { sources: watches.map(Source::here).into(), ..Origin::default() },
+            origin: Origin {
+                sources: watches.map(Source::here).into(),
+                is_truncated,
+                ..Origin::default()
+            },
             ..Resource::of(clusters)
         })
     }

@@ -8,6 +8,8 @@ use crate::protocol::agents::{
 };
 use crate::protocol::authority::{Operation as AuthorityOperation, Signing};
 use crate::protocol::federation::Operation as FederationOperation;
+use crate::protocol::findings::{MAX_REPORT_BYTES, decode, encode};
+use bytes::Bytes;
 use catalog::acl::{Access, Change, Resource};
 use catalog::copies::{self, MAX_COPIED};
 use catalog::{Claim, Command, Entry, Outcome, Reply, View, format};
@@ -15,7 +17,7 @@ use model::acl::{Kind, Secret};
 use model::{Author, Folded, Origin, Owner, SessionId, Tenant, Timestamp};
 use prost::Message;
 use rutter_core::{
-    ApiResponse, Backup, Backups, Committed, Consistency, Credential, Membership, Proposal,
+    ApiResponse, Backup, Backups, Committed, Consistency, Credential, Denied, Membership, Proposal,
     SaveRequest, ServerRef, WriteError,
 };
 use std::sync::atomic::Ordering::Relaxed;
@@ -69,10 +71,8 @@ impl Agents {
                 let servers = servers.into_iter().map(Into::into).collect();
                 Ok(Response { servers, ..Response::default() })
             }
-            Operation::ListConditions(()) => {
-                let bytes = crate::protocol::conditions::encode(self.members.conditions(OWN).await);
-                Ok(Response { bytes, ..Response::default() })
-            }
+            Operation::ListFindings(()) => Ok(self.list_findings(sender).await),
+            Operation::ReportFindings(report) => self.accept_findings(sender, report),
             Operation::ReadAutopilot(is_stale) => {
                 let (configuration, index) = self.members.autopilot(OWN, is_stale).await?;
                 let bytes = format::encode_autopilot(&configuration).into();
@@ -88,6 +88,35 @@ impl Agents {
                 Ok(Response::default())
             }
         }
+    }
+
+    /// Responds with the findings of all servers, without the details that the sender's tokens may not read.
+    async fn list_findings(&self, sender: &Sender) -> Response {
+        let mut findings = self.members.findings(OWN).await;
+
+        let view = self.access.reader.view();
+        for finding in &mut findings {
+            finding.redact(
+                |node| sender.require(&view, Resource::Agent, node, Access::Read).is_ok(),
+                |service| sender.require(&view, Resource::Service, service, Access::Read).is_ok(),
+            );
+        }
+
+        Response { bytes: encode(findings), ..Response::default() }
+    }
+
+    /// Replaces the findings of an agent that has proved its name.
+    fn accept_findings(&self, sender: &Sender, report: Bytes) -> Result<Response, RpcFailure> {
+        if sender.node(&self.access.reader.view()).is_none() {
+            let text = "only a registered agent of this datacenter may report findings";
+            return Err(Denied::Agent(text.to_owned()).into());
+        }
+        if report.len() > MAX_REPORT_BYTES {
+            return Err(WriteError::TooLarge { size: report.len(), limit: MAX_REPORT_BYTES }.into());
+        }
+
+        self.members.agents.accept(&sender.name, decode(report));
+        Ok(Response::default())
     }
 
     /// Begins a backup, whose chunks the agent then requests by the ID that it has chosen.

@@ -19,7 +19,7 @@ use crate::protocol::agents::{
     Cause, Follow, HEARTBEAT, Relayed, Response, RpcFailure, Server, decode_interests,
     encode_interests, millis,
 };
-use crate::protocol::conditions::follower_key;
+use crate::protocol::findings::follower_key;
 use algorithms::sync::lock;
 use bytes::Bytes;
 use catalog::{Changes, Interests, Position};

@@ -5,15 +5,17 @@
 //! nothing.
 
 use super::feeds::{Feeds, Subscriber};
+use super::reported::Reported;
 use super::sender::{Sender, rules};
 use super::writes::node_of;
 use crate::machine::Published;
+use crate::protocol::findings::follower_key;
 use crate::tokens_in_use;
 use algorithms::sync::lock;
 use catalog::{Exposure, Interest, Token, View, Visibility};
 use model::{Folded, Owner, Tenant};
-use rutter_core::{Condition, ConditionKind};
-use std::collections::BTreeMap;
+use rutter_core::{Finding, FindingKind};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::Acquire;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -102,11 +104,12 @@ pub(crate) struct Findings {
     published: Arc<Published>,
     feeds: Arc<Feeds>,
     refusals: Mutex<Refusals>,
+    reported: Mutex<Reported>,
 }
 
 impl Findings {
     pub fn new(published: Arc<Published>, feeds: Arc<Feeds>) -> Findings {
-        Findings { published, feeds, refusals: Mutex::default() }
+        Findings { published, feeds, refusals: Mutex::default(), reported: Mutex::default() }
     }
 
     /// Whether the cluster has ACLs.
@@ -120,7 +123,7 @@ impl Findings {
     }
 
     /// The findings about the tokens that this server uses itself, under its name.
-    pub fn of_own_tokens(&self, node: &str) -> Vec<Condition> {
+    pub fn of_own_tokens(&self, node: &str) -> Vec<Finding> {
         // Until it has caught up, a server may lack the newest tokens.
         if self.published.is_recovering.load(Acquire) {
             return Vec::new();
@@ -130,7 +133,23 @@ impl Findings {
         let now = self.published.clock.time_of_day();
         let tokens = lock(&self.published.tokens_in_use);
 
-        tokens.iter().filter_map(|used| tokens_in_use::condition(&view, node, used, now)).collect()
+        tokens.iter().filter_map(|used| tokens_in_use::finding(&view, node, used, now)).collect()
+    }
+
+    /// Replaces the findings that an agent has sent.
+    pub(super) fn accept(&self, node: &str, findings: Vec<Finding>) {
+        lock(&self.reported).replace(node, findings, Instant::now());
+    }
+
+    /// The findings that were sent by the agents that follow this server now. Any other agent has stopped, or reports
+    /// to another server.
+    pub fn reported(&self) -> Vec<Finding> {
+        if lock(&self.reported).is_empty() {
+            return Vec::new();
+        }
+
+        let followers = BTreeSet::from_iter(self.followers());
+        lock(&self.reported).list(|node| followers.contains(&follower_key(node)), Instant::now())
     }
 
     /// Notes that a request was refused for this cause.
@@ -162,24 +181,25 @@ impl Findings {
     }
 
     /// All findings now.
-    pub fn conditions(&self, listed: &[gossip::Member], cluster: Option<u128>) -> Vec<Condition> {
+    pub fn findings(&self, listed: &[gossip::Member], cluster: Option<u128>) -> Vec<Finding> {
         let view = self.published.view.load_full();
         let names = AgentNames::new(listed);
 
-        let mut conditions = Vec::new();
+        let mut findings = Vec::new();
         for (key, refusal) in self.refusals().iter() {
             let node = names.resolve(&key.node, key.address);
             let text = format!("{node} {}: {}", key.activity.consequence(), refusal.cause);
-            conditions.push(ConditionKind::AgentRefused.about(&node, text));
+            findings.push(FindingKind::AgentRefused.about(&node, text));
         }
 
         if view.acl_settings().is_none() {
-            return conditions;
+            return findings;
         }
+        findings.extend(crate::leader::acl::of_policies(&view));
         if rules(&view, cluster).are_trusted {
             let text =
                 "the servers trust client agents, so an intruder on one can change everything";
-            conditions.push(ConditionKind::AgentTrusted.about("", text.to_owned()));
+            findings.push(FindingKind::AgentTrusted.finding(text.to_owned()));
         }
 
         let mut subscribers: Vec<_> = self.feeds.subscribers().values().cloned().collect();
@@ -196,15 +216,15 @@ impl Findings {
         for ((node, _), follower) in by_name {
             // The servers of another datacenter report on its nodes.
             if !follower.sender.is_relayed && !follower.sender.is_server {
-                let ending = |used| tokens_in_use::condition(&view, &node, used, now);
-                conditions.extend(follower.tokens.iter().filter_map(ending));
+                let ending = |used| tokens_in_use::finding(&view, &node, used, now);
+                findings.extend(follower.tokens.iter().filter_map(ending));
             }
 
             for (kind, what) in follower.missing_permissions(&view) {
-                conditions.push(kind.about(&node, format!("{node} {what}")));
+                findings.push(kind.about(&node, format!("{node} {what}")));
             }
         }
-        conditions
+        findings
     }
 
     /// Locks the refusals, and drops the expired ones.
@@ -217,12 +237,12 @@ impl Findings {
 
 impl Subscriber {
     /// What the agent does beyond the permissions of its tokens: at most one finding of each kind.
-    fn missing_permissions(&self, view: &View) -> Vec<(ConditionKind, String)> {
+    fn missing_permissions(&self, view: &View) -> Vec<(FindingKind, String)> {
         let sender = &self.sender;
         let rules = self.sender.rules(view);
         if sender.is_older && rules.are_trusted {
             let text = "runs a version that sends no tokens";
-            return vec![(ConditionKind::AgentTrusted, text.to_owned())];
+            return vec![(FindingKind::AgentTrusted, text.to_owned())];
         }
         if sender.is_older || sender.is_server {
             return Vec::new();
@@ -237,15 +257,12 @@ impl Subscriber {
         // The kind of a finding says how the module `writes` treats a write that lacks the permission. The rule for the
         // agent's own node differs from the general rule.
         let has_token = sender.own.as_ref().is_some_and(|token| !token.is_anonymous());
-        let in_general = if rules.are_trusted {
-            ConditionKind::AgentTrusted
-        } else {
-            ConditionKind::AgentRefused
-        };
+        let in_general =
+            if rules.are_trusted { FindingKind::AgentTrusted } else { FindingKind::AgentRefused };
         let on_own_node = match has_token {
             true => in_general,
-            false if rules.need_tokens => ConditionKind::AgentRefused,
-            false => ConditionKind::AgentWithoutToken,
+            false if rules.need_tokens => FindingKind::AgentRefused,
+            false => FindingKind::AgentWithoutToken,
         };
 
         let mut needs = BTreeMap::new();
@@ -271,7 +288,7 @@ impl Subscriber {
 
                 // An instance that the agent was once allowed to register stays in the catalog, so a missing token does
                 // no harm.
-                if kind == ConditionKind::AgentRefused && owner.as_agent().is_some() {
+                if kind == FindingKind::AgentRefused && owner.as_agent().is_some() {
                     continue;
                 }
 

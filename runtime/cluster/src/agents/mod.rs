@@ -8,7 +8,7 @@
 //! | the requests for rows and changes; what is remembered of one agent; which rows it gets | `feeds`; `feed`; `presented` |
 //! | which agents a change concerns; its bytes, which they share | `dispatch`; `encoded` |
 //! | how many agents may begin to follow in a second; how many get rows at a time | `pace`; `turns` |
-//! | what operators are shown | `findings` |
+//! | what operators are shown; the findings that agents send | `findings`; `reported` |
 //! | the other end | `client/` |
 //!
 //! Decisions 0022, 0028 and 0043.
@@ -26,6 +26,7 @@ mod pace;
 mod permissions;
 mod presented;
 mod relay;
+mod reported;
 mod sender;
 mod turns;
 mod writes;

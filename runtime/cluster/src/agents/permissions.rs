@@ -23,6 +23,8 @@ pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Resu
         | Operation::Lease(_)
         | Operation::Forward(_)
         | Operation::ReleaseName(()) => Ok(()),
+        // A missing token is often the very finding. `execute` checks that the sender is the node that it names.
+        Operation::ReportFindings(_) => Ok(()),
         // These continue an authorized request, whose random ID only its sender knows.
         Operation::NextPage(_) | Operation::NextSaved(_) => Ok(()),
         // Renewing requires `session:write` for the session's node. `execute` looks that node up and checks it.
@@ -34,9 +36,9 @@ pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Resu
             ))
         }
         Operation::Save(_) | Operation::AdmitBackup(_) => require(Resource::Acl, Write),
-        Operation::ListServers(())
-        | Operation::ListConditions(())
-        | Operation::ReadAutopilot(_) => require(Resource::Operator, Read),
+        Operation::ListServers(()) | Operation::ListFindings(()) | Operation::ReadAutopilot(_) => {
+            require(Resource::Operator, Read)
+        }
         Operation::RemoveServer(_) | Operation::TransferLeadership(_) => {
             require(Resource::Operator, Write)
         }

@@ -5,6 +5,7 @@
 
 use algorithms::sync::lock;
 use pki::Key;
+use rutter_core::{FindingKind, Reporter};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
@@ -32,6 +33,8 @@ pub(super) struct Keys {
     /// Where the keys are stored. With `None`, they are kept only in memory.
     directory: Option<PathBuf>,
     known: Mutex<BTreeMap<String, StoredKey>>,
+    /// Reports the keys that could not be read. They are read only at the start.
+    unreadable: Reporter,
 }
 
 struct StoredKey {
@@ -44,7 +47,11 @@ impl Keys {
     ///
     /// What cannot be read is logged and does not stop the server, which has other duties than signing.
     pub fn open(data: Option<PathBuf>) -> Keys {
-        let keys = Keys { directory: data.map(|data| data.join("ca")), known: Mutex::default() };
+        let keys = Keys {
+            directory: data.map(|data| data.join("ca")),
+            known: Mutex::default(),
+            unreadable: Reporter::immediate(),
+        };
 
         if let Some(directory) = &keys.directory
             && let Err(error) = keys.read_directory(directory)
@@ -55,6 +62,7 @@ impl Keys {
                 "directory of the root keys not read, so this server may be unable to sign certificates; \
                  make it readable for the agent's user and restart"
             );
+            keys.report_unreadable(directory, error);
         }
 
         keys
@@ -78,10 +86,19 @@ impl Keys {
             let text = fs::read(&path).map_err(|error| error.to_string());
             match text.and_then(|text| Key::from_pem(&text).map_err(|error| error.to_string())) {
                 Ok(key) => self.remember(name_of(&key), key.pem()),
-                Err(error) => warn!(file = %path.display(), error, "key of a root not read"),
+                Err(error) => {
+                    warn!(file = %path.display(), error, "key of a root not read");
+                    self.report_unreadable(&path, error);
+                }
             }
         }
         Ok(())
+    }
+
+    fn report_unreadable(&self, path: &Path, error: impl std::fmt::Display) {
+        let detail = format!("a key of the CA cannot be read: {}: {error}", path.display());
+        let remedy = "make it readable for the agent's user, or remove it if it is damaged, and restart that server";
+        self.unreadable.set([FindingKind::StorageFailing.finding(detail).with_remedy(remedy)]);
     }
 
     fn remember(&self, name: String, pem: String) {

@@ -28,8 +28,8 @@ use model::{Index, Row};
 use pki::{Algorithm, Certificate, Key};
 use prometheus_client::metrics::counter::Counter;
 use rutter_core::{
-    AuthorityChange, BoxFuture, CatalogReader, CertificateError, Certificates, Credential, Issued,
-    NodeCertificate,
+    AuthorityChange, BoxFuture, CatalogReader, CertificateError, Certificates, Credential,
+    FindingKind, Issued, NodeCertificate, Reporter,
 };
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -48,6 +48,9 @@ const CLOCK_PERIOD: Duration = Duration::from_secs(60);
 
 /// The time after a failed renewal in which the old certificate is returned without another attempt.
 const RETRY: Duration = Duration::from_secs(2);
+
+/// A certificate is renewed only while a client waits for it, so its finding ends when the retries do.
+static FAILED_RENEWALS: Reporter = Reporter::new();
 
 /// What a server needs for the authority.
 #[derive(Debug, Clone, Default)]
@@ -258,6 +261,11 @@ impl Local {
             }
             Err(error) => {
                 let Some(valid) = valid else { return Err(error) };
+
+                let detail =
+                    format!("the certificate of the service {service} is not renewed: {error}");
+                let finding = FindingKind::CertificateNotRenewed.finding(detail);
+                FAILED_RENEWALS.repeat(finding.about_service(service), RETRY * 4);
 
                 let is_first_failure = failed_at.replace(Instant::now()).is_none();
                 if is_first_failure {

@@ -15,8 +15,8 @@ use model::authority::{Authority, Root, Settings};
 use model::{Author, Index, Origin, Owner, Row};
 use pki::{Certificate, Issuer, Key, PublicKey, Terms};
 use rutter_core::{
-    AuthorityChange, BoxFuture, CatalogAccess, CertificateError, Condition, ConditionKind,
-    Consistency, Credential, Proposal,
+    AuthorityChange, BoxFuture, CatalogAccess, CertificateError, Consistency, Credential, Finding,
+    FindingKind, Proposal, Reporter,
 };
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -78,7 +78,7 @@ impl Signer {
     }
 
     /// The problem to report to operators if this server lacks the key of the active root and cannot fetch it now.
-    pub async fn condition(&self) -> Option<Condition> {
+    pub async fn finding(&self) -> Option<Finding> {
         if !self.is_enabled() {
             return None;
         }
@@ -101,7 +101,7 @@ impl Signer {
         };
 
         let text = format!("{cause}, so the certificate authority cannot sign with that root");
-        Some(ConditionKind::RootKeyMissing.about("", text).with_remedy(remedy))
+        Some(FindingKind::RootKeyMissing.finding(text).with_remedy(remedy))
     }
 
     /// Stores the key of a root on a majority of the servers. It is removed after a day unless a root needs it.
@@ -357,6 +357,7 @@ impl Signer {
     pub async fn maintain(self: Arc<Self>) {
         let changes = self.access.reader.subscribe(&[Watch::Authority]);
         let mut problems = ProblemLog::default();
+        let rotations = Reporter::new();
 
         // Until this server has caught up with the log, its catalog may name a root that was replaced long ago.
         self.exchange.consensus.caught_up().await;
@@ -373,17 +374,23 @@ impl Signer {
             let seconds_left = authority.active().map_or(0, |root| root.not_after - now);
             problems.report(missing, seconds_left);
 
-            let pause = pause.min(self.rotate_if_due(&authority, now).await);
+            let pause = pause.min(self.rotate_if_due(&authority, now, &rotations).await);
             let next_removal = self.prune(authority, now).await;
             _ = tokio::time::timeout(next_removal.min(pause), changes.changed()).await;
         }
     }
 
     /// On the leader, replaces the active root if it expires soon. Returns how long to wait before checking again.
-    async fn rotate_if_due(&self, authority: &Row<Authority>, now: i64) -> Duration {
+    async fn rotate_if_due(
+        &self,
+        authority: &Row<Authority>,
+        now: i64,
+        reporter: &Reporter,
+    ) -> Duration {
         let Some(root) = authority.active() else { return Duration::MAX };
         let seconds_left = rotation::due_at(root) - now;
         if seconds_left > 0 {
+            reporter.clear();
             return Duration::from_secs(seconds_left.unsigned_abs());
         }
 
@@ -400,9 +407,12 @@ impl Signer {
             && let Err(error) = self.change(Some(change)).await
         {
             error!(%error, "the root ends soon, and was not replaced");
+            let detail = format!("the root of the CA expires soon, and was not replaced: {error}");
+            reporter.set([FindingKind::CertificateNotRenewed.finding(detail).with_remedy(ROTATE)]);
             return CLOCK_PERIOD;
         }
 
+        reporter.clear();
         RETRY
     }
 

@@ -7,7 +7,7 @@ use crate::tags::{ServerTags, server_address, shown};
 use catalog::format::decode_autopilot;
 use model::{Autopilot, Index};
 use rutter_core::{
-    BoxFuture, Condition, Credential, LogServer, Member, Membership, MembershipError, ServerHealth,
+    BoxFuture, Credential, Finding, LogServer, Member, Membership, MembershipError, ServerHealth,
     ServerRef,
 };
 use std::net::SocketAddr;
@@ -93,10 +93,10 @@ impl Membership for LogServers {
         })
     }
 
-    fn conditions(&self, credential: Credential) -> BoxFuture<'_, Vec<Condition>> {
+    fn findings(&self, credential: Credential) -> BoxFuture<'_, Vec<Finding>> {
         Box::pin(async move {
-            let response = self.call_server(credential, Operation::ListConditions(())).await;
-            crate::protocol::conditions::decode(response.unwrap_or_default().bytes)
+            let response = self.call_server(credential, Operation::ListFindings(())).await;
+            crate::protocol::findings::decode(response.unwrap_or_default().bytes)
         })
     }
 

@@ -13,8 +13,8 @@ use gossip::{Affiliation, Gossip, JoinError};
 use model::{Autopilot, Index};
 use net::peers::Identity;
 use rutter_core::{
-    BoxFuture, Condition, ConditionKind, Credential, LogServer, Member, Membership,
-    MembershipError, ServerHealth, ServerRef, Surroundings,
+    BoxFuture, Credential, Finding, FindingKind, LogServer, Member, Membership, MembershipError,
+    ServerHealth, ServerRef, Surroundings,
 };
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -174,26 +174,31 @@ impl Membership for ClientMembers {
         self.log.servers_at_leader(credential)
     }
 
-    fn conditions(&self, credential: Credential) -> BoxFuture<'_, Vec<Condition>> {
+    fn findings(&self, credential: Credential) -> BoxFuture<'_, Vec<Finding>> {
         Box::pin(async move {
             let own = self.shared.node.name.as_str();
             let contact = self.shared.link.contact.borrow().clone();
 
-            let mut conditions = crate::conditions::of_gossip(&self.gossip, own);
+            let mut findings = crate::findings::of_gossip(&self.gossip, own);
             // `false` says that this node does not lead. Only the leader reports that the cluster's time is wrong.
-            conditions.extend(self.shared.published.clock.conditions(own, false));
-            conditions.extend(crate::conditions::of_disks(&self.now()));
-            conditions.extend(crate::conditions::of_own_tasks(own));
+            findings.extend(self.shared.published.clock.findings(own, false));
+            findings.extend(crate::findings::of_disks(&self.now()));
+            findings.extend(crate::findings::of_own_tasks(own));
+            findings.extend(crate::findings::of_own_parts(own));
             if contact.server.is_some() {
-                conditions.extend(self.log.conditions(credential).await);
-                return conditions;
+                // The server's copy of this agent's own findings is older, and may be missing on an older server.
+                let of_servers = self.log.findings(credential).await;
+                findings.extend(
+                    of_servers.into_iter().filter(|it| !it.is_published || it.subject.node != own),
+                );
+                return findings;
             }
 
             let causes: Vec<_> =
                 [contact.failure].into_iter().chain(self.search.causes()).collect();
             let text = format!("{own} has no server: {}", causes.join("; "));
-            conditions.push(ConditionKind::NotJoined.about(own, text));
-            conditions
+            findings.push(FindingKind::NotJoined.about(own, text));
+            findings
         })
     }
 

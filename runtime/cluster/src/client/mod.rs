@@ -15,6 +15,7 @@
 //! | the same parts without gossip, for benchmarks | `bare` |
 //! | saving and restoring the catalog | `backups` |
 //! | the rows after a restart | `saved`, `journal` |
+//! | how its findings reach the servers | `findings` |
 //! | the members; how the servers are found again | `members`; `search` |
 //!
 //! Decisions 0022 and 0043.
@@ -25,6 +26,7 @@ mod backups;
 mod bare;
 mod cache;
 mod exchange;
+mod findings;
 mod follower;
 mod journal;
 mod large;
@@ -68,7 +70,7 @@ use net::peers::{Identity, Peers};
 use prometheus_client::registry::Registry;
 use replicator::Replicator;
 use rutter_core::{
-    Backups, BoxFuture, CatalogAccess, Join, Membership, Standing, Surroundings, Waiters,
+    Backups, BoxFuture, CatalogAccess, Join, Membership, Reporter, Standing, Surroundings, Waiters,
 };
 use saved::Saved;
 use std::path::Path;
@@ -171,6 +173,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
         Task::fatal("client-replicator").spawn(replicator.run()),
         Task::reported("client-exclusions").spawn(exclusions),
         Task::reported("client-datacenters").spawn(Arc::clone(&wan).run()),
+        Task::reported("client-findings").spawn(findings::send_for_ever(Arc::clone(&shared))),
         Task::reported("client-node").may_finish().spawn(updating),
         Task::fatal("client-members").may_finish().spawn(Arc::clone(&members).follow(changed)),
         Task::reported("client-search").may_finish().spawn(searching),
@@ -321,6 +324,7 @@ impl Client {
         let mut has_wrong_clock = self.shared.published.clock.is_wrong();
         let mut failed_tasks = supervisor::failed_tasks();
         let mut published = with_standing(&configured, &Standing::default());
+        let reporter = Reporter::immediate();
 
         Task::fatal("client-tags").may_finish().spawn(async move {
             loop {
@@ -331,8 +335,10 @@ impl Client {
                 add_failed_task(&mut tags, &failed_tasks.borrow_and_update());
 
                 if tags != published {
+                    reporter.clear();
                     if let Err(error) = gossip.set_tags(tags.clone()) {
                         warn!(%error, "this agent cannot publish what the leader must know of it");
+                        reporter.set([crate::findings::of_unpublished_tags(error)]);
                     }
                     published = tags;
                 }

@@ -16,7 +16,7 @@ use algorithms::backoff::jittered;
 use catalog::Interest;
 use gossip::Member;
 use net::peers::Target;
-use rutter_core::Following;
+use rutter_core::{FindingKind, Following, Reporter};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -52,6 +52,7 @@ pub(super) struct Replicator {
     /// The earliest time for the next warning that no server responds.
     warn_at: Instant,
     warned_of_room: Option<Instant>,
+    lack_of_room: Reporter,
 }
 
 /// The end of the transfer of a large interest.
@@ -98,6 +99,7 @@ impl Replicator {
             sweep_at: now + idle_time,
             warn_at: now + JOINING_TIME,
             warned_of_room: None,
+            lack_of_room: Reporter::new(),
         }
     }
 
@@ -243,6 +245,11 @@ impl Replicator {
     }
 
     fn warn_of_room(&mut self, rows: &Interest) {
+        let finding = FindingKind::LimitReached
+            .finding("its cache has no room for all that its clients read")
+            .with_remedy("raise replica_max_bytes on that node");
+        self.lack_of_room.repeat(finding, WARNING_PERIOD * 2);
+
         if self.warned_of_room.is_none_or(|at| at.elapsed() >= WARNING_PERIOD) {
             self.warned_of_room = Some(Instant::now());
             let advice = "raise replica_max_bytes";

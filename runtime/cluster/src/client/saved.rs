@@ -12,6 +12,7 @@ use bytes::Bytes;
 use catalog::{Replica, format};
 use os::files::Draft;
 use prost::Message;
+use rutter_core::{FindingKind, Reporter};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -26,6 +27,9 @@ const SOON: Duration = Duration::from_secs(1);
 
 /// How often the file is saved otherwise.
 const PERIOD: Duration = Duration::from_secs(15);
+
+/// How soon a failed save is retried, so that its finding ends soon after its cause.
+const RETRY: Duration = Duration::from_secs(4);
 
 /// A loop that has saved the file waits at least this many times as long as that took before it saves again.
 ///
@@ -56,6 +60,7 @@ pub(super) struct Saved {
     path: PathBuf,
     /// Locked during a save, so that only one runs at a time.
     state: Mutex<FileState>,
+    reporter: Reporter,
 }
 
 #[derive(Default)]
@@ -85,7 +90,7 @@ enum LoadError {
 
 impl Saved {
     pub fn new(data: &Path) -> Saved {
-        Saved { path: data.join("held"), state: Mutex::default() }
+        Saved { path: data.join("held"), state: Mutex::default(), reporter: Reporter::new() }
     }
 
     /// Loads the rows of the last run, and returns their age; `None` if there are none.
@@ -111,7 +116,8 @@ impl Saved {
 
     async fn save_regularly(&self, shared: &ClientState) {
         loop {
-            if timeout(PERIOD, shared.fetched.notified()).await.is_ok() {
+            let period = if self.state.lock().await.has_failed { RETRY } else { PERIOD };
+            if timeout(period, shared.fetched.notified()).await.is_ok() {
                 sleep(SOON).await;
             }
 
@@ -185,7 +191,13 @@ impl Saved {
             None => File::open(&path)?.set_modified(current_at).map(|()| checksum),
         });
 
-        *state = match written.await.unwrap_or_else(|error| Err(error.into())) {
+        let written = written.await.unwrap_or_else(|error| Err(error.into()));
+        self.reporter.set(written.as_ref().err().map(|error| {
+            let detail = format!("its cache is not saved, so a restart needs a server: {error}");
+            FindingKind::StorageFailing.finding(detail).into_note()
+        }));
+
+        *state = match written {
             Ok(checksum) => FileState { version, checksum, has_failed: false },
             Err(error) => {
                 if !state.has_failed {

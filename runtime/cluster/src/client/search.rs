@@ -9,7 +9,7 @@ use crate::joining::{Attempt, FIRST_PAUSE, most_common, pauses};
 use crate::tags::servers;
 use algorithms::backoff::{Jitter, jittered};
 use gossip::{Expected, JoinError, Status};
-use rutter_core::Join;
+use rutter_core::{FindingKind, Join, Reporter};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,10 +43,18 @@ impl ClientMembers {
         let mut lost_at = Instant::now();
         let mut warned_at = Instant::now();
         let mut is_first_search = true;
+        let unregistered = Reporter::after(WARNING_INTERVAL);
 
         loop {
             // Without a leader nobody can register this node, so that is no reason to search.
             let is_known = own.borrow().is_alive || contact.borrow().leader.is_none();
+            if is_known {
+                unregistered.clear();
+            } else {
+                let finding = FindingKind::NotJoined.finding("the leader does not register it");
+                unregistered.set([finding.with_remedy("read the cause in the leader's log")]);
+            }
+
             if is_known && self.follows_server() && has_living(&self.now(), self.shared.cluster()) {
                 self.search.end();
                 tokio::select! {

@@ -13,7 +13,7 @@ use consensus::{Consensus, Server};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::Timestamp;
-use rutter_core::{BoxFuture, Condition, ConditionKind};
+use rutter_core::{BoxFuture, Finding, FindingKind};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -176,20 +176,20 @@ impl Handler for Clock {
 
 impl Clock {
     /// What is wrong with the times of this node.
-    pub fn conditions(&self, node: &str, is_leader: bool) -> impl Iterator<Item = Condition> {
+    pub fn findings(&self, node: &str, is_leader: bool) -> impl Iterator<Item = Finding> {
         let day = self.time_of_day();
 
         let of_wall = describe(self.wall(), day, super::TOLERANCE_MS).map(|error| {
             let text =
                 format!("the clock of {node} is {error}; it uses the time of the servers instead");
-            ConditionKind::Clock.about(node, text)
+            FindingKind::Clock.about(node, text)
         });
 
         let of_log = match describe(self.now(), day, LOG_TOLERANCE_MS) {
             Some(error) if is_leader && self.is_known() => {
                 let text =
                     format!("the cluster's time is {error}, compared with the servers' clocks");
-                Some(ConditionKind::LogTime.about(node, text))
+                Some(FindingKind::LogTime.about(node, text))
             }
             _ => None,
         };

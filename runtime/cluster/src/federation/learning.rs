@@ -97,7 +97,7 @@ impl Wan for Learning {
         false
     }
 
-    fn problems(&self) -> Vec<rutter_core::Condition> {
+    fn problems(&self) -> Vec<rutter_core::Finding> {
         self.remotes.problems()
     }
 

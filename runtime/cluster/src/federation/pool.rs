@@ -407,7 +407,7 @@ impl Wan for ServerWan {
         self.members.wan.as_ref().is_some_and(|wan| wan.force_leave(name, prune))
     }
 
-    fn problems(&self) -> Vec<rutter_core::Condition> {
+    fn problems(&self) -> Vec<rutter_core::Finding> {
         let unjoined = self.search.causes().map(|causes| {
             let text = format!("another datacenter cannot be joined ({causes})");
             super::problem(text, "check its servers, and -retry-join-wan")

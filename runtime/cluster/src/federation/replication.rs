@@ -9,7 +9,7 @@ use catalog::acl::Change;
 use catalog::{Command, IfCached, Outcome, Reply, View, Watch};
 use model::acl::{Kind, Object, Token};
 use model::{Author, Index, Origin, Owner, Tenant, Text, Timestamp};
-use rutter_core::{CatalogAccess, Replication};
+use rutter_core::{CatalogAccess, FindingKind, Replication, Reporter};
 use rutter_core::{Consistency, Proposal, RemoteDatacenter};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -44,6 +44,7 @@ pub(super) async fn run(
 ) {
     let here = &access.reader;
     let mut failure = None;
+    let reporter = Reporter::new();
     let own_changes = here.subscribe(&[Watch::Acl(TENANT)]);
 
     loop {
@@ -63,6 +64,11 @@ pub(super) async fn run(
             }
             None => Err("no server of it is known; run `rutter join -wan`".to_owned()),
         };
+
+        reporter.set(result.as_ref().err().map(|error| {
+            let detail = format!("ACLs are not replicated from the datacenter {primary}: {error}");
+            FindingKind::Datacenter.finding(detail)
+        }));
 
         match result {
             Ok((index, changes)) => {

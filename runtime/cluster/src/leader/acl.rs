@@ -7,6 +7,7 @@ use model::acl::{
     ANONYMOUS, ANONYMOUS_SECRET, Enabled, GLOBAL_MANAGEMENT, Kind, Links, Object, Secret, Token,
 };
 use model::{Tenant, Text, Timestamp};
+use rutter_core::{Finding, FindingKind};
 use std::time::Duration;
 use tracing::{info, warn};
 use uuid::Uuid;
@@ -70,17 +71,35 @@ impl Runner {
     }
 }
 
-/// Logs the near misses in policies, which an earlier version may have stored without a warning.
-fn warn_of_stored_policies(view: &View) {
+/// The names of the policies that have a near miss, each with its warning.
+fn near_misses(view: &View) -> Vec<(String, String)> {
     let known = view.acl(Tenant::DEFAULT);
     let warnings = known.all(Kind::Policy).filter_map(|row| {
         let Object::Policy(policy) = &row.claim else { return None };
-        Some((policy.name.as_str(), known.rules(policy.id)?.warning()?))
+        let warning = known.rules(policy.id)?.warning()?;
+        Some((policy.name.to_string(), warning.to_string()))
     });
 
-    for (policy, warning) in warnings.take(MAX_POLICY_WARNINGS) {
+    warnings.take(MAX_POLICY_WARNINGS).collect()
+}
+
+/// Logs the near misses in policies, which an earlier version may have stored without a warning.
+fn warn_of_stored_policies(view: &View) {
+    for (policy, warning) in near_misses(view) {
         warn!(policy, warning, "policy may not work as intended");
     }
+}
+
+/// The finding about near misses in policies. It names no policy, because that needs `acl:read`.
+pub(crate) fn of_policies(view: &View) -> Option<Finding> {
+    if near_misses(view).is_empty() {
+        return None;
+    }
+
+    let detail = "the rules of at least one ACL policy may not work as they are intended";
+    let remedy =
+        "search the logs for `policy may not work as intended`, and correct those policies";
+    Some(FindingKind::BadInput.finding(detail).with_remedy(remedy))
 }
 
 /// The changes that bring a view into line with this leader's configuration and clock.

@@ -10,6 +10,7 @@ use model::Tenant;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use rutter_core::{Finding, FindingKind, Reporter};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -101,6 +102,16 @@ impl Damping {
     }
 }
 
+fn finding(withheld: usize, spared: usize) -> Option<Finding> {
+    if withheld + spared == 0 {
+        return None;
+    }
+
+    let detail =
+        format!("instances flap: as the leader, it withholds {withheld} and still serves {spared}");
+    Some(FindingKind::Flapping.finding(detail))
+}
+
 impl Runner {
     /// Runs the duty for ever, from its start whenever the settings change.
     pub(super) async fn follow_flapping(&self) {
@@ -120,6 +131,7 @@ impl Runner {
         let mut changes = None;
         let mut damper = Damper::new(settings, &self.access.reader.view());
         let mut has_failed = false;
+        let reporter = Reporter::new();
 
         loop {
             let began = Instant::now();
@@ -141,6 +153,7 @@ impl Runner {
             }
             has_failed = false;
             self.damping.count(plan.withheld, plan.spared);
+            reporter.set(finding(plan.withheld, plan.spared));
 
             if is_dormant {
                 changes = None;

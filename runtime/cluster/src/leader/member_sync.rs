@@ -311,7 +311,7 @@ fn agent(member: &Member, knowledge: Knowledge<'_>, view: &View) -> IfCached<Opt
     let is_holder =
         |one: &Member| one.status == Status::Alive && Folded::new(&one.name) == holder.node;
     if knowledge.members.iter().any(is_holder) {
-        let advice = rutter_core::ConditionKind::Clone.advice();
+        let advice = rutter_core::FindingKind::Clone.advice();
         warn!(node = member.name, other = %holder.node, advice, "member not registered: two have the same ID");
         return Ok(None);
     }

@@ -21,6 +21,7 @@ use crate::tags::{ServerTags, server_address};
 use consensus::{ChangeError, Consensus, Server};
 use gossip::{Member, Status};
 use model::Autopilot;
+use rutter_core::{FindingKind, Reporter};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::future::pending;
@@ -158,6 +159,8 @@ impl LogServers {
     /// Adds and removes servers as long as the future is polled.
     pub async fn follow(mut self) {
         let mut last = None;
+        let reporter = Reporter::new();
+
         loop {
             let changing = Arc::clone(&self.changing).lock_owned().await;
             let members = Arc::clone(&self.members.borrow_and_update());
@@ -167,6 +170,9 @@ impl LogServers {
             for refusal in refusals.difference(&self.refused) {
                 error!("{refusal}");
             }
+            reporter.set(
+                refusals.iter().map(|refusal| FindingKind::NotInLog.finding(refusal.to_string())),
+            );
             self.refused = refusals;
 
             let Some(change) = change else {

@@ -7,7 +7,7 @@
 use crate::log::all;
 use crate::members::Members;
 use crate::network::Kind;
-use crate::protocol::conditions::{decode_followers, follower_key};
+use crate::protocol::findings::{decode_followers, follower_key};
 use crate::tags::is_client;
 use bytes::Bytes;
 use catalog::why::LIVENESS;
@@ -15,7 +15,7 @@ use catalog::{NodeKey, View};
 use futures_util::future::join_all;
 use gossip::{Member, Status};
 use model::{CheckId, Tenant, Timestamp};
-use rutter_core::{CatalogReader, Condition, ConditionKind};
+use rutter_core::{CatalogReader, Finding, FindingKind};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -160,17 +160,17 @@ async fn followers_of_all(members: &Members) -> Option<HashSet<u64>> {
 }
 
 /// The findings about the silent agents; none unless this server leads.
-pub(crate) fn conditions(members: &Members) -> Vec<Condition> {
+pub(crate) fn findings(members: &Members) -> Vec<Finding> {
     let now = members.clock.time_of_day();
-    let condition = |(name, since): (&String, &Timestamp)| {
+    let finding = |(name, since): (&String, &Timestamp)| {
         let seconds = now.0.saturating_sub(since.0) / 1000;
         let text = format!(
             "{name} gossips, but no server has heard from it for {seconds} s, so the results of its checks are old"
         );
-        ConditionKind::AgentSilent.about(name, text)
+        FindingKind::AgentSilent.about(name, text)
     };
 
-    members.silent.borrow().iter().flatten().map(condition).collect()
+    members.silent.borrow().iter().flatten().map(finding).collect()
 }
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ pub(crate) fn encode(operation: Operation, sender: Statement) -> Bytes {
 pub(crate) struct Request {
     #[prost(
         oneof = "Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 20, 30, 31, 32, 40, 50"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 20, 30, 31, 32, 40, 50"
     )]
     pub operation: Option<Operation>,
     /// Whether the agent authorizes its clients; those of versions without ACLs do not.
@@ -100,7 +100,7 @@ pub(crate) enum Operation {
     TransferLeadership(Selected),
     /// The faults that the servers see.
     #[prost(message, tag = "8")]
-    ListConditions(()),
+    ListFindings(()),
     /// A write that the agent could not check, and that an older server must therefore refuse.
     #[prost(message, tag = "9")]
     UncheckedWrite(Write),
@@ -111,6 +111,9 @@ pub(crate) enum Operation {
     ReleaseName(()),
     #[prost(message, tag = "12")]
     Lease(crate::protocol::leases::Request),
+    /// Replaces the findings of the sender by this list, which the module `findings` encodes.
+    #[prost(bytes, tag = "13")]
+    ReportFindings(Bytes),
     /// Reads the configuration of autopilot. The value says whether a stale result is acceptable.
     #[prost(bool, tag = "20")]
     ReadAutopilot(bool),

@@ -222,6 +222,8 @@ impl Shell {
     /// Counts a message to a node that is not open, and logs it at most once a minute.
     fn closed(&self, from: SocketAddr) {
         Counters::add(&self.counters.dropped_closed);
+        let reason = "joining needs `rutter operator allow-join`";
+        self.rejections.refusals.add(from, reason, std::time::Instant::now());
         if self.counters.may_log(self.started.elapsed()) {
             tracing::warn!(%from, "another node tries to join; allow it with `rutter operator allow-join`");
         }

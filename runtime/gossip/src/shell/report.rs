@@ -1,5 +1,6 @@
 //! What is logged about members, and kept for the operator.
 
+use super::refusals::Refusals;
 use crate::introduction::Expected;
 use crate::notice::Notice;
 use crate::protocol::Report;
@@ -46,14 +47,18 @@ impl Notices {
     }
 }
 
-/// The last reason that was logged for each address. Such nodes try again for ever, and one line is enough.
+/// The nodes that were rejected, or have rejected this one.
 #[derive(Debug, Default)]
-pub(super) struct Rejections(Mutex<BTreeMap<SocketAddr, String>>);
+pub(super) struct Rejections {
+    /// The last reason that was logged for each address. Such nodes try again for ever, and one line is enough.
+    logged: Mutex<BTreeMap<SocketAddr, String>>,
+    pub(super) refusals: Refusals,
+}
 
 impl Rejections {
     /// Whether this reason is to be logged.
     fn is_new(&self, address: SocketAddr, reason: &str) -> bool {
-        let mut logged = lock(&self.0);
+        let mut logged = lock(&self.logged);
         if logged.get(&address).is_some_and(|last| last == reason) {
             return false;
         }
@@ -65,7 +70,8 @@ impl Rejections {
     }
 
     fn forget(&self, address: SocketAddr) {
-        lock(&self.0).remove(&address);
+        lock(&self.logged).remove(&address);
+        self.refusals.end(address);
     }
 
     /// Another node has rejected this one.
@@ -102,6 +108,7 @@ impl Rejections {
                 warn!("other nodes had declared this one failed; it is a member again");
             }
             Report::Rejected { address, reason } => {
+                self.refusals.add(address, &reason, Instant::now());
                 if self.is_new(address, &reason) {
                     error!(%address, reason, "a node was not allowed to join");
                 }

@@ -98,7 +98,7 @@ impl Directory {
         }
 
         let busy = due.busy.iter().filter(|(_, is_long)| **is_long).map(|(path, _)| {
-            Finding::failure(
+            Finding::bad_input(
                 "file is being written",
                 format!("{}: it is read once it is complete", path.display()),
             )
@@ -137,7 +137,7 @@ impl File {
                 let count = kept.len();
                 let first = first.registration.instance.id.as_str();
                 let path = path.display();
-                self.diagnostics.push(Finding::failure("instances are kept", format!(
+                self.diagnostics.push(Finding::bad_input("instances are kept", format!(
                         "{path}: {count} that it listed before, such as {first}, until its mistakes are corrected"
                     )));
             }
@@ -185,7 +185,7 @@ fn is_ignored(path: &Path) -> bool {
 fn read(path: &Path, parse: Definitions) -> File {
     let shown = path.display();
     let unreadable = |cause, detail| File {
-        diagnostics: vec![Finding::failure(cause, detail)],
+        diagnostics: vec![Finding::bad_input(cause, detail)],
         ..File::default()
     };
     match std::fs::metadata(path) {
@@ -219,7 +219,7 @@ fn read(path: &Path, parse: Definitions) -> File {
     };
     let (instances, refused) = list::parse(&text);
     let diagnostic =
-        |(line, why)| Finding::failure("line cannot be read", format!("{shown}:{line}: {why}"));
+        |(line, why)| Finding::bad_input("line cannot be read", format!("{shown}:{line}: {why}"));
     let diagnostics = refused.into_iter().map(diagnostic).collect();
     File { instances, diagnostics, was_whole: false }
 }

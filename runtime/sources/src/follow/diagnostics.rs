@@ -28,7 +28,7 @@ pub fn unwritten(
         Finding::bad_input("row is too large", format!("{}: {error}", subject(command)))
     });
     let denied = reconciled.denied.iter().map(move |(command, why)| {
-        Finding::bad_input(
+        Finding::failure(
             "permission denied",
             format!("{}: {why}; set the source's `token`", subject(command)),
         )
@@ -58,7 +58,7 @@ pub fn of_rows<'r>(rows: impl Iterator<Item = &'r model::Instance> + Clone) -> V
     let merged = doctor::merges(rows.clone()).into_iter().map(|it| {
         Finding::bad_input(
             "several things have one name",
-            format!("service {}: {}; {}", it.service, it.text, it.advice),
+            format!("service {}: {}; {}", it.subject.service, it.detail, it.remedy()),
         )
     });
     let dead = rows.filter_map(|row| {

@@ -240,6 +240,6 @@ impl SetWriter {
             "{} that the source does not list, such as {first}, until all of it can be read",
             kept.len()
         );
-        Some(Finding::failure("instances are kept", detail))
+        Some(Finding::failure("instances are kept", detail).into_note())
     }
 }

@@ -142,7 +142,7 @@ fn of_operator(dice: &mut Rng) -> Operation {
         Operation::Save(Default::default()),
         Operation::AdmitBackup(Default::default()),
         Operation::ListServers(()),
-        Operation::ListConditions(()),
+        Operation::ListFindings(()),
         Operation::ReadAutopilot(true),
         Operation::RemoveServer(Default::default()),
         Operation::TransferLeadership(Default::default()),

@@ -182,7 +182,7 @@ impl Server {
     }
 
     pub async fn findings(&self) -> String {
-        format!("{:?}", self.cluster.membership().conditions(Credential::OWN).await)
+        format!("{:?}", self.cluster.membership().findings(Credential::OWN).await)
     }
 
     pub async fn stop(self) {

@@ -27,7 +27,7 @@ fn a_node_beyond_the_limit_is_rejected_with_it_and_reported_once() {
     let errors = world.nodes[0].reports.iter().filter(|it| !matches!(it, Report::Joined(..)));
     assert_eq!(Vec::from_iter(errors), [&Report::Full(LIMIT)]);
     let notice = world.nodes[0].protocol.lack_of_room().unwrap();
-    assert_eq!((notice.kind, notice.node.as_str()), (NoticeKind::NoRoom, "node-8"));
+    assert_eq!((&notice.kind, notice.node.as_str()), (&NoticeKind::NoRoom, "node-8"));
     world.run(60 * SECOND);
     assert!(world.is_converged() && world.nodes[0].protocol.lack_of_room().is_none());
 }

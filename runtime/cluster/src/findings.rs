@@ -7,13 +7,13 @@ use crate::leader::silence;
 use crate::log::all;
 use crate::members::Members;
 use crate::network::{Kind, Messenger};
-use crate::protocol::conditions::decode;
+use crate::protocol::findings::decode;
 use bytes::Bytes;
 use consensus::Server;
 use futures_util::future::join_all;
 use gossip::{Gossip, MEMBERS_MAX, Notice, NoticeKind};
 use net::peers::Obstacle;
-use rutter_core::{Condition, ConditionKind};
+use rutter_core::{Finding, FindingKind};
 use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -28,10 +28,10 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 const SLOW_ROUND_TRIPS: usize = 3;
 
 /// The findings of this server, followed by those of the other servers that respond.
-pub(crate) async fn of_all(members: &Members) -> Vec<Condition> {
+pub(crate) async fn of_all(members: &Members) -> Vec<Finding> {
     let status = members.consensus.status();
     let others = all(&status).filter(|server| server.id != status.node_id).map(async |server| {
-        let call = members.messenger.as_ref()?.call(server.clone(), Kind::Conditions, Bytes::new());
+        let call = members.messenger.as_ref()?.call(server.clone(), Kind::Findings, Bytes::new());
         Some(decode(timeout(REPORT_TIMEOUT, call).await.ok()?.ok()?))
     });
 
@@ -40,7 +40,7 @@ pub(crate) async fn of_all(members: &Members) -> Vec<Condition> {
 }
 
 /// What this server sees.
-pub(crate) async fn of_this(members: &Members) -> Vec<Condition> {
+pub(crate) async fn of_this(members: &Members) -> Vec<Finding> {
     let status = members.consensus.status();
     let own = members.own.name.as_str();
 
@@ -54,28 +54,34 @@ pub(crate) async fn of_this(members: &Members) -> Vec<Condition> {
         }
     }
 
-    let (of_links, of_root) = tokio::join!(join_all(links), members.signer.condition());
-    let mut conditions: Vec<_> = of_links.into_iter().flatten().chain(of_root).collect();
-    conditions.extend(members.clock.conditions(own, status.is_leader));
-    conditions.extend(status.slow_sync.map(|sync| of_slow_disk(own, sync)));
-
-    let listed = members.watch().borrow().clone();
-    conditions.extend(members.agents.conditions(&listed, status.cluster_id));
-    conditions.extend(members.agents.of_own_tokens(own));
-    conditions.extend(silence::conditions(members));
-    conditions.extend(of_disks(&listed));
-    conditions.extend(of_agent_clocks(&listed));
-    conditions.extend(of_own_tasks(own));
-    conditions.extend(of_agent_tasks(&listed));
-
-    conditions.extend(of_tls(members));
-    conditions.extend(members.clones.as_ref().and_then(|clones| clones.condition()));
-    conditions.extend(members.gossip.iter().chain(&members.wan).flat_map(|it| of_gossip(it, own)));
-    if members.consensus.leadership().borrow().leader.is_none() {
-        conditions.extend(members.search.condition(own));
+    let (of_links, of_root) = tokio::join!(join_all(links), members.signer.finding());
+    let mut findings: Vec<_> = of_links.into_iter().flatten().chain(of_root).collect();
+    findings.extend(members.clock.findings(own, status.is_leader));
+    findings.extend(status.slow_sync.map(|sync| of_slow_disk(own, sync)));
+    findings.extend(status.snapshot_error.as_deref().map(|error| of_failed_snapshot(own, error)));
+    if members.kept.is_removed() {
+        findings.push(of_removal(own));
     }
 
-    conditions
+    let listed = members.watch().borrow().clone();
+    findings.extend(members.agents.findings(&listed, status.cluster_id));
+    findings.extend(members.agents.of_own_tokens(own));
+    findings.extend(silence::findings(members));
+    findings.extend(of_disks(&listed));
+    findings.extend(of_agent_clocks(&listed));
+    findings.extend(of_own_tasks(own));
+    findings.extend(of_own_parts(own));
+    findings.extend(members.agents.reported());
+    findings.extend(of_agent_tasks(&listed));
+
+    findings.extend(of_tls(members));
+    findings.extend(members.clones.as_ref().and_then(|clones| clones.finding()));
+    findings.extend(members.gossip.iter().chain(&members.wan).flat_map(|it| of_gossip(it, own)));
+    if members.consensus.leadership().borrow().leader.is_none() {
+        findings.extend(members.search.finding(own));
+    }
+
+    findings
 }
 
 /// Tests the connection to another server. Returns a finding if it fails, or is too slow for heartbeats.
@@ -84,7 +90,7 @@ async fn of_link(
     messenger: &dyn Messenger,
     to: &Server,
     name: String,
-) -> Option<Condition> {
+) -> Option<Finding> {
     let own = &members.own.name;
     let mut fastest = Duration::MAX;
 
@@ -113,17 +119,35 @@ async fn of_link(
     let text = format!(
         "a round trip from {own} to {name} takes {took} ms, and a heartbeat has {allowed} ms"
     );
-    Some(ConditionKind::SlowLink.about(&name, text))
+    Some(FindingKind::SlowLink.about(&name, text))
 }
 
-fn of_slow_disk(own: &str, sync: Duration) -> Condition {
+fn of_slow_disk(own: &str, sync: Duration) -> Finding {
     let text =
         format!("server {own} has a slow disk: a write to its log takes {} ms", sync.as_millis());
-    ConditionKind::SlowDisk.about(own, text)
+    FindingKind::SlowDisk.about(own, text)
+}
+
+fn of_failed_snapshot(own: &str, error: &str) -> Finding {
+    let text = format!("server {own} cannot take a snapshot, so its log keeps growing: {error}");
+    FindingKind::StorageFailing.about(own, text)
+}
+
+fn of_removal(own: &str) -> Finding {
+    FindingKind::NotJoined
+        .about(own, format!("server {own} was removed from its cluster by an operator"))
+        .with_remedy("stop it; to add it again, move its data directory away and start it")
+}
+
+/// Reports that gossip has rejected the tags of this node.
+pub(crate) fn of_unpublished_tags(error: impl std::fmt::Display) -> Finding {
+    FindingKind::Failing
+        .finding(format!("it cannot publish its state by gossip: {error}"))
+        .with_remedy("restart that node, and report the bug with its log")
 }
 
 /// The client agents that have published a fault of their disk.
-pub(crate) fn of_disks(listed: &[gossip::Member]) -> impl Iterator<Item = Condition> {
+pub(crate) fn of_disks(listed: &[gossip::Member]) -> impl Iterator<Item = Finding> {
     let alive = listed.iter().filter(|member| member.status == gossip::Status::Alive);
 
     alive.filter_map(|member| {
@@ -133,12 +157,12 @@ pub(crate) fn of_disks(listed: &[gossip::Member]) -> impl Iterator<Item = Condit
              return if it restarts",
             member.name
         );
-        Some(ConditionKind::AgentDisk.about(&member.name, text))
+        Some(FindingKind::AgentDisk.about(&member.name, text))
     })
 }
 
 /// The client agents that have published that their clock is wrong.
-fn of_agent_clocks(listed: &[gossip::Member]) -> impl Iterator<Item = Condition> {
+fn of_agent_clocks(listed: &[gossip::Member]) -> impl Iterator<Item = Finding> {
     let alive = listed.iter().filter(|member| member.status == gossip::Status::Alive);
 
     alive.filter(|member| crate::tags::has_wrong_clock(member)).map(|member| {
@@ -146,31 +170,36 @@ fn of_agent_clocks(listed: &[gossip::Member]) -> impl Iterator<Item = Condition>
         let text = format!(
             "the clock of {name} is wrong; it uses the time of the servers until it restarts"
         );
-        ConditionKind::Clock.about(name, text)
+        FindingKind::Clock.about(name, text)
     })
 }
 
+/// What the parts of this process have published.
+pub(crate) fn of_own_parts(own: &str) -> impl Iterator<Item = Finding> {
+    rutter_core::published_findings().into_iter().map(move |finding| finding.published_by(own))
+}
+
 /// Reports the failed tasks of this process.
-pub(crate) fn of_own_tasks(own: &str) -> Option<Condition> {
+pub(crate) fn of_own_tasks(own: &str) -> Option<Finding> {
     let failed = Vec::from_iter(supervisor::failed_tasks().borrow().iter().copied());
     (!failed.is_empty()).then(|| of_tasks(own, &failed.join(", ")))
 }
 
 /// The client agents that have published a failed task.
-fn of_agent_tasks(listed: &[gossip::Member]) -> impl Iterator<Item = Condition> {
+fn of_agent_tasks(listed: &[gossip::Member]) -> impl Iterator<Item = Finding> {
     let alive = listed.iter().filter(|member| member.status == gossip::Status::Alive);
 
     alive.filter_map(|member| Some(of_tasks(&member.name, crate::tags::failed_task(member)?)))
 }
 
-fn of_tasks(node: &str, tasks: &str) -> Condition {
+fn of_tasks(node: &str, tasks: &str) -> Finding {
     let text = format!("a bug in rutter has ended a background task of {node} ({tasks})");
-    ConditionKind::TaskFailed.about(node, text)
+    FindingKind::TaskFailed.about(node, text)
 }
 
 /// Reports a reachable server that uses ACLs without verifying the certificates of other servers.
 /// ACLs protect nothing from a machine that can pass for a server.
-fn of_tls(members: &Members) -> Option<Condition> {
+fn of_tls(members: &Members) -> Option<Finding> {
     let tls = members.tls.as_ref()?;
     let is_reachable = members.gossip.is_some() && !members.own.address.ip().is_loopback();
     if !is_reachable || !members.agents.has_acls() || tls.verifies_servers() {
@@ -182,51 +211,55 @@ fn of_tls(members: &Members) -> Option<Condition> {
         "the cluster has ACLs, but {own} does not verify the certificates of servers, so any machine that may gossip can \
          join as a server and read all secrets"
     );
-    let condition = ConditionKind::UnverifiedTls.about(own, text);
+    let finding = FindingKind::UnverifiedTls.about(own, text);
 
     let uses_tls = tls.outgoing().is_enabled;
     if !uses_tls {
-        return Some(condition);
+        return Some(finding);
     }
 
     // The usual remedy, `operator secure`, does not change TLS that is set up with configured
     // files.
-    Some(condition.with_remedy(
+    Some(finding.with_remedy(
         "set verify_incoming and verify_server_hostname in tls.internal_rpc on all servers, and run `rutter reload` \
          on each",
     ))
 }
 
 /// The kind of a failed request to a server.
-pub(crate) fn kind_of(error: &std::io::Error) -> ConditionKind {
+pub(crate) fn kind_of(error: &std::io::Error) -> FindingKind {
     match Obstacle::of(error) {
-        Obstacle::Unreachable => ConditionKind::Unreachable,
-        Obstacle::OtherNode => ConditionKind::AddressReused,
-        Obstacle::Rejected => ConditionKind::Rejected,
+        Obstacle::Unreachable => FindingKind::Unreachable,
+        Obstacle::OtherNode => FindingKind::AddressReused,
+        Obstacle::Rejected => FindingKind::Rejected,
     }
 }
 
 /// What the gossip of the node `own` has noticed.
-pub(crate) fn of_gossip(gossip: &Gossip, own: &str) -> Vec<Condition> {
-    let condition = |Notice { kind, node, address }| {
+pub(crate) fn of_gossip(gossip: &Gossip, own: &str) -> Vec<Finding> {
+    let finding = |Notice { kind, node, address }: Notice| {
         let (kind, what) = match kind {
             NoticeKind::NoUdp => {
-                (ConditionKind::NoUdp, format!("responds to {own} over TCP but not over UDP"))
+                (FindingKind::NoUdp, format!("responds to {own} over TCP but not over UDP"))
             }
             NoticeKind::DuplicateId => (
-                ConditionKind::Clone,
+                FindingKind::Clone,
                 "was rejected as a clone: a living member has its ID".to_owned(),
             ),
             NoticeKind::Loopback => (
-                ConditionKind::Loopback,
+                FindingKind::Loopback,
                 "advertises a loopback address to other machines".to_owned(),
             ),
+            NoticeKind::Refused(reason) => {
+                let text = format!("{own} keeps refusing the node at {}: {reason}", address.ip());
+                return FindingKind::JoinRefused.about(own, text);
+            }
             NoticeKind::NoRoom => {
                 let text = format!(
                     "{own} knows {MEMBERS_MAX} living members, which is the limit of a datacenter, and has rejected the \
                      node at {address}; stop nodes that are not needed, or use another datacenter"
                 );
-                return ConditionKind::NotJoined
+                return FindingKind::NotJoined
                     .about(if node.is_empty() { own } else { &node }, text);
             }
         };
@@ -234,5 +267,5 @@ pub(crate) fn of_gossip(gossip: &Gossip, own: &str) -> Vec<Condition> {
         kind.about(&node, format!("{node} at {address} {what}"))
     };
 
-    gossip.notices().into_iter().map(condition).collect()
+    gossip.notices().into_iter().map(finding).collect()
 }

@@ -1,0 +1,155 @@
+//! Lists of findings, and of the agents that a server hears from.
+
+use algorithms::hash::{FNV_START, fnv1a};
+use bytes::Bytes;
+use prost::Message;
+use rutter_core::{Component, Finding, FindingKind, Severity, Subject};
+use std::time::Duration;
+
+/// How often an agent sends its findings again while they stay the same.
+pub(crate) const REFRESH_PERIOD: Duration = Duration::from_secs(10);
+
+/// The most bytes of an agent's list. The largest bounded list has about 72 kB.
+pub(crate) const MAX_REPORT_BYTES: usize = 128 << 10;
+
+#[derive(Message)]
+struct Report {
+    #[prost(message, repeated, tag = "1")]
+    findings: Vec<Listed>,
+}
+
+#[derive(Message)]
+struct Listed {
+    #[prost(string, tag = "1")]
+    kind: String,
+    #[prost(string, tag = "2")]
+    node: String,
+    #[prost(string, tag = "3")]
+    text: String,
+    #[prost(string, optional, tag = "4")]
+    remedy: Option<String>,
+    /// Older versions send neither this field nor the following ones. The kind then decides the severity.
+    #[prost(bool, optional, tag = "5")]
+    is_note: Option<bool>,
+    #[prost(string, tag = "6")]
+    service: String,
+    #[prost(string, tag = "7")]
+    instance: String,
+    #[prost(string, optional, tag = "8")]
+    source: Option<String>,
+    #[prost(string, optional, tag = "9")]
+    sink: Option<String>,
+    #[prost(bool, tag = "10")]
+    is_published: bool,
+}
+
+#[derive(Message)]
+struct Followers {
+    /// A hash of each agent's name, so that 10,000 agents need only 80 kB.
+    #[prost(fixed64, repeated, tag = "1")]
+    names: Vec<u64>,
+}
+
+/// The hash by which a list of followers names an agent. An older agent states no name, and is listed by its address.
+pub(crate) fn follower_key(name: &str) -> u64 {
+    fnv1a(FNV_START, model::Folded::new(name).as_str().as_bytes())
+}
+
+/// Encodes the keys of followers for the leader.
+pub(crate) fn encode_followers(names: Vec<u64>) -> Bytes {
+    Followers { names }.encode_to_vec().into()
+}
+
+/// Decodes the keys of followers; `None` if the message is unreadable.
+pub(crate) fn decode_followers(bytes: Bytes) -> Option<Vec<u64>> {
+    Followers::decode(bytes).ok().map(|followers| followers.names)
+}
+
+/// Encodes findings for another node.
+pub(crate) fn encode(findings: Vec<Finding>) -> Bytes {
+    Report { findings: findings.into_iter().map(Listed::new).collect() }.encode_to_vec().into()
+}
+
+/// Decodes findings, and skips the kinds that this version does not know.
+pub(crate) fn decode(bytes: Bytes) -> Vec<Finding> {
+    let report = Report::decode(bytes).unwrap_or_default();
+    report.findings.into_iter().filter_map(Listed::read).collect()
+}
+
+impl Listed {
+    fn new(finding: Finding) -> Listed {
+        let text = finding.public_detail().to_owned();
+        let Subject { service, node, instance, component } = *finding.subject;
+        let (source, sink) = match component {
+            Some(Component::Source(name)) => (Some(name), None),
+            Some(Component::Sink(name)) => (None, Some(name)),
+            None => (None, None),
+        };
+
+        Listed {
+            kind: finding.kind.word().to_owned(),
+            node,
+            text,
+            remedy: finding.remedy,
+            is_note: Some(finding.severity == Severity::Note),
+            service,
+            instance,
+            source,
+            sink,
+            is_published: finding.is_published,
+        }
+    }
+
+    fn read(self) -> Option<Finding> {
+        let Listed {
+            kind,
+            node,
+            text,
+            remedy,
+            is_note,
+            service,
+            instance,
+            source,
+            sink,
+            is_published,
+        } = self;
+        let kind = FindingKind::named(&kind)?;
+
+        let severity = match is_note {
+            Some(true) => Severity::Note,
+            Some(false) => Severity::Problem,
+            None => kind.severity(),
+        };
+        let component = source.map(Component::Source).or(sink.map(Component::Sink));
+        let subject = Box::new(Subject { service, node, instance, component });
+
+        Some(Finding { severity, subject, remedy, is_published, ..kind.finding(text) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_finding_arrives_with_its_severity_subject_and_remedy() {
+        let finding = FindingKind::Failing
+            .finding("it fails")
+            .published_by("n1")
+            .about_service("web")
+            .about_instance("web-1")
+            .about_component(Component::Sink("haproxy/edge".to_owned()))
+            .with_remedy("wait")
+            .into_note();
+
+        assert_eq!(decode(encode(vec![finding.clone()])), [finding]);
+    }
+
+    #[test]
+    fn an_older_report_is_read_and_a_newer_kind_is_skipped() {
+        let report = b"\x0a\x10\x0a\x07no-vote\x12\x02n1\x1a\x01x\x0a\x05\x0a\x03new";
+
+        let expected = FindingKind::NoVote.about("n1", "x".to_owned());
+        assert_eq!(decode(Bytes::from_static(report)), [expected]);
+    }
+}

@@ -8,6 +8,7 @@ use blackbox::binary::workspace;
 use blackbox::cluster::{eventually, three_on_loopback_with};
 use blackbox::commands::Cli;
 use blackbox::edge::{Edge, TOOLS};
+use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{installed, printed, require};
@@ -143,7 +144,8 @@ fn a_flapping_instance_is_withheld_explained_and_released() -> Result<()> {
     serves(&server, &[2])?;
 
     let released = "web-1 on n1 is released\nweb-2 on n1 was not withheld by flap damping\n";
-    cli.prints(&["flapping", "-release", "web@n1"], released)?;
+    Finding::wait_for(&cli, "flapping", &["withholds 1"])?
+        .ends_by("rutter flapping", || cli.prints(&["flapping", "-release", "web@n1"], released))?;
     serves(&server, &[1, 2])?;
     has_metric(&server, "rutter_flapping_withheld 0")?;
     cli.prints(&["flapping"], "No instance is withheld because it flaps\n")?;

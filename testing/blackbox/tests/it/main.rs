@@ -71,6 +71,7 @@ mod edge_faults;
 mod edge_fixtures;
 mod events;
 mod fakes_themselves;
+mod findings;
 mod flapping;
 mod flipped_bits;
 mod full_disk;

@@ -253,6 +253,11 @@ fn add_findings(
     services: &[String],
     outputs: &mut Outputs,
 ) -> Result<()> {
+    // The findings of sinks are listed only after a delay.
+    wait_for("the findings of the failing commands", || {
+        contains(&cli.run(&["operator", "health"])?.out, &["template/check", "template/reload"])
+    })?;
+
     let mut paths = Vec::from_iter(services.iter().map(|name| format!("rutter/why/{name}")));
     paths.extend(
         ["rutter/health", "rutter/doctor", "rutter/sources", "agent/metrics"].map(str::to_owned),

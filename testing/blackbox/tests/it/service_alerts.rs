@@ -4,6 +4,7 @@ use anyhow::{Context, Result, ensure};
 use blackbox::cluster::{eventually, three_on_loopback_with};
 use blackbox::commands::Cli;
 use blackbox::expect::contains;
+use blackbox::findings::Finding;
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
@@ -71,7 +72,9 @@ fn an_outage_is_reported_once_over_a_failing_receiver_and_a_takeover() -> Result
     }
     hanging.respond(500)?;
 
-    let down = Delivery::receive(&receiver)?.respond(200)?;
+    let finding = Finding::wait_for(&Cli::of(servers[0].http), "failing", &["webhook/ops"])?;
+    ensure!(!finding.text.contains("s3cret"), "{finding:?}");
+    let down = finding.ends_by("rutter sinks", || Delivery::receive(&receiver)?.respond(200))?;
     ensure!(down["Service"] == "web" && down["Status"] == "down", "{down}");
     ensure!(down["Cause"] == r#"web on m1: check "web" is critical: disk full"#, "{down}");
     eventually("the record", || servers[0].client().get_json("/v1/kv/rutter/webhook/ops/web"))?;

@@ -9,6 +9,7 @@ use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::expect::contains;
+use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
 use blackbox::relay::Relay;
 use blackbox::server::{Launch, Server};
@@ -27,7 +28,7 @@ fn every_sink_is_under_the_contract() -> Result<()> {
     let words = known.split(|letter: char| !letter.is_ascii_lowercase());
     let kinds = words.filter(|word| !["", "and"].contains(word));
 
-    // A webhook has no endpoints that could be compared. `service_alerts` interrupts it.
+    // A webhook has no endpoints that could be compared. `service_alerts` breaks and interrupts it.
     ensure!(kinds.eq(["haproxy", "kubernetes", "template", "vip", "webhook"]), "{output}");
     Ok(())
 }
@@ -57,16 +58,23 @@ fn virtual_ips_keep_the_contract() -> Result<()> {
     on_own_machine(&["dig"], || interruptions_change_nothing(&VirtualIp))
 }
 
+/// The sink fails at first, which the server must report until the repair.
+///
 /// After each change, the sink's agent is restarted. At the end it is restarted without a server.
 fn interruptions_change_nothing(target: &dyn Target) -> Result<()> {
     let server = Launch::durable().start()?;
 
     // HAProxy's file has the address of the agent's API, so that must not change with a restart.
     let launch = writer(&server, "w1", &target.block()?).args(&["-http-port=8500"]);
+    let repair = target.obstruct()?;
     let mut agent = launch.start()?;
     let mut expected = Endpoints::new();
 
-    for change in [Change::Add(1), Change::Add(2), Change::Remove(1)] {
+    Change::Add(1).apply(&server, &mut expected)?;
+    Finding::wait_for(&Cli::of(server.http), "failing", &["w1", "/out"])?
+        .ends_by("rutter sinks", repair)?;
+
+    for change in [Change::Add(3), Change::Add(2), Change::Remove(1)] {
         change.apply(&server, &mut expected)?;
         converges_to(&agent, target, &expected)?;
         let revision = target.revision(&agent)?;

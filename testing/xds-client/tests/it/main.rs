@@ -191,6 +191,9 @@ fn a_client_that_rejects_or_is_silent_delays_nobody_and_is_named() -> Result<()>
         })?;
     }
     contains(&cli.run(&["why", "web"])?.out, &["good at", "has version", "rejected version"])?;
+    eventually("the finding", || {
+        contains(&cli.run(&["operator", "health"])?.out, &["xDS reject a response (1 in all"])
+    })?;
 
     for number in 3..5 {
         register(&server, "web", number, json!({}))?;

@@ -7,7 +7,7 @@ use fakes::kubernetes::{ControlPlane, path_of};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::read_to_string;
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::MetadataExt;
 use tempfile::TempDir;
 
@@ -17,12 +17,21 @@ pub const FRONT_PORT: u16 = 10_000;
 /// So many connections through a proxy reach each of a few instances.
 const CONNECTIONS: usize = 60;
 
+/// What the sink does in Kubernetes.
+const ALL_VERBS: &[&str] = &["list", "watch", "create", "update", "delete"];
+
 pub type Endpoints = BTreeSet<SocketAddr>;
+
+/// Undoes [`Target::obstruct`].
+pub type Repair<'t> = Box<dyn FnOnce() -> Result<()> + 't>;
 
 /// What a sink updates.
 pub trait Target {
     /// The block of the sink, whose name is `out`.
     fn block(&self) -> Result<String>;
+
+    /// Keeps the sink from doing its work. It is called before the sink starts.
+    fn obstruct(&self) -> Result<Repair<'_>>;
 
     /// Where clients of the service `web` arrive. `node` runs the sink.
     fn endpoints(&self, node: &Server) -> Result<Endpoints>;
@@ -41,6 +50,13 @@ impl File {
 }
 
 impl Target for File {
+    fn obstruct(&self) -> Result<Repair<'_>> {
+        let in_the_way = self.0.path().join("out");
+        std::fs::create_dir(&in_the_way)?;
+
+        Ok(Box::new(|| Ok(std::fs::remove_dir(in_the_way)?)))
+    }
+
     fn block(&self) -> Result<String> {
         let contents = r#"{{ range service "web" }}{{ .Address }}:{{ .Port }} {{ end }}"#;
         let file = self.0.path().join("out");
@@ -66,6 +82,10 @@ impl Target for File {
 pub struct Proxy(Haproxy);
 
 impl Target for Proxy {
+    fn obstruct(&self) -> Result<Repair<'_>> {
+        occupy(80)
+    }
+
     fn block(&self) -> Result<String> {
         let directory = &self.0.directory;
 
@@ -85,6 +105,10 @@ impl Target for Proxy {
 pub struct VirtualIp;
 
 impl Target for VirtualIp {
+    fn obstruct(&self) -> Result<Repair<'_>> {
+        occupy(FRONT_PORT)
+    }
+
     fn block(&self) -> Result<String> {
         Ok(r#"sink "vip" "out" { datapath = "user" range = "127.9.0.0/16" }"#.to_owned())
     }
@@ -116,7 +140,7 @@ impl Namespace {
 
     /// The block for a new account that may write.
     pub fn block_of(&self, account: &str) -> Result<String> {
-        self.0.allow(account, "out", &["list", "watch", "create", "update", "delete"])?;
+        self.0.allow(account, "out", ALL_VERBS)?;
         let keys = self.0.account(account)?;
 
         Ok(format!(r#"sink "kubernetes" "out" {{ {keys} namespace = "out" services = ["web"] }}"#))
@@ -133,6 +157,12 @@ impl Namespace {
 }
 
 impl Target for Namespace {
+    fn obstruct(&self) -> Result<Repair<'_>> {
+        self.forbid_writes("writer")?;
+
+        Ok(Box::new(|| self.0.allow("writer", "out", ALL_VERBS)))
+    }
+
     fn block(&self) -> Result<String> {
         self.block_of("writer")
     }
@@ -155,6 +185,16 @@ impl Target for Namespace {
 
         Ok(objects.iter().map(|object| object["metadata"]["resourceVersion"].to_string()).collect())
     }
+}
+
+/// Takes a port of the test's own network away from a proxy.
+fn occupy(port: u16) -> Result<Repair<'static>> {
+    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))?;
+
+    Ok(Box::new(|| {
+        drop(listener);
+        Ok(())
+    }))
 }
 
 /// The instances that respond at the address of a proxy. Each sends its own address.

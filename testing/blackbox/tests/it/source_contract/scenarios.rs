@@ -4,6 +4,7 @@ use super::stage::{Stage, numbers};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
+use blackbox::findings::Finding;
 use blackbox::wait::{SOON, until_true};
 use fakes::systems::State::{Ready, Starting, Stopped};
 use fakes::systems::{APART, REGISTERED, Task, tasks};
@@ -48,9 +49,16 @@ pub fn a_source_that_hangs_is_not_current_and_recovers(stage: &mut Stage) -> Res
     stage.report(|report| report["State"] == "failing" && report["AgeSeconds"].is_number())?;
     stage.serves("web", 0..2)?;
 
-    let system = stage.next_step()?;
-    system.hang(false);
-    system.apply(&tasks("web", 2..3, Ready));
+    // If an agent reads the source, the finding must travel to the server.
+    let source = format!("{}/main", stage.kind);
+    let finding = Finding::wait_for(&Cli::of(stage.catalog().http), "failing", &[&source])?;
+
+    finding.ends_by("rutter sources", || {
+        let system = stage.next_step()?;
+        system.hang(false);
+        system.apply(&tasks("web", 2..3, Ready));
+        Ok(())
+    })?;
     stage.serves("web", 0..3)?;
     stage.report(|report| report["State"] == "current").map(drop)
 }

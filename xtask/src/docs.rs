@@ -90,7 +90,8 @@ fn add_http_reference(sources: &Path) -> Result<()> {
     replace_in_file(&manual.join(HTTP_GUIDE), REFERENCE_MARKER, &links)
 }
 
-fn openapi_document() -> Result<String> {
+/// The OpenAPI document as JSON, without building the agent.
+pub fn openapi_document() -> Result<String> {
     // With the whole workspace selected, the libraries are those that `make dev` has built.
     let mut build = shell::cargo(&["build", "--quiet", "--workspace", "--no-default-features"]);
     run(build.arg("--bin=print-openapi"))?;

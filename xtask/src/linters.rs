@@ -11,8 +11,8 @@ use serde_json::json;
 
 use crate::packages::{self, Set, npm, pip};
 use crate::shell::{self, run};
-use crate::tidy;
 use crate::tools::ACTIONLINT;
+use crate::{docs, tidy};
 
 /// The programs that are not installed into `target`, each with its Debian package.
 const TOOLS: &[&str] = &["python3=python3", "pip3=python3-pip", "npm=npm", "shellcheck=shellcheck"];
@@ -22,6 +22,10 @@ const PINNED_IN: &str = "xtask/linters";
 
 /// The JavaScript below this directory is that of the web page, and is formatted with Prettier.
 const WEB_PAGE: &str = "integrations/admin/";
+
+/// The types of the responses that the web UI reads, and the script that generates them.
+const UI_TYPES: &str = "integrations/admin/ui-types/responses.d.ts";
+const UI_TYPES_GENERATOR: &str = "integrations/admin/ui-types/generate.js";
 
 const PYTHON: Set = Set { name: "python", pins: &["requirements.txt"], install: pip };
 const NODE: Set = Set {
@@ -57,6 +61,7 @@ pub fn check(fix: bool) -> Result<()> {
         check_python(&files(Language::Python), &root.join(PYTHON.name), fix)?;
     }
     if can_check(&NODE)? {
+        check_ui_types(&root.join(NODE.name), fix)?;
         check_java_script(&files(Language::JavaScript), &root.join(NODE.name), fix)?;
     }
     let shellcheck = shell::find("shellcheck").is_some();
@@ -92,6 +97,26 @@ fn check_python(files: &[&str], installed: &Path, fix: bool) -> Result<()> {
         mypy.arg("--cache-dir").arg(installed.join("cache")).env("PYTHONPATH", installed);
         run(mypy.args(files.iter().filter(|file| Path::new(file).parent() == directory)))?;
     }
+    Ok(())
+}
+
+/// Fails if the web UI's types differ from the OpenAPI document. With `fix`, it rewrites them instead.
+fn check_ui_types(installed: &Path, fix: bool) -> Result<()> {
+    let document = installed.join("openapi.json");
+    std::fs::write(&document, docs::openapi_document()?)
+        .with_context(|| format!("write {}", document.display()))?;
+
+    let mut node = Command::new("node");
+    node.arg(UI_TYPES_GENERATOR).arg(document).arg(installed.join("node_modules"));
+    let expected = format!("{}\n", shell::output(&mut node)?.trim_end());
+
+    if fix {
+        return std::fs::write(UI_TYPES, expected).with_context(|| format!("write {UI_TYPES}"));
+    }
+
+    let committed =
+        std::fs::read_to_string(UI_TYPES).with_context(|| format!("read {UI_TYPES}"))?;
+    ensure!(committed == expected, "{UI_TYPES} is out of date; run `cargo xtask fix`");
     Ok(())
 }
 

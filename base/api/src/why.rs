@@ -275,6 +275,27 @@ pub struct ExplainedInstance {
     /// What the proxies of this agent's sinks do with it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<Edge>,
+    /// What other protocols and sinks do with it. Absent if it is healthy and running.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<PolicyDecision>,
+}
+
+/// What a protocol or sink does with an instance, if it publishes that instance.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct PolicyDecision {
+    /// The protocol or the kind of sink, such as `mesos_dns` or `haproxy`.
+    pub name: String,
+    /// Its name for people, with the name of this agent's sink if that sink's settings apply.
+    pub title: String,
+    /// `serve`, `last_resort`, `drain` or `omit`.
+    pub treatment: String,
+    /// The reason that decides, such as `node_maintenance`. Absent if the instance is served.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+    /// The treatment and its reason for people.
+    pub text: String,
 }
 
 /// A named port of an instance.
@@ -313,6 +334,9 @@ pub struct ExplainedCheck {
     pub id: String,
     /// Whether it applies to the whole node.
     pub of_node: bool,
+    /// What it means, such as `drain`, `maintenance` or `node_maintenance`. Absent for an ordinary health check.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub role: String,
     /// Its status, such as `passing`.
     pub status: String,
     /// The beginning of its output.

@@ -9,6 +9,7 @@ mod denied;
 mod edges;
 mod options;
 mod outcome;
+mod policies;
 mod quoting;
 mod remedy;
 mod requests;

@@ -259,6 +259,9 @@ impl Explanation<'_> {
         for verdict in &instance.verdicts {
             self.verdict(f, verdict)?;
         }
+        for policy in &instance.policies {
+            writeln!(f, "  policy of {}: {}", escaped(&policy.title), escaped(&policy.text))?;
+        }
         instance.edges.iter().try_for_each(|edge| self.edge(f, edge))
     }
 

@@ -90,7 +90,7 @@ function beginMaintenance(why, node, instance) {
  * @type {(why: Ui.Why, node: string, check: Api.CheckState, instance?: Ui.Row) => void}
  */
 function resume(why, node, check, instance) {
-  const what = check.CheckID.startsWith("_drain:") ? "draining" : "maintenance";
+  const what = check.Role === "drain" ? "draining" : "maintenance";
   const isElsewhere = isOfAgent(check) && !same(node, why.Agent);
   const others = ((instance?.Details ?? why).Checks ?? []).filter((it) => it !== check && it.Status === "critical");
   const path = instance ? "agent/service/maintenance/" : "agent/maintenance";
@@ -201,10 +201,9 @@ export function mend(why, instance, cause) {
 
 /** @type {(why: Ui.Why, instance: Ui.Row) => import("./dom.js").Child} */
 export function instanceButtons(why, instance) {
-  const { ID, Node } = instance;
-  const named = (/** @type {string} */ prefix) => instance.Details?.Checks.find((it) => same(it.CheckID, prefix + ID));
-  const maintenance = named("_service_maintenance:");
-  const draining = named("_drain:");
+  const { Node } = instance;
+  const maintenance = instance.Details?.Checks.find((check) => check.Role === "maintenance");
+  const draining = instance.Details?.Checks.find((check) => check.Role === "drain");
   return [
     maintenance
       ? button("End maintenance…", () => resume(why, Node, maintenance, instance))
@@ -219,7 +218,7 @@ export function instanceButtons(why, instance) {
 
 /** @type {(why: Ui.Why) => import("./dom.js").Child} */
 export function nodeButtons(why) {
-  const maintenance = why.Checks?.find((it) => it.CheckID === NODE_MAINTENANCE);
+  const maintenance = why.Checks?.find((check) => check.Role === "node_maintenance");
   return [
     maintenance
       ? button("End maintenance of the node…", () => resume(why, why.Node, maintenance))

@@ -3,6 +3,7 @@
 //! A service may have any number of instances. All are evaluated and counted, but describing an instance is
 //! much more expensive. So their number is limited, and withheld instances come first.
 
+use super::policies::Policies;
 use super::types::{self, NOT_IN_DNS};
 use api::{Cause, ExplainedInstance, ProtocolName, Verdict};
 use catalog::Offer;
@@ -116,11 +117,15 @@ pub fn render_instances(
         catalog::NodeKey::new(input.tenant(), &it.offer.node.name).instance(&it.offer.instance.id)
     };
     let mut edges = super::edges::of(input, &chosen.iter().map(key).collect());
+    let policies = Policies::of(input);
+
     let mut rendered = Vec::new();
     let mut bytes = 0;
     for instance in chosen {
         let key = key(&instance);
+        let row = instance.offer.instance;
         let mut shape = instance.shape(input);
+        shape.policies = policies.decisions(row);
         shape.edges = edges.remove(&key).unwrap_or_default();
         let shape = to_raw_value(&shape).expect("shapes have text keys");
         bytes += shape.get().len();

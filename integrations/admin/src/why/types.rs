@@ -7,6 +7,7 @@ use api::{
     ExplainedCheck, ExplainedInstance, ExplainedPort, NameKind, Protocol, ProtocolName, Retention,
     Verdict, ZonePreference,
 };
+use catalog::assessment::CheckRole;
 use catalog::why::{Cause, Causes, Gone, Nearness, Preference};
 use catalog::{Hold, NodeKey, Offer};
 use model::{Check, Instance, NamedPort, Owner, Row, Status};
@@ -166,9 +167,12 @@ fn port(port: &NamedPort) -> ExplainedPort {
 }
 
 pub fn check(row: &Row<Check>) -> ExplainedCheck {
+    let role = CheckRole::of(row);
+
     ExplainedCheck {
         id: row.id.to_string(),
         of_node: row.instance.is_empty(),
+        role: if role == CheckRole::Health { String::new() } else { role.name().to_owned() },
         status: row.status.to_string(),
         output: shortened(&row.output, MAX_OUTPUT),
         since: row.modified.0,

@@ -20,6 +20,10 @@ pub struct Chronicle {
     pub mishaps: Vec<Episode>,
     pub troubles: Vec<TroubleSpan>,
     pub observations: Vec<Observation>,
+    #[serde(default)]
+    pub orders: Vec<Order>,
+    #[serde(default)]
+    pub weight_readings: Vec<WeightReading>,
     pub health_reports: Vec<HealthReport>,
     /// The timeline for a reader.
     pub notes: Vec<Note>,
@@ -183,6 +187,56 @@ impl Trouble {
 pub struct TroubleSpan {
     pub trouble: Trouble,
     pub span: Span,
+}
+
+/// What an operator tells the cluster about traffic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Instruction {
+    /// `rutter drain` for the instance at this endpoint.
+    Drain(SocketAddr),
+    /// `rutter maint` for a whole node.
+    Maintenance(Node),
+    /// `rutter weight` for all instances of a service.
+    Weight { service: Service, weight: u16 },
+}
+
+impl Instruction {
+    /// Whether it takes this instance out of use.
+    pub fn withdraws(self, instance: &Instance) -> bool {
+        match self {
+            Instruction::Drain(endpoint) => instance.endpoint == endpoint,
+            Instruction::Maintenance(node) => instance.host == Some(node),
+            Instruction::Weight { .. } => false,
+        }
+    }
+
+    /// The agent that stores it; `None` if the servers do.
+    pub fn agent(self) -> Option<Node> {
+        match self {
+            Instruction::Maintenance(node) => Some(node),
+            Instruction::Drain(_) | Instruction::Weight { .. } => None,
+        }
+    }
+}
+
+/// An instruction, and when it applied. A command that has failed may still have taken effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Order {
+    pub instruction: Instruction,
+    pub first_try: Duration,
+    /// From the success of the command to the first try to revoke it; `None` if it never succeeded.
+    pub in_force: Option<Span>,
+    /// When the command that revokes it succeeded.
+    pub revoked: Option<Duration>,
+}
+
+/// The distinct weights that a client got for the instances of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WeightReading {
+    pub observer: Observer,
+    pub service: Service,
+    pub span: Span,
+    pub weights: BTreeSet<u16>,
 }
 
 /// A way out of the catalog.

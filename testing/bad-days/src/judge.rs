@@ -6,6 +6,7 @@ mod agreement;
 mod attention;
 mod emptiness;
 mod lingering;
+mod orders;
 mod reach;
 mod returning;
 #[cfg(test)]
@@ -44,6 +45,7 @@ pub enum Rule {
     NeverEmpty,
     EndedInstancesLeave,
     NothingReturns,
+    OrdersApply,
     AllAgree,
     TroubleIsReported,
     CalmIsSilent,
@@ -55,6 +57,7 @@ impl fmt::Display for Rule {
             Rule::NeverEmpty => "a service with a healthy instance was answered as empty",
             Rule::EndedInstancesLeave => "an ended instance was served for too long",
             Rule::NothingReturns => "a withdrawn instance came back",
+            Rule::OrdersApply => "an operator's drain, maintenance or weight was not followed",
             Rule::AllAgree => "an answer was wrong although all mishaps were over",
             Rule::TroubleIsReported => "`operator health` did not report a lasting trouble",
             Rule::CalmIsSilent => "`operator health` was not silent although all was well",
@@ -122,12 +125,13 @@ impl History<'_> {
 
 /// All findings of a day, the earliest first.
 pub fn judge(chronicle: &Chronicle) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings = orders::wrong_weights(chronicle);
 
     for history in histories(chronicle) {
         findings.extend(emptiness::findings(&history));
         findings.extend(lingering::findings(&history));
         findings.extend(returning::findings(&history));
+        findings.extend(orders::ignored_withdrawals(&history));
         findings.extend(agreement::finding(&history));
     }
 

@@ -14,9 +14,11 @@ mod disk_read_only;
 mod disk_rolled_back;
 mod disk_wiped;
 mod disks_slow;
+mod drain;
 mod kill_agent;
 mod kill_all_servers;
 mod kill_server;
+mod maintenance;
 mod new_marathon_leader;
 mod only_task_crashes;
 mod orchestrator_down;
@@ -34,6 +36,7 @@ mod stop;
 mod stuck_check;
 mod stuck_port;
 mod takeover;
+mod weight;
 
 use std::time::Duration;
 
@@ -41,7 +44,7 @@ use anyhow::Result;
 use blackbox::wait::let_pass;
 
 use crate::cast::{Node, Protection};
-use crate::chronicle::Trouble;
+use crate::chronicle::{Instruction, Order, Trouble};
 use crate::diary::{Diary, Lasting};
 use crate::dice::Dice;
 use crate::judge::TROUBLED_BOUND;
@@ -76,6 +79,9 @@ pub static ALL: &[&Mishap] = &[
     &delete_dns_token::MISHAP,
     &delete_service_token::MISHAP,
     &clock_step::MISHAP,
+    &drain::MISHAP,
+    &maintenance::MISHAP,
+    &weight::MISHAP,
     &orchestrator_down::MISHAP,
     &orchestrator_hangs::MISHAP,
     &new_marathon_leader::MISHAP,
@@ -86,6 +92,11 @@ pub static ALL: &[&Mishap] = &[
 
 /// Longer than the judge's bound, so that the cluster must cope with a trouble while it lasts.
 const LONG_HOLD: Duration = TROUBLED_BOUND.saturating_add(Duration::from_secs(8));
+
+/// Whether the mishap with this name can destroy what a client agent has stored.
+pub(crate) fn loses_a_disk(name: &str) -> bool {
+    [disk_wiped::MISHAP.name, disk_rolled_back::MISHAP.name, reinstall::MISHAP.name].contains(&name)
+}
 
 /// Something that goes wrong.
 #[derive(Debug)]
@@ -149,6 +160,34 @@ impl Scene {
 
     fn hold(&self) {
         let_pass(LONG_HOLD);
+    }
+
+    /// Gives an instruction, holds it, and revokes it. Each command gets a working server, and is retried until it succeeds.
+    fn instruct(
+        &self,
+        instruction: Instruction,
+        give: impl FnMut(Node) -> Result<String>,
+        revoke: impl FnMut(Node) -> Result<String>,
+    ) -> Result<()> {
+        let mut order =
+            Order { instruction, first_try: self.diary.now(), in_force: None, revoked: None };
+
+        let given = self.site.persist(&format!("{instruction:?}"), give);
+        if given.is_ok() {
+            let confirmed = self.diary.now();
+            self.diary.note(format!("{instruction:?} is in force"));
+            self.hold();
+            order.in_force = Some(self.diary.since(confirmed));
+        }
+
+        let revoked = self.site.persist(&format!("the end of {instruction:?}"), revoke);
+        if revoked.is_ok() {
+            self.diary.note(format!("{instruction:?} is revoked"));
+            order.revoked = Some(self.diary.now());
+        }
+
+        self.diary.chronicle().orders.push(order);
+        given.and(revoked).map(drop)
     }
 
     /// A brief trouble ends before the others have noticed it, and while the other mishaps of the day last.

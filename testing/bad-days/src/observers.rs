@@ -19,8 +19,9 @@ use anyhow::Result;
 
 use crate::background::{repeat, spawn};
 use crate::cast::{Node, Service};
-use crate::chronicle::{Observer, Way};
+use crate::chronicle::{Observer, Way, WeightReading};
 use crate::stage::Stage;
+pub use health::endpoint as endpoint_of_row;
 pub use template::TEMPLATE;
 
 /// The pause of a client between two rounds of questions.
@@ -31,6 +32,9 @@ const READ_NODES: [Node; 5] = [Node::S1, Node::S2, Node::S3, Node::A1, Node::Edg
 
 /// What a question yields: the endpoints, or an error that no client takes for an answer.
 type Endpoints = Result<BTreeSet<SocketAddr>>;
+
+/// Asks for the distinct weights of the instances of a service.
+type AskWeights = fn(Stage, Service) -> Result<BTreeSet<u16>>;
 
 /// One client, and one of the services that it asks about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,6 +82,16 @@ pub fn start(stage: Stage) -> Vec<Interest> {
     clients.interests
 }
 
+/// Starts clients that read the weights of a service for the rest of the day.
+pub fn watch_weights(stage: Stage, service: Service) {
+    let clients = Clients { stage, interests: Vec::new() };
+
+    for node in READ_NODES.map(Some) {
+        clients.poll_weights(Observer { way: Way::ConsulDns, node }, service, dns::weights);
+        clients.poll_weights(Observer { way: Way::HealthRead, node }, service, health::weights);
+    }
+}
+
 struct Clients {
     stage: Stage,
     interests: Vec<Interest>,
@@ -105,6 +119,23 @@ impl Clients {
             };
             self.spawn_at(node, move || repeat(PAUSE, step));
         }
+    }
+
+    fn poll_weights(&self, observer: Observer, service: Service, ask: AskWeights) {
+        let stage = self.stage;
+
+        let step = move || {
+            let asked = stage.diary.now();
+
+            // The other clients of the same node record its errors.
+            if let Ok(weights) = ask(stage, service) {
+                let reading =
+                    WeightReading { observer, service, span: stage.diary.since(asked), weights };
+                stage.diary.chronicle().weight_readings.push(reading);
+            }
+            Ok(())
+        };
+        self.spawn_at(observer.node, move || repeat(PAUSE, step));
     }
 
     /// Starts a client that is told of changes, and uses what it was told last.

@@ -1,6 +1,6 @@
 //! Once the cluster has had its time to recover, every client gets the truth.
 
-use super::{CALM_BOUND, Finding, History, Rule, TRUTH_DELAY, is_calm};
+use super::{CALM_BOUND, Finding, History, Rule, TRUTH_DELAY, is_calm, orders};
 use crate::chronicle::{Answer, Chronicle, Observation, Span};
 
 /// How many wrong answers in a row are a finding. A single one can be a lost datagram.
@@ -63,7 +63,9 @@ pub fn disagreement(chronicle: &Chronicle, observation: &Observation) -> Option<
         let endpoint = instance.endpoint;
 
         if !endpoints.contains(&endpoint) {
-            if instance.is_healthy_throughout(recently) {
+            if instance.is_healthy_throughout(recently)
+                && !orders::may_be_withdrawn(chronicle, instance, recently)
+            {
                 return Some(format!("the healthy instance {endpoint} was missing"));
             }
             continue;

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::{CALM_BOUND, Finding, History, RECOVERY, Rule, TROUBLED_BOUND, TRUTH_DELAY, reach};
+use super::{
+    CALM_BOUND, Finding, History, RECOVERY, Rule, TROUBLED_BOUND, TRUTH_DELAY, orders, reach,
+};
 use crate::chronicle::{Instance, Observation, Span, Trouble};
 
 /// One finding for each series of wrongly empty answers.
@@ -45,6 +47,7 @@ fn owed_instance<'h>(history: &'h History<'_>, empty: &Observation) -> Option<&'
 
         instance.is_healthy_throughout(since)
             && !reach::was_in_doubt(history.chronicle, instance, history.observer, life)
+            && !orders::may_be_withdrawn(history.chronicle, instance, life)
             && !may_yield(history, instance, empty)
             && !may_be_restored_over(history, instance, empty)
     })

@@ -60,7 +60,7 @@ impl Situation {
         has_token && instance.host.is_some_and(|host| self.is_connected(host))
     }
 
-    fn can_tell(&self, observer: Observer) -> bool {
+    pub(super) fn can_tell(&self, observer: Observer) -> bool {
         match observer.node {
             Some(node) => self.is_connected(node),
             None if observer.way == Way::KubernetesSink => self.can_use(Orchestrator::Kubernetes),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{CALM_BOUND, Finding, History, RECOVERY, Rule, TRUTH_DELAY};
+use super::{CALM_BOUND, Finding, History, RECOVERY, Rule, TRUTH_DELAY, orders};
 use crate::chronicle::{Instance, Span, Trouble};
 
 /// One finding for each instance that came back.
@@ -57,6 +57,12 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
 
         let returned = observation.span.to;
         let recently = Span { from: absent.saturating_sub(RECOVERY), to: returned };
+
+        // The client saw an operator withdraw it, and the cluster may not know of its end yet.
+        if orders::may_be_withdrawn(history.chronicle, instance, recently) {
+            continue;
+        }
+
         if !history.chronicle.troubles_during(recently).any(Trouble::is_rewind) {
             let detail = format!("{} had ended at {ended:.1?}", instance.endpoint);
             return Some(history.finding(Rule::NothingReturns, returned, Some(instance), detail));

@@ -5,7 +5,9 @@ use std::ops::Range;
 
 use super::*;
 use crate::cast::{Node, Orchestrator};
-use crate::chronicle::{Answer, Episode, HealthReport, TroubleSpan, Way};
+use crate::chronicle::{
+    Answer, Episode, HealthReport, Instruction, Order, TroubleSpan, Way, WeightReading,
+};
 
 /// The length of these days, in seconds.
 const END: u64 = 100;
@@ -99,6 +101,25 @@ impl Day {
         let text = format!("{trouble:?}");
         self.with_unreported(trouble, seconds.clone())
             .reporting(seconds.start..seconds.end + 1, &text)
+    }
+
+    fn with_order(mut self, instruction: Instruction, seconds: Range<u64>) -> Day {
+        let in_force = span(seconds.clone());
+        self.0.orders.push(Order {
+            instruction,
+            first_try: in_force.from,
+            in_force: Some(in_force),
+            revoked: Some(in_force.to),
+        });
+        self.with_mishap(seconds)
+    }
+
+    fn weighing(mut self, second: u64, weights: &[u16]) -> Day {
+        let Observation { observer, service, span, .. } = self.0.observations[second as usize];
+        let weights = weights.iter().copied().collect();
+
+        self.0.weight_readings.push(WeightReading { observer, service, span, weights });
+        self
     }
 
     #[track_caller]
@@ -361,4 +382,36 @@ fn the_time_to_report_a_trouble_begins_when_the_majority_is_back() {
 
     unreported_until(40).breaks(&[]);
     unreported_until(50).breaks(&[Rule::TroubleIsReported]);
+}
+
+#[test]
+#[ignore = "full tier: bad days"]
+fn a_withdrawn_instance_leaves_within_the_bound_and_returns_afterwards() {
+    for instruction in [Instruction::Drain(endpoint(STEADY)), Instruction::Maintenance(Node::A1)] {
+        let day = || Day::of(Service::Shop).with_order(instruction, 15..45);
+
+        day().serving(30..50, &[]).breaks(&[]);
+        day().breaks(&[Rule::OrdersApply]);
+        day().serving(16..40, &[]).breaks(&[Rule::OrdersApply]);
+        day().serving(16..END, &[]).breaks(&[Rule::AllAgree, Rule::TroubleIsReported]);
+
+        day().with(Trouble::Restore, 16..17).breaks(&[]);
+        day().with(Trouble::CutFromServers(Node::Edge), 14..30).breaks(&[]);
+        day().with(Trouble::Down(Node::A1), 16..17).breaks(&[Rule::OrdersApply]);
+    }
+
+    let elsewhere = Day::of(Service::Shop).with_order(Instruction::Maintenance(Node::A2), 15..45);
+    elsewhere.serving(30..50, &[]).breaks(&[Rule::NeverEmpty]);
+}
+
+#[test]
+#[ignore = "full tier: bad days"]
+fn a_weight_applies_to_all_instances_until_it_is_reset() {
+    let instruction = Instruction::Weight { service: Service::Shop, weight: 9 };
+    let day = || Day::of(Service::Shop).with_order(instruction, 15..45);
+
+    day().weighing(20, &[1]).weighing(40, &[9]).weighing(50, &[9]).weighing(90, &[1]).breaks(&[]);
+    day().weighing(40, &[1, 9]).breaks(&[Rule::OrdersApply]);
+    day().weighing(90, &[9]).breaks(&[Rule::OrdersApply]);
+    day().with(Trouble::Restore, 16..17).weighing(40, &[1]).breaks(&[]);
 }

@@ -31,6 +31,13 @@ pub(super) fn cloud_map_name(_: Stage, service: Service) -> Endpoints {
     endpoints(&format!("{service}.prod.local"))
 }
 
+pub(super) fn weights(_: Stage, service: Service) -> Result<BTreeSet<u16>> {
+    let response = query(&format!("{service}.service.consul"), Rtype::SRV)?;
+    let records = response.answer()?.limit_to::<Srv<ParsedName<_>>>();
+
+    records.map(|record| Ok(record?.data().weight())).collect()
+}
+
 /// The first address of a name; `None` if it is said to have none.
 pub(super) fn address(name: &str) -> Result<Option<Ipv4Addr>> {
     let response = query(name, Rtype::A)?;

@@ -1,5 +1,6 @@
 //! `/v1/health/service`, as a plain read and as a blocking query.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -21,6 +22,18 @@ const WAIT: Duration = Duration::from_secs(300);
 
 pub(super) fn read(stage: Stage, service: Service) -> Endpoints {
     endpoints(&request(stage, &mut Machine::local_client(), service, "")?)
+}
+
+pub(super) fn weights(stage: Stage, service: Service) -> Result<BTreeSet<u16>> {
+    let rows = request(stage, &mut Machine::local_client(), service, "")?.json()?;
+    let mut weights = BTreeSet::new();
+
+    for row in rows.as_array().context("the response is no list")? {
+        let weight = row["Service"]["Weights"]["Passing"].as_u64().unwrap_or(0);
+        weights.insert(weight.try_into()?);
+    }
+
+    Ok(weights)
 }
 
 /// Follows a service as Consul's documentation prescribes, with stale reads like consul-template's.
@@ -67,7 +80,8 @@ fn endpoints(response: &Response) -> Endpoints {
     rows.as_array().context("the response is no list")?.iter().map(endpoint).collect()
 }
 
-fn endpoint(row: &Value) -> Result<SocketAddr> {
+/// The endpoint of an entry of `/v1/health/service`.
+pub fn endpoint(row: &Value) -> Result<SocketAddr> {
     let addresses = [&row["Service"]["Address"], &row["Node"]["Address"]];
     let address = addresses.into_iter().filter_map(Value::as_str).find(|text| !text.is_empty());
     let port = row["Service"]["Port"].as_u64().context("a row has no port")?;

@@ -22,7 +22,7 @@ use crate::{full_tier, tiers};
 use results::Results;
 
 /// The crates whose tests run the built program.
-const BLACK_BOXES: [&str; 3] = ["bad-days", "blackbox", "xds-client"];
+const BLACK_BOXES: [&str; 4] = ["bad-days", "blackbox", "traffic-matrix", "xds-client"];
 
 /// Makes cargo optimise the crates in which the full tier spends its time.
 pub const OPTIMISED: &str = "--config=.config/full-tier.toml";

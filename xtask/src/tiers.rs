@@ -14,6 +14,7 @@ pub const FULL_TIER_ONLY: &[Member] = &[
     Member { package: "budgets", directory: "bench/budgets/" },
     Member { package: "fuzz", directory: "fuzz/" },
     Member { package: "judges", directory: "testing/judges/" },
+    Member { package: "traffic-matrix", directory: "testing/traffic-matrix/" },
     Member { package: "xds-client", directory: "testing/xds-client/" },
 ];
 

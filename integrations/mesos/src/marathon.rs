@@ -4,21 +4,27 @@
 //! and `versions` request it, `known` merges both, and `follow` connects them. What an event proves is published at once.
 //!
 //! Pure are `sse` and `events` (the bytes of the stream and what each event means), `types`, `app`, `definition`,
-//! `ports` and `pods` (the JSON of all versions), `plan` and `known`.
+//! `ports` and `pods` (the JSON of all versions), `health`, `readiness`, `plan` and `known`. `api` hides the network.
 //!
-//! `client` and `balanced` read the same JSON for the commands that replace Marathon-LB, which have no catalog.
+//! `client` and `balanced` serve the commands that replace Marathon-LB, which have no catalog. They judge tasks by
+//! `known`, too.
+//!
+//! Decision 0067.
 
+pub mod api;
 pub mod app;
-mod balanced;
+pub mod balanced;
 mod client;
 mod definition;
 pub mod events;
 mod follow;
+mod health;
 mod known;
 mod plan;
 pub mod pods;
 pub mod ports;
 mod read;
+mod readiness;
 pub mod sse;
 mod stream;
 mod types;
@@ -26,12 +32,16 @@ mod versions;
 
 pub use balanced::Configured as AppsConfigured;
 pub use client::{MarathonClient, MarathonError, MarathonEvents};
+pub use follow::follow;
+pub use stream::StreamUpdate;
 
+use api::Servers;
 use gocompat::settings::{ConfigError, Key, Settings};
 use rutter_core::{BoxFuture, Publisher, Source};
 use sources::tokens::{ENFORCE_PERMISSIONS, TOKEN};
 use sources::upstream::{self, KEYS, RESYNC, Upstream};
 use sources::{Scope, SourceFactory, Tools};
+use std::sync::Arc;
 use std::time::Duration;
 use url::Url;
 
@@ -75,16 +85,16 @@ fn open(settings: &Settings, _: Tools) -> Box<dyn Source> {
     let urls = settings.texts(&URLS).iter().filter_map(|url| upstream::server(url).ok());
     let urls: Vec<Url> = urls.collect();
     let upstream = Upstream::new(settings, &urls);
-    Box::new(Marathon { upstream, resync: settings.duration(&RESYNC) })
+    Box::new(Marathon { servers: Servers::new(upstream, urls), resync: settings.duration(&RESYNC) })
 }
 
 struct Marathon {
-    upstream: Upstream,
+    servers: Servers,
     resync: Duration,
 }
 
 impl Source for Marathon {
     fn run(self: Box<Self>, publisher: Publisher) -> BoxFuture<'static, ()> {
-        Box::pin(follow::follow(self.upstream, self.resync, publisher))
+        Box::pin(follow(Arc::new(self.servers), self.resync, publisher))
     }
 }

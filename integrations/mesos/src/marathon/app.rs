@@ -1,7 +1,9 @@
 //! Apps and tasks in one form for all versions of Marathon.
 
 use super::definition::Definition;
-use super::types::{self, Part, reason, text};
+use super::health::{self, Health};
+use super::readiness::Readiness;
+use super::types::{self, Entry, id_in, reason, sortable_time, text};
 use model::{Phase, Text};
 use rutter_core::Finding;
 use serde::Deserialize;
@@ -17,14 +19,22 @@ pub struct App {
     pub id: Text,
     /// The current definition.
     pub definition: Arc<Definition>,
+    /// The current version.
+    pub version: Text,
+    /// The number of instances that it is scaled to.
+    pub instances: usize,
+    /// Whether a deployment affects it.
+    pub is_deploying: bool,
+    /// Whether Marathon has no reason to kill one of its tasks: there is no deployment and no surplus.
+    pub is_steady: bool,
     /// With this many tasks, those that are missing have ended.
     pub desired_tasks: usize,
     /// Whether it is scaled to zero tasks.
     pub is_suspended: bool,
     /// Its tasks.
     pub tasks: Vec<Task>,
-    /// Whether there are tasks that cannot be read.
-    pub is_partial: bool,
+    /// The ids of the tasks, or of a pod's instances, that cannot be read; an empty id stands for any.
+    pub unread: Vec<Text>,
     /// What is wrong with it.
     pub diagnostics: Vec<Finding>,
 }
@@ -44,16 +54,22 @@ pub struct Task {
     pub agent: Text,
     /// The version of its app when it started.
     pub version: Text,
+    /// Whether that version has the current definition.
+    pub version_match: VersionMatch,
     /// What Marathon has said about that version, if it is not the current one.
     pub old_version: OldVersion,
     /// Its state.
     pub state: State,
     /// The ports of the host that it was given.
     pub host_ports: Vec<u16>,
+    /// For a pod's container, the names of the endpoints that have these ports, until its definition has ordered them.
+    pub port_names: Vec<Text>,
     /// Its own addresses.
     pub addresses: Vec<IpAddr>,
     /// The results of its health checks.
     pub health: Vec<Health>,
+    /// Whether Marathon still lists a result of its predecessor. An equal result of its own causes no event.
+    pub has_inherited_health: bool,
     /// Whether an event reported after these results that one of several health checks fails.
     pub is_reported_unhealthy: bool,
     /// Whether a deployment still waits for it.
@@ -74,25 +90,34 @@ pub enum OldVersion {
     Forgotten,
 }
 
-/// The state of a readiness check. Marathon runs it only for the new tasks of a deployment, and sends no event for it.
+/// What the version of a task says about its definition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Readiness {
-    /// It has succeeded, or does not apply.
+pub enum VersionMatch {
+    /// The task has the current definition.
     #[default]
-    Ready,
-    /// There is no result: not yet, or no longer, since each step of a deployment begins without any.
-    Unknown,
-    /// It has failed.
-    NotReady,
+    Present,
+    /// It lies between the last change of the definition and the last scaling. That makes it an earlier scaling, unless
+    /// the change was a rollback, which Marathon backdates.
+    Between,
+    /// The task has another definition.
+    Other,
 }
 
-/// The result of a health check.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Health {
-    /// Whether it succeeded; `None` if there is no result yet.
-    pub is_alive: Option<bool>,
-    /// Why it did not.
-    pub cause: Text,
+impl VersionMatch {
+    /// Compares the version of a task with the current definition and version of its app.
+    pub fn of(task: &str, definition: &Definition, current: &str) -> VersionMatch {
+        let task = sortable_time(task);
+        let first = sortable_time(&definition.since);
+        let last = sortable_time(current);
+
+        if task.is_empty() || first.is_empty() || task == first || task == last {
+            VersionMatch::Present
+        } else if first < task && task < last {
+            VersionMatch::Between
+        } else {
+            VersionMatch::Other
+        }
+    }
 }
 
 /// The state of a task.
@@ -126,36 +151,16 @@ impl State {
 }
 
 impl Task {
-    /// Whether it was started before its app got this definition.
-    pub fn is_older_than(&self, definition: &Definition) -> bool {
-        !self.version.is_empty() && self.version < definition.since
-    }
-
     /// The phase, for an app with this number of health checks.
     pub fn phase(&self, checks: usize) -> Phase {
         let is_alive = self.health.iter().all(|result| result.is_alive == Some(true));
         let is_healthy = is_alive && self.health.len() >= checks && !self.is_reported_unhealthy;
         match self.state {
             State::Staging | State::Ended => Phase::Staging,
-            State::Running if is_healthy && self.readiness == Readiness::Ready => Phase::Running,
+            State::Running if is_healthy && self.readiness.is_ready() => Phase::Running,
             State::Running => Phase::Unhealthy,
             State::Killing => Phase::Killing,
             State::Unreachable => Phase::Unreachable,
-        }
-    }
-
-    /// Keeps the results of before that are missing now: Marathon forgets those of a task that is unreachable, and a
-    /// new leader begins without any. `checks` is the number of health checks.
-    pub fn keep_health(&mut self, before: &Task, checks: usize) {
-        if self.health.iter().all(|result| result.is_alive.is_none()) {
-            self.is_reported_unhealthy |= before.is_reported_unhealthy;
-        }
-        for (position, known) in before.health.iter().enumerate().take(checks) {
-            match self.health.get_mut(position) {
-                Some(result) if result.is_alive.is_some() => {}
-                Some(result) => *result = known.clone(),
-                None => self.health.push(known.clone()),
-            }
         }
     }
 }
@@ -185,13 +190,6 @@ struct OneApp {
     app: types::App,
 }
 
-/// Anything with an id.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Named {
-    id: String,
-}
-
 /// Reads the response to `/v2/apps`; an error means that it is incomplete or something else.
 pub fn many(body: &[u8]) -> Result<Apps, serde_json::Error> {
     let ManyApps { apps } = serde_json::from_slice(body)?;
@@ -217,59 +215,80 @@ pub fn single(body: &[u8]) -> Result<App, serde_json::Error> {
     Ok(one(&app))
 }
 
-fn id_in(raw: &RawValue) -> Text {
-    let Named { id } = serde_json::from_str(raw.get()).unwrap_or_default();
-    Text::from(id)
-}
-
 /// Takes over what is needed of an app.
 pub fn one(app: &types::App) -> App {
     let mut wrong = Vec::new();
+    let instances = usize::try_from(app.instances.unwrap_or(1)).unwrap_or(usize::MAX);
     let mut read = App {
         id: Text::new(&app.id),
         definition: Arc::new(Definition::of(app, &mut wrong)),
-        desired_tasks: usize::try_from(app.instances.unwrap_or(1)).unwrap_or(usize::MAX),
-        is_suspended: app.instances == Some(0),
+        version: text(&app.version),
+        instances,
+        is_deploying: app.deployments.iter().flatten().next().is_some(),
+        desired_tasks: instances,
+        is_suspended: instances == 0,
+        tasks: Vec::with_capacity(app.tasks.as_ref().map_or(0, Vec::len)),
         ..App::default()
     };
-    // Between deployments, results of readiness checks are left over from the last one.
-    let is_deploying = app.deployments.iter().flatten().next().is_some();
-    let results = app.readiness_check_results.iter().flatten();
-    let results: BTreeMap<&str, bool> = results.map(|it| (it.task_id.as_str(), it.ready)).collect();
-    for Part(task) in app.tasks.iter().flatten() {
+
+    for Entry(task) in app.tasks.iter().flatten() {
         match task {
-            Ok(given) if !given.id.is_empty() => {
+            Ok(given) if given.id.is_empty() => {
+                wrong.push("a task cannot be read: it has no id".to_owned());
+                read.unread.push(Text::EMPTY);
+            }
+            Ok(given) => {
                 let ports = given.ports.iter().flatten();
                 for port in ports.filter(|port| u16::try_from(**port).is_err()) {
                     wrong.push(format!("task {}: {port} is no port", given.id.escape_debug()));
                 }
-                let readiness = match results.get(given.id.as_str()) {
-                    Some(false) if is_deploying => Readiness::NotReady,
-                    None if is_deploying
-                        && read.definition.has_readiness
-                        && given.version >= app.version =>
-                    {
-                        Readiness::Unknown
-                    }
-                    _ => Readiness::Ready,
-                };
-                read.tasks.push(Task { readiness, ..self::task(given) });
+                read.tasks.push(self::task(given));
             }
-            failed => {
-                let why = failed.as_ref().err().map_or("it has no id", String::as_str);
-                wrong.push(format!("a task cannot be read: {why}"));
-                read.is_partial = true;
+            Err(unreadable) => {
+                wrong.push(unreadable.describe("task"));
+                read.unread.push(unreadable.id.clone());
             }
         }
     }
-    let diagnostic = |why| {
-        Finding::bad_input(
-            "part of an app cannot be read",
-            format!("app {}: {why}", app.id.escape_debug()),
-        )
-    };
-    read.diagnostics = wrong.into_iter().map(diagnostic).collect();
+
+    let running = read.tasks.iter().filter(|task| task.state == State::Running).count();
+    read.is_steady = !read.is_deploying && running <= instances;
+    match_versions(&mut read);
+    // Between deployments, results of readiness checks are left over from the last one.
+    if read.is_deploying {
+        add_readiness(&mut read, app.readiness_check_results.as_deref().unwrap_or_default());
+    }
+
+    for why in wrong {
+        let detail = format!("app {}: {why}", app.id.escape_debug());
+        read.diagnostics.push(Finding::bad_input("part of an app cannot be read", detail));
+    }
     read
+}
+
+fn match_versions(app: &mut App) {
+    for task in &mut app.tasks {
+        task.version_match = match VersionMatch::of(&task.version, &app.definition, &app.version) {
+            // No rollback is under way. This spares a lookup for most apps that were ever scaled.
+            VersionMatch::Between if app.is_steady => VersionMatch::Present,
+            other => other,
+        };
+    }
+}
+
+fn add_readiness(app: &mut App, results: &[types::Readiness]) {
+    let results: BTreeMap<&str, bool> =
+        results.iter().map(|result| (result.task_id.as_str(), result.ready)).collect();
+
+    for task in &mut app.tasks {
+        let is_new = sortable_time(&task.version) == sortable_time(&app.version);
+        task.readiness = match results.get(task.id.as_str()) {
+            Some(true) => Readiness::Passed,
+            Some(false) => Readiness::Failing,
+            None if is_new && app.definition.has_readiness => Readiness::Pending,
+            None => Readiness::Unchecked,
+        };
+    }
 }
 
 fn task(task: &types::Task) -> Task {
@@ -279,8 +298,7 @@ fn task(task: &types::Task) -> Task {
         None if task.started_at.is_some() => State::Running,
         None => State::Staging,
     };
-    let results = task.health_check_results.iter().flatten();
-    let health = results.map(|result| result.as_ref().map(health).unwrap_or_default());
+
     Task {
         id: Text::new(&task.id),
         host: text(&task.host),
@@ -290,17 +308,9 @@ fn task(task: &types::Task) -> Task {
         state,
         host_ports: host_ports(task.ports.as_deref().unwrap_or_default()),
         addresses: addresses(task.ip_addresses.as_deref().unwrap_or_default()),
-        health: health.collect(),
+        health: health::own_results(task),
+        has_inherited_health: health::has_inherited(task),
         ..Task::default()
-    }
-}
-
-/// Marathon ignores failures after a start. Then the result has neither a success nor a failure.
-fn health(result: &types::HealthResult) -> Health {
-    let has_result = result.last_success.is_some() || result.last_failure.is_some();
-    Health {
-        is_alive: (result.alive || has_result).then_some(result.alive),
-        cause: text(&result.last_failure_cause),
     }
 }
 

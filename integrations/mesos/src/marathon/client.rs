@@ -1,22 +1,22 @@
 //! Marathon for the commands that replace Marathon-LB and its predecessors. They have no catalog, and read everything
 //! again after each change.
 
-use super::balanced::{self, Configured, Reading};
-use super::sse::{Event, Parser};
+use super::api::Servers;
+use super::balanced::{self, Configured, Reading, Tracker};
+use super::read;
+use super::stream::{self, EventStream, StreamUpdate, Subscription};
 use super::types::explained;
-use super::{read, stream};
 use crate::hosts::Hosts;
 use crate::lookups::Lookups;
 use gocompat::url::query_escape;
 use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
-use model::Text;
-use net::client::{Limits, Request, Response};
+use net::client::{Limits, Request};
 use rutter_core::{BalancedApp, Finding};
 use sources::upstream::{Account, Upstream, UpstreamError, at};
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+use tracing::warn;
 use url::Url;
 
 /// Marathon-LB's time limits, and one for a response that never ends.
@@ -34,7 +34,19 @@ const EVENTS: Limits =
     Limits { connect: Duration::from_secs(10), silence: Duration::from_secs(300), total: None };
 
 /// The events after which the configuration of a load balancer may be another one.
-const CHANGES: [&str; 3] = ["api_post_event", "health_status_changed_event", "status_update_event"];
+const CHANGES: [&str; 11] = [
+    "api_post_event",
+    "health_status_changed_event",
+    "status_update_event",
+    "instance_changed_event",
+    "instance_health_changed_event",
+    "unhealthy_instance_kill_event",
+    "unhealthy_task_kill_event",
+    "deployment_step_success",
+    "deployment_success",
+    "deployment_failed",
+    "app_terminated_event",
+];
 
 /// The most host names that are looked up at once.
 const MAX_LOOKUPS: usize = 32;
@@ -43,18 +55,16 @@ const MAX_LOOKUPS: usize = 32;
 ///
 /// Errors are lines for the operator that name each server.
 pub struct MarathonClient {
-    upstream: Upstream,
-    servers: Vec<Url>,
+    servers: Servers,
     hosts: Hosts,
-    /// The tasks that were healthy at the last read.
-    healthy: BTreeSet<Text>,
+    tracker: Tracker,
     began: Instant,
 }
 
 /// The events of a Marathon.
 pub struct MarathonEvents {
-    response: Response,
-    parser: Parser,
+    stream: EventStream,
+    tracker: Tracker,
 }
 
 /// Why Marathon cannot be read. The text is a line for the operator.
@@ -72,10 +82,9 @@ impl MarathonClient {
     /// A client that has not connected yet. Without a file of authorities, any certificate is accepted.
     pub fn new(servers: Vec<Url>, account: Account, ca_file: Option<PathBuf>) -> MarathonClient {
         MarathonClient {
-            upstream: Upstream::with_account(&servers, account, ca_file),
-            servers,
+            servers: Servers::new(Upstream::with_account(&servers, account, ca_file), servers),
             hosts: Hosts::default(),
-            healthy: BTreeSet::new(),
+            tracker: Tracker::default(),
             began: Instant::now(),
         }
     }
@@ -87,20 +96,23 @@ impl MarathonClient {
     ) -> Result<(Vec<BalancedApp>, Vec<Finding>), MarathonError> {
         let parse = |body: &[u8]| {
             let read = balanced::parse(body, configured).map_err(|error| explained(&error))?;
-            match read.diagnostics.first() {
-                Some(first) if read.apps.is_empty() => Err(first.detail.clone()),
-                _ => Ok(read),
+            match read.total_failure() {
+                Some(failure) => Err(failure.detail.clone()),
+                None => Ok(read),
             }
         };
-        let path = "/v2/apps?embed=apps.tasks";
-        let read = self.first(Method::GET, path, "application/json", APPS, parse).await?;
+
+        self.tracker.begin_read();
+        let path = format!("/v2/apps?{}", read::EMBED);
+        let read = self.first(Method::GET, &path, "application/json", APPS, parse).await?;
+
         self.look_up(&read).await;
-        Ok(read.finish(&mut self.hosts, &mut self.healthy))
+        Ok(self.tracker.finish_read(read, &self.servers, &mut self.hosts).await)
     }
 
     /// Whether the last read had a task that may become usable without an event.
     pub fn is_waiting(&self) -> bool {
-        false
+        self.tracker.is_waiting()
     }
 
     /// Reads the text form of `/v2/tasks` from the first server whose response can be parsed.
@@ -124,15 +136,20 @@ impl MarathonClient {
         self.first(method, &path, "application/json", TASKS, |_| Ok(())).await
     }
 
-    /// A function that opens the stream of events, independently of this client.
+    /// A function that opens the stream of events, while this client goes on reading. Its reads use what they reveal.
     pub fn events(&self) -> impl AsyncFn() -> Result<MarathonEvents, MarathonError> + use<> {
-        let upstream = self.upstream.clone();
+        let kinds: String = CHANGES.iter().map(|kind| format!("&event_type={kind}")).collect();
+        let path = format!("{}{kinds}", stream::PATH);
+        let subscription = Subscription { servers: self.servers.clone(), path, limits: EVENTS };
+        let tracker = self.tracker.clone();
+
         async move || {
-            let kinds: String = CHANGES.iter().map(|kind| format!("&event_type={kind}")).collect();
-            let path = format!("/v2/events?plan-format=light{kinds}");
-            let response = stream::open(&upstream, &path, EVENTS).await;
-            let response = response.map_err(|error| MarathonError::Request(error.to_string()))?;
-            Ok(MarathonEvents { response, parser: Parser::default() })
+            let opened = subscription.open().await;
+            let mut stream = opened.map_err(|error| MarathonError::Request(error.to_string()))?;
+
+            // The first update only says that the stream is open, which the caller knows.
+            tracker.hear(&stream.next().await);
+            Ok(MarathonEvents { stream, tracker: tracker.clone() })
         }
     }
 
@@ -145,7 +162,7 @@ impl MarathonClient {
         parse: impl Fn(&[u8]) -> Result<T, String>,
     ) -> Result<T, MarathonError> {
         let mut errors = Vec::new();
-        for (position, server) in self.servers.iter().enumerate() {
+        for server in &self.servers.urls() {
             let url =
                 at(server, path).map_err(|error| MarathonError::Request(error.to_string()))?;
             let mut request =
@@ -158,7 +175,7 @@ impl MarathonClient {
             let unreadable = |why| format!("{url}: the response cannot be read: {why}");
             match body.and_then(|body| parse(&body).map_err(unreadable)) {
                 Ok(parsed) => {
-                    self.servers.rotate_left(position);
+                    self.servers.prefer(server);
                     return Ok(parsed);
                 }
                 Err(error) => errors.push(error),
@@ -169,7 +186,7 @@ impl MarathonClient {
     }
 
     async fn body(&self, request: Request) -> Result<Vec<u8>, UpstreamError> {
-        let mut response = self.upstream.send_to(request).await?;
+        let mut response = self.servers.upstream().send_to(request).await?;
         Ok(response.body.read(read::MAX_RESPONSE).await?)
     }
 
@@ -188,27 +205,15 @@ impl MarathonClient {
 impl MarathonEvents {
     /// Waits for an event that may change a load balancer. The error says why the stream has ended.
     pub async fn changed(&mut self) -> Result<(), MarathonError> {
-        let MarathonEvents { response, parser } = self;
-        let mut is_changed = false;
-        while !is_changed {
-            let part = response
-                .body
-                .next()
-                .await
-                .map_err(|error| MarathonError::StreamEnded(error.to_string()))?;
-            let part = part.ok_or_else(|| {
-                MarathonError::StreamEnded(format!("{}: the stream has ended", response.url))
-            })?;
-            let read = parser.read(&part, &mut |event| is_changed |= is_change(&event));
-            read.map_err(|error| MarathonError::StreamEnded(format!("{}: {error}", response.url)))?;
+        loop {
+            match self.stream.next().await {
+                StreamUpdate::Closed(why) => return Err(MarathonError::StreamEnded(why.detail)),
+                StreamUpdate::Stalled(why) => {
+                    warn!(error = %why.detail, "looking for another leader")
+                }
+                update if self.tracker.hear(&update) => return Ok(()),
+                _ => {}
+            }
         }
-        Ok(())
     }
-}
-
-/// Old versions ignore the filter of the request. Marathon-LB reads the type from the data, so it may be only there.
-fn is_change(event: &Event) -> bool {
-    let is_it =
-        |kind: &&str| event.kind == *kind || event.kind.is_empty() && event.data.contains(kind);
-    CHANGES.iter().any(is_it)
 }

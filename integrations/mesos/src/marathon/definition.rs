@@ -17,7 +17,7 @@ const COMMAND: &str = "COMMAND";
 pub struct Definition {
     /// The name in Mesos: the app's path reversed, `/product/api` → `api.product`.
     pub name: Text,
-    /// When it changed last. Tasks of an older version have an older definition.
+    /// The version that introduced it. Scaling and restarting give it further versions.
     pub since: Text,
     /// The app's labels.
     pub labels: TextMap,
@@ -25,6 +25,10 @@ pub struct Definition {
     pub ports: Vec<Port>,
     /// In place of `ports`, for the definition that was restored from the row of one task: the ports of that task.
     pub task_ports: Option<Vec<TaskPort>>,
+    /// Whether `ports` is empty because the definition is a guess that does not fit the task's ports.
+    pub has_unknown_ports: bool,
+    /// Whether it belongs to a container of a pod that does not have the pod's first port.
+    pub is_sidecar: bool,
     /// The number of health checks.
     pub checks: usize,
     /// Whether a deployment waits for a readiness check.
@@ -68,12 +72,20 @@ impl Definition {
             labels,
             ports,
             task_ports: None,
+            has_unknown_ports: false,
+            is_sidecar: false,
             checks: given.len(),
             has_readiness: matches!(&app.readiness_checks, Some(Part(Ok(all))) if !all.is_empty()),
             has_own_address: ports::mode(app) == Mode::Container,
             is_in_docker_network: kind == Some("DOCKER") && ports::mode(app) != Mode::Host,
             app: Some(Arc::new(for_balancers)),
         }
+    }
+
+    /// Whether Mesos runs the health check at this position, and not Marathon.
+    pub fn is_checked_by_mesos(&self, position: usize) -> bool {
+        let check = self.app.as_ref().and_then(|app| app.checks.get(position));
+        check.is_some_and(|check| check.protocol == COMMAND || check.protocol.starts_with("MESOS_"))
     }
 }
 

@@ -3,7 +3,7 @@
 //! | event | action |
 //! |---|---|
 //! | `status_update_event` | the task's state is set, or the task is removed; then its app is read |
-//! | `instance_changed_event` | the app is read |
+//! | `instance_changed_event` | the app is read; a repeated `Running` means that the task is being killed |
 //! | `api_post_event` | the app is refreshed with its new definition; if the event lacks that, everything is read |
 //! | `instance_health_changed_event`, `health_status_changed_event` | the task's health is set |
 //! | `unhealthy_instance_kill_event` (up to 1.3 `unhealthy_task_kill_event`) | the task is being killed |
@@ -11,7 +11,7 @@
 //! | `app_terminated_event` | the app is removed |
 //! | `pod_created_event`, `pod_updated_event`, `pod_deleted_event` | the pods are read |
 //! | `group_change_success` | the apps of the group are read |
-//! | `deployment_success`, `deployment_failed` | the apps of the plan are read |
+//! | `deployment_success`, `deployment_step_success`, `deployment_failed` | the tasks that waited for readiness are ready, or abandoned; their apps are read |
 //! | `scheduler_registered_event`, `scheduler_reregistered_event` | everything is read |
 //! | any other | none |
 //!
@@ -29,8 +29,24 @@ pub enum Action {
     None,
     /// Read everything.
     ReadAll,
-    /// Read these apps.
-    ReadApps(Vec<String>),
+    /// The condition or the goal of an instance has changed.
+    InstanceChanged {
+        /// The app.
+        app: String,
+        /// The id of the instance.
+        id: String,
+        /// Its condition now.
+        condition: Condition,
+    },
+    /// A deployment no longer checks the readiness of tasks.
+    DeploymentEnded {
+        /// The apps for which it has ended.
+        apps: Vec<String>,
+        /// The version of the tasks that it has started.
+        version: String,
+        /// Whether they all became ready.
+        has_succeeded: bool,
+    },
     /// Read the apps of a group.
     ReadGroup(String),
     /// Read all pods.
@@ -42,14 +58,7 @@ pub enum Action {
     /// Store a task's new state.
     Status(Box<Status>),
     /// Set the health of a task.
-    Health {
-        /// The app.
-        app: String,
-        /// The id of the task or of its instance.
-        id: String,
-        /// Whether it is healthy; `None` if there is no result.
-        is_healthy: Option<bool>,
-    },
+    Health(HealthChange),
     /// The task is being killed.
     Kill {
         /// The app.
@@ -64,6 +73,30 @@ pub enum Action {
         /// The id of the instance.
         id: String,
     },
+}
+
+/// The condition of an instance, as far as it matters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Condition {
+    /// It has got new tasks.
+    Provisioned,
+    /// Its tasks run.
+    Running,
+    /// Any other condition.
+    Other,
+}
+
+/// The new health of an instance.
+#[derive(Debug)]
+pub struct HealthChange {
+    /// The app.
+    pub app: String,
+    /// The id of the task or of its instance.
+    pub id: String,
+    /// Whether it is healthy; `None` if there is no result.
+    pub is_healthy: Option<bool>,
+    /// Whether this is the result of a single check, which the event does not name.
+    pub is_of_one_check: bool,
 }
 
 /// The new state of a task.
@@ -92,13 +125,16 @@ struct Fields {
     healthy: Option<bool>,
     alive: Option<bool>,
     app_definition: Option<Box<types::App>>,
+    condition: Option<String>,
     plan: Option<Plan>,
+    current_step: Option<Step>,
 }
 
 /// The plan of a deployment.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Plan {
+    version: Option<String>,
     steps: Option<Vec<Step>>,
 }
 
@@ -130,6 +166,7 @@ pub fn action(kind: &str, data: &str) -> Result<Action, serde_json::Error> {
         | "app_terminated_event"
         | "group_change_success"
         | "deployment_success"
+        | "deployment_step_success"
         | "deployment_failed" => action_from_fields(kind, serde_json::from_str(data)?),
         _ => Action::None,
     })
@@ -138,22 +175,51 @@ pub fn action(kind: &str, data: &str) -> Result<Action, serde_json::Error> {
 fn action_from_fields(kind: &str, fields: Fields) -> Action {
     // The names of these fields differ between events, and between versions of Marathon.
     let app = fields.run_spec_id.or(fields.app_id).unwrap_or_default();
-    let id = fields.instance_id.or(fields.task_id).unwrap_or_default();
+    let id = fields.instance_id.or_else(|| fields.task_id.clone()).unwrap_or_default();
 
     match kind {
-        "instance_changed_event" => Action::ReadApps(vec![app]),
-        "instance_health_changed_event" => Action::Health { app, id, is_healthy: fields.healthy },
-        "health_status_changed_event" => Action::Health { app, id, is_healthy: fields.alive },
+        "instance_changed_event" => {
+            let condition = match fields.condition.as_deref() {
+                Some("Provisioned") => Condition::Provisioned,
+                Some("Running") => Condition::Running,
+                _ => Condition::Other,
+            };
+            Action::InstanceChanged { app, id, condition }
+        }
+        "instance_health_changed_event" => Action::Health(HealthChange {
+            app,
+            id,
+            is_healthy: fields.healthy,
+            is_of_one_check: false,
+        }),
+        "health_status_changed_event" => Action::Health(HealthChange {
+            app,
+            id,
+            is_healthy: fields.alive,
+            is_of_one_check: true,
+        }),
         "unknown_instance_terminated_event" => Action::RemoveInstance { app, id },
         "api_post_event" => fields.app_definition.map_or(Action::ReadAll, Action::Define),
         "app_terminated_event" => Action::RemoveApp(app),
         "group_change_success" => Action::ReadGroup(fields.group_id.unwrap_or_default()),
-        "deployment_success" | "deployment_failed" => {
-            let steps = fields.plan.unwrap_or_default().steps.unwrap_or_default();
+        "deployment_success" | "deployment_step_success" | "deployment_failed" => {
+            let plan = fields.plan.unwrap_or_default();
+            let steps = match kind {
+                "deployment_step_success" => Vec::from_iter(fields.current_step),
+                _ => plan.steps.unwrap_or_default(),
+            };
             let actions = steps.into_iter().flat_map(|step| step.actions.unwrap_or_default());
-            Action::ReadApps(actions.filter_map(|action| action.app).collect())
+
+            Action::DeploymentEnded {
+                apps: actions.filter_map(|action| action.app).collect(),
+                version: plan.version.unwrap_or_default(),
+                has_succeeded: kind != "deployment_failed",
+            }
         }
-        "unhealthy_instance_kill_event" | "unhealthy_task_kill_event" => Action::Kill { app, id },
+        "unhealthy_instance_kill_event" | "unhealthy_task_kill_event" => {
+            // The instance goes on with another task.
+            Action::Kill { app, id: fields.task_id.unwrap_or(id) }
+        }
         _ => Action::None,
     }
 }
@@ -165,17 +231,17 @@ mod tests {
     use serde_json::Value;
 
     /// The effect that the fixture expects.
-    fn effect(kind: &str, action: &Action) -> &'static str {
+    fn effect(action: &Action) -> &'static str {
         match action {
             // The tasks' own events have reported everything; the read only confirms it.
-            Action::ReadApps(_) if kind.starts_with("deployment_") => "none",
+            Action::DeploymentEnded { .. } => "none",
             Action::None => "none",
             Action::ReadAll => "full resync",
-            Action::ReadApps(_) | Action::Define(_) => "refresh app",
+            Action::InstanceChanged { .. } | Action::Define(_) => "refresh app",
             Action::ReadGroup(_) => "refresh app list",
             Action::ReadPods => "refresh pods (ignored by a tasks-only source)",
             Action::RemoveApp(_) => "remove app",
-            Action::Health { .. } => "set health",
+            Action::Health(_) => "set health",
             Action::Kill { .. } => "drain endpoint",
             // Removes an instance that is known, which this one is not.
             Action::RemoveInstance { .. } => "none",
@@ -207,7 +273,7 @@ mod tests {
             // An app is "held" by changing nothing.
             let expected =
                 expected["effect"].as_str().unwrap().replace("hold last known state", "none");
-            assert_eq!(effect(&event.kind, &action), expected, "event {number}: {event:?}");
+            assert_eq!(effect(&action), expected, "event {number}: {event:?}");
         }
     }
 }

@@ -3,22 +3,22 @@
 //! A *read* is a request to Marathon's REST API. A *set* is the list of instances that the source publishes to the
 //! catalog.
 
+use super::api::Api;
 use super::app::Apps;
 use super::events::{self, Action};
 use super::known::{Known, LANES, Scope};
 use super::plan::Plan;
 use super::read::{DEFAULT_FRAMEWORK, Found, read};
-use super::stream::{self, StreamUpdate};
+use super::stream::StreamUpdate;
 use crate::lookups::Lookups;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::Text;
-use rutter_core::{BoxFuture, Finding, Part, Publisher, Unread};
+use rutter_core::{BoxFuture, Finding, Part, Publisher, Reporter, Unread};
 use sources::deadline::Deadline;
-use sources::upstream::Upstream;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
@@ -48,7 +48,7 @@ struct FinishedRead {
 
 /// The state of the loop.
 struct Watcher {
-    upstream: Upstream,
+    api: Arc<dyn Api>,
     publisher: Publisher,
     known: Known,
     plan: Plan,
@@ -60,6 +60,8 @@ struct Watcher {
     deadlines: [Deadline; LANES],
     /// Why the stream of events is closed.
     stream_error: Option<Finding>,
+    /// What the operator should change in Marathon's configuration.
+    advice: Reporter,
     lookups: Lookups,
     /// Whether there are changes that were not published.
     is_changed: bool,
@@ -73,10 +75,10 @@ struct Watcher {
 }
 
 /// Follows Marathon until the future is dropped. Everything is read again at intervals of `resync`.
-pub async fn follow(upstream: Upstream, resync: Duration, publisher: Publisher) {
+pub async fn follow(api: Arc<dyn Api>, resync: Duration, publisher: Publisher) {
     let (sender, mut updates) = mpsc::channel(MAX_QUEUED_UPDATES);
-    let mut stream = pin!(stream::follow(upstream.clone(), sender));
-    let mut watcher = Watcher::new(upstream, resync, publisher);
+    let mut stream = api.follow(sender);
+    let mut watcher = Watcher::new(Arc::clone(&api), resync, publisher);
     let mut readings = FuturesUnordered::new();
     let mut batch = Vec::new();
 
@@ -93,7 +95,14 @@ pub async fn follow(upstream: Upstream, resync: Duration, publisher: Publisher) 
         let publish_at = watcher.publish_at;
         tokio::select! {
             () = &mut stream => unreachable!("the stream is followed while updates are received"),
-            _ = updates.recv_many(&mut batch, MAX_QUEUED_UPDATES) => watcher.apply(batch.drain(..)),
+            _ = updates.recv_many(&mut batch, MAX_QUEUED_UPDATES) => {
+                if batch.iter().any(|update| matches!(update, StreamUpdate::FailedOver)) {
+                    // These reads wait for the server that has stopped responding.
+                    readings.clear();
+                    watcher.plan.is_busy = [false; LANES];
+                }
+                watcher.apply(batch.drain(..));
+            }
             Some(reading) = readings.next() => watcher.finish(reading),
             Some((name, addresses)) = watcher.lookups.next() => {
                 watcher.resolved(&name, addresses);
@@ -105,19 +114,20 @@ pub async fn follow(upstream: Upstream, resync: Duration, publisher: Publisher) 
 }
 
 impl Watcher {
-    fn new(upstream: Upstream, resync: Duration, publisher: Publisher) -> Watcher {
+    fn new(api: Arc<dyn Api>, resync: Duration, publisher: Publisher) -> Watcher {
         let mut known = Known::default();
         known.set_framework(DEFAULT_FRAMEWORK);
         known.resume(publisher.take_earlier());
         publisher.reads_every(resync);
 
         Watcher {
-            upstream,
+            api,
             publisher,
             known,
             plan: Plan::new(resync, Instant::now()),
             unread: [Scope::Info, Scope::All, Scope::Pods].into(),
             stream_error: None,
+            advice: Reporter::immediate(),
             lookups: Lookups::new(MAX_LOOKUPS),
             is_changed: false,
             has_full_read: false,
@@ -137,7 +147,7 @@ impl Watcher {
         let began = Instant::now();
         let deadline = self.deadlines[scope.lane()].clone();
         let result =
-            read(self.upstream.clone(), scope.clone(), self.known.expected(&scope), deadline);
+            read(Arc::clone(&self.api), scope.clone(), self.known.expected(&scope), deadline);
         Box::pin(async move { FinishedRead { scope, began, result: result.await } })
     }
 
@@ -148,7 +158,8 @@ impl Watcher {
 
         let apps = match result {
             Ok(Found::Apps(apps)) => apps,
-            Ok(Found::Framework(name)) => {
+            Ok(Found::Framework { name, advice }) => {
+                self.advice.set(advice);
                 self.known.set_framework(&name);
                 Apps::default()
             }
@@ -169,12 +180,24 @@ impl Watcher {
 
         self.failures.remove(&scope);
         self.unread.remove(&scope);
+        if scope != Scope::Info {
+            self.hasten_first_reads(now);
+        }
         self.is_changed = true;
         if scope == Scope::All {
             self.has_full_read = true;
             self.known.forget(self.began, now);
             self.known.forget_hosts();
             self.publish();
+        }
+    }
+
+    /// Ends the back-off of the reads for which the first set waits, because Marathon responds again.
+    fn hasten_first_reads(&mut self, now: Instant) {
+        for scope in &self.unread {
+            if !self.failures.contains_key(scope) && !self.plan.is_busy[scope.lane()] {
+                self.plan.schedule(scope.clone(), now);
+            }
         }
     }
 
@@ -194,10 +217,20 @@ impl Watcher {
         let now = Instant::now();
         for update in batch {
             let reads = match update {
-                StreamUpdate::Opened => {
+                StreamUpdate::Opened | StreamUpdate::FailedOver => {
+                    self.known.begin_stream(now);
                     // Marathon does not replay the events that were missed.
                     self.stream_error = None;
                     vec![Scope::Info, Scope::All, Scope::Pods]
+                }
+                StreamUpdate::Stalled(failure) => {
+                    self.publisher.fail(failure.clone());
+                    self.stream_error = Some(failure);
+                    vec![Scope::All]
+                }
+                StreamUpdate::Resumed => {
+                    self.stream_error = None;
+                    vec![Scope::All]
                 }
                 StreamUpdate::Closed(diagnostic) => {
                     self.stream_error = Some(diagnostic);

@@ -8,29 +8,32 @@
 //! The ids of such tasks are remembered for a while, also because Marathon may still list a task that has just ended.
 
 mod absent;
+mod announcements;
+mod changes;
 mod earlier;
 mod listing;
+mod provenance;
 mod service_ports;
 mod task;
 
-use super::app::{App, Apps, Health, Readiness, State, Task, one};
-use super::definition::{Definition, reversed};
-use super::events::{Action, Status};
+pub use task::KnownTask;
+
+use super::app::{App, Apps, State, Task};
+use super::definition::Definition;
+use super::readiness::Rollout;
 use crate::hosts::Hosts;
-use crate::task::container;
 use absent::{Absent, Lacking};
+use announcements::Announcements;
 use earlier::Resumed;
 use listing::instance_id;
 use model::Text;
+use provenance::Definitions;
 use rutter_core::{Finding, Set};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use task::KnownTask;
+use task::AppRead;
 use tokio::time::Instant;
-
-/// The state of a task whose agent is gone. It ends unless the agent returns.
-const LOST: &str = "TASK_LOST";
 
 /// How long the id of a task that ended is remembered.
 const MEMORY: Duration = Duration::from_secs(300);
@@ -54,6 +57,7 @@ pub struct Known {
     /// The problems that the last read of all apps and the last read of all pods have found.
     diagnostics: BTreeMap<Scope, Vec<Finding>>,
     changed: Changed,
+    announcements: Announcements,
     /// The tasks that the catalog had when the source started, by app. An entry is removed when its app is read.
     earlier: BTreeMap<Text, BTreeSet<Text>>,
     /// The rows of the tasks from before the start, until Marathon names each task.
@@ -94,11 +98,15 @@ impl Changed {
 #[derive(Debug, Default)]
 struct KnownApp {
     definition: Arc<Definition>,
+    version: Text,
     is_pod: bool,
+    is_deploying: bool,
+    read_at: Option<Instant>,
     is_suspended: bool,
     /// Whether it has tasks that cannot be read.
     is_partial: bool,
-    tasks: BTreeMap<Text, KnownTask>,
+    /// Boxed, because a map allocates room for eleven entries and most apps have few tasks.
+    tasks: BTreeMap<Text, Box<KnownTask>>,
     diagnostics: Vec<Finding>,
 }
 
@@ -202,25 +210,19 @@ impl Known {
     }
 
     /// The reads to repeat soon, because a task of these apps waits for a change that no event will report.
-    ///
-    /// Readiness never has an event. Without the stream, neither have a task's start and its first health results.
     pub fn awaited<'a>(
         &self,
         apps: impl Iterator<Item = &'a Text>,
         has_events: bool,
     ) -> Vec<Scope> {
-        let waits = |KnownTask { task, definition, .. }: &KnownTask| match task.state {
-            State::Running if task.readiness != Readiness::Ready => true,
-            State::Running => {
-                !has_events
-                    && task.health.iter().flat_map(|it| it.is_alive).count() < definition.checks
-            }
-            state => !has_events && state == State::Staging && !task.host.is_empty(),
-        };
-
-        apps.filter(|id| self.apps.get(*id).is_some_and(|app| app.tasks.values().any(waits)))
+        apps.filter(|id| self.apps.get(*id).is_some_and(|app| app.is_waiting(has_events)))
             .map(|id| self.scope_of(id))
             .collect()
+    }
+
+    /// A task of an app, unless it has ended.
+    pub fn task(&self, app: &Text, id: &Text) -> Option<&KnownTask> {
+        self.apps.get(app)?.tasks.get(id).map(|task| &**task)
     }
 
     /// Applies the response of a read, and returns how many tasks are missing from it without a reason.
@@ -278,7 +280,10 @@ impl Known {
             }
             self.outdated.insert(name);
             self.shared_ports = None;
-            for id in app.tasks.into_keys() {
+            for (id, task) in app.tasks {
+                if task.killed_at.is_some() {
+                    self.announcements.keep_kill(&id, now);
+                }
                 if is_deleted {
                     self.end(id, Ending::Presumed, now);
                 } else {
@@ -292,18 +297,21 @@ impl Known {
 
     /// Applies one app of a response, and returns how many of its tasks are missing without a reason.
     fn replace_app(&mut self, read: App, is_pod: bool, now: Instant) -> usize {
-        let app_id = read.id;
+        let app_id = read.id.clone();
         let known = self.apps.entry(app_id.clone()).or_default();
         known.is_pod = is_pod;
-        known.is_partial = read.is_partial;
+        known.is_deploying = read.is_deploying;
+        known.is_partial = !read.unread.is_empty();
         self.outdated.insert(app_id.clone());
         let earlier = self.earlier.remove(&app_id).unwrap_or_default();
 
         if !self.changed.contains(&app_id) {
-            known.define(read.definition, read.diagnostics, &mut self.shared_ports);
-            known.is_suspended = read.is_suspended;
+            known.define(&read, &mut self.shared_ports);
             self.absent.remove(&app_id);
         }
+
+        let context = known.context(&read, now);
+        known.read_at = Some(now);
 
         let mut before = std::mem::take(&mut known.tasks);
         let mut ended = Vec::new();
@@ -314,25 +322,31 @@ impl Known {
                 self.hosts.assume(&task.host, resumed.host_addresses());
             }
 
-            let previous = before.remove(&id);
+            let previous = before.remove(&id).map(|known| *known);
             if self.changed.contains(&id) {
                 // Its state is newer than the response, but its definition may still be missing.
-                let redefined =
-                    previous.map(|previous| previous.redefined(&task, &known.definition));
-                known.tasks.extend(redefined.map(|next| (id, next)));
+                if let Some(previous) = previous {
+                    known.tasks.insert(id, Box::new(previous.completed(&task, &context)));
+                }
             } else if task.state == State::Ended {
                 ended.push((id, Ending::Final));
             } else if self.ended.get(&id).is_none_or(|ended| ended.admits(&task, now)) {
                 self.ended.remove(&id);
-                let previous = previous.or_else(|| resumed?.task());
-                let next = KnownTask::new(task, previous, &known.definition);
-                known.tasks.insert(id, next);
+                let previous = previous.or_else(|| resumed?.task(now));
+                let mut next = KnownTask::new(task, previous, &context);
+                if next.killed_at.is_none()
+                    && let Some(at) = self.announcements.kept_kill(&id)
+                {
+                    next.killed_at = Some(at);
+                    next.listed = None;
+                }
+                known.tasks.insert(id, Box::new(next));
             }
         }
 
         // If the app has all the tasks that it should have, the missing ones were replaced or scaled away.
-        let is_complete = known.tasks.len() >= read.desired_tasks;
-        if is_complete && !read.is_partial {
+        let is_complete = known.tasks.len() + read.unread.len() >= read.desired_tasks;
+        if is_complete && !known.is_partial {
             let missing = earlier.iter().filter(|id| !known.tasks.contains_key(*id));
             self.set.ended.extend(missing.map(|id| instance_id(id)));
         }
@@ -340,7 +354,9 @@ impl Known {
         // What is left in `before` is not in the response.
         let mut lost = 0;
         for (id, task) in before {
-            if read.is_partial || self.changed.contains(&id) {
+            let is_unread =
+                read.unread.iter().any(|unread| unread.is_empty() || is_of_instance(&id, unread));
+            if is_unread || self.changed.contains(&id) {
                 known.tasks.insert(id, task);
             } else if is_complete || self.ended.contains_key(&id) {
                 ended.push((id, Ending::Presumed));
@@ -355,173 +371,10 @@ impl Known {
         lost
     }
 
-    /// Applies what an event proves, and returns what must be read to learn the rest.
-    pub fn apply(&mut self, action: Action, now: Instant) -> Vec<Scope> {
-        match action {
-            Action::None => Vec::new(),
-            Action::ReadAll => vec![Scope::All, Scope::Pods],
-            Action::ReadApps(ids) => ids.iter().map(|id| self.scope_of(id)).collect(),
-            Action::ReadGroup(id) if id.trim_matches('/').is_empty() => vec![Scope::All],
-            Action::ReadGroup(id) => vec![Scope::Group(Text::from(id))],
-            Action::ReadPods => vec![Scope::Pods],
-            Action::Define(definition) => self.define_app(&definition),
-            Action::RemoveApp(id) => {
-                self.remove_app(id, now);
-                Vec::new()
-            }
-            Action::Status(status) => self.set_status(&status, now),
-            Action::Health { app, id, is_healthy } => self.set_health(&app, &id, is_healthy),
-            Action::Kill { app, id } => {
-                self.change(&app, &id, |known| known.task.state = State::Killing);
-                Vec::new()
-            }
-            Action::RemoveInstance { app, id } => {
-                self.remove_instance(&app, &id, now);
-                Vec::new()
-            }
-        }
-    }
-
-    /// Applies the definition of an app from an event. Returns the reads that must follow.
-    fn define_app(&mut self, definition: &super::types::App) -> Vec<Scope> {
-        let app = one(definition);
-        if app.id.is_empty() {
-            return vec![Scope::All];
-        }
-
-        self.changed.insert(app.id.clone());
-        self.outdated.insert(app.id.clone());
-        self.absent.remove(definition.id.as_str());
-
-        let known = self.apps.entry(app.id).or_default();
-        known.define(app.definition, app.diagnostics, &mut self.shared_ports);
-        known.is_suspended = app.is_suspended;
-        vec![Scope::App(Text::new(&definition.id))]
-    }
-
-    fn remove_app(&mut self, id: String, now: Instant) {
-        let removed = self.apps.remove(id.as_str()).unwrap_or_default();
-        for task in removed.tasks.into_keys() {
-            self.end(task, Ending::Final, now);
-        }
-
-        self.absent.remove(id.as_str());
-        self.outdated.insert(Text::new(&id));
-        self.shared_ports = None;
-        self.changed.insert(Text::from(id));
-    }
-
-    /// Removes all tasks of an instance; a pod's instance has one for each container.
-    fn remove_instance(&mut self, app: &str, instance: &str, now: Instant) {
-        self.outdated.insert(Text::new(app));
-        let Some(known) = self.apps.get_mut(app) else { return };
-
-        let removed = known.tasks.extract_if(.., |task, _| is_of_instance(task, instance));
-        let removed: Vec<Text> = removed.map(|(id, _)| id).collect();
-        for task in removed {
-            self.end(task, Ending::Final, now);
-        }
-    }
-
     /// The smallest read that covers an app. Pods are only read all together.
     fn scope_of(&self, app: &str) -> Scope {
         let is_pod = self.apps.get(app).is_some_and(|known| known.is_pod);
         if is_pod { Scope::Pods } else { Scope::App(Text::new(app)) }
-    }
-
-    /// Applies an event about the state of a task. Returns the reads that must follow.
-    fn set_status(&mut self, status: &Status, now: Instant) -> Vec<Scope> {
-        let id = Text::new(&status.task_id);
-        if id.is_empty() || status.app_id.is_empty() {
-            return vec![Scope::All];
-        }
-
-        let app = self.apps.get(status.app_id.as_str());
-        let is_listed = app.is_some_and(|app| app.tasks.contains_key(&id));
-        let state = State::parse(&status.task_status, is_listed);
-        let is_pod = container(&id).is_some();
-        let scope = if is_pod { Scope::Pods } else { Scope::App(Text::new(&status.app_id)) };
-        self.outdated.insert(Text::new(&status.app_id));
-
-        if state == State::Ended {
-            let known =
-                self.apps.get_mut(status.app_id.as_str()).and_then(|app| app.tasks.remove(&id));
-            let ending = if status.task_status == LOST { Ending::Presumed } else { Ending::Final };
-            self.end(id.clone(), ending, now);
-            if let Some((ended, known)) = self.ended.get_mut(&id).zip(known) {
-                ended.started = known.task.started;
-            }
-            return vec![scope];
-        }
-        if self.ended.get(&id).is_some_and(|ended| ended.is_final) {
-            // The event is late, or the task was started again.
-            return vec![scope];
-        }
-
-        self.changed.insert(id.clone());
-        if status.task_status == LOST {
-            // It may come back. If the read that follows no longer lists it, it is gone for a reason.
-            self.end(id.clone(), Ending::Presumed, now);
-        } else {
-            self.ended.remove(&id);
-        }
-
-        // The event may come before the app's first read, which then replaces this placeholder.
-        let app = self.apps.entry(Text::new(&status.app_id)).or_insert_with(|| {
-            let name = reversed(&status.app_id);
-            let definition = Arc::new(Definition { name, ..Definition::default() });
-            KnownApp { definition, is_pod, ..KnownApp::default() }
-        });
-        // Without an app's definition (it was not read yet, or this is a pod), there may be readiness checks.
-        let may_wait = app.definition.has_readiness || app.definition.app.is_none();
-        let readiness = if may_wait { Readiness::Unknown } else { Readiness::Ready };
-
-        let known = app.tasks.entry(id.clone()).or_insert_with(|| {
-            self.resumed.get(&id).and_then(Resumed::task).unwrap_or_else(|| KnownTask {
-                task: Task { id, readiness, ..Task::default() },
-                definition: Arc::clone(&app.definition),
-                ..KnownTask::default()
-            })
-        });
-        known.take_over(status, state);
-        vec![scope]
-    }
-
-    /// Applies an event about the health of an instance. Returns the reads that must follow.
-    fn set_health(&mut self, app: &str, id: &str, is_healthy: Option<bool>) -> Vec<Scope> {
-        let mut must_read = false;
-        self.change(app, id, |known| {
-            let task = &mut known.task;
-            match (known.definition.checks, is_healthy) {
-                // Marathon has no result any more, which says nothing about the task.
-                (_, None) => {}
-                (0 | 1, Some(is_alive)) => {
-                    // The event gives no cause, so the known cause is kept if the result is unchanged.
-                    let before = task.health.first();
-                    let before = before.filter(|result| result.is_alive == is_healthy);
-                    let cause = before.map(|result| result.cause.clone()).unwrap_or_default();
-                    task.health = vec![Health { is_alive: Some(is_alive), cause }];
-                }
-                // One of several health checks; the event does not say which.
-                (_, Some(is_alive)) => {
-                    task.is_reported_unhealthy |= !is_alive;
-                    must_read = true;
-                }
-            }
-        });
-
-        if must_read { vec![self.scope_of(app)] } else { Vec::new() }
-    }
-
-    /// Changes the tasks of an instance.
-    fn change(&mut self, app: &str, id: &str, mut change: impl FnMut(&mut KnownTask)) {
-        self.outdated.insert(Text::new(app));
-        let tasks = self.apps.get_mut(app).into_iter().flat_map(|known| &mut known.tasks);
-        for (task, known) in tasks.filter(|(task, _)| is_of_instance(task, id)) {
-            self.changed.insert(task.clone());
-            change(known);
-            known.listed = None;
-        }
     }
 
     /// Remembers a task that is gone for a reason.
@@ -539,6 +392,7 @@ impl Known {
     /// Forgets tasks that ended long ago. The source has run since `began`.
     pub fn forget(&mut self, began: Instant, now: Instant) {
         self.set.ended.expire(now - began);
+        self.announcements.forget(now);
         if now - began >= MEMORY {
             self.resumed.clear();
         }
@@ -548,18 +402,19 @@ impl Known {
             self.ended.pop_first();
         }
     }
+
+    /// Forgets which apps have changed, for a reader that publishes no set.
+    pub fn skip_set(&mut self) {
+        self.outdated.clear();
+    }
 }
 
 impl KnownApp {
     /// Stores a definition. An equal definition is not replaced, so that all tasks go on sharing one `Arc`.
     ///
     /// Clears the cached conflicts in `shared_ports` if the new definition may affect them.
-    fn define(
-        &mut self,
-        definition: Arc<Definition>,
-        diagnostics: Vec<Finding>,
-        shared_ports: &mut Option<Vec<Finding>>,
-    ) {
+    fn define(&mut self, app: &App, shared_ports: &mut Option<Vec<Finding>>) {
+        let definition = Arc::clone(&app.definition);
         if self.definition != definition {
             let has_conflicts = shared_ports.as_ref().is_some_and(|shared| !shared.is_empty());
             if has_conflicts || self.definition.ports != definition.ports {
@@ -567,7 +422,29 @@ impl KnownApp {
             }
             self.definition = definition;
         }
-        self.diagnostics = diagnostics;
+
+        self.version = app.version.clone();
+        self.is_suspended = app.is_suspended;
+        self.diagnostics.clone_from(&app.diagnostics);
+    }
+
+    /// What the tasks of a read are judged by. Call it while the app still has its previous tasks.
+    fn context(&self, read: &App, now: Instant) -> AppRead {
+        // The definitions differ if an event has brought another one during the read.
+        let present =
+            if self.definition == read.definition { &self.definition } else { &read.definition };
+        let has_ready_task = self.tasks.values().any(|task| task.is_in_service());
+
+        AppRead {
+            definitions: Definitions::new(Arc::clone(present), &self.tasks),
+            rollout: Rollout::of(read, has_ready_task, self.read_at.map(|at| now - at)),
+            is_steady: read.is_steady,
+            now,
+        }
+    }
+
+    fn is_waiting(&self, has_events: bool) -> bool {
+        self.tasks.values().any(|task| task.is_waiting(self.is_deploying, has_events))
     }
 
     /// Drops the cached instance of each task, so that the next set builds it again.

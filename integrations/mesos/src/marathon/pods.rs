@@ -1,14 +1,21 @@
 //! Pods, each of whose containers is a task.
 //!
+//! The container with the pod's first endpoint stands for the pod, as the first port does for an app. The others are
+//! *sidecars*, which become services of their own.
+//!
 //! Source: Marathon, `/v2/pods/::status` (`podStatus.raml`), `TaskGroupBuilder.scala`.
 
-use super::app::{App, Apps, Health, State, Task, addresses};
+mod labels;
+
+use super::app::{App, Apps, State, Task, VersionMatch, addresses};
 use super::definition::{Definition, reversed};
+use super::health::Health;
 use super::ports::{self, Place, Port};
-use super::types::{Address, Labels, Network, Part, text};
+use super::types::{Address, Entry, Labels, Network, text};
 use model::Text;
 use rutter_core::Finding;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The status of a pod.
@@ -17,16 +24,24 @@ use std::sync::Arc;
 struct Pod {
     id: String,
     spec: Spec,
-    instances: Option<Vec<Instance>>,
+    instances: Option<Vec<Entry<Instance>>>,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Spec {
+    id: String,
+    scaling: Option<Scaling>,
     version: Option<String>,
     labels: Labels,
     networks: Option<Vec<Network>>,
     containers: Option<Vec<Container>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Scaling {
+    instances: Option<usize>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -93,68 +108,140 @@ struct Condition {
     reason: Option<String>,
 }
 
+/// The condition with the result of a container's health check.
+const HEALTHY: &str = "healthy";
+
 /// The reason of a condition `healthy` whose check has no result yet.
 const UNREPORTED: &str = "health-unreported-by-mesos";
 
+/// The definitions of a pod's containers, by their names.
+pub type Containers = BTreeMap<Text, Arc<Definition>>;
+
 /// Reads the response to `/v2/pods/::status`.
 pub fn many(body: &[u8]) -> Result<Apps, serde_json::Error> {
-    let pods: Vec<Part<Pod>> = serde_json::from_slice(body)?;
+    let pods: Vec<Entry<Pod>> = serde_json::from_slice(body)?;
     let mut read = Apps::default();
-    for Part(pod) in pods {
-        match pod {
-            Ok(pod) if !pod.id.is_empty() => read.apps.push(one(&pod)),
-            failed => {
-                let why = failed.err().unwrap_or_else(|| "it has no id".to_owned());
-                read.diagnostics.push(Finding::bad_input("pod cannot be read", why));
-                read.unread.insert(Text::EMPTY);
+
+    for Entry(pod) in pods {
+        let (id, detail) = match pod {
+            Ok(pod) if !pod.id.is_empty() => {
+                read.apps.push(one(&pod));
+                continue;
             }
-        }
+            Ok(_) => (Text::EMPTY, "a pod has no id".to_owned()),
+            Err(unreadable) => (unreadable.id.clone(), unreadable.describe("pod")),
+        };
+        read.diagnostics.push(Finding::bad_input("pod cannot be read", detail));
+        read.unread.insert(id);
     }
     Ok(read)
 }
 
+/// Reads the response to `/v2/pods/ID::versions/V`; `None` if it is not that pod.
+pub fn version(id: &str, body: &[u8]) -> Result<Option<Containers>, serde_json::Error> {
+    let spec: Spec = serde_json::from_slice(body)?;
+    Ok((spec.id == id).then(|| containers(id, &spec, &mut Vec::new())))
+}
+
 fn one(pod: &Pod) -> App {
     let mut wrong = Vec::new();
-    let mut tasks = Vec::new();
-    let containers = pod.spec.containers.as_deref().unwrap_or_default();
-    let definitions: Vec<(&str, Arc<Definition>)> = containers
-        .iter()
-        .map(|container| (&*container.name, Arc::new(definition(pod, container, &mut wrong))))
-        .collect();
-    for instance in pod.instances.iter().flatten() {
-        for status in instance.containers.iter().flatten() {
-            let found = definitions.iter().find(|(name, _)| *name == status.name);
-            tasks.push(task(instance, status, found.map(|(_, definition)| definition)));
-        }
-    }
-    let diagnostic = |why| {
-        Finding::bad_input(
-            "part of a pod cannot be read",
-            format!("pod {}: {why}", pod.id.escape_debug()),
-        )
-    };
-    let definition = Definition {
-        name: reversed(&pod.id),
-        since: text(&pod.spec.version),
-        ..Definition::default()
-    };
-    App {
+    let containers = containers(&pod.id, &pod.spec, &mut wrong);
+    let listed = pod.instances.as_deref().unwrap_or_default();
+    let instances = pod.spec.scaling.as_ref().and_then(|scaling| scaling.instances).unwrap_or(1);
+    let version = text(&pod.spec.version);
+    let definition =
+        Definition { name: reversed(&pod.id), since: version.clone(), ..Definition::default() };
+
+    let mut read = App {
         id: Text::new(&pod.id),
         definition: Arc::new(definition),
+        version,
+        instances,
+        is_steady: listed.len() <= instances,
         // This is its status, as it would be looked up.
         desired_tasks: 0,
-        is_suspended: false,
-        tasks,
-        is_partial: false,
-        diagnostics: wrong.into_iter().map(diagnostic).collect(),
+        ..App::default()
+    };
+
+    for Entry(instance) in listed {
+        match instance {
+            Ok(instance) => add_tasks(&mut read, instance, &containers),
+            Err(unreadable) => {
+                wrong.push(unreadable.describe("pod instance"));
+                read.unread.push(unreadable.id.clone());
+            }
+        }
+    }
+
+    for why in wrong {
+        let detail = format!("pod {}: {why}", pod.id.escape_debug());
+        read.diagnostics.push(Finding::bad_input("part of a pod cannot be read", detail));
+    }
+    read
+}
+
+fn add_tasks(pod: &mut App, instance: &Instance, containers: &Containers) {
+    let statuses = instance.containers.as_deref().unwrap_or_default();
+    let main = statuses.iter().find(|status| status.endpoints.iter().flatten().next().is_some());
+
+    for status in statuses {
+        let mut task = task(instance, status);
+        task.version_match = VersionMatch::of(&task.version, &pod.definition, &pod.version);
+
+        let defined = containers.get(status.name.as_str()).filter(|definition| {
+            let mut names = task.port_names.iter();
+            names.all(|name| definition.ports.iter().any(|port| port.name == *name))
+        });
+        task.definition = Some(match defined {
+            Some(definition) => Arc::clone(definition),
+            // An earlier version had other names. Until it is looked up, the status has to do.
+            None => Arc::new(Definition {
+                ports: task.port_names.iter().enumerate().map(named_port).collect(),
+                checks: status.conditions.iter().flatten().filter(|it| it.name == HEALTHY).count(),
+                is_sidecar: main.is_none_or(|main| main.name != status.name),
+                ..Definition::clone(&pod.definition)
+            }),
+        });
+        pod.tasks.push(task);
     }
 }
 
-/// What the tasks of a container have in common. The container's labels take precedence over the pod's.
-fn definition(pod: &Pod, container: &Container, wrong: &mut Vec<String>) -> Definition {
-    let of_pod = ports::text_map(&pod.spec.labels, wrong);
-    let own = ports::text_map(&container.labels, wrong);
-    let networks = pod.spec.networks.as_deref().unwrap_or_default();
+fn named_port((position, name): (usize, &Text)) -> Port {
+    let place = Place::Host { position, is_mapped: false };
+    Port { name: name.clone(), protocol: "tcp".into(), place, ..Port::default() }
+}
+
+fn containers(id: &str, spec: &Spec, wrong: &mut Vec<String>) -> Containers {
+    let pod_labels = ports::text_map(&spec.labels, wrong);
+    let networks = spec.networks.as_deref().unwrap_or_default();
+    let given = spec.containers.as_deref().unwrap_or_default();
+    let total = given.iter().flat_map(|container| container.endpoints.iter().flatten()).count();
+
+    let mut containers = Containers::new();
+    let mut positions = 0..0;
+    for container in given {
+        let ports = endpoints(container, networks, wrong);
+        let own_labels = ports::text_map(&container.labels, wrong);
+        positions = positions.end..positions.end + ports.len();
+
+        let definition = Definition {
+            name: reversed(id),
+            since: text(&spec.version),
+            ports,
+            labels: labels::of_container(&pod_labels, &own_labels, &positions, total),
+            is_sidecar: !positions.contains(&0),
+            checks: usize::from(container.health_check.is_some()),
+            has_own_address: networks
+                .iter()
+                .any(|network| network.mode.as_deref().is_none_or(|mode| mode == "container")),
+            ..Definition::default()
+        };
+        containers.insert(Text::new(&container.name), Arc::new(definition));
+    }
+    containers
+}
+
+fn endpoints(container: &Container, networks: &[Network], wrong: &mut Vec<String>) -> Vec<Port> {
     let is_mapped = networks.iter().any(|network| network.mode.as_deref() != Some("host"));
     let all = || networks.iter().filter_map(|network| network.name.as_deref()).map(Text::new);
     let mut on_host = 0;
@@ -177,48 +264,24 @@ fn definition(pod: &Pod, container: &Container, wrong: &mut Vec<String>) -> Defi
             protocol: if protocols.is_empty() { "tcp".into() } else { protocols.into() },
             labels: ports::text_map(&endpoint.labels, wrong),
             service_port: 0,
+            container_port: endpoint.container_port.unwrap_or_default(),
             place,
         }
     });
-    Definition {
-        name: reversed(&pod.id),
-        since: text(&pod.spec.version),
-        ports: endpoints.collect(),
-        task_ports: None,
-        labels: of_pod.pairs().iter().chain(own.pairs().iter()).cloned().collect(),
-        checks: usize::from(container.health_check.is_some()),
-        has_readiness: false,
-        has_own_address: networks
-            .iter()
-            .any(|it| it.mode.as_deref().is_none_or(|mode| mode == "container")),
-        is_in_docker_network: false,
-        app: None,
-    }
+    endpoints.collect()
 }
 
-fn task(
-    instance: &Instance,
-    status: &ContainerStatus,
-    definition: Option<&Arc<Definition>>,
-) -> Task {
+fn task(instance: &Instance, status: &ContainerStatus) -> Task {
     let id = status.container_id.clone();
     let id = id.unwrap_or_else(|| format!("{}.{}", instance.id, status.name));
-    let allocated = status.endpoints.iter().flatten();
-    let allocated: Vec<(&str, u16)> = allocated
-        .filter_map(|endpoint| Some((&*endpoint.name, endpoint.allocated_host_port?)))
-        .collect();
-    // The status may have the endpoints in another order than the definition.
-    let of_name = |port: &Port| {
-        let found = allocated.iter().find(|(name, _)| *name == port.name.as_str());
-        matches!(port.place, Place::Host { .. }).then(|| found.map_or(0, |(_, number)| *number))
-    };
-    let host_ports = match definition {
-        Some(definition) => definition.ports.iter().filter_map(of_name).collect(),
-        None => allocated.iter().map(|(_, number)| *number).collect(),
-    };
+    let endpoints = status.endpoints.iter().flatten();
+    let (port_names, host_ports) = endpoints
+        .filter_map(|endpoint| Some((Text::new(&endpoint.name), endpoint.allocated_host_port?)))
+        .unzip();
+
     let conditions = status.conditions.iter().flatten();
     let health = conditions
-        .filter(|condition| condition.name == "healthy")
+        .filter(|condition| condition.name == HEALTHY)
         .filter(|condition| condition.reason.as_deref() != Some(UNREPORTED))
         .map(|condition| Some(condition.value == "true"))
         .map(|is_alive| Health { is_alive, cause: Text::EMPTY });
@@ -226,15 +289,16 @@ fn task(
     let own = own.flatten().map(|address| Address { ip_address: Some(address.clone()) });
     let version =
         instance.spec_reference.as_deref().and_then(|path| path.rsplit_once("::versions/"));
+
     Task {
         id: Text::from(id),
         version: version.map_or(Text::EMPTY, |(_, version)| Text::new(version)),
         name: Some(Text::new(&status.name)),
-        definition: definition.cloned(),
         host: text(&instance.agent_hostname),
         agent: text(&instance.agent_id),
         state: State::parse(&status.status, true),
         host_ports,
+        port_names,
         addresses: addresses(&own.collect::<Vec<_>>()),
         health: health.collect(),
         ..Task::default()

@@ -29,6 +29,8 @@ pub struct Port {
     pub labels: TextMap,
     /// The port that load balancers open for it; 0 for none.
     pub service_port: u16,
+    /// The port inside the container; 0 in the host's network, or if it is the same as on the host.
+    pub container_port: u16,
     /// Where a task is reached.
     pub place: Place,
 }
@@ -136,7 +138,8 @@ impl Reader<'_> {
             };
             let port = self.port(position, &mapping.name, &mapping.protocol, &mapping.labels);
             let service_port = self.number(position, mapping.service_port).unwrap_or_default();
-            self.ports.push(Port { service_port, place, ..port });
+            let container_port = u16::try_from(mapping.container_port).unwrap_or_default();
+            self.ports.push(Port { service_port, container_port, place, ..port });
         }
     }
 
@@ -166,7 +169,8 @@ impl Reader<'_> {
             let Some(given) = self.readable(position, port) else { continue };
             let port = self.port(position, &given.name, &given.protocol, &given.labels);
             let place = self.in_container(position, given.number, Vec::new());
-            self.ports.push(Port { place, ..port });
+            let container_port = u16::try_from(given.number).unwrap_or_default();
+            self.ports.push(Port { container_port, place, ..port });
         }
     }
 

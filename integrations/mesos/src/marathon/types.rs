@@ -19,6 +19,56 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Part<T> {
     }
 }
 
+/// A part that has an id, such as a task.
+#[derive(Debug)]
+pub struct Entry<T>(pub Result<T, Unreadable>);
+
+/// An entry that cannot be read.
+#[derive(Debug)]
+pub struct Unreadable {
+    /// Its id; empty if not even that can be read.
+    pub id: Text,
+    pub why: String,
+}
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Entry<T> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Entry<T>, D::Error> {
+        let raw = <&'de RawValue>::deserialize(from)?;
+        let parsed = serde_json::from_str(raw.get());
+
+        Ok(Entry(parsed.map_err(|error| Unreadable { id: id_in(raw), why: reason(&error) })))
+    }
+}
+
+impl Unreadable {
+    /// A sentence about it, in which `kind` says what it is.
+    pub fn describe(&self, kind: &str) -> String {
+        if self.id.is_empty() {
+            format!("a {kind} cannot be read: {}", self.why)
+        } else {
+            format!("{kind} {} cannot be read: {}", self.id.escape_debug(), self.why)
+        }
+    }
+}
+
+/// The id of any object; empty if it has none.
+pub fn id_in(raw: &RawValue) -> Text {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Named {
+        id: String,
+    }
+
+    let Named { id } = serde_json::from_str(raw.get()).unwrap_or_default();
+    Text::from(id)
+}
+
+/// A time of Marathon as a text that sorts by time, however many decimals it has. Marathon writes all times in UTC.
+pub fn sortable_time(time: &str) -> &str {
+    let time = time.trim_end_matches('Z');
+    if time.contains('.') { time.trim_end_matches('0').trim_end_matches('.') } else { time }
+}
+
 /// Why a value cannot be read, without its position, which is that in a part.
 pub fn reason(error: &serde_json::Error) -> String {
     let text = explained(error);
@@ -85,7 +135,7 @@ pub struct App {
     pub readiness_checks: Option<Part<Vec<serde::de::IgnoredAny>>>,
     pub readiness_check_results: Option<Vec<Readiness>>,
     pub deployments: Option<Vec<serde::de::IgnoredAny>>,
-    pub tasks: Option<Vec<Part<Task>>>,
+    pub tasks: Option<Vec<Entry<Task>>>,
 }
 
 impl App {
@@ -212,6 +262,7 @@ pub struct Task {
     pub ip_addresses: Option<Vec<Address>>,
     /// Since 1.2.
     pub state: Option<String>,
+    pub staged_at: Option<String>,
     pub started_at: Option<String>,
     pub version: Option<String>,
     /// An entry may be `null` in old versions.

@@ -1,10 +1,11 @@
 //! The loop against a small Marathon on loopback.
 
 use super::*;
+use crate::marathon::api::Servers;
 use gocompat::settings::Settings;
 use rutter_core::{Published, publishing};
 use serde_json::{Value, json};
-use sources::upstream::KEYS;
+use sources::upstream::{KEYS, Upstream};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use testkit::stand_in::{Exchange, StandIn};
@@ -32,6 +33,8 @@ struct Marathon {
     leader: Mutex<Option<Url>>,
     /// Whether it redirects them instead.
     redirects: AtomicBool,
+    /// Whether it accepts connections without ever responding.
+    is_frozen: AtomicBool,
 }
 
 impl Marathon {
@@ -45,6 +48,7 @@ impl Marathon {
             paths: Mutex::default(),
             leader: Mutex::default(),
             redirects: AtomicBool::new(false),
+            is_frozen: AtomicBool::new(false),
         })
     }
 
@@ -56,6 +60,10 @@ impl Marathon {
     async fn serve(self: Arc<Marathon>, mut exchange: Exchange) {
         let path = exchange.path.split('?').next().unwrap_or_default().to_owned();
         self.paths.lock().unwrap().push(path.clone());
+        if self.is_frozen.load(SeqCst) {
+            return std::future::pending().await;
+        }
+
         let body = match path.as_str() {
             "/v2/info" => json!({"marathon_config": {"framework_name": "marathon"}}),
             "/v2/apps" if self.is_unlisted.load(SeqCst) => json!({"apps": [{"id": "/other"}]}),
@@ -138,7 +146,10 @@ impl Running {
         let urls: Vec<Url> = servers.iter().map(|server| server.url.clone()).collect();
         let upstream = Upstream::new(&Settings::defaults(&KEYS), &urls);
         let (publisher, published) = publishing();
-        Running { published, task: tokio::spawn(follow(upstream, resync, publisher)) }
+        Running {
+            published,
+            task: tokio::spawn(follow(Arc::new(Servers::new(upstream, urls)), resync, publisher)),
+        }
     }
 
     /// Waits until these tasks are published, and no others.
@@ -218,6 +229,28 @@ async fn another_server_takes_over() {
     marathon.tasks.lock().unwrap().push("c");
     marathon.report("c", "TASK_RUNNING").await;
     running.lists(&["b", "c"]).await;
+}
+
+#[tokio::test]
+async fn a_frozen_leader_is_reported_and_left_long_before_its_stream_times_out() {
+    let leader = Marathon::new(&["a"]);
+    let successor = Marathon::new(&["b"]);
+    let first = leader.start().await;
+    let second = successor.start().await;
+    *successor.leader.lock().unwrap() = Some(first.url.clone());
+    successor.redirects.store(true, SeqCst);
+    let mut running = Running::start(&[&first, &second], HOUR);
+    running.lists(&["a"]).await;
+    leader.send("\r\n".to_owned()).await;
+
+    leader.is_frozen.store(true, SeqCst);
+    running.until(|published| published.failure.is_some()).await;
+
+    *successor.leader.lock().unwrap() = None;
+    successor.tasks.lock().unwrap().push("c");
+    successor.report("c", "TASK_RUNNING").await;
+    running.lists(&["b", "c"]).await;
+    running.until(|published| published.failure.is_none()).await;
 }
 
 #[tokio::test]

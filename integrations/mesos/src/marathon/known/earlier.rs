@@ -3,11 +3,14 @@
 //! Marathon does not repeat all that it has once said. It forgets health results, drops the results of readiness checks
 //! between the steps of a deployment, and lists only the newest definition. The rows have all of that.
 
-use super::listing::instance_id;
+use super::listing::{ABANDONED, UNREAD, instance_id};
 use super::{Known, KnownTask, Scope};
-use crate::marathon::app::{Health, Readiness, State, Task};
+use crate::marathon::app::{State, Task};
 use crate::marathon::definition::Definition;
+use crate::marathon::health::Health;
 use crate::marathon::read::Expected;
+use crate::marathon::readiness::Readiness;
+use crate::task::service;
 use model::{
     AddressSource, Check, Instance, InstanceId, MesosTask, NO_RESULT, Phase, Row, Status, Text,
 };
@@ -15,6 +18,7 @@ use rutter_core::Earlier;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// The rows of a task from before the start.
 #[derive(Debug)]
@@ -54,12 +58,10 @@ impl Known {
 
         let covered: Vec<_> = match scope {
             Scope::App(id) => self.apps.get_key_value(id).into_iter().collect(),
-            _ => {
-                self.apps.iter().filter(|(id, app)| !app.is_pod && scope.covers(id, app)).collect()
-            }
+            _ => self.apps.iter().filter(|(id, app)| scope.covers(id, app)).collect(),
         };
         for (_, app) in &covered {
-            let settled = app.tasks.iter().filter(|(_, task)| task.is_settled);
+            let settled = app.tasks.iter().filter(|(_, task)| task.provenance.is_settled());
             expected.settled.extend(settled.map(|(id, _)| id.clone()));
         }
 
@@ -102,28 +104,36 @@ impl Resumed {
     }
 
     /// The task as the last reader knew it. It lacks what every event and every read has, such as the host.
-    pub fn task(&self) -> Option<KnownTask> {
+    pub fn task(&self, now: Instant) -> Option<KnownTask> {
         let facts = self.row.task()?;
-        let health = self.health();
+        let mut health = self.health();
         let is_unhealthy = self.row.phase == Phase::Unhealthy;
 
         let definition = Arc::new(definition(&self.row, facts, health.len()));
+        // The row has an entry for every check, even if Marathon's list was too short to tell the checks apart.
+        while health.last().is_some_and(|result| result.is_alive.is_none()) {
+            health.pop();
+        }
+
         let task = Task {
             id: facts.id.clone(),
+            name: (facts.name != facts.discovery_name).then(|| facts.name.clone()),
             // Their order matters only to `task_ports`, which has the result.
             host_ports: facts.host_ports.clone(),
             state: if self.row.phase == Phase::Staging { State::Staging } else { State::Running },
             health,
             is_reported_unhealthy: is_unhealthy && self.check("phase").is_some(),
-            readiness: if self.check("readiness").is_some() {
-                Readiness::NotReady
-            } else {
-                Readiness::Ready
+            readiness: match self.check("readiness").map(|check| check.output.as_str()) {
+                None => Readiness::Unchecked,
+                Some(UNREAD) => Readiness::Unread,
+                Some(ABANDONED) => Readiness::Abandoned(now),
+                Some(_) => Readiness::Pending,
             },
             ..Task::default()
         };
 
-        Some(KnownTask { task, definition, ..KnownTask::default() })
+        let killed_at = (self.row.phase == Phase::Killing).then_some(now);
+        Some(KnownTask { task, definition, killed_at, ..KnownTask::default() })
     }
 
     /// The results of its health checks, as `listing` has written them.
@@ -155,6 +165,8 @@ fn definition(row: &Instance, task: &MesosTask, checks: usize) -> Definition {
         labels: row.meta.clone().unwrap_or_default(),
         ports: Vec::new(),
         task_ports: Some(task.ports.clone()),
+        has_unknown_ports: false,
+        is_sidecar: service(&task.discovery_name).is_some_and(|main| main != row.service),
         checks,
         has_readiness: false,
         has_own_address: own_address.as_deref() == Some(row.address.as_str()),

@@ -2,15 +2,21 @@
 
 use super::{Known, KnownTask, Scope};
 use crate::hosts::Hosts;
-use crate::marathon::app::{Readiness, State, Task};
-use crate::marathon::definition::Definition;
+use crate::marathon::app::{State, Task};
+use crate::marathon::definition::{Definition, reversed};
 use crate::marathon::ports;
+use crate::marathon::readiness::Readiness;
 use crate::task::{Health, ListedTask};
 use model::{AddressSource, Instance, InstanceId, MesosTask, TaskAddress, Text};
 use rutter_core::{Finding, Item, Listed, Part, Set, Unread};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
+
+/// The outputs of the check `readiness`. The next reader restores the task's readiness from them.
+pub(super) const UNREAD: &str = "its definition has not been read yet";
+pub(super) const ABANDONED: &str = "its deployment ended before the readiness check succeeded";
+const WAITING: &str = "the readiness check has not succeeded yet";
 
 impl Known {
     /// The instances of all tasks, with what is wrong with the others.
@@ -34,9 +40,14 @@ impl Known {
         let Some(app) = self.apps.get_mut(id) else { return item };
 
         item.diagnostics.clone_from(&app.diagnostics);
-        for KnownTask { task, definition, listed, .. } in app.tasks.values_mut() {
-            let make = || list(task, definition, &self.framework, &mut self.hosts);
-            item.instances.extend(listed.get_or_insert_with(make).clone());
+        for known in app.tasks.values_mut() {
+            if known.listed.is_none() {
+                known.listed = Some(list(known, &self.framework, &mut self.hosts));
+            }
+            item.instances.extend(known.listed.clone().flatten());
+            item.diagnostics.extend(known.finding(id));
+
+            let task = &known.task;
             item.diagnostics.extend(self.hosts.error(&task.host).map(|why| {
                 let detail =
                     format!("app {}: host {}: {why}", id.escape_debug(), task.host.escape_debug());
@@ -55,7 +66,9 @@ impl Known {
         };
         let unread = match (is_unread(Scope::All), is_unread(Scope::Pods)) {
             (true, _) if id.is_empty() => Some(Unread::any()),
-            (_, true) => Some(Unread::new([], |_, row| row.app().is_none())),
+            (_, true) if id.is_empty() => Some(Unread::new([], |_, row| row.app().is_none())),
+            (_, true) => Some(containers_of(id)),
+            _ if app.is_some_and(|app| app.is_partial && app.is_pod) => Some(containers_of(id)),
             _ if app.is_some_and(|app| app.is_partial) => Some(Unread::new([id.clone()], is_of)),
             (true, _) => app.is_none().then(|| Unread::new([id.clone()], is_of)),
             (false, false) => return None,
@@ -103,13 +116,36 @@ impl Known {
     }
 }
 
+impl KnownTask {
+    /// Why the task gets less traffic than Marathon's own pages suggest, if it does.
+    pub fn finding(&self, app: &str) -> Option<Finding> {
+        let (cause, why) = if self.definition.has_unknown_ports {
+            (
+                "ports of a task are unknown",
+                "its version cannot be read and had other ports, so no service port or virtual IP leads to it",
+            )
+        } else if matches!(self.task.readiness, Readiness::Abandoned(_)) {
+            ("task never became ready", ABANDONED)
+        } else {
+            return None;
+        };
+
+        let detail =
+            format!("app {}: task {}: {why}", app.escape_debug(), self.task.id.escape_debug());
+        Some(Finding::bad_input(cause, detail).with_remedy("kill the task, or restart its app"))
+    }
+}
+
+/// The rows of one pod.
+fn containers_of(pod: &str) -> Unread {
+    Unread::new([reversed(pod)], |names, row| {
+        row.task().is_some_and(|task| task.app.is_none() && names.contains(&task.discovery_name))
+    })
+}
+
 /// A task as an instance; `None` for one without a host, which belongs to no node yet.
-fn list(
-    task: &Task,
-    definition: &Definition,
-    framework: &Text,
-    hosts: &mut Hosts,
-) -> Option<Listed> {
+fn list(known: &KnownTask, framework: &Text, hosts: &mut Hosts) -> Option<Listed> {
+    let KnownTask { task, definition, .. } = known;
     if task.host.is_empty() {
         return None;
     }
@@ -136,11 +172,12 @@ fn list(
         host: task.host.clone(),
         task: mesos,
         has_own_address: definition.has_own_address,
-        phase: task.phase(definition.checks),
+        phase: known.phase(),
         labels: definition.labels.clone(),
         health: health(task, definition),
     };
-    listed.listed()
+
+    if definition.is_sidecar { listed.listed_as_sidecar() } else { listed.listed() }
 }
 
 pub(super) fn instance_id(task: &str) -> InstanceId {
@@ -173,10 +210,11 @@ fn health(task: &Task, definition: &Definition) -> Vec<Health> {
     };
     let count = definition.checks.max(task.health.len());
     let mut health: Vec<Health> = (0..count).map(result).collect();
-    if task.readiness != Readiness::Ready && task.state == State::Running {
-        let output = Text::from(match definition.app {
-            Some(_) => "the readiness check has not succeeded yet",
-            None => "its definition has not been read yet",
+    if !task.readiness.is_ready() && matches!(task.state, State::Running | State::Unreachable) {
+        let output = Text::from(match task.readiness {
+            Readiness::Unread => UNREAD,
+            Readiness::Abandoned(_) => ABANDONED,
+            _ => WAITING,
         });
         health.push(Health { name: "readiness".into(), is_healthy: Some(false), output });
     }

@@ -1,78 +1,161 @@
 //! A task that is known, with the definition that started it.
 
-use crate::marathon::app::{OldVersion, Readiness, State, Task, addresses, host_ports};
+use super::provenance::{Choice, Definitions, Provenance};
+use crate::marathon::app::{OldVersion, State, Task, addresses, host_ports};
 use crate::marathon::definition::Definition;
 use crate::marathon::events::Status;
+use crate::marathon::health::{self, Health};
+use crate::marathon::ports::Place;
+use crate::marathon::readiness::{Readiness, Rollout};
 use crate::marathon::types::text;
+use model::{Phase, Text};
 use rutter_core::Listed;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 
+/// How long a task counts as being killed although its app needs it. A new leader may not know of the kill.
+const KILL_PATIENCE: Duration = Duration::from_secs(120);
+
+/// A task with everything that reads and events have revealed about it.
 #[derive(Debug, Default)]
-pub(super) struct KnownTask {
+pub struct KnownTask {
     pub task: Task,
     /// The definition when it started, or the best guess.
     pub definition: Arc<Definition>,
-    /// Whether no lookup could improve on that definition.
-    pub is_settled: bool,
+    pub(super) provenance: Provenance,
+    /// When its kill was announced. Marathon may list it as running until it has ended.
+    pub(super) killed_at: Option<Instant>,
     /// The instance that is published, made when it is needed; `None` inside if the task cannot be one.
-    pub listed: Option<Option<Listed>>,
+    pub(super) listed: Option<Option<Listed>>,
 }
 
-/// The definition that is chosen for a task.
-struct Choice {
-    definition: Arc<Definition>,
-    is_settled: bool,
+/// What one read says about the app of a task.
+pub(super) struct AppRead {
+    pub definitions: Definitions,
+    pub rollout: Rollout,
+    /// Whether Marathon has no reason to kill one of its tasks.
+    pub is_steady: bool,
+    pub now: Instant,
 }
 
 impl KnownTask {
     /// A task that was read. It keeps what was known of it and is missing in the read.
-    pub fn new(
-        mut task: Task,
-        previous: Option<KnownTask>,
-        current: &Arc<Definition>,
-    ) -> KnownTask {
-        let Choice { definition, is_settled } = choose(&task, previous.as_ref(), current);
+    pub(super) fn new(mut task: Task, previous: Option<KnownTask>, app: &AppRead) -> KnownTask {
+        // Up to 1.4, a resident task starts again under its id.
+        let previous = previous.filter(|known| {
+            let started = &known.task.started;
+            started.is_empty() || task.started.is_empty() || *started == task.started
+        });
+
+        let Choice { definition, provenance } = app.definitions.choose(&task, previous.as_ref());
         task.old_version = OldVersion::Unknown;
+        order_ports(&mut task, &definition);
 
         let Some(previous) = previous else {
-            return KnownTask { task, definition, is_settled, listed: None };
+            task.health = health::merge(task.health, &[], definition.checks);
+            return KnownTask { task, definition, provenance, killed_at: None, listed: None };
         };
 
-        task.keep_health(&previous.task, definition.checks);
-
-        let was_ready =
-            previous.task.readiness == Readiness::Ready && previous.task.state != State::Staging;
-        if task.readiness == Readiness::Unknown && was_ready {
-            task.readiness = Readiness::Ready;
+        if health::count(&task.health) == 0 {
+            task.is_reported_unhealthy = previous.task.is_reported_unhealthy;
         }
+        task.health = health::merge(task.health, &previous.task.health, definition.checks);
+        task.readiness = app.rollout.readiness(&task, &previous.task, app.now);
+        let killed_at =
+            previous.killed_at.filter(|at| !app.is_steady || app.now - *at < KILL_PATIENCE);
 
-        // The ports of a pod's container are found by the names in the newest definition, which may be other names.
-        let is_old_container = task.definition.is_some() && task.is_older_than(current);
-        if is_old_container && !previous.task.host_ports.is_empty() {
-            task.host_ports.clone_from(&previous.task.host_ports);
-        }
-
-        let is_same = previous.task == task && previous.definition == definition;
+        let is_same = previous.task == task
+            && previous.definition == definition
+            && previous.killed_at == killed_at;
         let listed = if is_same { previous.listed } else { None };
 
-        KnownTask { task, definition, is_settled, listed }
+        KnownTask { task, definition, provenance, killed_at, listed }
     }
 
-    /// The same task with the definition that it started with, which a read contains.
-    pub fn redefined(mut self, read: &Task, current: &Arc<Definition>) -> KnownTask {
-        let Choice { definition, is_settled } = choose(read, Some(&self), current);
+    /// Adds to a task what only a read contains. An event has changed it since that read began.
+    pub(super) fn completed(mut self, read: &Task, app: &AppRead) -> KnownTask {
+        let Choice { definition, provenance } = app.definitions.choose(read, Some(&self));
 
-        self.is_settled = is_settled;
-        if self.definition != definition {
-            self.definition = definition;
-            self.listed = None;
+        self.definition = definition;
+        self.provenance = provenance;
+        self.task.name.clone_from(&read.name);
+        self.task.has_inherited_health = read.has_inherited_health;
+        if self.task.readiness == Readiness::Unread {
+            self.task.readiness = read.readiness;
         }
+        self.listed = None;
 
         self
     }
 
+    /// Where it is in its life.
+    pub fn phase(&self) -> Phase {
+        match self.killed_at {
+            Some(_) if self.task.state != State::Staging => Phase::Killing,
+            _ => self.task.phase(self.definition.checks),
+        }
+    }
+
+    /// Whether it has started, is not being killed, and does not wait for its readiness check.
+    pub fn is_in_service(&self) -> bool {
+        !matches!(self.phase(), Phase::Staging | Phase::Killing) && self.task.readiness.is_ready()
+    }
+
+    /// Whether it waits for a change that no event will report.
+    ///
+    /// Readiness never has an event, and a result that equals an inherited one has none. Without the stream, neither
+    /// have a task's start and its first health results.
+    pub(super) fn is_waiting(&self, is_deploying: bool, has_events: bool) -> bool {
+        let task = &self.task;
+        let lacks_results = health::count(&task.health) < self.definition.checks;
+
+        match task.state {
+            State::Running => match task.readiness {
+                Readiness::Unread | Readiness::Pending | Readiness::Failing => true,
+                // A new leader resumes the deployment, and checks the task again.
+                Readiness::Abandoned(_) => is_deploying,
+                Readiness::Unchecked | Readiness::Passed => {
+                    lacks_results && (task.has_inherited_health || !has_events)
+                }
+            },
+            State::Staging => !has_events && !task.host.is_empty(),
+            State::Killing | State::Unreachable | State::Ended => false,
+        }
+    }
+
+    /// Applies an event about its health. Returns whether that settles the results of all its checks.
+    pub(super) fn set_health(&mut self, is_alive: bool, is_from_mesos: bool) -> bool {
+        let task = &mut self.task;
+        let new = Health { is_alive: Some(is_alive), cause: Text::EMPTY };
+
+        if task.state == State::Staging && task.has_inherited_health {
+            // The event names only the instance, and may be about the predecessor.
+            return false;
+        }
+
+        if self.definition.checks <= 1 {
+            // The event gives no cause, so the known cause is kept if the result is unchanged.
+            let unchanged = task.health.first().filter(|result| result.is_alive == new.is_alive);
+            task.health = vec![unchanged.cloned().unwrap_or(new)];
+            return true;
+        }
+
+        if is_from_mesos && task.health.len() == self.definition.checks {
+            for (position, result) in task.health.iter_mut().enumerate() {
+                if self.definition.is_checked_by_mesos(position) && result.is_alive.is_none() {
+                    result.clone_from(&new);
+                }
+            }
+        }
+        if !is_alive {
+            task.is_reported_unhealthy = true;
+        }
+        false
+    }
+
     /// Takes over what an event says; one about a task that is killed or unreachable says no more than that.
-    pub fn take_over(&mut self, status: &Status, state: State) {
+    pub(super) fn take_over(&mut self, status: &Status, state: State) {
         let task = &mut self.task;
         task.state = state;
         self.listed = None;
@@ -90,31 +173,14 @@ impl KnownTask {
     }
 }
 
-/// Chooses the definition that a task started with.
-fn choose(task: &Task, previous: Option<&KnownTask>, current: &Arc<Definition>) -> Choice {
-    let choice = |definition: &Arc<Definition>, is_settled| Choice {
-        definition: Arc::clone(definition),
-        is_settled,
-    };
-    let newest = task.definition.as_ref().unwrap_or(current);
-
-    if !task.is_older_than(current) {
-        return choice(newest, true);
+/// Orders the ports of a pod's container as its definition does. The status may have another order.
+fn order_ports(task: &mut Task, definition: &Definition) {
+    let names = std::mem::take(&mut task.port_names);
+    if names.is_empty() || definition.ports.is_empty() {
+        return;
     }
 
-    // A row wins over a lookup, so that a restart writes nothing. But an older rutter may have written a newer definition.
-    let is_right = |known: &&KnownTask| {
-        let is_from_row = known.definition.task_ports.is_some();
-        known.is_settled || is_from_row && !task.is_older_than(&known.definition)
-    };
-    if let Some(known) = previous.filter(is_right) {
-        return choice(&known.definition, true);
-    }
-
-    let guess = previous.map_or(newest, |known| &known.definition);
-    match &task.old_version {
-        OldVersion::Found(definition) => choice(definition, true),
-        OldVersion::Forgotten => choice(guess, true),
-        OldVersion::Unknown => choice(guess, false),
-    }
+    let on_host = definition.ports.iter().filter(|port| matches!(port.place, Place::Host { .. }));
+    let positions = on_host.map(|port| names.iter().position(|name| *name == port.name));
+    task.host_ports = positions.map(|found| found.map_or(0, |at| task.host_ports[at])).collect();
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::marathon::{app, events, pods, sse};
+use crate::task::container;
 use model::{Mesos, MesosTask, Phase, Status as CheckStatus};
 use proptest::prelude::*;
 use rutter_core::Listed;
@@ -11,6 +12,7 @@ use std::net::IpAddr;
 
 mod balancing;
 mod deployments;
+mod own_results;
 
 fn fixture(name: &str) -> Vec<u8> {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testing/fixtures");
@@ -389,7 +391,7 @@ fn a_service_port_of_two_apps_is_reported_without_an_owner() {
 fn tasks_keep_the_definition_with_which_they_started() {
     let container = |port: u16| {
         json!({"networks": [{"mode": "container", "name": "net"}],
-        "container": {"portMappings": [{"containerPort": port, "servicePort": 0}]}})
+        "container": {"portMappings": [{"containerPort": port, "servicePort": 10000}]}})
     };
     let mut known = known(&web(&["a"], container(80)));
     let mut definition = container(90);

@@ -31,6 +31,9 @@ mod sink;
 mod table;
 mod user;
 
+#[doc(hidden)] // For the replay of Marathon's recordings.
+pub use table::Table;
+
 use integration::{Command, ConfigError, Integration};
 use integration::{Extension, Setup};
 use sinks::SinkFactory;

@@ -2,6 +2,7 @@
 
 pub mod definition;
 mod live;
+pub mod recorded;
 pub mod render;
 
 use std::collections::HashMap;

@@ -7,6 +7,7 @@ use crate::process::run_directory;
 use crate::process::running::{self, Running};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use os::SecretCommand;
 use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -85,7 +86,10 @@ impl Reload {
             Reload::None => return Ok(Outcome::Written),
             Reload::IfRunning if processes(config).is_empty() => return Ok(Outcome::Written),
             Reload::IfRunning | Reload::Own => by_ourselves(config)?,
-            Reload::Command(words, retries) => by_command(words, *retries, config)?,
+            Reload::Command(words, retries) => {
+                let shown = SecretCommand::new(words.join(" ")).to_string();
+                by_command(words, &shown, *retries, config)?;
+            }
             Reload::Service(words, retries) => {
                 // The service can be installed while an operator has started HAProxy by hand.
                 let is_by_hand = words
@@ -96,7 +100,7 @@ impl Reload {
                             file.starts_with("/run") || file.starts_with("/var/run")
                         })
                     });
-                match by_command(words, *retries, config) {
+                match by_command(words, &words.join(" "), *retries, config) {
                     Err(why) if is_by_hand => {
                         by_ourselves(config).map_err(|own| format!("{why}; {own}"))?
                     }
@@ -138,9 +142,13 @@ fn by_ourselves(config: &Path) -> Result<(), String> {
 }
 
 /// Runs the command until HAProxy has a new process. If none runs here, for example because it is in another
-/// container, the exit status decides.
-fn by_command(words: &[String], retries: Retries, config: &Path) -> Result<(), String> {
-    let command = words.join(" ");
+/// container, the exit status decides. `command` is what messages show.
+fn by_command(
+    words: &[String],
+    command: &str,
+    retries: Retries,
+    config: &Path,
+) -> Result<(), String> {
     let old = processes(config);
     let is_new = || !processes(config).is_subset(&old);
     for attempt in 1.. {

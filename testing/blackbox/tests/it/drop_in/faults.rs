@@ -142,3 +142,23 @@ fn a_file_that_is_a_link_or_a_mount_point_is_written_through() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn the_arguments_of_a_reload_command_are_not_logged() -> Result<()> {
+    for name in ["marathon_lb.py", "servicerouter.py"] {
+        for (command, status, shown) in [
+            ("true -u admin:hunter2", 0, "true ***"),
+            ("false -u admin:hunter2", 1, "`false ***` failed"),
+            ("TOKEN=hunter2 true", 1, "`***` cannot be started"),
+            ("true 'hunter2", 2, "not closed"),
+        ] {
+            let site = Site::new(&[web(31000)])?;
+            let flags =
+                ["-m", &site.marathon.url(), "--group=*", "--skip-validation", "-c", command];
+
+            let output = ends(&site.program(name, &flags)?, status)?;
+            ensure!(output.contains(shown) && !output.contains("hunter2"), "{name}: {output}");
+        }
+    }
+    Ok(())
+}

@@ -11,9 +11,11 @@ use crate::standalone::{
 use clap::Parser;
 use client::failure::Outcome;
 use client::output;
+use mesos::AppsConfigured;
 use sources::Account;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 use tracing::{info, warn};
 use tracing_subscriber::filter::LevelFilter;
 
@@ -24,6 +26,9 @@ const MARATHONS: &str = "/etc/haproxy-marathon-bridge/marathons";
 const PROGRAM: &str = "/usr/local/bin/haproxy-marathon-bridge";
 const CRON_JOB: &str = "/etc/cron.d/haproxy-marathon-bridge";
 const CONFIG: &str = "/etc/haproxy/haproxy.cfg";
+
+/// How long reading the apps may take. Cron starts the next run after a minute.
+const APPS_LIMIT: Duration = Duration::from_secs(20);
 
 const MANUAL: &str = "\
 Without a function, the configuration is printed. The functions are:
@@ -86,8 +91,21 @@ async fn sections(servers: &[String]) -> Result<String, String> {
     if servers.is_empty() {
         return Err("name at least one server of Marathon, such as localhost:8080".to_owned());
     }
-    let read = values::client(servers, Account::None, None)?.tasks(bridge::sections).await;
-    let (text, diagnostics) = read.map_err(|why| format!("Marathon cannot be read: {why}"))?;
+
+    let mut marathon = values::client(servers, Account::None, None)?;
+    let read = marathon.tasks(|text| bridge::sections(text).map(|_| text.to_owned())).await;
+    let mut tasks = read.map_err(|why| format!("Marathon cannot be read: {why}"))?;
+
+    // The original script needs only /v2/tasks, so a proxy may allow nothing else.
+    match tokio::time::timeout(APPS_LIMIT, marathon.apps(AppsConfigured::ByLabels)).await {
+        Ok(Ok((apps, _))) => tasks = bridge::corrected(&tasks, &apps),
+        Ok(Err(error)) => {
+            warn!(%error, "the apps cannot be read, so ports are matched by position")
+        }
+        Err(_) => warn!("reading the apps timed out, so ports are matched by position"),
+    }
+
+    let (text, diagnostics) = bridge::sections(&tasks)?;
     let (text, unresolved) = bridge::with_unresolved(&text).await;
     diagnostics.iter().chain(&unresolved).for_each(|it| warn!("{}: {}", it.cause, it.detail));
     Ok(text)

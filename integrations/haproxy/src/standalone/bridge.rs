@@ -2,6 +2,10 @@
 //!
 //! A line has the name of an app, a service port, and `HOST:PORT` for each task, separated by tabs.
 
+mod corrections;
+
+pub use corrections::corrected;
+
 use super::attempts::Attempts;
 use super::{Destination, Outcome, UpdateError};
 use crate::configuration::{Backend, Configuration, Section};

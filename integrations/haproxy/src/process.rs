@@ -21,7 +21,7 @@ pub mod culprits;
 mod deploy;
 mod file;
 mod listening;
-mod master;
+pub mod master;
 mod pace;
 mod ports;
 pub(crate) mod program;

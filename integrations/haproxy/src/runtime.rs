@@ -19,6 +19,7 @@ mod state;
 #[cfg(test)]
 pub mod testing;
 
+pub use command::is_plain;
 pub use live::{Followed, Live};
 pub use socket::Socket;
 pub use state::{Mode, Server};

@@ -9,11 +9,13 @@
 //! | the configuration without what HAProxy rejects | `attempts` |
 //! | validation, and the files on disk | `destination` |
 //! | the reload | `reload` |
+//! | the new servers for the worker that a reload replaces | `handover` |
 
 mod attempts;
 pub mod bridge;
 mod destination;
 mod dialects;
+mod handover;
 mod reload;
 mod router;
 

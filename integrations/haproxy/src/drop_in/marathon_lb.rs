@@ -273,7 +273,7 @@ impl Flags {
         let port = ports::admin_port(&config).map_err(|error| format!("cannot listen: {error}"))?;
         setup.admin = port.local_addr().ok();
         let events = marathon.events();
-        let router = Router::new(setup, destination);
+        let router = Router::new(setup, destination).with_handover();
         let mut updates = Updates::new(marathon, AppsConfigured::ByLabels, router);
         let shared = updates.shared.clone();
         ports::serve(port, ports::Admin { config, shared: shared.clone() })?;

@@ -30,6 +30,12 @@ const STEADY: Duration = Duration::from_secs(600);
 /// How often a HAProxy that this process runs is looked for.
 const SUPERVISION: Duration = Duration::from_secs(2);
 
+/// How soon Marathon is read again while a task may become usable without an event.
+const WAITING: Duration = Duration::from_secs(1);
+
+/// Between two such reads, Marathon gets at least so many times as long as one read takes.
+const REST: u32 = 4;
+
 /// How long an update may go on after a signal to end.
 const LAST_UPDATE: Duration = Duration::from_secs(5);
 
@@ -58,6 +64,8 @@ pub struct Updates {
     pub shared: Arc<UpdateState>,
     configured: AppsConfigured,
     router: Arc<Mutex<Router>>,
+    /// When Marathon is read again for a task that is waiting.
+    next_poll: Option<Instant>,
 }
 
 /// Runs a command to its end. Its error is logged, because the log may be all that is read of a service.
@@ -137,7 +145,7 @@ impl Updates {
     /// Nothing is read yet.
     pub fn new(marathon: MarathonClient, configured: AppsConfigured, router: Router) -> Updates {
         let router = Arc::new(Mutex::new(router));
-        Updates { marathon, shared: Arc::default(), configured, router }
+        Updates { marathon, shared: Arc::default(), configured, router, next_poll: None }
     }
 
     /// Prints the configuration, unless the file has it already.
@@ -155,8 +163,13 @@ impl Updates {
 
     /// Reads Marathon and updates HAProxy.
     pub async fn update(&mut self) -> Result<(), String> {
+        // After a failure, the back-off decides about the next read.
+        self.next_poll = None;
+
         let began = Instant::now();
         let (apps, diagnostics) = self.marathon.apps(self.configured).await.map_err(unread)?;
+        let rest = WAITING.max(began.elapsed() * REST);
+
         let shared = Arc::clone(&self.shared);
         let count = apps.len();
         let updated = self.with_router(move |router| {
@@ -165,6 +178,10 @@ impl Updates {
             outcome
         });
         let outcome = updated.await?;
+        if self.marathon.is_waiting() {
+            self.next_poll = Some(Instant::now() + rest);
+        }
+
         let elapsed_s = format!("{:.3}", began.elapsed().as_secs_f64());
         match outcome {
             standalone::Outcome::Unchanged => debug!(apps = count, "configuration unchanged"),
@@ -210,14 +227,16 @@ impl Updates {
         let mut wait = FIRST_WAIT;
         let mut last_failure = None;
         loop {
-            let woken = due.min(Instant::now() + SUPERVISION);
+            let woken = due.min(Instant::now() + SUPERVISION).min(self.next_poll.unwrap_or(due));
             let _ = timeout_at(woken, self.shared.requested.notified()).await;
             let requests = std::mem::take(&mut *lock(&self.shared.requests));
             let is_thorough = requests.contains(&Request::Everything) || due <= Instant::now();
             if is_thorough {
                 lock(&self.router).forget_refusals();
             }
-            if is_thorough || requests.contains(&Request::Read) {
+
+            let is_polling = self.next_poll.is_some_and(|poll| poll <= Instant::now());
+            if is_thorough || is_polling || requests.contains(&Request::Read) {
                 let is_done = self.update().await.inspect_err(|error| error!("{error}")).is_ok();
                 due = Instant::now() + if is_done { period } else { wait.min(period) };
                 wait = if is_done { FIRST_WAIT } else { wait.mul_f64(GROWTH).min(RESYNC) };

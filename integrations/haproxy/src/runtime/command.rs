@@ -77,9 +77,7 @@ impl Command {
     /// Whether HAProxy would read the line as it is meant. In the configuration file such words are quoted, but its
     /// runtime commands have other rules.
     pub fn is_plain(&self) -> bool {
-        let is_plain =
-            |char: char| char.is_ascii_graphic() && !matches!(char, ';' | '\\' | '"' | '\'' | '<');
-        self.text().chars().all(|char| char == ' ' || is_plain(char))
+        is_plain(&self.text())
     }
 
     /// Whether this reply means that the command has succeeded.
@@ -95,6 +93,13 @@ impl Command {
             _ => reply.is_empty(),
         }
     }
+}
+
+/// Whether a line is free of the characters that have a meaning of their own on the runtime socket.
+pub fn is_plain(line: &str) -> bool {
+    line.chars().all(|char| {
+        char == ' ' || char.is_ascii_graphic() && !matches!(char, ';' | '\\' | '"' | '\'' | '<')
+    })
 }
 
 #[cfg(test)]

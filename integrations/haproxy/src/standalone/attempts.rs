@@ -1,6 +1,7 @@
 //! Installs a configuration without the apps and the ports that HAProxy rejects.
 
 use super::dialects::MAXCONN;
+use super::handover::{self, Channel};
 use super::{Destination, Outcome, Reload, UpdateError, Validation, destination};
 use crate::configuration::Configuration;
 use crate::process::bind_lines::{BindLine, Unusable, bind_lines};
@@ -9,6 +10,7 @@ use crate::process::certificates::BadCertificate;
 use crate::process::culprits::{IsolationFailure, Subject, Verdict};
 use crate::process::running;
 use crate::process::trial::Trials;
+use crate::templates::quote;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -81,6 +83,12 @@ impl<'d> Attempts<'d> {
             let head = &mut Arc::make_mut(&mut configuration.sections[0]).text;
             *head = head.replacen(&format!("maxconn {MAXCONN}"), &format!("maxconn {maxconn}"), 1);
         }
+        if self.has_default_head
+            && let Some(channel) = &self.destination.channel
+        {
+            prepare_for_handover(&mut configuration, channel);
+        }
+
         let unusable: Unusable = self.last.unusable.clone();
         self.last = Candidate::new(configuration, |_| unusable);
     }
@@ -109,5 +117,22 @@ impl<'d> Attempts<'d> {
                 return Ok(Err(self.last.fault(&rejection)));
             }
         }
+    }
+}
+
+/// Adds what the worker of this configuration needs to lose no request when it is replaced.
+fn prepare_for_handover(configuration: &mut Configuration, channel: &Channel) {
+    for section in &mut configuration.sections {
+        if section.text.contains("frontend ") {
+            Arc::make_mut(section).text = handover::with_graceful_frontends(&section.text);
+        }
+    }
+
+    if let Channel::Socket(path) = channel {
+        let path = quote::join([&*path.to_string_lossy()]);
+        let global =
+            format!("global\n  stats socket {path} mode 600 level admin expose-fd listeners\n");
+        let head = &mut Arc::make_mut(&mut configuration.sections[0]).text;
+        *head = head.replacen("global\n", &global, 1);
     }
 }

@@ -2,6 +2,7 @@
 
 use super::UpdateError;
 use super::find_program;
+use super::handover::Channel;
 use super::reload::{Reload, processes};
 use crate::process::candidate::Files;
 use crate::process::trial::Trials;
@@ -54,8 +55,10 @@ pub struct Destination {
     pub(super) trials: Trials,
     /// How many of the last versions are kept in the directory for temporary files.
     archived: Option<usize>,
-    /// Whether the last reload has failed although the files are new.
-    owes_reload: bool,
+    /// The way to the running worker, once it is known.
+    pub(super) channel: Option<Channel>,
+    /// Whether HAProxy may differ from the files, because the last reload has failed or a handover has changed it.
+    pub(super) owes_reload: bool,
 }
 
 impl Destination {
@@ -68,6 +71,7 @@ impl Destination {
             reload,
             trials: Trials::Risky,
             archived: None,
+            channel: None,
             owes_reload: false,
         }
     }

@@ -3,6 +3,7 @@
 use super::attempts::Attempts;
 use super::destination::{Destination, Outcome};
 use super::dialects::Setup;
+use super::handover::{self, Channel};
 use super::{Reload, UpdateError};
 use crate::apps::listed;
 use crate::configuration::Configuration;
@@ -27,6 +28,10 @@ pub struct Router {
     /// What is wrong with the apps of the last update.
     diagnostics: Vec<Finding>,
     last: Option<Installed>,
+    /// Whether the running worker gets new servers before each reload.
+    hands_over: bool,
+    /// The configuration whose servers the running worker has.
+    running: Option<Arc<Configuration>>,
 }
 
 /// The last update, whose verdicts are reviewed.
@@ -41,7 +46,20 @@ struct Installed {
 impl Router {
     /// A router that has written nothing yet.
     pub fn new(setup: Setup, destination: Destination) -> Router {
-        Router { setup, destination, memory: Arc::default(), diagnostics: Vec::new(), last: None }
+        Router {
+            setup,
+            destination,
+            memory: Arc::default(),
+            diagnostics: Vec::new(),
+            last: None,
+            hands_over: false,
+            running: None,
+        }
+    }
+
+    /// Makes a router that keeps running give HAProxy's worker the new servers before each reload, where that is possible.
+    pub fn with_handover(self) -> Router {
+        Router { hands_over: handover::is_supported(), ..self }
     }
 
     /// The text for these apps, without validation; `None` if the files are up to date. Changes no file.
@@ -57,6 +75,8 @@ impl Router {
     /// Writes the configuration for these apps and reloads HAProxy, unless nothing has changed.
     pub fn update(&mut self, apps: &[BalancedApp]) -> Result<Outcome, UpdateError> {
         let (built, has_default_head) = self.build(apps)?;
+        self.hand_over(&built.configuration);
+
         let mut selection = Selection::new(built, Arc::default());
         let mut attempts = Attempts::new(&mut self.destination, has_default_head);
         let outcome = attempts.deploy(&mut selection);
@@ -64,6 +84,8 @@ impl Router {
         self.diagnostics = diagnostics(&built, &attempts.last);
         let unchanged = self.last.take().filter(|last| last.built.structure == built.structure);
         let outcome = outcome?;
+
+        self.running = Some(Arc::clone(&built.configuration));
         self.memory = Arc::clone(&built.inputs.memory);
         Arc::make_mut(&mut self.memory).accept(&built.routed);
         let review = unchanged.map_or_else(Instant::now, |last| last.review);
@@ -72,8 +94,37 @@ impl Router {
         Ok(outcome)
     }
 
+    fn hand_over(&mut self, new: &Arc<Configuration>) {
+        self.find_channel();
+
+        let Destination { config, channel, owes_reload, .. } = &mut self.destination;
+        if let Some(channel) = channel
+            && let Some(old) = &self.running
+            && channel.hand_over(config, old, new)
+        {
+            *owes_reload = true;
+            self.running = Some(Arc::clone(new));
+        }
+    }
+
+    /// Returns whether the channel was found just now. It is kept while HAProxy is down, so that the file stays the same.
+    fn find_channel(&mut self) -> bool {
+        let Destination { config, channel, reload, .. } = &mut self.destination;
+        if !self.hands_over || channel.is_some() || *reload == Reload::None {
+            return false;
+        }
+
+        *channel = Channel::find(config, reload);
+        channel.is_some()
+    }
+
     /// Tries again what the last update left out, if it is time. Returns whether another update is useful.
     pub fn review(&mut self) -> bool {
+        // HAProxy has started since the last update, and must be prepared before the first deployment.
+        if self.find_channel() {
+            return true;
+        }
+
         let Some(last) = self.last.as_mut().filter(|it| it.review <= Instant::now()) else {
             return false;
         };

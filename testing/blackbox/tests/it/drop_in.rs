@@ -4,9 +4,11 @@
 //! run on a machine of their own.
 
 mod bridge;
+mod deployments;
 mod faults;
 mod labels;
 mod marathon_lb;
+mod restarts;
 mod servicerouter;
 
 use std::net::SocketAddr;

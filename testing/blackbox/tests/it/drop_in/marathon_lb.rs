@@ -193,13 +193,14 @@ fn with_sse_events_and_signals_update_haproxy() -> Result<()> {
             site.marathon_lb(&["--sse", "-H", "--max-backoff=1", "--dont-bind"]).spawn()?;
         serves(NGINX2, "one")?;
         lb.wait_for_output(&["receiving events"])?;
+        until_true("the reload that opens the runtime socket", SOON, || site.reloads() == 2)?;
         site.list(&listed(&tasks[1], alive()));
         site.marathon.send(json!({ "eventType": "status_update_event" }));
         serves(NGINX2, "two")?;
         site.list(&listed(&tasks[1], Value::Null));
         lb.signal(Signal::SIGHUP)?;
         lb.signal(Signal::SIGUSR1)?;
-        until_true("a reload", SOON, || site.reloads() == 3)?;
+        until_true("a reload", SOON, || site.reloads() == 4)?;
         until("port 9090", SOON, || {
             contains(&admin("/_haproxy_getconfig")?, &[&tasks[1].addr.to_string()])
         })?;
@@ -210,7 +211,7 @@ fn with_sse_events_and_signals_update_haproxy() -> Result<()> {
         until("the signal", SOON, || admin("/_mlb_signal/hup"))?;
         serves(NGINX2, "two")?;
         lb.signal(Signal::SIGTERM)?;
-        ensure!(lb.wait_end(SOON)?.success() && site.reloads() == 5, "{}", lb.output());
+        ensure!(lb.wait_end(SOON)?.success() && site.reloads() == 6, "{}", lb.output());
         admin("/_haproxy_health_check").map(drop)
     })
 }

@@ -90,13 +90,13 @@ pub(super) fn status(report: &LeaseReport) -> Option<&JobStatus> {
 }
 
 /// The state of the holder, as a word for programs.
-pub(super) fn state_word(report: &LeaseReport) -> &'static str {
+pub(super) fn state_word(report: &LeaseReport) -> api::HolderState {
     match &report.state {
-        HolderState::Working(status) if status.is_failing => "failing",
-        HolderState::Working(_) => "working",
-        HolderState::Silent => "silent",
-        HolderState::Unreported => "unreported",
-        HolderState::Vacant => "vacant",
+        HolderState::Working(status) if status.is_failing => api::HolderState::Failing,
+        HolderState::Working(_) => api::HolderState::Working,
+        HolderState::Silent => api::HolderState::Silent,
+        HolderState::Unreported => api::HolderState::Unreported,
+        HolderState::Vacant => api::HolderState::Vacant,
     }
 }
 

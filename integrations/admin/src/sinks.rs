@@ -76,7 +76,7 @@ fn shape(sink: &Sink) -> api::Sink {
         index: sink.index.map(|index| index.0),
         behind_seconds: sink.behind.map(seconds),
         holder: lease.and_then(|lease| lease.holder.as_ref()).map(ToString::to_string),
-        holder_state: lease.map(|lease| leases::state_word(lease).into()),
+        holder_state: lease.map(leases::state_word),
         age_seconds: lease.and_then(|lease| lease.since_success).map(seconds),
         diagnostics: by_cause(&sink.diagnostics),
     }

@@ -57,7 +57,7 @@ impl Source {
 
         let Some(lease) = &self.lease else { return shape };
         shape.holder = lease.holder.as_ref().map(ToString::to_string);
-        shape.holder_state = Some(leases::state_word(lease).into());
+        shape.holder_state = Some(leases::state_word(lease));
 
         if self.own.is_none()
             && let Some(scope) = lease.owner.as_source()

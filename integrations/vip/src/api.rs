@@ -45,9 +45,8 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
     call.must_read_agent()?;
     let listing = Listing::of(&call).await?;
     let may_read = |service: &str| listing.authorizer.service_read(service);
-    let findings = listing.table.findings().filter(|it| may_read(&it.service));
-    let findings: Vec<Finding> =
-        findings.map(|it| Finding::bad_input(it.cause, it.detail.clone())).collect();
+    let findings = listing.table.findings().filter(|it| may_read(&it.subject.service));
+    let findings: Vec<Finding> = findings.cloned().collect();
     let names =
         listing.local.ranges.iter().flat_map(|range| listing.view.vip_names(TENANT, *range));
     let retained = names.filter(|(name, _)| may_read(name)).filter_map(|(name, row)| {

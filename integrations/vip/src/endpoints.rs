@@ -1,10 +1,10 @@
 //! The endpoints that the instances of a service bring to virtual IPs and to service ports.
 
-use crate::table::ServiceFault;
 use catalog::assessment::{Reason, Treatment, policy};
 use catalog::{Offer, View};
 use model::vip::{Declaration, Host, Key, MAPPED_FROM, Port};
 use model::{AddressSource, Instance, Node, Phase, PortPlace, Row, Tenant, Text};
+use rutter_core::Finding;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -47,7 +47,7 @@ pub struct Service {
     /// The endpoints of each service port: its own, and those of Marathon's apps.
     pub service_ports: BTreeMap<u16, Vec<Endpoint>>,
     /// What is wrong with its labels.
-    pub findings: Vec<ServiceFault>,
+    pub findings: Vec<Finding>,
 }
 
 impl Endpoint {
@@ -125,7 +125,7 @@ impl Service {
         let mut diagnose = |cause, why: &dyn std::fmt::Display| {
             let service = offer.instance.service.text().clone();
             let detail = format!("service {service:?}: {label} = {value:?}: {why}");
-            self.findings.push(ServiceFault { cause, service, detail });
+            self.findings.push(Finding::bad_input(cause, detail).about_service(&service));
         };
         let (key, port) = match read {
             Ok(read) => read,

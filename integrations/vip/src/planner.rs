@@ -98,9 +98,7 @@ impl Planner {
                 planned.served.iter().map(|(at, it)| (*at, Arc::clone(&it.targets))).collect();
             self.add_leaving(&mut planned, now);
             let findings = self.table.findings();
-            planned
-                .diagnostics
-                .extend(findings.map(|it| Finding::bad_input(it.cause, it.detail.clone())));
+            planned.diagnostics.extend(findings.cloned());
             self.planned = Arc::new(planned);
         }
         Arc::clone(&self.planned)

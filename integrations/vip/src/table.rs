@@ -3,7 +3,8 @@
 use crate::endpoints::{Endpoint, Service};
 use catalog::{IfCached, Interest, ServiceKey, ServiceMark, View};
 use model::vip::Key;
-use model::{Folded, Tenant, Text};
+use model::{Folded, Tenant};
+use rutter_core::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -17,18 +18,7 @@ pub struct Table {
     services: BTreeMap<Folded, Service>,
     declared_by: BTreeMap<Key, BTreeSet<Folded>>,
     vips: BTreeMap<Key, Arc<[Endpoint]>>,
-    shared: BTreeMap<Key, ServiceFault>,
-}
-
-/// Something that the owner of a service has to correct.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ServiceFault {
-    /// The kind of error.
-    pub cause: &'static str,
-    /// The service.
-    pub service: Text,
-    /// What is wrong.
-    pub detail: String,
+    shared: BTreeMap<Key, Finding>,
 }
 
 impl Table {
@@ -75,7 +65,7 @@ impl Table {
     }
 
     /// What is wrong.
-    pub fn findings(&self) -> impl Iterator<Item = &ServiceFault> {
+    pub fn findings(&self) -> impl Iterator<Item = &Finding> {
         self.services().flat_map(|service| &service.findings).chain(self.shared.values())
     }
 
@@ -113,8 +103,8 @@ impl Table {
             let detail =
                 format!("{key} leads to all of {apps}; if that is not intended, change a label");
             let service = endpoints[0].instance.service.text().clone();
-            self.shared
-                .insert(key.clone(), ServiceFault { cause: "VIP is shared", service, detail });
+            let finding = Finding::bad_input("VIP is shared", detail).about_service(&service);
+            self.shared.insert(key.clone(), finding);
         }
         endpoints.sort_by_key(|one| (one.address, one.standing));
         endpoints.dedup_by_key(|one| one.address);

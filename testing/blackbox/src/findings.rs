@@ -4,11 +4,12 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
+use std::time::Duration;
 
-use crate::cluster::eventually;
 use crate::commands::Cli;
 use crate::expect::contains;
 use crate::tools::printed;
+use crate::wait::{SOON, until_at_ease};
 
 /// A finding that `operator health` and `doctor` have both reported.
 #[derive(Debug)]
@@ -86,6 +87,12 @@ impl Finding {
             Ok(())
         })
     }
+}
+
+/// Each probe starts a program, and many findings have a delay of seconds, so this polls quickly only at first.
+fn eventually<T>(what: &str, mut probe: impl FnMut() -> Result<T>) -> Result<T> {
+    until_at_ease(what, Duration::from_secs(1), Duration::from_millis(50), &mut probe)
+        .or_else(|_| until_at_ease(what, 6 * SOON, Duration::from_millis(500), probe))
 }
 
 /// The entries of `operator health`.

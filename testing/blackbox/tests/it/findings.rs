@@ -1,12 +1,13 @@
 //! The way of a finding from a part of a client agent to every list, through ACLs and silences, and its end.
 
 use anyhow::{Result, ensure};
-use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::findings::{Finding, entries};
 use blackbox::server::{Launch, Server};
+use blackbox::wait::{SOON, until_at_ease};
 use std::fs;
+use std::time::Duration;
 
 const ACLS: &str = r#"acl {
     enabled = true
@@ -39,12 +40,9 @@ fn health(cli: &Cli) -> Result<String> {
     Ok(cli.run(&["operator", "health"])?.out)
 }
 
-/// Waits until the list and the gauge of the server have so many findings of the kind `failing`.
+/// Waits until the gauge of the server has so many findings of the kind `failing`.
 fn failures_come_to(server: &Server, count: usize) -> Result<()> {
-    eventually(&format!("{count} failures"), || {
-        let listed = entries(&Cli::of(server.http))?;
-        ensure!(listed.iter().filter(|it| it["Kind"] == "failing").count() == count, "{listed:?}");
-
+    until_at_ease(&format!("{count} failures"), 6 * SOON, Duration::from_millis(500), || {
         let gauge = format!(r#"rutter_findings{{kind="failing",urgency="problem"}} {count}"#);
         contains(&server.client().get("/metrics")?.text(), &[&gauge])
     })

@@ -73,6 +73,7 @@ fn no_planted_secret_is_reported_when_everything_fails() -> Result<()> {
 
         add_findings(&cli, &server, &services, &mut outputs)?;
         add_files(&cli, launch.dir(), &mut outputs)?;
+        add_findings_of_templates(&cli, launch.dir(), &mut outputs)?;
 
         capture.signal(Signal::SIGINT)?;
         ensure!(capture.wait_end(SOON)?.success(), "{}", capture.output());
@@ -253,9 +254,9 @@ fn add_findings(
     services: &[String],
     outputs: &mut Outputs,
 ) -> Result<()> {
-    // The findings of sinks are listed only after a delay.
-    wait_for("the findings of the failing commands", || {
-        contains(&cli.run(&["operator", "health"])?.out, &["template/check", "template/reload"])
+    // Published findings are listed only after a delay.
+    wait_for("the published findings", || {
+        contains(&cli.run(&["operator", "health"])?.out, &["n1: the source"])
     })?;
 
     let mut paths = Vec::from_iter(services.iter().map(|name| format!("rutter/why/{name}")));
@@ -272,6 +273,19 @@ fn add_findings(
     outputs.add_own("sinks", &sinks);
 
     Ok(())
+}
+
+/// Adds the findings of the failing commands and templates. A node lists only a bounded number of findings, so most other
+/// parts are removed first.
+fn add_findings_of_templates(cli: &Cli, directory: &Path, outputs: &mut Outputs) -> Result<()> {
+    fs::write(directory.join("conf/parts.hcl"), include_str!("secrets/local.hcl"))?;
+    cli.output(&["reload"])?;
+
+    wait_for("the findings of the templates", || {
+        let findings = cli.run(&["operator", "health"])?.out;
+        outputs.add_public("findings", &findings);
+        contains(&findings, &["template/check", "template/reload", "template/go"])
+    })
 }
 
 /// Adds the audit log, and a second archive. The first has read the findings before there were any.

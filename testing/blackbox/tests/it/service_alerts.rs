@@ -6,6 +6,7 @@ use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::findings::Finding;
 use blackbox::server::{Launch, Server};
+use blackbox::web::Web;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -72,9 +73,7 @@ fn an_outage_is_reported_once_over_a_failing_receiver_and_a_takeover() -> Result
     }
     hanging.respond(500)?;
 
-    let finding = Finding::wait_for(&Cli::of(servers[0].http), "failing", &["webhook/ops"])?;
-    ensure!(!finding.text.contains("s3cret"), "{finding:?}");
-    let down = finding.ends_by("rutter sinks", || Delivery::receive(&receiver)?.respond(200))?;
+    let down = Delivery::receive(&receiver)?.respond(200)?;
     ensure!(down["Service"] == "web" && down["Status"] == "down", "{down}");
     ensure!(down["Cause"] == r#"web on m1: check "web" is critical: disk full"#, "{down}");
     eventually("the record", || servers[0].client().get_json("/v1/kv/rutter/webhook/ops/web"))?;
@@ -93,6 +92,27 @@ fn an_outage_is_reported_once_over_a_failing_receiver_and_a_takeover() -> Result
     let up = Delivery::receive(&receiver)?.respond(200)?;
     ensure!(up["Service"] == "web" && up["Status"] == "up", "{up}");
     Ok(())
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn a_receiver_that_refuses_alerts_is_a_finding_until_it_accepts_them() -> Result<()> {
+    let receiver = Web::start()?;
+    receiver.answer(500);
+    let block = format!(
+        r#"sink "webhook" "ops" {{ url = "http://{}/s3cret" delay = "0s" }}"#,
+        receiver.addr
+    );
+    let server = Launch::dev().hcl(&block).start()?;
+
+    set_status(&server, "web", "critical")?;
+
+    let finding = Finding::wait_for(&Cli::of(server.http), "failing", &["webhook/ops", "500"])?;
+    ensure!(!finding.text.contains("s3cret"), "{finding:?}");
+    finding.ends_by("rutter sinks", || {
+        receiver.answer(200);
+        Ok(())
+    })
 }
 
 #[test]

@@ -10,6 +10,7 @@ use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::server::{Launch, Server};
+use blackbox::wait::{SOON, until_at_ease};
 use envoy_types::pb::envoy::config::cluster::v3::Cluster;
 use envoy_types::pb::envoy::config::core::v3::Locality;
 use envoy_types::pb::envoy::config::endpoint::v3::ClusterLoadAssignment;
@@ -191,7 +192,7 @@ fn a_client_that_rejects_or_is_silent_delays_nobody_and_is_named() -> Result<()>
         })?;
     }
     contains(&cli.run(&["why", "web"])?.out, &["good at", "has version", "rejected version"])?;
-    eventually("the finding", || {
+    until_at_ease("the finding", 6 * SOON, std::time::Duration::from_millis(500), || {
         contains(&cli.run(&["operator", "health"])?.out, &["xDS reject a response (1 in all"])
     })?;
 

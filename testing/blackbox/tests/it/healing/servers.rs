@@ -87,7 +87,7 @@ fn a_server_with_a_slow_disk_is_behind_until_it_gets_a_fast_one() -> Result<()> 
                 waiting.join().expect("it does not panic")
             })?;
 
-            behind.ends_by("check its disk", || {
+            behind.ends_by("disk", || {
                 cluster.nodes[slow].take().kill()?;
                 cluster.nodes[slow].env.clear();
                 cluster.start_all().map(drop)

@@ -40,7 +40,8 @@ def expand(document: Any, value: Any) -> Any:
 
     result = {key: expand(document, member) for key, member in value.items()}
     if "x-extensible-enum" in result:
-        result["enum"] = result["x-extensible-enum"]
+        # The type decides whether null is allowed.
+        result["enum"] = [*result["x-extensible-enum"], None]
     if "properties" in result:
         result.setdefault("additionalProperties", False)
     return result

@@ -40,6 +40,7 @@ mod cli_paths;
 mod cli_reference;
 mod cli_terminal;
 mod cli_tls;
+mod cli_versions;
 mod cli_watch;
 mod clients;
 mod clock_jumps;

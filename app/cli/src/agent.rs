@@ -139,7 +139,7 @@ pub struct AgentFlags {
 }
 
 /// Runs an agent until it is stopped.
-pub fn run(flags: AgentFlags, invoked_as: &str) -> anyhow::Result<()> {
+pub fn run(flags: AgentFlags, invoked_as: &str, commit: &str) -> anyhow::Result<()> {
     let is_in_image = flags.is_in_image;
     let mut inputs = flags.into_inputs();
     if is_in_image {
@@ -151,7 +151,13 @@ pub fn run(flags: AgentFlags, invoked_as: &str) -> anyhow::Result<()> {
     if is_in_image {
         loaded.warnings.extend(entrypoint::without_volume(&loaded.config));
     }
-    wiring::run(wiring::Plan { loaded, inputs, sample: false, invoked_as: invoked_as.to_owned() })
+    wiring::run(wiring::Plan {
+        loaded,
+        inputs,
+        sample: false,
+        invoked_as: invoked_as.to_owned(),
+        version: crate::version::with_commit(commit),
+    })
 }
 
 /// Adds what to type to Consul's message for an agent that is neither in memory nor has a data directory.

@@ -36,7 +36,7 @@ pub struct DevFlags {
 }
 
 /// Runs an in-memory server with a sample service, or several servers, until it is stopped.
-pub fn run(flags: DevFlags) -> anyhow::Result<()> {
+pub fn run(flags: DevFlags, commit: &str) -> anyhow::Result<()> {
     if flags.servers > 1 || flags.datacenters > 1 {
         return servers::run(flags);
     }
@@ -57,5 +57,6 @@ pub fn run(flags: DevFlags) -> anyhow::Result<()> {
         inputs,
         sample: !flags.no_sample,
         invoked_as: "rutter".to_owned(),
+        version: crate::version::with_commit(commit),
     })
 }

@@ -13,7 +13,7 @@ const GROUPS: &[Group] = &[
     Group { heading: "Deploy", commands: "drain weight maint converge flapping" },
     Group {
         heading: "Find out what is wrong",
-        commands: "why doctor sources sinks history diff blame monitor info debug",
+        commands: "status why doctor sources sinks history diff blame monitor info debug",
     },
     Group { heading: "Store and coordinate", commands: "kv lock event config" },
     Group {

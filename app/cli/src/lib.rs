@@ -7,6 +7,7 @@
 mod acl;
 mod agent;
 mod catalog;
+mod cluster_status;
 mod completion;
 mod config;
 mod connect;
@@ -73,7 +74,7 @@ const UNKNOWN_COMMAND: u8 = 127;
     about = "Service discovery in one binary",
     disable_version_flag = true,
     after_help = "Long flags take one dash or two. `rutter COMMAND -h` shows examples of each command.\n\n\
-                  Examples:\n  $ rutter dev\n  $ rutter members"
+                  Examples:\n  $ rutter dev\n  $ rutter status"
 )]
 struct Arguments {
     #[command(subcommand)]
@@ -163,6 +164,8 @@ enum Command {
     Snapshot(snapshot::Snapshot),
     /// List the sources that import services into the catalog, with their errors
     Sources(sources::Sources),
+    /// Show the state of the cluster, and what needs attention
+    Status(cluster_status::Status),
     /// Create a certificate authority and certificates as files
     Tls(tls::Tls),
     /// Check configuration files without starting an agent
@@ -180,8 +183,8 @@ enum Command {
 impl Command {
     fn run(self, invoked_as: &str, commit: &str) -> Outcome {
         match self {
-            Command::Agent(flags) => agent::run(*flags, invoked_as).map_err(Into::into),
-            Command::Dev(flags) => dev::run(flags).map_err(Into::into),
+            Command::Agent(flags) => agent::run(*flags, invoked_as, commit).map_err(Into::into),
+            Command::Dev(flags) => dev::run(flags, commit).map_err(Into::into),
             Command::Acl(command) => client::run(command.run()),
             Command::Blame(command) => client::run(command.run()),
             Command::Catalog(command) => client::run(command.run()),
@@ -220,6 +223,7 @@ impl Command {
             Command::Sinks(command) => client::run(command.run()),
             Command::Snapshot(command) => client::run(command.run()),
             Command::Sources(command) => client::run(command.run()),
+            Command::Status(command) => client::run(command.run()),
             Command::Tls(command) => command.run(),
             Command::Validate(flags) => flags.run(),
             Command::Version(command) => command.run(invoked_as, commit),

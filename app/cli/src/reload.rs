@@ -10,7 +10,8 @@ use client::Query;
 #[derive(Args)]
 #[command(
     long_about = "Makes the agent reload its configuration files, as SIGHUP does. An invalid file is \
-                  reported and changes nothing. The agent logs settings that need a restart.",
+                  reported and changes nothing. Settings that were not applied, such as those that need a \
+                  restart, are printed as warnings, and the exit status is still 0.",
     after_help = "Examples:\n  $ rutter reload"
 )]
 pub struct Reload {
@@ -23,8 +24,12 @@ impl Reload {
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
         let reloaded = client.put("/v1/agent/reload", &Query::new(), "").await;
-        reloaded.map_err(|error| format!("Error reloading: {error}"))?;
+        let response = reloaded.map_err(|error| format!("Error reloading: {error}"))?;
+
         output::print("Configuration reload triggered");
+        for warning in response.headers.get_all("x-rutter-warning") {
+            output::eprint(&format!("Warning: {}", String::from_utf8_lossy(warning.as_bytes())));
+        }
         Ok(())
     }
 }

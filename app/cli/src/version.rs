@@ -55,6 +55,16 @@ impl Version {
     }
 }
 
+/// The version that an agent announces to other members. The commit tells apart builds between two releases.
+pub fn with_commit(commit: &str) -> String {
+    const COMMIT_DIGITS: usize = 8;
+
+    match commit.get(..COMMIT_DIGITS) {
+        Some(commit) => format!("{OWN}+{commit}"),
+        None => OWN.to_owned(),
+    }
+}
+
 /// Identifies rutter in the place of Consul's commit hash.
 fn revision() -> String {
     format!("rutter-{OWN}")

@@ -119,12 +119,3 @@ fn warn_of_missing_switch(values: &Values<'_>, warnings: &mut Vec<String>) {
 fn secret(values: &mut Values<'_>, name: &str) -> Option<Secret> {
     values.text(&format!("acl.tokens.{name}")).map(|text| Secret(text.into()))
 }
-
-impl AccessControl {
-    /// The settings that need a restart, to find out whether they have changed.
-    pub(super) fn fixed(&self) -> String {
-        let AccessControl { acl, down_policy, token_ttl, keeps_tokens, audit, .. } = self;
-        let initial = &self.initial_tokens;
-        format!("{acl:?} {down_policy:?} {token_ttl:?} {keeps_tokens} {audit:?} {initial:?}")
-    }
-}

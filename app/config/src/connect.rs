@@ -45,15 +45,6 @@ impl Connect {
         }
     }
 
-    /// The values of `config_entries` and `default_intention_policy`, by which a reload notices that it needs a restart.
-    pub(super) fn fixed(&self) -> [(String, Json); 2] {
-        let fixed = [
-            ("config_entries", format!("{:?}", self.entries)),
-            ("default_intention_policy", format!("{:?}", self.guards.default_allows)),
-        ];
-        fixed.map(|(key, text)| (key.to_owned(), text.into()))
-    }
-
     fn read_policy(&mut self, Setting { key, place, tree }: &Setting, warnings: &mut Vec<String>) {
         self.guards.default_allows = match scalar(tree).as_deref() {
             Some("") => None,

@@ -134,11 +134,10 @@ impl Inputs {
         all.warnings.extend(near_misses::in_replaced_blocks(&all.own));
         all.warnings.extend(near_misses::in_blocked_endpoints(&config.http_api.block_endpoints));
 
-        let lenient = crate::lenient::read(&all.settings, &mut config, &mut all.warnings);
-        let fixed = self.protect(&mut config, &mut all.warnings)?;
+        crate::lenient::read(&all.settings, &mut config, &mut all.warnings);
+        self.protect(&mut config, &mut all.warnings)?;
         own.check_tls(&config, &all.own)?;
         config.connect.read(&all.settings, &mut all.warnings);
-        let fixed_of_mesh = config.connect.fixed();
 
         let domains = own.setup(&config).domains;
         let domains: Vec<&str> = domains.iter().map(String::as_str).collect();
@@ -152,7 +151,7 @@ impl Inputs {
         let mut typed = serde_json::to_value(&all.raw)?;
         if let Some(typed) = typed.as_object_mut() {
             typed.extend(blocks::json(&all.own));
-            typed.extend(fixed.into_iter().chain(fixed_of_mesh).chain(lenient));
+            typed.extend(crate::restart::comparable(&all.settings));
         }
 
         let definitions = all.definitions;
@@ -216,19 +215,8 @@ impl Inputs {
         Ok((Config { access, tls, ..resolved? }, own))
     }
 
-    /// Adds what `operator secure` has done to this node, and checks the whole. Returns the settings that need a restart.
-    fn protect(
-        &self,
-        config: &mut Config,
-        warnings: &mut Vec<String>,
-    ) -> anyhow::Result<[(String, serde_json::Value); 3]> {
-        let tls = &config.tls;
-        let fixed = [
-            ("acl", config.access.fixed()),
-            ("auto_encrypt", format!("{:?}", tls.auto)),
-            ("tls.dialects", format!("{:?}", tls.dialects)),
-        ];
-
+    /// Adds what `operator secure` has done to this node, and checks the whole.
+    fn protect(&self, config: &mut Config, warnings: &mut Vec<String>) -> anyhow::Result<()> {
         match config.data.as_deref().map(crate::steps::Steps::load) {
             Some(Ok(steps)) => config.secured = steps,
             // Others than the agent's user may validate.
@@ -240,7 +228,7 @@ impl Inputs {
         if !diagnostics.is_empty() {
             bail!("{}", diagnostics::together(diagnostics));
         }
-        Ok(fixed.map(|(key, text)| (key.to_owned(), text.into())))
+        Ok(())
     }
 
     /// The definitions in the files, whatever other keys the files have.
@@ -355,8 +343,8 @@ struct Files {
 
 #[cfg(test)]
 mod tests {
-    use super::super::changed;
     use super::*;
+    use crate::loaded::changed;
     use model::Instance;
     use rutter_core::RegisterError;
 
@@ -386,25 +374,6 @@ mod tests {
         assert_eq!(inputs.load().unwrap().config.node.name, "fragment".into());
         std::fs::write(&file, "{").unwrap();
         assert!(inputs.load().is_err());
-    }
-
-    #[test]
-    fn a_change_of_the_mesh_keys_needs_a_restart() {
-        let typed = |text: &str| {
-            Inputs { fragments: vec![text.to_owned()], ..inputs(&[]) }.load().unwrap().typed
-        };
-        let entries =
-            r#"config_entries { bootstrap = [{ kind = "service-defaults", name = "web" }] }"#;
-        let policy = r#"default_intention_policy = "allow""#;
-
-        for (key, before, after) in [
-            ("config_entries", entries, entries.replace("web", "db")),
-            ("default_intention_policy", policy, policy.replace("allow", "deny")),
-        ] {
-            assert!(changed(&typed(before), &typed(before)).is_empty(), "{key}");
-            assert_eq!(changed(&typed(before), &typed(&after)), [key]);
-            assert!(!crate::is_reloadable(key), "{key}");
-        }
     }
 
     #[test]

@@ -17,12 +17,8 @@ const FACILITIES: [&str; 24] = [
 ];
 const LOCAL0: usize = 16;
 
-/// Adds them to a configuration. Returns those that need a restart, to compare them after a reload.
-pub(super) fn read(
-    keys: &[Setting],
-    config: &mut Config,
-    warnings: &mut Vec<String>,
-) -> [(String, serde_json::Value); 5] {
+/// Adds them to a configuration.
+pub(super) fn read(keys: &[Setting], config: &mut Config, warnings: &mut Vec<String>) {
     let mut values = Values::new(keys);
     if values.truth("enable_syslog") == Some(true) {
         let number = |name: &str| FACILITIES.iter().position(|it| it.eq_ignore_ascii_case(name));
@@ -60,14 +56,6 @@ pub(super) fn read(
 
     warnings.append(&mut values.warnings);
     warnings.extend(values.diagnostics.iter().map(|it| format!("{it}; the default applies")));
-    [
-        ("advertise_reconnect_timeout", format!("{timeout:?}")),
-        ("enable_syslog", format!("{:?}", config.log.syslog)),
-        ("telemetry", format!("{:?}", config.telemetry)),
-        ("translate_wan_addrs", config.dns.translates_wan.to_string()),
-        ("unix_sockets", format!("{:?}", config.http_api.socket_access)),
-    ]
-    .map(|(key, value)| (key.to_owned(), value.into()))
 }
 
 fn rates(values: &mut Values<'_>) -> RateLimits {

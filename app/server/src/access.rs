@@ -77,6 +77,23 @@ impl Tokens {
         self.configured = access.tokens.clone();
     }
 
+    /// A warning for each configured token that is overridden by a token set through the API.
+    pub fn overridden(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+
+        for (of, configured) in TokenUse::ALL.into_iter().zip(&self.configured) {
+            if !configured.0.is_empty() && self.kept_for(of).is_some_and(|it| configured.0 != *it) {
+                let name = of.names()[0];
+                warnings.push(format!(
+                    "acl.tokens.{name} is not used, because a token that was set through the API is kept; replace \
+                     that with `rutter acl set-agent-token`"
+                ));
+            }
+        }
+
+        warnings
+    }
+
     /// Replaces a token. If it cannot be kept, nothing changes.
     pub fn set(&mut self, of: TokenUse, secret: &Secret) -> Result<(), String> {
         if let Some(file) = &self.file {

@@ -5,6 +5,7 @@ use integration::{Extension, Integration, OwnPorts, Parts, Port, Setup};
 use rutter_core::Subscribers;
 use rutter_http::Listener;
 use rutter_http::dialect::Dialect;
+use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::sync::Arc;
 use supervisor::Task;
@@ -56,6 +57,25 @@ impl Extensions {
 
     pub fn reconfigure(&self, setup: &Setup) {
         self.all.iter().for_each(|(_, it)| it.reconfigure(setup));
+    }
+
+    /// The keys of sinks' ports that differ from the start. A reload applies the rest of a sink, but binds no port.
+    pub fn changed_ports(&self, setup: &Setup) -> BTreeSet<String> {
+        let mut keys = BTreeSet::new();
+
+        // An integration with a block of its own lists the keys of its ports there.
+        for (_, extension) in self.all.iter().filter(|(of, _)| of.block.is_none()) {
+            let [bound, configured] = [&self.setup, setup].map(|setup| {
+                let ports = extension.ports(setup).into_iter();
+                BTreeSet::from_iter(ports.map(|port| (port.keys, port.block, port.addresses)))
+            });
+
+            for (names, block, _) in bound.symmetric_difference(&configured) {
+                keys.insert(format!("{} of {block}", names.join(" or ")));
+            }
+        }
+
+        keys
     }
 
     /// Their APIs for the agent's own ports.

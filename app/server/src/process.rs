@@ -1,17 +1,18 @@
 //! Operations on the running process: leave, and reload the configuration.
 //!
 //! A reload is atomic: all files are read and checked first, and the agent accepts all definitions or none. Settings
-//! that need a restart are logged at each reload until the process is restarted.
+//! that need a restart are reported at each reload until the process is restarted.
 
 use crate::access::Tokens;
 use crate::extensions::Extensions;
 use crate::logs::LogLevel;
 use crate::notify::Manager;
+use crate::snapshots::LastBackup;
 use crate::watches;
 use algorithms::sync::lock;
-use config::{Fingerprint, Inputs, Loaded, Own, changed};
+use config::{Fingerprint, Inputs, Loaded, Own};
 use rutter_core::{
-    BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError, SetTokenError, TokenUse,
+    CompletedBackup, PortSecurity, Reloaded, BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError, SetTokenError, TokenUse,
 };
 use rutter_http::rates::Rates;
 use serde_json::Value;
@@ -30,6 +31,12 @@ pub struct Process {
     inputs: Inputs,
     /// The settings as they were written when the process started.
     started_with: Value,
+    /// The warnings about that configuration, which a reload does not repeat to its caller.
+    warned_at_start: Vec<String>,
+    /// The version of rutter.
+    pub version: String,
+    /// The last backup that this process knows to have made.
+    pub last_backup: LastBackup,
     level: LogLevel,
     leaving: CancellationToken,
     /// The service manager, which is notified of the process's state.
@@ -80,7 +87,7 @@ pub struct Parts {
 
 impl Process {
     /// A process with this configuration.
-    pub fn new(inputs: Inputs, loaded: &Loaded, level: LogLevel) -> Process {
+    pub fn new(inputs: Inputs, loaded: &Loaded, level: LogLevel, version: String) -> Process {
         let leaving = CancellationToken::new();
         let parts = OnceLock::new();
         let reloading = Mutex::new(());
@@ -92,6 +99,9 @@ impl Process {
         Process {
             inputs,
             started_with: loaded.typed.clone(),
+            warned_at_start: loaded.warnings.clone(),
+            version,
+            last_backup: LastBackup::default(),
             extensions: Extensions::new(loaded.own.setup(&loaded.config)),
             level,
             leaving,
@@ -187,7 +197,7 @@ impl Process {
         }
     }
 
-    async fn apply(&self, loaded: &Loaded) -> anyhow::Result<()> {
+    async fn apply(&self, loaded: &Loaded) -> anyhow::Result<Reloaded> {
         self.watches.get().map(|running| running.check(&loaded.own.watches)).transpose()?;
         if let Some(parts) = self.parts.get() {
             let mut config = loaded.config.clone();
@@ -226,12 +236,27 @@ impl Process {
         }
         self.level.set(loaded.config.log_level);
 
-        let changed = changed(&self.started_with, &loaded.typed);
-        for key in changed.iter().filter(|key| !config::is_reloadable(key)) {
+        let warnings = self.report_unapplied(loaded);
+        info!("configuration reloaded");
+        Ok(Reloaded { warnings })
+    }
+
+    /// Reports what an accepted configuration asks for in vain, and returns it as warnings for the caller of the reload.
+    fn report_unapplied(&self, loaded: &Loaded) -> Vec<String> {
+        let mut keys = config::keys_needing_restart(&self.started_with, &loaded.typed);
+        keys.extend(self.extensions.changed_ports(&loaded.own.setup(&loaded.config)));
+        for key in &keys {
             warn!(key, "configuration changed, and this key needs a restart");
         }
-        info!("configuration reloaded");
-        Ok(())
+
+        let restart = (!keys.is_empty())
+            .then(|| format!("these changed keys need a restart: {}", keys.join(", ")));
+
+        let mut warnings = Vec::from_iter(restart);
+        warnings.extend(lock(&self.tokens).overridden());
+        warnings.extend(loaded.own.watches.diagnostics());
+        warnings.extend(loaded.warnings.iter().filter(|it| !self.warned_at_start.contains(it)).cloned());
+        warnings
     }
 }
 
@@ -278,6 +303,14 @@ impl Lifecycle for Process {
         self.parts.get()?.securing.clone()
     }
 
+    fn port_security(&self) -> Option<PortSecurity> {
+        Some(self.parts.get()?.protection.port_security())
+    }
+
+    fn last_backup(&self) -> Option<CompletedBackup> {
+        self.last_backup.get()
+    }
+
     fn node_meta(&self) -> Option<model::TextMap> {
         lock(&self.node_meta).clone()
     }
@@ -286,7 +319,7 @@ impl Lifecycle for Process {
         self.leaving.cancel();
     }
 
-    fn reload(&self) -> BoxFuture<'_, Result<(), ReloadError>> {
+    fn reload(&self) -> BoxFuture<'_, Result<Reloaded, ReloadError>> {
         Box::pin(async move {
             let _turn = self.reloading.lock().await;
             let _told = self.manager.reloading();

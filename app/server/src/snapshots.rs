@@ -1,5 +1,6 @@
 //! Files of backups. One gets its name only after it was synced and read back, so a file with that name is complete.
 
+mod last;
 mod schedule;
 
 use cluster::{Archive, ArchiveError};
@@ -9,6 +10,7 @@ use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
 use std::path::Path;
 
+pub(crate) use last::LastBackup;
 pub use rutter_core::BACKUP_SECRET_HEADER;
 pub use schedule::Scheduled;
 

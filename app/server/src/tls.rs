@@ -27,6 +27,7 @@ use issued::Own;
 use net::tls::{Prepared, Settings, Tls};
 use prometheus_client::registry::Registry;
 pub use renewal::Renewal;
+use rutter_core::PortSecurity;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -60,6 +61,8 @@ pub struct Protection {
     /// What the servers of the ports use.
     pub ports: Ports,
     data: Option<PathBuf>,
+    has_http_port: bool,
+    has_https_port: bool,
     applied: Mutex<Applied>,
 }
 
@@ -98,6 +101,8 @@ impl Protection {
         let protection = Protection {
             ports: Ports::default(),
             data: config.data.clone(),
+            has_http_port: config.ports.http.is_some() && !config.http.is_empty(),
+            has_https_port: config.ports.https.is_some(),
             applied: Mutex::default(),
         };
         let is_issued = Renewal::is_needed(config) || config.tls.auto.allows;
@@ -176,6 +181,25 @@ impl Protection {
     /// The configuration in use.
     pub fn config(&self) -> TlsConfig {
         self.applied().inputs.config.clone()
+    }
+
+    /// How the ports are secured at the moment.
+    pub fn port_security(&self) -> PortSecurity {
+        let applied = self.applied();
+        let [http, https, _dns, nodes] = &applied.settings;
+        let between = nodes.between_nodes.as_ref();
+
+        // Nobody connects to a client agent as a server.
+        let verifies_incoming = nodes.verifies_incoming || !applied.inputs.is_server;
+
+        PortSecurity {
+            accepts_plain_gossip: applied.inputs.steps.plain() != gossip::Plain::Refused,
+            uses_node_tls: between.is_some_and(|it| it.verifies_outgoing),
+            verifies_servers: verifies_incoming && between.is_some_and(|it| it.verifies_server_name),
+            serves_https: self.has_https_port && https.identity.is_some()
+                || self.has_http_port && http.identity.is_some(),
+            serves_http: self.has_http_port,
+        }
     }
 
     /// Whether [`Protection::reconfigure`] would succeed.

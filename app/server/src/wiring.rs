@@ -49,6 +49,8 @@ pub struct Plan {
     pub sample: bool,
     /// The name by which the program was invoked.
     pub invoked_as: String,
+    /// The version of rutter that other members see.
+    pub version: String,
 }
 
 /// After this time, a node that has joined has run all that only its start needs.
@@ -66,7 +68,7 @@ const TRIM_PERIOD: Duration = Duration::from_secs(5);
 
 /// Runs an agent until a signal or a fatal error ends it.
 pub fn run(plan: Plan) -> anyhow::Result<()> {
-    let Plan { loaded, inputs, sample, invoked_as } = plan;
+    let Plan { loaded, inputs, sample, invoked_as, version } = plan;
     pages::keep_small();
     let supervision = Supervision::begin();
     let level = logs::start(&loaded.config, &invoked_as)?;
@@ -76,7 +78,7 @@ pub fn run(plan: Plan) -> anyhow::Result<()> {
     for error in &loaded.config.errors {
         tracing::error!(error, "configuration");
     }
-    let process = Arc::new(Process::new(inputs, &loaded, level));
+    let process = Arc::new(Process::new(inputs, &loaded, level, version));
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(threads())
         .thread_keep_alive(THREAD_KEEP_ALIVE)
@@ -251,6 +253,7 @@ async fn start(
         secrets: secrets.clone(),
         connections,
         tokens: process.tokens(),
+        version: process.version.clone(),
     };
 
     let table = dns::table(&config.dns);
@@ -286,17 +289,24 @@ async fn start(
     process.follow(&loaded.own);
     running.cluster.serve_api(&running.http);
     process.start_watches(&running.http, &loaded.own);
-    if config.coordinates
-        && let Some(gossip) = running.cluster.gossip()
-    {
-        let access = running.cluster.access().clone();
+    publish_own_state(config, &running.cluster, process);
+    running.joining = Some(complete(is_complete, &running.cluster, process));
+    Ok(running)
+}
+
+/// Starts the tasks that tell other nodes this node's last backup and its network coordinate.
+fn publish_own_state(config: &Config, cluster: &Role, process: &Process) {
+    let Some(gossip) = cluster.gossip() else { return };
+
+    if config.coordinates {
+        let access = cluster.access().clone();
         let node = config.node.name.clone();
         Task::reported("coordinates")
             .may_finish()
             .spawn(cluster::publish_coordinate(&gossip, access, node));
     }
-    running.joining = Some(complete(is_complete, &running.cluster, process));
-    Ok(running)
+
+    Task::reported("last-backup").spawn(process.last_backup.clone().announce(gossip));
 }
 
 /// Registers what the configuration defines, and what the agent of Consul has left in the data directory.
@@ -363,7 +373,7 @@ fn serve(
     let mut numbers = numbers(&cluster, &agent, &sources, &sinks);
     secrets.tls.register(&mut numbers.registry);
     process.rates.register(&mut numbers.registry);
-    let snapshots = cluster.schedule(config, &loaded.own, &mut numbers.registry);
+    let snapshots = cluster.schedule(config, &loaded.own, &process.last_backup, &mut numbers.registry);
 
     let settings = dns_settings(config, &shares);
     let dns = dns::start(sockets.dns, &settings, &table, Arc::clone(&access.reader), &numbers.dns)?;
@@ -403,7 +413,7 @@ fn serve(
         datacenters,
         membership: Some(cluster.membership()),
         certificates: Some(cluster.certificates()),
-        backups: Some(cluster.backups()),
+        backups: Some(process.last_backup.recording(cluster.backups())),
         pool: cluster.gossip().map(cluster::pool),
         log: Some(process.log()),
         names: Some(Arc::new(dns.live())),

@@ -26,6 +26,7 @@ mod overview;
 #[cfg(test)]
 mod schemas;
 mod sink_pages;
+mod status;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -42,6 +43,7 @@ pub use integrations::*;
 pub use operator::*;
 pub use overview::*;
 pub use sink_pages::*;
+pub use status::*;
 pub use stream::*;
 pub use vips::*;
 pub use why::*;

@@ -14,6 +14,7 @@ const FILE: &str = "../../integrations/openapi/document/generated.json";
 fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<AgentRules>();
     generator.subschema_for::<AuditEntry>();
+    generator.subschema_for::<ClusterStatus>();
     generator.subschema_for::<ClusterTime>();
     generator.subschema_for::<Convergence>();
     generator.subschema_for::<Digest>();

@@ -20,6 +20,15 @@ pub trait Backups: Send + Sync {
 /// The header of HTTP with the secret that protects the key of the active root in an archive.
 pub const BACKUP_SECRET_HEADER: &str = "x-rutter-backup-secret";
 
+/// A backup that was written to its end. Later backups compare as greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CompletedBackup {
+    /// When it was made, in seconds since 1970.
+    pub time_s: i64,
+    /// Whether the node saved and verified it by its schedule. Otherwise a client downloaded it.
+    pub is_scheduled: bool,
+}
+
 /// Which archive to save.
 #[derive(Debug, Clone)]
 pub struct SaveRequest {

@@ -45,7 +45,8 @@ mod writer;
 
 pub use absence::Absence;
 pub use backups::{
-    BACKUP_SECRET_HEADER, Backup, BackupError, Backups, RestoreRequest, Restores, SaveRequest,
+    BACKUP_SECRET_HEADER, Backup, BackupError, Backups, CompletedBackup, RestoreRequest, Restores,
+    SaveRequest,
 };
 pub use balanced::{BalancedApp, BalancedTask};
 pub use certificates::{AuthorityChange, CertificateError, Certificates, Issued, NodeCertificate};
@@ -67,7 +68,7 @@ pub use leases::{
     Application, Candidacy, HolderState, Job, JobStatus, LeaseReport, Leases, NoLeases, RunsOn,
     SystemIdentity, Trial, sink_of, sink_owner,
 };
-pub use lifecycle::{Lifecycle, ReloadError, SetTokenError};
+pub use lifecycle::{Lifecycle, PortSecurity, ReloadError, Reloaded, SetTokenError};
 pub use logged::LoggedDiagnostics;
 pub use membership::{
     DiskSpace, LEAVE_LIMIT, LogServer, Member, MemberStatus, Membership, MembershipError,
@@ -98,7 +99,7 @@ pub use source::{
     Recipe, ServiceInstances, ServiceRef, Set, Source, SourceReport, Sources, Unread, publishing,
 };
 pub use subscribers::{Subscriber, Subscribers};
-pub use tokens::{AgentTokens, TokenInUse, TokenUse};
+pub use tokens::{AgentTokens, TokenInUse, TokenUse, writable_resources};
 pub use waiters::{Changed, Subscription, Waiters};
 pub use writer::{Committed, Proposal, WriteError, Writer};
 

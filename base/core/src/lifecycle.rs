@@ -7,6 +7,28 @@ use crate::BoxFuture;
 #[error("{0}")]
 pub struct ReloadError(pub String);
 
+/// The outcome of a reload that was accepted.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Reloaded {
+    /// What was not applied, and why, as clauses.
+    pub warnings: Vec<String>,
+}
+
+/// How the ports of this node are secured at the moment.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct PortSecurity {
+    /// Whether gossip without the key is still accepted, as it is during `operator secure`.
+    pub accepts_plain_gossip: bool,
+    /// Whether its connections to other nodes use TLS.
+    pub uses_node_tls: bool,
+    /// Whether only a node with a server's certificate passes for a server.
+    pub verifies_servers: bool,
+    /// Whether the API is served with TLS.
+    pub serves_https: bool,
+    /// Whether the API is served over TCP without TLS.
+    pub serves_http: bool,
+}
+
 /// Controls the process.
 pub trait Lifecycle: Send + Sync {
     /// Starts an orderly shutdown and returns immediately; further calls have no effect.
@@ -14,7 +36,7 @@ pub trait Lifecycle: Send + Sync {
 
     /// Reads the whole configuration again, and then applies the settings that can be changed at
     /// runtime.
-    fn reload(&self) -> BoxFuture<'_, Result<(), ReloadError>>;
+    fn reload(&self) -> BoxFuture<'_, Result<Reloaded, ReloadError>>;
 
     /// Replaces one of the agent's tokens. After an error, which an operator must act on, nothing has changed.
     fn set_token(
@@ -25,6 +47,16 @@ pub trait Lifecycle: Send + Sync {
 
     /// The metadata of this node, if a reload has set it.
     fn node_meta(&self) -> Option<model::TextMap> {
+        None
+    }
+
+    /// How the ports are secured; `None` until they are served.
+    fn port_security(&self) -> Option<PortSecurity> {
+        None
+    }
+
+    /// The newest backup that this node has saved or delivered.
+    fn last_backup(&self) -> Option<crate::CompletedBackup> {
         None
     }
 

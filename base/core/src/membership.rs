@@ -19,6 +19,10 @@ pub struct Member {
     pub tags: BTreeMap<String, String>,
     /// Whether it is alive.
     pub status: MemberStatus,
+    /// Its version of rutter; `None` if that version is too old to publish it.
+    pub version: Option<String>,
+    /// The newest backup that it has saved or delivered.
+    pub last_backup: Option<crate::CompletedBackup>,
 }
 
 /// Whether a member is alive.

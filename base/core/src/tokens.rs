@@ -1,6 +1,7 @@
 //! The tokens that an agent uses where a request or a protocol has none.
 
-use catalog::Token;
+use catalog::acl::{Access, Resource};
+use catalog::{Authorizer, Token};
 use tokio::sync::watch;
 
 /// What a token of an agent is for.
@@ -59,6 +60,26 @@ impl TokenInUse {
     pub fn new(token: Token, purpose: impl Into<String>) -> TokenInUse {
         TokenInUse { token, purpose: purpose.into() }
     }
+}
+
+/// What these permissions may write by default or by a rule for all names, in words such as `keys`.
+///
+/// A rule for certain names does not count, because whoever wrote it has meant to open just those.
+pub fn writable_resources(permissions: &Authorizer) -> Vec<&'static str> {
+    const RESOURCES: [(Resource, &str); 9] = [
+        (Resource::Key, "keys"),
+        (Resource::Service, "services"),
+        (Resource::Node, "nodes"),
+        (Resource::Session, "sessions"),
+        (Resource::Query, "queries"),
+        (Resource::Event, "events"),
+        (Resource::Agent, "agents"),
+        (Resource::Operator, "cluster settings"),
+        (Resource::Acl, "ACLs"),
+    ];
+
+    let writable = RESOURCES.iter().filter(|(it, _)| permissions.allows(*it, "", Access::Write));
+    writable.map(|(_, words)| *words).collect()
 }
 
 /// The present tokens of an agent. Clones share them.

@@ -29,6 +29,15 @@ struct Open {
     /// The connections at which a request has waited. They count in `all` too.
     waiting_by_client: Counts<IpAddr>,
     waiting: usize,
+    /// Why a port last turned a connection away, until that is reported.
+    refusal: Option<ConnectionLimit>,
+}
+
+impl Pool {
+    /// The limit at which any of the ports has turned a connection away since the previous call.
+    pub fn take_refusal(&self) -> Option<ConnectionLimit> {
+        lock(&self.0).refusal.take()
+    }
 }
 
 /// The limit that was reached.
@@ -64,6 +73,11 @@ impl Connections {
     /// The same, counted in a pool.
     pub fn in_pool(per_client: usize, all: usize, pool: &Pool) -> Connections {
         Connections { per_client, all, open: Arc::clone(&pool.0) }
+    }
+
+    /// Records for [`Pool::take_refusal`] that a connection was turned away.
+    pub(crate) fn record_refusal(&self, limit: ConnectionLimit) {
+        lock(&self.open).refusal = Some(limit);
     }
 
     /// The total limit.

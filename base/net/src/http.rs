@@ -304,6 +304,7 @@ async fn accept(listener: Listener, service: Arc<dyn Service>, shared: Arc<Share
             // There is no free file descriptor, or the client disconnected already. The listener keeps running.
             Err(error) => {
                 shared.traffic.refuse(Limit::Descriptors);
+                shared.connections.record_refusal(ConnectionLimit::All);
                 errors.warn(&error);
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
@@ -320,6 +321,7 @@ fn admit(stream: TcpStream, peer: SocketAddr, service: &Arc<dyn Service>, shared
             shared.tasks.spawn(connection(permit, stream, peer, service, Arc::clone(shared)));
         }
         Err(limit) => {
+            shared.connections.record_refusal(limit);
             shared.traffic.refuse(limit.into());
 
             // On a port that only speaks TLS, the connection is closed without a response: the handshake would

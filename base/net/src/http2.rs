@@ -110,7 +110,12 @@ pub async fn serve<S: Service>(listener: TcpListener, tls: Tls, limits: Limits, 
         if !service.admits(client.ip()) {
             continue;
         }
-        match limits.acquire(client) {
+        let permit = limits.acquire(client);
+        if let Err(limit) = &permit {
+            limits.shared.record_refusal(*limit);
+        }
+
+        match permit {
             Ok(permit) => drop(tasks.spawn(connection(
                 stream,
                 permit,

@@ -33,6 +33,7 @@ mod session_keys;
 mod silences;
 mod sinks;
 mod sources;
+mod status;
 mod stream;
 mod subscribers;
 mod trend;
@@ -112,6 +113,7 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/sinks/", Read, &[(Get, SINK_PAGE), (Put, SINK_PAGE), (Post, SINK_PAGE), (Delete, act!(removal::sink))]),
     Route::new("/v1/rutter/sources", Read, &[(Get, act!(sources::sources))]),
     Route::new("/v1/rutter/sources/", Bulk, &[(Delete, act!(removal::source))]),
+    Route::new("/v1/rutter/status", Read, &[(Get, wait!(status::status))]).open(),
     Route::new("/v1/rutter/stream/", Read, &[(Get, wait!(stream::stream))]).with_dc(),
     Route::new("/v1/rutter/trend", Bulk, &[(Get, search(trend::trend))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/weights/", Bulk, &[(Get, act!(weights::list)), (Put, act!(weights::set)), (Delete, act!(weights::remove))]).showing(&[Services, Nodes]),

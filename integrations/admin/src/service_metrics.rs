@@ -47,7 +47,10 @@ pub async fn service_metrics(call: Call) -> Result<Answer, Problem> {
 }
 
 /// Counts the instances that a token may read.
-fn count<'v>(view: &'v View, permissions: &Authorizer) -> IfCached<Vec<HealthCounts<'v>>> {
+pub(crate) fn count<'v>(
+    view: &'v View,
+    permissions: &Authorizer,
+) -> IfCached<Vec<HealthCounts<'v>>> {
     let tenant = permissions.tenant();
 
     let mut services: Vec<HealthCounts<'v>> = Vec::new();

@@ -91,6 +91,8 @@ fn own_member(is: &Identity) -> Member {
         port: is.serf_lan_port,
         tags: is.tags(),
         status: MemberStatus::Alive,
+        version: None,
+        last_backup: None,
     }
 }
 

@@ -8,6 +8,7 @@ use super::majority;
 use super::permissions::must_write_agent;
 use catalog::Command;
 use catalog::acl::Change;
+use http::{HeaderName, HeaderValue};
 use model::Tenant;
 use model::Text;
 use model::acl::Kind;
@@ -180,12 +181,30 @@ pub async fn leave(call: Call) -> Result<Answer, Problem> {
     Ok(Answer::empty())
 }
 
-/// `PUT reload`.
+/// The most bytes of warnings about a reload. By default, nginx refuses a response with more than 4 KiB of headers.
+const MAX_WARNING_BYTES: usize = 3000;
+
+const WARNING: HeaderName = HeaderName::from_static("x-rutter-warning");
+
+/// `PUT reload`. Consul's clients expect no body, so headers say what was not applied.
 pub async fn reload(call: Call) -> Result<Answer, Problem> {
     must_write_agent(&call)?;
     let reloaded = call.context.lifecycle.reload().await;
-    reloaded.map_err(|error| Problem::Invalid(error.to_string()))?;
-    Ok(Answer::empty())
+    let reloaded = reloaded.map_err(|error| Problem::Invalid(error.to_string()))?;
+
+    let mut answer = Answer::empty();
+    let mut bytes = 0;
+    for warning in reloaded.warnings {
+        bytes += "x-rutter-warning: ".len() + warning.len();
+        if bytes > MAX_WARNING_BYTES {
+            let rest = HeaderValue::from_static("the agent's log has further warnings");
+            return Ok(answer.with(WARNING, rest));
+        }
+
+        let line = HeaderValue::try_from(warning.replace(char::is_control, " "));
+        answer = answer.with(WARNING, line.expect("only control characters are invalid"));
+    }
+    Ok(answer)
 }
 
 /// `PUT token/:type`: replaces one of the agent's tokens.

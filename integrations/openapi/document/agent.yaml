@@ -229,7 +229,7 @@ paths:
       x-permissions: "`agent:write`."
       responses:
         "200":
-          description: The files are applied. The log names the changed keys that need a restart.
+          description: The files are applied. Headers `X-Rutter-Warning` name what was not, such as keys that need a restart.
 
   /v1/agent/token/{use}:
     put:

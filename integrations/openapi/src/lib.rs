@@ -18,6 +18,7 @@ const FILES: &[(&str, &str)] = &[
     ("sessions", include_str!("../document/sessions.yaml")),
     ("queries", include_str!("../document/queries.yaml")),
     ("events", include_str!("../document/events.yaml")),
+    ("status", include_str!("../document/status.yaml")),
     ("diagnosis", include_str!("../document/diagnosis.yaml")),
     ("deployments", include_str!("../document/deployments.yaml")),
     ("integrations", include_str!("../document/integrations.yaml")),

@@ -86,3 +86,4 @@ pub use options::{DatacenterOptions, DatacenterProjection};
 pub use peers_file::{PeersFileError, lacks_catalog};
 pub use pool::pool;
 pub use start::{Cluster, start};
+pub use tags::{VERSION_TAG, backup_tags};

@@ -4,6 +4,8 @@
 //!
 //! | tag | value |
 //! |---|---|
+//! | `rutter_version` | the version of rutter; `build` has the version of Consul's API |
+//! | `rutter_backup` | the node's last backup: seconds since 1970, a colon, and `scheduled` or `manual` |
 //! | `rutter_log` | the server's ID in the log, in hexadecimal digits |
 //! | `rutter_cluster` | the cluster's ID; only with entries in the log |
 //! | `rutter_former` | the cluster's ID before a recovery, on the server that was recovered |
@@ -17,12 +19,17 @@
 
 use gossip::{Member, Tags};
 use model::Index;
-use rutter_core::{MemberStatus, Standing};
+use rutter_core::{CompletedBackup, MemberStatus, Standing};
 use std::net::SocketAddr;
 use std::str::FromStr;
 
 /// Tags with this prefix are for other servers only.
 pub(crate) const PRIVATE: &str = "rutter_";
+
+/// The tag with a node's version of rutter, which is among the tags that the node starts with.
+pub const VERSION_TAG: &str = "rutter_version";
+
+const BACKUP_TAG: &str = "rutter_backup";
 
 /// The roles of a server and of a client agent.
 const SERVER: &str = "consul";
@@ -82,9 +89,9 @@ impl ServerTags {
         })
     }
 
-    /// Replaces the `rutter_` tags in `tags` with these values, and leaves Consul's tags as they are.
+    /// Replaces the `rutter_` tags in `tags` with these values, and leaves the version and Consul's tags as they are.
     pub fn add_to(&self, tags: &mut Tags) {
-        tags.retain(|name, _| !name.starts_with(PRIVATE));
+        tags.retain(|name, _| !name.starts_with(PRIVATE) || name == VERSION_TAG);
 
         let mut put = |name: &str, value: String| drop(tags.insert(name.to_owned(), value));
         put("rutter_log", format!("{:016x}", self.log));
@@ -150,6 +157,17 @@ pub(crate) fn disk_fault(member: &Member) -> Option<&str> {
     member.tags.get("rutter_disk").map(String::as_str)
 }
 
+/// The tags by which a node announces its last backup.
+pub fn backup_tags(backup: CompletedBackup) -> Tags {
+    let origin = if backup.is_scheduled { "scheduled" } else { "manual" };
+    Tags::from([(BACKUP_TAG.to_owned(), format!("{}:{origin}", backup.time_s))])
+}
+
+fn last_backup(member: &Member) -> Option<CompletedBackup> {
+    let (time, origin) = member.tags.get(BACKUP_TAG)?.split_once(':')?;
+    Some(CompletedBackup { time_s: time.parse().ok()?, is_scheduled: origin == "scheduled" })
+}
+
 /// Whether a member is a client agent.
 pub(crate) fn is_client(member: &Member) -> bool {
     member.tags.get("role").is_some_and(|role| role == CLIENT)
@@ -176,6 +194,8 @@ pub(crate) fn shown(member: &Member) -> rutter_core::Member {
         name: member.name.clone(),
         address: member.address.ip(),
         port: member.address.port(),
+        version: member.tags.get(VERSION_TAG).cloned(),
+        last_backup: last_backup(member),
         tags: tags.into_iter().filter(|(name, _)| !name.starts_with(PRIVATE)).collect(),
         status: match member.status {
             gossip::Status::Alive => MemberStatus::Alive,

@@ -9,9 +9,10 @@ use crate::notice::Notice;
 use crate::options::{Options, Sockets};
 use crate::shell::{Answerer, Shell, Stopped};
 use crate::vivaldi::Coordinate;
+use algorithms::sync::lock;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
 
 /// A running node. Clones refer to the same one. It ends with [`shutdown`](Self::shutdown), or when the last clone is
@@ -21,6 +22,14 @@ pub struct Gossip {
     shell: Arc<Shell>,
     /// Dropped with the last clone, which ends the node's thread.
     running: Arc<Stopped>,
+    tags: Arc<Mutex<OwnTags>>,
+}
+
+/// The tags of this node, which two independent callers set.
+#[derive(Clone, Debug)]
+struct OwnTags {
+    main: Tags,
+    extra: Tags,
 }
 
 /// Why a node did not start.
@@ -60,7 +69,8 @@ pub fn start(options: Options, sockets: Sockets) -> Result<Gossip, StartError> {
     check_name(&options.datacenter)?;
     check_tags(&options.tags)?;
     let (shell, running) = Shell::start(&options, sockets)?;
-    Ok(Gossip { shell, running: Arc::new(running) })
+    let tags = OwnTags { main: options.tags, extra: Tags::new() };
+    Ok(Gossip { shell, running: Arc::new(running), tags: Arc::new(Mutex::new(tags)) })
 }
 
 impl Gossip {
@@ -131,8 +141,25 @@ impl Gossip {
 
     /// Publishes other tags for this node.
     pub fn set_tags(&self, tags: Tags) -> Result<(), ProfileError> {
-        check_tags(&tags)?;
-        self.shell.change(|protocol| protocol.set_tags(tags));
+        self.change_tags(|own| own.main = tags)
+    }
+
+    /// Publishes further tags, which [`Gossip::set_tags`] leaves in place.
+    pub fn set_extra_tags(&self, tags: Tags) -> Result<(), ProfileError> {
+        self.change_tags(|own| own.extra = tags)
+    }
+
+    fn change_tags(&self, change: impl FnOnce(&mut OwnTags)) -> Result<(), ProfileError> {
+        let mut own = lock(&self.tags);
+        let mut changed = own.clone();
+        change(&mut changed);
+
+        let mut all = changed.main.clone();
+        all.extend(changed.extra.clone());
+        check_tags(&all)?;
+
+        self.shell.change(|protocol| protocol.set_tags(all));
+        *own = changed;
         Ok(())
     }
 

@@ -17,12 +17,13 @@ use tokio::time::Instant;
 const BURST: Duration = Duration::from_secs(10);
 
 /// What an operator needs during an overload, and what concerns only the agent.
-const EXEMPT: [&str; 6] = [
+const EXEMPT: [&str; 7] = [
     "/v1/agent/",
     "/v1/status/",
     "/v1/operator/",
     "/v1/rutter/health",
     "/v1/rutter/ready",
+    "/v1/rutter/status",
     "/metrics",
 ];
 

@@ -552,10 +552,11 @@ impl Lifecycle for FakeProcess {
         lock(&self.asked).leaves += 1;
     }
 
-    fn reload(&self) -> BoxFuture<'_, Result<(), ReloadError>> {
+    fn reload(&self) -> BoxFuture<'_, Result<rutter_core::Reloaded, ReloadError>> {
         let mut asked = lock(&self.asked);
         asked.reloads += 1;
-        let done = asked.refusal.clone().map_or(Ok(()), |why| Err(ReloadError(why)));
+        let done =
+            asked.refusal.clone().map_or(Ok(Default::default()), |why| Err(ReloadError(why)));
         Box::pin(async { done })
     }
 }

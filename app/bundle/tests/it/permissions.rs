@@ -96,6 +96,10 @@ fn returns_nothing(reply: &Reply) -> bool {
             .eq(["rutter_services_omitted 0"])
         || reply.body.trim_end().ends_with(r#""Rows":[]}"#)
         || reply.body.ends_with(r#""Findings":[]}"#)
+        || reply.body.contains(r#""Members":null,"#)
+            && reply
+                .body
+                .contains(r#""HTTPS":null},"LastBackup":null,"Services":null,"Findings":[],"#)
         || reply.body.ends_with(r#""Coordinates":[]}]"#);
     match reply.status {
         401 | 500 | 501 => is_absent(reply),

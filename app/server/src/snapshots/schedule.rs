@@ -4,7 +4,7 @@
 //! neither skip nor repeat one. Only files of this node and this cluster are removed. So a new, empty cluster on the same
 //! machines never removes the backups that it is to be restored from.
 
-use super::Unverified;
+use super::{LastBackup, Unverified};
 use anyhow::Context;
 use cluster::Archive;
 use config::Schedule;
@@ -13,7 +13,7 @@ use jiff::tz::TimeZone;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use rutter_core::{Backup, Backups, Credential, SaveRequest};
+use rutter_core::{Backup, Backups, CompletedBackup, Credential, SaveRequest};
 use std::fs;
 use std::io::Write;
 use std::path::PathBuf;
@@ -37,6 +37,7 @@ const CLUSTER_DIGITS: usize = 8;
 pub struct Scheduled {
     schedule: Schedule,
     node: String,
+    last: LastBackup,
     last_success: Gauge,
     failures: Counter,
 }
@@ -51,7 +52,7 @@ struct Saved {
 
 impl Scheduled {
     /// The backups of a node, with their metrics in a registry.
-    pub fn new(schedule: Schedule, node: &str, registry: &mut Registry) -> Scheduled {
+    pub fn new(schedule: Schedule, node: &str, last: LastBackup, registry: &mut Registry) -> Scheduled {
         let last_success = Gauge::default();
         let failures = Counter::default();
         registry.register(
@@ -64,7 +65,7 @@ impl Scheduled {
             "Scheduled snapshots that were not saved or not verified",
             failures.clone(),
         );
-        Scheduled { schedule, node: node.replace('/', "_"), last_success, failures }
+        Scheduled { schedule, node: node.replace('/', "_"), last, last_success, failures }
     }
 
     /// Saves backups for ever. The first waits for `ready`, but not longer than a retry would.
@@ -73,7 +74,7 @@ impl Scheduled {
         let this = self.clone();
         let newest = spawn_blocking(move || this.saved().ok()?.pop()).await.ok().flatten();
         if let Some(Saved { time, .. }) = newest {
-            self.last_success.set(time.as_second());
+            self.record_success(time);
             let age = Duration::try_from(Timestamp::now().duration_since(time)).unwrap_or_default();
             sleep(interval.saturating_sub(age)).await;
         }
@@ -138,7 +139,7 @@ impl Scheduled {
         cluster.truncate(CLUSTER_DIGITS);
         let path = directory.join(format!("{}-{}-{cluster}.snap", self.node, now.strftime(TIME)));
         file.keep_as(&path)?;
-        self.last_success.set(now.as_second());
+        self.record_success(now);
         info!(file = %path.display(), index = backup.index.0, "scheduled snapshot saved");
         // The new file stays also if the clock was set back.
         let others =
@@ -147,6 +148,11 @@ impl Scheduled {
             fs::remove_file(&old.path).context("an old snapshot cannot be removed")?;
         }
         Ok(archive)
+    }
+
+    fn record_success(&self, time: Timestamp) {
+        self.last_success.set(time.as_second());
+        self.last.record(CompletedBackup { time_s: time.as_second(), is_scheduled: true });
     }
 
     /// The files of this node, oldest first.

@@ -1,7 +1,7 @@
 //! Starts the part that differs between a server and a client agent. All others get the same interfaces from both.
 
 use super::protection::Secrets;
-use crate::snapshots::Scheduled;
+use crate::snapshots::{LastBackup, Scheduled};
 use anyhow::Context;
 use cluster::{Client, ClientOptions, Cluster, FatalError, Network, ServerRow};
 use config::CONSUL_VERSION;
@@ -53,6 +53,8 @@ pub struct Ports {
     pub connections: Connections,
     /// What a client agent presents to servers.
     pub tokens: AgentTokens,
+    /// The version of rutter that it announces.
+    pub version: String,
 }
 
 /// The size limit of a log entry: the largest value and the largest transaction must fit.
@@ -100,6 +102,10 @@ async fn start_client(
     let timeout = members
         .advertised_timeout
         .map(|it| (gossip::REMEMBER_TAG.to_owned(), format!("{}s", it.as_secs().max(1))));
+    let mut tags = identity.tags();
+    tags.extend(timeout);
+    tags.insert(cluster::VERSION_TAG.to_owned(), ports.version);
+
     let options = ClientOptions {
         data: config.data.clone(),
         node: config.node.clone(),
@@ -110,7 +116,7 @@ async fn start_client(
             id: config.node_id.as_u128(),
             datacenter: config.datacenter.clone(),
             advertise: SocketAddr::new(config.advertise, identity.serf_lan_port),
-            tags: identity.tags().into_iter().chain(timeout).collect(),
+            tags,
             keys: ports.secrets.keys,
             tls: ports.secrets.tls.ports.nodes.clone(),
             is_open: true,
@@ -144,6 +150,7 @@ async fn start_server(
     let tls = tls.ports.nodes.clone();
     let gossip_address = SocketAddr::new(config.advertise, identity.serf_lan_port);
     let mut tags = identity.tags();
+    tags.insert(cluster::VERSION_TAG.to_owned(), ports.version);
     tags.extend(consul_api::mesh_tags(config.connect.guards));
     tags.insert("acls".to_owned(), u8::from(config.access.acl != catalog::Acl::Off).to_string());
     let address = SocketAddr::new(config.advertise_wan(), identity.serf_wan_port);
@@ -314,6 +321,7 @@ impl Role {
         &self,
         config: &Config,
         own: &Own,
+        last: &LastBackup,
         registry: &mut Registry,
     ) -> Option<AbortOnDropHandle<()>> {
         let schedule = own.snapshot.clone()?;
@@ -324,7 +332,7 @@ impl Role {
             self.access().reader.configure_tokens("snapshot", vec![token]);
         }
 
-        let scheduled = Scheduled::new(schedule, config.node.name.as_str(), registry);
+        let scheduled = Scheduled::new(schedule, config.node.name.as_str(), last.clone(), registry);
         let this = self.clone();
         let run = async move { scheduled.run(this.backups(), this.ready()).await };
         Some(AbortOnDropHandle::new(Task::reported("scheduled-backups").spawn(run)))

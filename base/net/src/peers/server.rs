@@ -167,6 +167,7 @@ impl Shared {
         self.greetings.succeed(permit);
         let permit = self.servers.acquire_for_total();
         let Some(_permit) = permit.or_else(|| self.further.acquire_for_total()) else {
+            self.further.record_refusal(crate::connections::ConnectionLimit::All);
             let advice = "raise the limit of open files (ulimit -n, LimitNOFILE), or add a server";
             return warn!(%client, advice, "too many connections of servers and agents");
         };

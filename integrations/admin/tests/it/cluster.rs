@@ -55,7 +55,15 @@ impl Membership for ThreeServers {
                 if self.is_failed(&name) { MemberStatus::Failed } else { MemberStatus::Alive };
             let tags = [("role", "consul"), ("build", "1.22.0:abc")];
             let tags = tags.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-            Member { name, address: [10, 0, 0, n].into(), port: 8301, tags, status }
+            Member {
+                name,
+                address: [10, 0, 0, n].into(),
+                port: 8301,
+                tags,
+                status,
+                version: None,
+                last_backup: None,
+            }
         };
         (1..=3).map(member).collect()
     }

@@ -53,7 +53,7 @@ fn when(call: &Call) -> Option<When> {
             When::NodesHidden
         }
         "/v1/rutter/import/acl/" => When::Filtered,
-        "/v1/txn" => When::Requested,
+        "/v1/txn" | "/v1/rutter/status" => When::Requested,
         "/v1/query" | "/v1/query/" | "/v1/rutter/audit" | "/v1/rutter/quotas" => When::Filtered,
         other if other.starts_with("/v1/acl/") || other.starts_with("/v1/connect/intentions") => {
             When::Filtered
@@ -98,7 +98,7 @@ impl Call {
     }
 
     /// Whether this is a client agent whose server would give the response that its own rows would.
-    pub(crate) fn may_forward(&self) -> bool {
+    pub fn may_forward(&self) -> bool {
         let settings = &self.context.settings;
         settings.access.server.is_some()
             && self.remote.is_none()
@@ -147,7 +147,7 @@ impl Call {
     }
 
     /// The response of the server; `None` without one, or if its version does not accept such requests.
-    pub(crate) async fn send_to_server(&mut self) -> Result<Option<ApiResponse>, Problem> {
+    pub async fn send_to_server(&mut self) -> Result<Option<ApiResponse>, Problem> {
         let Some(server) = self.context.settings.access.server.clone() else { return Ok(None) };
         let body = self.body().await?;
         self.request.put_back(body.clone());

@@ -123,6 +123,7 @@ mod stopped_process;
 mod stories;
 mod storm;
 mod streams;
+mod status;
 mod supervised_tasks;
 mod templates;
 mod tls;

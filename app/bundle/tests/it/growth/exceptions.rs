@@ -30,6 +30,7 @@ pub const ROUTES: &[Exception] = &[
             "/v1/rutter/doctor",
             "/v1/rutter/import/managed",
             "/v1/rutter/labels/services?word=web",
+            "/v1/rutter/status",
         ],
     },
     Exception {

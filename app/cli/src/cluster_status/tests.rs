@@ -1,0 +1,59 @@
+//! The screen of a cluster that is too large to start in a test.
+
+use super::text::screen;
+use api::*;
+
+fn member(number: usize) -> StatusMember {
+    StatusMember {
+        name: format!("n{number}"),
+        address: "10.0.0.1".to_owned(),
+        role: if number >= 4997 { MemberRole::Server } else { MemberRole::Client },
+        status: match number {
+            3000 => Liveness::Failed,
+            3001 => Liveness::Left,
+            _ => Liveness::Alive,
+        },
+        version: (number != 4000).then(|| "0.2.0".to_owned()),
+    }
+}
+
+/// The services that are down come last, after more degraded services than a summary lists.
+fn service(number: u64) -> ServiceCounts {
+    let warning = u64::from(number < 2500);
+    ServiceCounts { name: format!("s{number}"), passing: 0, warning, critical: 1 }
+}
+
+#[test]
+fn thousands_of_members_services_and_findings_fit_on_one_screen() {
+    let finding = |number| HealthFinding {
+        kind: format!("kind-{number}"),
+        cause: Some("é\n".repeat(1000)),
+        remedy: Some("mend it".to_owned()),
+        ..HealthFinding::default()
+    };
+    let status = ClusterStatus {
+        members: Some(MemberSummary::of((0..5000).map(member).collect(), |_| true)),
+        services: Some(ServiceSummary::of((0..3000).map(service))),
+        findings: (0..1000).map(finding).collect(),
+        ..ClusterStatus::default()
+    };
+
+    let screen = screen(&status);
+    assert!(screen.lines().count() <= 35, "{screen}");
+    assert!(screen.lines().all(|line| line.chars().count() <= 250), "{screen}");
+
+    for expected in [
+        "4998 alive, 1 failed",
+        "0.2.0 (4998), 0.1.0 or older (1)",
+        "n4999   10.0.0.1  server",
+        "n3000   10.0.0.1  client  failed",
+        "n4000   10.0.0.1  client  alive   0.1.0 or older",
+        "and 4992 more",
+        "500 down, 2500 degraded",
+        "s2509 and 490 more",
+        "Remedy: mend it.",
+        "and 994 more (kind-6,",
+    ] {
+        assert!(screen.contains(expected), "{expected:?} is not in:\n{screen}");
+    }
+}

@@ -1,0 +1,234 @@
+//! The summary as text. Every list has a limit, so that it fits on one screen however large the cluster is.
+
+use crate::output;
+use api::{
+    AclMode, ClusterStatus, HealthFinding, MemberSummary, ServiceSummary, StatusPart, UnseenReason,
+};
+
+const MAX_MEMBERS: usize = 7;
+const MAX_VERSIONS: usize = 4;
+const MAX_SERVICES: usize = 10;
+const MAX_FINDINGS: usize = 6;
+
+/// The most characters of a finding's causes. Its remedy is never shortened.
+const MAX_CAUSE: usize = 230;
+
+const NOT_SEEN: &str = "not seen";
+
+pub(super) fn screen(status: &ClusterStatus) -> String {
+    let mut paragraphs = vec![facts(status)];
+    paragraphs.extend(status.members.as_ref().map(|members| member_table(status, members)));
+    paragraphs.push(unseen(status));
+    if status.silenced > 0 {
+        paragraphs
+            .push(format!("Silenced findings: {}; see `rutter operator health`", status.silenced));
+    }
+    paragraphs.push(attention(status));
+
+    paragraphs.retain(|paragraph| !paragraph.is_empty());
+    paragraphs.join("\n\n")
+}
+
+fn facts(status: &ClusterStatus) -> String {
+    let datacenter = match &status.node {
+        Some(node) => Some(format!("{}, as {node} sees it", status.datacenter)),
+        None => Some(status.datacenter.clone()).filter(|name| !name.is_empty()),
+    };
+    let members = status.members.as_ref();
+
+    let facts = [
+        ("Datacenter:", datacenter),
+        ("Leader:", Some(leader(status))),
+        ("Members:", members.map(|it| format!("{} alive, {} failed", it.alive, it.failed))),
+        ("Versions:", members.map(|it| versions(status, it))),
+        ("ACLs:", acls(status)),
+        ("Encryption:", encryption(status)),
+        ("Last backup:", last_backup(status)),
+        ("Services:", status.services.as_ref().map(services)),
+    ];
+    output::columns(
+        &facts.map(|(name, fact)| vec![name.to_owned(), fact.unwrap_or(NOT_SEEN.to_owned())]),
+    )
+}
+
+fn leader(status: &ClusterStatus) -> String {
+    let Some(leader) = &status.leader else { return "none".to_owned() };
+    let name = leader.name.as_ref().unwrap_or(&leader.address);
+
+    match status.failure_tolerance {
+        Some(tolerance) => format!("{name}; servers that may fail: {tolerance}"),
+        None => name.clone(),
+    }
+}
+
+fn version<'v>(status: &ClusterStatus, announced: Option<&'v str>) -> &'v str {
+    // An older agent does not pass on the versions of newer members either.
+    let mut of_members = status.unseen.iter().filter(|it| it.part == StatusPart::Members);
+    if of_members.any(|it| it.reason == UnseenReason::OlderAgent) {
+        return "unknown";
+    }
+
+    announced.unwrap_or("0.1.0 or older")
+}
+
+fn versions(status: &ClusterStatus, members: &MemberSummary) -> String {
+    let shown = members.versions.iter().take(MAX_VERSIONS);
+    let shown =
+        shown.map(|it| format!("{} ({})", version(status, it.version.as_deref()), it.count));
+
+    list(shown.collect(), members.versions.len())
+}
+
+fn acls(status: &ClusterStatus) -> Option<String> {
+    let mut text = match status.security.acls.as_ref()? {
+        AclMode::Disabled => "disabled".to_owned(),
+        policy => format!("{policy} by default"),
+    };
+
+    if status.security.anonymous_writes == Some(true) {
+        text += "; anyone who reaches the API can write";
+    }
+    Some(text)
+}
+
+fn encryption(status: &ClusterStatus) -> Option<String> {
+    let gossip = if status.security.gossip_encrypted? { "on" } else { "off" };
+    let node_tls = status.security.node_tls.as_ref()?;
+    let https = status.security.https.as_ref()?;
+
+    Some(format!("gossip {gossip}, TLS between nodes {node_tls}, HTTPS {https}"))
+}
+
+fn last_backup(status: &ClusterStatus) -> Option<String> {
+    let Some(backup) = &status.last_backup else {
+        let is_seen = status.unseen.iter().all(|it| it.part != StatusPart::Backup);
+        return is_seen.then(|| "none known".to_owned());
+    };
+
+    let node = backup.node.as_deref().unwrap_or("a client agent");
+    let origin = if backup.scheduled { "saved on" } else { "downloaded from" };
+    Some(format!("{} ago, at {}, {origin} {node}", age(backup.age_seconds), backup.time))
+}
+
+fn age(seconds: u64) -> String {
+    for (unit, length) in [("days", 24 * 3600), ("hours", 3600), ("minutes", 60)] {
+        if seconds >= 2 * length {
+            return format!("{} {unit}", seconds / length);
+        }
+    }
+    format!("{seconds} s")
+}
+
+fn services(services: &ServiceSummary) -> String {
+    let ServiceSummary { total, instances, down, degraded, .. } = services;
+    let noun = if *instances == 1 { "instance" } else { "instances" };
+
+    format!("{total} with {instances} {noun}; {down} down, {degraded} degraded")
+}
+
+fn member_table(status: &ClusterStatus, members: &MemberSummary) -> String {
+    let shown = &members.listed[..members.listed.len().min(MAX_MEMBERS)];
+
+    let mut rows =
+        vec![["Member", "Address", "Role", "Status", "Version"].map(String::from).to_vec()];
+    for member in shown {
+        rows.push(vec![
+            output::escaped(&member.name).to_string(),
+            member.address.clone(),
+            member.role.to_string(),
+            member.status.to_string(),
+            version(status, member.version.as_deref()).to_owned(),
+        ]);
+    }
+
+    let table = output::columns(&rows);
+    match (members.alive + members.failed).saturating_sub(shown.len()) {
+        0 => table,
+        more => format!("{table}\nand {more} more; see `rutter members`"),
+    }
+}
+
+/// One line for each cause, with all the parts that it hides.
+fn unseen(status: &ClusterStatus) -> String {
+    let mut lines = Vec::new();
+
+    for cause in status.unseen.iter().map(|unseen| &unseen.text) {
+        let parts = status.unseen.iter().filter(|it| it.text == *cause).map(|it| it.part.as_str());
+        let line = format!("- {}: {cause}", Vec::from_iter(parts).join(", "));
+        if !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+
+    if lines.is_empty() {
+        return String::new();
+    }
+    format!("Could not see everything:\n{}", lines.join("\n"))
+}
+
+fn attention(status: &ClusterStatus) -> String {
+    if !status.needs_attention() {
+        let verdict = if status.unseen.is_empty() {
+            "Nothing needs attention."
+        } else {
+            "No fault in what could be seen."
+        };
+        return verdict.to_owned();
+    }
+
+    let mut lines = vec!["Needs attention:".to_owned()];
+    if status.leader.is_none() && status.findings.is_empty() {
+        lines.push(item(
+            "This agent knows no leader, so writes fail",
+            "to learn the cause, run this command on a server with a token that has operator:read",
+        ));
+    }
+    lines.extend(status.services.as_ref().and_then(services_down));
+
+    let (shown, others) = status.findings.split_at(status.findings.len().min(MAX_FINDINGS));
+    lines.extend(shown.iter().map(finding));
+    if !others.is_empty() {
+        let kinds = others.chunk_by(|one, other| one.kind == other.kind);
+        let named = kinds.clone().take(MAX_FINDINGS).map(|same| same[0].kind.clone());
+        let kinds = list(named.collect(), kinds.count());
+        lines.push(format!("and {} more ({kinds}); see `rutter operator health`", others.len()));
+    }
+
+    lines.join("\n")
+}
+
+fn services_down(services: &ServiceSummary) -> Option<String> {
+    let down = services.worst.iter().filter(|service| service.is_down()).take(MAX_SERVICES);
+    let names = Vec::from_iter(down.map(|service| output::escaped(&service.name).to_string()));
+    if names.is_empty() {
+        return None;
+    }
+
+    let cause = format!("Services that are down: {}", list(names, services.down));
+    Some(item(&cause, "run `rutter why SERVICE` for the cause"))
+}
+
+fn finding(finding: &HealthFinding) -> String {
+    // An older agent sends the cause and the remedy as one text.
+    let (Some(cause), Some(remedy)) = (&finding.cause, &finding.remedy) else {
+        return format!("- {}: {}", finding.kind, finding.text);
+    };
+
+    let cause = match cause.char_indices().nth(MAX_CAUSE) {
+        Some((end, _)) => format!("{} […]", &cause[..end]),
+        None => cause.clone(),
+    };
+    item(&format!("{}: {cause}", finding.kind), remedy)
+}
+
+fn item(cause: &str, remedy: &str) -> String {
+    format!("- {}.\n  Remedy: {remedy}.", cause.replace('\n', " "))
+}
+
+/// Joins the first items of a list that has `total` items.
+fn list(shown: Vec<String>, total: usize) -> String {
+    match total.saturating_sub(shown.len()) {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
+}

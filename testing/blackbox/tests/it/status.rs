@@ -1,0 +1,159 @@
+//! `rutter status`, and what `rutter reload` prints.
+
+use anyhow::{Context, Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::commands::{Cli, dev_agent};
+use blackbox::expect::contains;
+use blackbox::server::Launch;
+use serde_json::{Value, json};
+use std::io::{BufRead, BufReader, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+
+const ROOT: &str = "11111111-2222-4333-8444-555555555555";
+
+/// Waits until the command prints all these texts and exits with this status. Returns its output.
+fn shows(cli: &Cli, code: i32, texts: &[&str]) -> Result<String> {
+    eventually("the status", || {
+        let ran = cli.run(&["status"])?;
+        ensure!(ran.code == code && ran.err.is_empty(), "{ran:?}");
+        contains(&ran.out, texts)?;
+        Ok(ran.out)
+    })
+}
+
+/// Registers a service whose only instance is critical.
+fn register_down(agent: SocketAddr, name: &str) -> Result<()> {
+    let service = json!({"Name": name, "Check": {"TTL": "1h"}}).to_string();
+    let path = format!("/v1/agent/service/register?token={ROOT}");
+
+    blackbox::http::Http::new(agent).put_ok(&path, service).map(drop)
+}
+
+#[test]
+fn a_client_agent_shows_versions_backups_and_services_and_outlives_its_server() -> Result<()> {
+    let launch = Launch::durable();
+    let server = launch.start()?;
+    let agent = Launch::client_of(&server, "c1").start()?;
+    let cli = Cli::of(agent.http);
+
+    let open = "disabled; anyone who reaches the API can write";
+    shows(&cli, 0, &["2 alive", open, "gossip off", "none known", "Nothing needs attention."])?;
+
+    let status: Value = serde_json::from_str(&cli.output(&["status", "-format=json"])?)?;
+    let used = &status["Members"]["Versions"][0];
+    let version =
+        used["Version"].as_str().and_then(|it| it.split('+').next()).context("no version")?;
+    contains(&cli.output(&["version"])?, &[&format!("rutter v{version}\n")])?;
+    ensure!(used["Count"] == 2 && status["Leader"]["Name"] == "n1", "{status}");
+
+    register_down(server.http, "db")?;
+    server.client().get("/v1/snapshot")?.expect_status(200)?;
+    shows(&cli, 2, &["downloaded from n1", "1 down", "Services that are down: db."])?;
+
+    // That the agent has no copy shows that its server has counted the services.
+    server.kill()?;
+    shows(&cli, 2, &["no-leader", "downloaded from n1", "neither a leader nor a copy"]).map(drop)
+}
+
+#[test]
+fn a_narrow_token_sees_its_share_and_learns_what_it_lacks() -> Result<()> {
+    let acl = format!(
+        r#"acl {{ enabled = true default_policy = "deny" tokens {{ initial_management = "{ROOT}" dns = "{ROOT}" }} }}"#
+    );
+    let server = Launch::durable().hcl(&acl).start()?;
+    let agent = Launch::client_of(&server, "c1").listen()?;
+    eventually("the management token", || register_down(server.http, "payroll"))?;
+    register_down(server.http, "web")?;
+
+    let links = json!({"Policies": [{"Name": "web"}]});
+    let rules = r#"service "web" { policy = "read" } node "n1" { policy = "read" }"#;
+    let mut client = server.client();
+    client.put_ok(
+        &format!("/v1/acl/policy?token={ROOT}"),
+        json!({"Name": "web", "Rules": rules}).to_string(),
+    )?;
+    let token = client.put_ok(&format!("/v1/acl/token?token={ROOT}"), links.to_string())?.json()?;
+    let narrow = token["SecretID"].as_str().context("no secret")?;
+
+    for node in [&server, &agent] {
+        let with = |token| Cli::of(node.http).env("CONSUL_HTTP_TOKEN", token);
+        let all = shows(&with(ROOT), 2, &["2 alive", "deny by default\n", "down: payroll, web."])?;
+        ensure!(!all.contains("Could not see"), "{all}");
+
+        let some = shows(&with(narrow), 2, &["1 alive", "down: web.", "lacks operator:read"])?;
+        ensure!(
+            !some.contains("payroll") && !some.contains("\nc1") && !some.contains("as c1"),
+            "{some}"
+        );
+
+        let none = shows(&with(""), 0, &["127.0.0.1:", "lacks service:read", "No fault in what"])?;
+        ensure!(!none.contains("n1") && !none.contains("web"), "{none}");
+
+        let unknown = with("unknown").run(&["status"])?;
+        ensure!(unknown.code == 1 && unknown.err.contains("ACL not found"), "{unknown:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_server_that_waits_for_others_does_not_claim_an_empty_registry() -> Result<()> {
+    let server = Launch::client().args(&["-server", "-bootstrap-expect=3"]).listen()?;
+
+    let texts = ["Leader:       none", "Services:     not seen", "1 alive", "-bootstrap-expect"];
+    shows(&Cli::of(server.http), 2, &texts).map(drop)
+}
+
+/// Passes a GET request on to an agent, but responds with 404 for the endpoint that older agents lack.
+fn relay_as_older(mut stream: TcpStream, agent: SocketAddr) -> Result<()> {
+    let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+    let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+    let target = head.first().and_then(|line| line.split(' ').nth(1)).context("no request")?;
+
+    let target = target.replace("/v1/rutter/status", "/v1/rutter/unknown");
+    let response = blackbox::http::Http::new(agent).get(&target)?;
+    Ok(write!(stream, "HTTP/1.0 {} -\r\n\r\n{}", response.status, response.text())?)
+}
+
+#[test]
+fn the_command_makes_the_summary_for_an_older_agent() -> Result<()> {
+    let (server, _) = dev_agent()?;
+    let agent = server.http;
+    register_down(agent, "db")?;
+
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let cli = Cli::of(listener.local_addr()?);
+    std::thread::spawn(move || listener.incoming().try_for_each(|it| relay_as_older(it?, agent)));
+
+    shows(&cli, 2, &["leader  alive   unknown", "down: db.", "runs an older version"]).map(drop)
+}
+
+#[test]
+fn reload_prints_what_it_could_not_apply_until_that_is_undone() -> Result<()> {
+    let launch = Launch::durable().config(&json!({}));
+    let server = launch.start()?;
+    let cli = Cli::of(server.http);
+    let file = launch.dir().join("config.json");
+
+    let sink = json!({"contents": "a", "syntax": "nixy", "destination": launch.dir().join("out"), "listen": "127.0.0.1:9"});
+    let changed = json!({
+        "log_level": "warn",
+        "domain": "other",
+        "connect": {"enabled": true},
+        "acl": {"tokens": {"initial_management": ROOT}},
+        "sink": {"template": {"edge": sink}},
+        "peering": {"enabled": true},
+    });
+    std::fs::write(&file, changed.to_string())?;
+
+    let response = server.client().put_ok("/v1/agent/reload", "")?;
+    ensure!(response.text().is_empty(), "Consul's clients expect no body: {response:?}");
+
+    let ran = cli.run(&["reload"])?;
+    ensure!(ran.code == 0 && ran.out == "Configuration reload triggered\n", "{ran:?}");
+    contains(&ran.err, &["need a restart", "domain", "connect.enabled", "initial_management"])?;
+    contains(&ran.err, &["listen of sink \"edge\"", "peering", "has no effect"])?;
+    ensure!(!ran.err.contains("log_level") && !ran.err.contains(ROOT), "{ran:?}");
+
+    std::fs::write(&file, "{}")?;
+    cli.prints(&["reload"], "Configuration reload triggered\n")
+}

@@ -59,6 +59,8 @@ pub struct Watches {
 pub struct Watch {
     /// Its type and what it watches, for the log.
     pub name: String,
+    /// Its type alone, for readers who may not know what it watches.
+    pub kind: String,
     /// The query.
     pub plan: Plan,
     /// The token for the query.
@@ -160,7 +162,7 @@ fn read_watch(tree: &Tree, warnings: &mut Vec<String>) -> Result<Option<Watch>, 
     let token = token.map(|token| header_value(&token).ok_or_else(|| block.wrong("token", ASCII)));
     let token = token.transpose()?;
     let handler = read_handler(&block, warnings)?;
-    Ok(Some(Watch { name: subject.to_string(), plan, token, handler }))
+    Ok(Some(Watch { name: subject.to_string(), kind: subject.kind.clone(), plan, token, handler }))
 }
 
 fn read_handler(block: &Block, warnings: &mut Vec<String>) -> Result<Handler, Wrong> {

@@ -7,7 +7,7 @@ use catalog::{Acl, Token};
 use cluster::Client;
 use config::{AccessControl, AuditFile, Config};
 use model::acl::Secret;
-use rutter_core::{AgentTokens, TokenUse};
+use rutter_core::{AgentTokens, FindingKind, Reporter, TokenUse};
 use rutter_http::{AccessSettings, AuditLog};
 use std::collections::BTreeMap;
 use std::fs;
@@ -26,6 +26,8 @@ pub struct Tokens {
     file: Option<PathBuf>,
     /// The secrets in that file, by use.
     kept: BTreeMap<String, String>,
+    /// Reports the configured tokens that the kept tokens override.
+    overrides: Reporter,
 }
 
 impl Tokens {
@@ -75,6 +77,7 @@ impl Tokens {
             }
         }
         self.configured = access.tokens.clone();
+        self.report_overrides();
     }
 
     /// A warning for each configured token that is overridden by a token set through the API.
@@ -85,13 +88,20 @@ impl Tokens {
             if !configured.0.is_empty() && self.kept_for(of).is_some_and(|it| configured.0 != *it) {
                 let name = of.names()[0];
                 warnings.push(format!(
-                    "acl.tokens.{name} is not used, because a token that was set through the API is kept; replace \
-                     that with `rutter acl set-agent-token`"
+                    "acl.tokens.{name} is not used, because a token that was set through the API is kept"
                 ));
             }
         }
 
         warnings
+    }
+
+    fn report_overrides(&self) {
+        let remedy = "remove that key and run `rutter reload`, or pass its token to `rutter acl set-agent-token`";
+
+        self.overrides.set(self.overridden().into_iter().map(|detail| {
+            FindingKind::ConfigNotApplied.finding(detail).with_remedy(remedy).into_note()
+        }));
     }
 
     /// Replaces a token. If it cannot be kept, nothing changes.
@@ -105,6 +115,7 @@ impl Tokens {
             self.kept = kept;
         }
         self.present.set(of, Token::new(&secret.0));
+        self.report_overrides();
         Ok(())
     }
 }
@@ -120,7 +131,10 @@ impl AuditLog for AuditFiles {
 }
 
 fn open_audit_files(configured: &[AuditFile]) -> anyhow::Result<Vec<RotatingFile>> {
+    static UNOPENED: Reporter = Reporter::immediate();
+
     let mut files = Vec::new();
+    let mut findings = Vec::new();
 
     for AuditFile { path, rotation, is_required } in configured {
         match RotatingFile::open_private(path, "audit.json", *rotation) {
@@ -130,11 +144,17 @@ fn open_audit_files(configured: &[AuditFile]) -> anyhow::Result<Vec<RotatingFile
                     .context(format!("cannot create the audit file {}", path.display()));
             }
             Err(error) => {
-                warn!(path = %path.display(), %error, "audit file cannot be created, so it records nothing")
+                warn!(path = %path.display(), %error, "audit file cannot be created, so it records nothing");
+
+                let detail =
+                    format!("the audit file {} cannot be created: {error}", path.display());
+                let remedy = "make its directory writable for the agent, and restart that node";
+                findings.push(FindingKind::LogFailing.finding(detail).with_remedy(remedy));
             }
         }
     }
 
+    UNOPENED.set(findings);
     Ok(files)
 }
 

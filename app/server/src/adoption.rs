@@ -7,7 +7,7 @@ use consul_api::InputError;
 use consul_api::agent_files::{self, Parsed, Report, StoredCheck};
 use futures_util::future::join_all;
 use model::{Author, Folded, Origin, Registration, Status};
-use rutter_core::{ExistingChecks, RegisterError, Registrar};
+use rutter_core::{ExistingChecks, FindingKind, RegisterError, Registrar, Reporter};
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
@@ -25,6 +25,21 @@ const UNFINISHED: &str = "adopting";
 
 /// The most bytes of one of Consul's files. It accepts no request of that size.
 const MAX_FILE: u64 = 4 << 20;
+
+static LOSSES: Reporter = Reporter::immediate();
+
+/// Ends the finding about lost registrations. Only the operator knows when they are replaced: a damaged file has no name.
+pub fn acknowledge_losses() {
+    LOSSES.clear();
+}
+
+fn report_loss() {
+    let finding =
+        FindingKind::NotAdopted.finding("some registrations of Consul's agent were not adopted");
+    let remedy = "register again what that node's log names, and then run `rutter reload` there";
+
+    LOSSES.set([finding.with_remedy(remedy)]);
+}
 
 /// The registrations of Consul's agent, while they are adopted.
 pub struct Adoption {
@@ -127,6 +142,7 @@ impl Adoption {
             Err(error) => {
                 self.is_incomplete |= matches!(error, RegisterError::Store(_));
                 warn!(registration, %error, "not adopted from Consul's agent; register it again");
+                report_loss();
             }
         }
     }
@@ -143,6 +159,7 @@ fn read_all<T>(directory: &Path, parse: fn(&[u8]) -> Result<Parsed<T>, InputErro
         Err(error) if error.kind() == ErrorKind::NotFound => return Vec::new(),
         Err(error) => {
             warn!(directory = %directory.display(), %error, "Consul's registrations cannot be read");
+            report_loss();
             return Vec::new();
         }
     };
@@ -163,7 +180,10 @@ fn read_all<T>(directory: &Path, parse: fn(&[u8]) -> Result<Parsed<T>, InputErro
                 }
                 all.push(value);
             }
-            Err(error) => warn!(%file, error, "Consul's file is damaged, and is not adopted"),
+            Err(error) => {
+                warn!(%file, error, "Consul's file is damaged, and is not adopted");
+                report_loss();
+            }
         }
     }
     all

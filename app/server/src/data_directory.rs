@@ -4,8 +4,10 @@
 //! are changed, and the directory itself only if nothing else in it is open to others.
 
 use os::files::{self, OF_OTHERS};
+use rutter_core::{FindingKind, Reporter};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 use tracing::warn;
 
@@ -16,16 +18,40 @@ const OWN: &str = "acl-tokens.json adopting agent ca clone cluster held held-cha
 /// The bit of a directory that several users share.
 const STICKY: u32 = 0o1000;
 
+static IS_EXPOSED: AtomicBool = AtomicBool::new(false);
+static EXPOSURE: Reporter = Reporter::immediate();
+
 /// Creates the directory or restricts its modes. Modes that cannot be changed are only a warning.
 pub fn prepare(data: &Path) -> io::Result<()> {
     files::create_directory(data)?;
+
+    if let Err(error) = restrict_own_files(data) {
+        warn!(directory = %data.display(), %error, "other users may be able to read the data directory; check its owner and modes");
+
+        let detail = format!("other users may be able to read {}: {error}", data.display());
+        let remedy = "make the agent's user the owner of that directory and of all files in it";
+        EXPOSURE.set([FindingKind::SecretExposed.finding(detail).with_remedy(remedy)]);
+        IS_EXPOSED.store(true, Ordering::Relaxed);
+    }
+    Ok(())
+}
+
+/// Tries again if [`prepare`] could not restrict the modes, and ends its finding on success.
+pub fn retry_if_exposed(data: &Path) {
+    if IS_EXPOSED.load(Ordering::Relaxed)
+        && tokio::task::block_in_place(|| restrict_own_files(data)).is_ok()
+    {
+        IS_EXPOSED.store(false, Ordering::Relaxed);
+        EXPOSURE.clear();
+    }
+}
+
+fn restrict_own_files(data: &Path) -> io::Result<()> {
     // Operators often keep their own certificates in a directory of this name.
     let tls = data.join("tls");
     let of_tls = if tls.is_dir() { restrict(&tls, "node.json") } else { Ok(()) };
-    if let Err(error) = of_tls.and(restrict(data, OWN)) {
-        warn!(directory = %data.display(), %error, "other users may be able to read the data directory; check its owner and modes");
-    }
-    Ok(())
+
+    of_tls.and(restrict(data, OWN))
 }
 
 fn restrict(directory: &Path, own: &str) -> io::Result<()> {

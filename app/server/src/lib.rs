@@ -7,6 +7,7 @@
 //! | which ports are bound | `sockets` |
 //! | leave, reload, SIGHUP | `process` |
 //! | the watches of the configuration | `watches` |
+//! | the findings for which a node must poll | `self_check` |
 //! | notifications to systemd | `notify` |
 //! | the sample service of `rutter dev` | `sample` |
 
@@ -26,6 +27,7 @@ mod pid;
 mod process;
 pub mod sample;
 mod secure;
+mod self_check;
 pub mod snapshots;
 mod sockets;
 mod tls;

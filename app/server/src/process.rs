@@ -12,7 +12,8 @@ use crate::watches;
 use algorithms::sync::lock;
 use config::{Fingerprint, Inputs, Loaded, Own};
 use rutter_core::{
-    CompletedBackup, PortSecurity, Reloaded, BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError, SetTokenError, TokenUse,
+    BoxFuture, CompletedBackup, FindingKind, Lifecycle, LogMonitor, PortSecurity, Registrar,
+    ReloadError, Reloaded, Reporter, SetTokenError, TokenUse,
 };
 use rutter_http::rates::Rates;
 use serde_json::Value;
@@ -37,6 +38,10 @@ pub struct Process {
     pub version: String,
     /// The last backup that this process knows to have made.
     pub last_backup: LastBackup,
+    /// Reports that the last reload was rejected.
+    rejection: Reporter,
+    /// Reports the keys that wait for a restart.
+    pending_restart: Reporter,
     level: LogLevel,
     leaving: CancellationToken,
     /// The service manager, which is notified of the process's state.
@@ -101,6 +106,8 @@ impl Process {
             started_with: loaded.typed.clone(),
             warned_at_start: loaded.warnings.clone(),
             version,
+            rejection: Reporter::immediate(),
+            pending_restart: Reporter::immediate(),
             last_backup: LastBackup::default(),
             extensions: Extensions::new(loaded.own.setup(&loaded.config)),
             level,
@@ -146,6 +153,10 @@ impl Process {
     /// Opens and closes sources and sinks as configured, once the catalog is complete.
     pub fn follow(&self, own: &Own) {
         self.adapt(|adapters| adapters.own = own.clone());
+
+        if let Some(parts) = self.parts.get() {
+            parts.role.access().reader.configure_tokens("watches", watches::tokens(&own.watches));
+        }
     }
 
     /// Sources and sinks may run from now on.
@@ -237,8 +248,19 @@ impl Process {
         self.level.set(loaded.config.log_level);
 
         let warnings = self.report_unapplied(loaded);
+        self.rejection.clear();
+        crate::adoption::acknowledge_losses();
         info!("configuration reloaded");
         Ok(Reloaded { warnings })
+    }
+
+    fn report_rejection(&self, error: &str) {
+        let first = error.lines().next().unwrap_or_default();
+        let detail =
+            format!("the last reload was rejected, and the next start may fail too: {first}");
+        let remedy = "correct the configuration and run `rutter reload` on that node, which prints all errors";
+
+        self.rejection.set([FindingKind::ReloadRejected.finding(detail).with_remedy(remedy)]);
     }
 
     /// Reports what an accepted configuration asks for in vain, and returns it as warnings for the caller of the reload.
@@ -251,11 +273,17 @@ impl Process {
 
         let restart = (!keys.is_empty())
             .then(|| format!("these changed keys need a restart: {}", keys.join(", ")));
+        self.pending_restart.set(restart.as_deref().map(|detail| {
+            let remedy = "restart that node, or undo the change and run `rutter reload` there";
+            FindingKind::RestartNeeded.finding(detail).with_remedy(remedy)
+        }));
 
         let mut warnings = Vec::from_iter(restart);
         warnings.extend(lock(&self.tokens).overridden());
         warnings.extend(loaded.own.watches.diagnostics());
-        warnings.extend(loaded.warnings.iter().filter(|it| !self.warned_at_start.contains(it)).cloned());
+        warnings.extend(
+            loaded.warnings.iter().filter(|it| !self.warned_at_start.contains(it)).cloned(),
+        );
         warnings
     }
 }
@@ -332,6 +360,7 @@ impl Lifecycle for Process {
             applied.map_err(|error| {
                 let error = format!("{error:#}");
                 warn!(error, "configuration not reloaded");
+                self.report_rejection(&error);
                 ReloadError(format!("configuration not reloaded: {error}"))
             })
         })

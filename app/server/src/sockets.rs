@@ -6,6 +6,7 @@ mod unix;
 use crate::tls::Ports;
 use anyhow::Context;
 use config::Config;
+use rutter_core::{FindingKind, Reporter};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use tracing::warn;
@@ -110,6 +111,10 @@ fn for_gossip(config: &Config) -> anyhow::Result<Option<gossip::Sockets>> {
                 && !members.expects_others() =>
         {
             warn!(%address, "the port for gossip is in use, so no other server can join this one");
+            report_unbound(
+                config,
+                format!("the port for gossip, {address}, was in use, so no node can join"),
+            );
             Ok(None)
         }
         Err(error) => {
@@ -117,6 +122,20 @@ fn for_gossip(config: &Config) -> anyhow::Result<Option<gossip::Sockets>> {
             Err(error).context(what)
         }
     }
+}
+
+/// Reports a port for gossip without which this server runs until its next start.
+fn report_unbound(config: &Config, detail: String) {
+    static UNBOUND: Reporter = Reporter::immediate();
+
+    // Several servers for development share one machine, and no other machine could join them anyway.
+    if config.dev || config.advertise.is_loopback() {
+        return;
+    }
+
+    let remedy =
+        "free that port or set another in ports.serf_lan or ports.serf_wan, and restart that node";
+    UNBOUND.set([FindingKind::PortUnavailable.finding(detail).with_remedy(remedy)]);
 }
 
 /// A socket for both families would need mapped addresses for messages to other members.
@@ -142,6 +161,12 @@ fn for_wan(config: &Config) -> anyhow::Result<Option<gossip::Sockets>> {
     match bind_both(address) {
         Err(error) if config.wan.join.is_empty() => {
             warn!(%address, %error, "the port for other datacenters cannot be used, so none can join this server");
+            report_unbound(
+                config,
+                format!(
+                    "no other datacenter can join, because {address} could not be bound: {error}"
+                ),
+            );
             Ok(None)
         }
         bound => bound.map(Some).with_context(|| {

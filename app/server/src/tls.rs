@@ -7,12 +7,14 @@
 //! | the configured files | `files` |
 //! | the certificate from the cluster's authority, and its renewal | `issued`, `renewal` |
 //! | warnings before a certificate ends, and metrics | `ends` |
+//! | the texts of findings | `findings` |
 //!
 //! Decision 0030.
 
 mod compose;
 mod ends;
 mod files;
+mod findings;
 pub mod issued;
 mod renewal;
 #[cfg(test)]
@@ -27,8 +29,9 @@ use issued::Own;
 use net::tls::{Prepared, Settings, Tls};
 use prometheus_client::registry::Registry;
 pub use renewal::Renewal;
-use rutter_core::PortSecurity;
-use std::path::PathBuf;
+use rutter_core::{Finding, PortSecurity, Reporter};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tracing::{info, warn};
@@ -64,6 +67,8 @@ pub struct Protection {
     has_http_port: bool,
     has_https_port: bool,
     applied: Mutex<Applied>,
+    /// Whether the last attempt to store the issued certificate failed. It is locked during each attempt.
+    is_unstored: Mutex<bool>,
 }
 
 #[derive(Debug, Default)]
@@ -91,6 +96,11 @@ fn compose(inputs: &mut Inputs) -> Result<[Settings; 4], String> {
     Ok(compose::settings(inputs, now()))
 }
 
+/// The files of private keys that all users may read.
+fn open_keys(config: &TlsConfig) -> BTreeSet<&Path> {
+    [&config.https, &config.dns, &config.nodes].into_iter().filter_map(files::open_key).collect()
+}
+
 fn prepare(settings: &[Settings]) -> Result<Vec<Prepared>, String> {
     settings.iter().map(|port| port.clone().prepare().map_err(|error| error.to_string())).collect()
 }
@@ -104,6 +114,7 @@ impl Protection {
             has_http_port: config.ports.http.is_some() && !config.http.is_empty(),
             has_https_port: config.ports.https.is_some(),
             applied: Mutex::default(),
+            is_unstored: Mutex::default(),
         };
         let is_issued = Renewal::is_needed(config) || config.tls.auto.allows;
         let own = match &config.data {
@@ -123,15 +134,12 @@ impl Protection {
         };
         protection.change(|old| *old = inputs)?;
         let applied = protection.applied();
-        let TlsConfig { https, dns, nodes, verifies_server_name, .. } = &config.tls;
-        let open: std::collections::BTreeSet<_> =
-            [https, dns, nodes].into_iter().filter_map(files::open_key).collect();
-        for file in open {
+        for file in open_keys(&config.tls) {
             warn!(file = %file.display(), hint = "chmod o-r", "every user of this machine can read the private key");
         }
         let name = &applied.inputs.server_name;
         if config.server
-            && *verifies_server_name
+            && config.tls.verifies_server_name
             && let Some(identity) = &applied.settings[3].identity
             && !identity.chain.has_name(name)
         {
@@ -195,7 +203,8 @@ impl Protection {
         PortSecurity {
             accepts_plain_gossip: applied.inputs.steps.plain() != gossip::Plain::Refused,
             uses_node_tls: between.is_some_and(|it| it.verifies_outgoing),
-            verifies_servers: verifies_incoming && between.is_some_and(|it| it.verifies_server_name),
+            verifies_servers: verifies_incoming
+                && between.is_some_and(|it| it.verifies_server_name),
             serves_https: self.has_https_port && https.identity.is_some()
                 || self.has_http_port && http.identity.is_some(),
             serves_http: self.has_http_port,
@@ -226,8 +235,32 @@ impl Protection {
 
     /// Stores that for the next start.
     fn store_own(&self) -> Result<(), String> {
+        let mut is_unstored = lock(&self.is_unstored);
         let own = self.applied().inputs.own.clone();
-        self.data.as_deref().map_or(Ok(()), |data| own.store(data))
+
+        let stored = self.data.as_deref().map_or(Ok(()), |data| own.store(data));
+        *is_unstored = stored.is_err();
+        stored
+    }
+
+    /// What is wrong with the certificates and keys in use. Also retries storing the issued certificate.
+    fn examine(&self, now: u64) -> Vec<Finding> {
+        let (files, issued) = self.ends();
+        let mut found = Vec::from_iter(
+            files.iter().filter_map(|(file, end)| findings::of_file(file, *end, now)),
+        );
+        if issued != 0 {
+            found.extend(findings::of_issued(issued, now));
+        }
+
+        found.extend(open_keys(&self.config()).into_iter().map(findings::of_open_key));
+
+        let is_unstored = *lock(&self.is_unstored);
+        if is_unstored && let Err(error) = self.store_own() {
+            found.push(findings::of_failed_store(&error));
+        }
+
+        found
     }
 
     /// The ends of the files, and that of the issued certificate.
@@ -242,15 +275,18 @@ impl Protection {
         registry.register_collector(Box::new(ends::Metrics(Arc::clone(self))));
     }
 
-    /// For ever: uses files that were replaced, follows the cluster's time, and logs certificates that end soon.
+    /// For ever: uses files that were replaced, follows the cluster's time, and reports certificates that expire soon.
     ///
     /// A certificate and its key are replaced one after the other, so an error counts when it is seen twice.
     pub async fn follow_files(self: Arc<Self>, reader: Arc<dyn rutter_core::CatalogReader>) {
         let mut reported = Instant::now();
         let mut failed = Failures::default();
+        let reporter = Reporter::after(2 * WATCH);
+
         loop {
             tokio::time::sleep(WATCH).await;
             if !self.applied().has_certificates() {
+                reporter.clear();
                 continue;
             }
             let this = Arc::clone(&self);
@@ -265,6 +301,16 @@ impl Protection {
             if changed == Ok(true) {
                 info!("certificates reloaded");
             }
+
+            let this = Arc::clone(&self);
+            let now = reader.now().0 / 1000;
+            let mut found =
+                tokio::task::spawn_blocking(move || this.examine(now)).await.unwrap_or_default();
+            if let Err(error) = &changed {
+                found.push(findings::of_unusable_files(error));
+            }
+            reporter.set(found);
+
             if let Some(error) = failed.note(changed.err()) {
                 warn!(error, "certificates not reloaded; the old ones stay in use");
             }

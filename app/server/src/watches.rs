@@ -13,8 +13,9 @@ use client::watch::Watcher;
 use config::watches::{Handler, Watch, Watches};
 use net::http::Local;
 use net::secret::Echoes;
+use rutter_core::{Finding, FindingKind, Reporter, TokenInUse};
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -22,6 +23,9 @@ use tracing::{debug, error, warn};
 
 /// The time before a failed query is repeated; it doubles with each failure.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
+
+/// How long a failed query is reported: longer than the longest back-off plus the wait for a leader.
+const QUERY_FAILURE_MEMORY: Duration = Duration::from_secs(20);
 
 /// How much of a handler's output is logged, in bytes; as in Consul.
 const OUTPUT_MAX: usize = 4096;
@@ -31,6 +35,7 @@ pub struct Running {
     api: Local,
     /// What was wrong with watches at the start, without the positions.
     tolerated: BTreeSet<String>,
+    invalid: Reporter,
     /// `None` after the end.
     tasks: Mutex<Option<Vec<Task>>>,
 }
@@ -39,6 +44,8 @@ struct Task {
     watch: Watch,
     stop: CancellationToken,
     ended: JoinHandle<()>,
+    /// Reports that the last run of the handler failed.
+    failure: Arc<Reporter>,
 }
 
 impl Running {
@@ -49,7 +56,12 @@ impl Running {
             error!(error, "a watch is not run; correct it and reload");
         }
         let tolerated = watches.invalid.iter().map(|(_, what)| what.clone()).collect();
-        let running = Running { api, tolerated, tasks: Mutex::new(Some(Vec::new())) };
+        let running = Running {
+            api,
+            tolerated,
+            invalid: Reporter::immediate(),
+            tasks: Mutex::new(Some(Vec::new())),
+        };
         running.follow(watches);
         running
     }
@@ -65,6 +77,14 @@ impl Running {
     /// Starts the new watches and ends those that are gone. Unchanged ones go on, so that a reload repeats no event and
     /// interrupts no handler, which may itself have requested the reload.
     pub fn follow(&self, watches: &Watches) {
+        self.invalid.set(watches.invalid.iter().map(|(place, _)| {
+            FindingKind::ConfigNotApplied
+                .finding(format!("the watch at {place} is invalid, and is not run"))
+                .with_remedy(
+                    "correct it and run `rutter reload` on that node, which prints the error",
+                )
+        }));
+
         let mut tasks = self.lock();
         let Some(tasks) = tasks.as_mut() else { return };
         let mut old = std::mem::take(tasks);
@@ -75,6 +95,9 @@ impl Running {
             });
         }
         old.iter().for_each(|task| task.stop.cancel());
+
+        // A handler is not retried, and its next result may be months away, so a reload acknowledges its failure.
+        tasks.iter().for_each(|task| task.failure.clear());
     }
 
     /// Ends all watches and their running handlers.
@@ -89,12 +112,14 @@ impl Running {
 
     fn spawn(&self, watch: &Watch) -> Task {
         let stop = CancellationToken::new();
+        let failure = Arc::new(Reporter::new());
         let ended = supervisor::Task::reported("watch").may_finish().spawn(run(
             self.api.clone(),
             watch.clone(),
             stop.clone(),
+            Arc::clone(&failure),
         ));
-        Task { watch: watch.clone(), stop, ended }
+        Task { watch: watch.clone(), stop, ended, failure }
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Vec<Task>>> {
@@ -102,12 +127,32 @@ impl Running {
     }
 }
 
-async fn run(api: Local, watch: Watch, stop: CancellationToken) {
+/// The tokens of the watches, so that the servers warn before one expires.
+pub fn tokens(watches: &Watches) -> Vec<TokenInUse> {
+    let in_use = watches.valid.iter().filter_map(|watch| {
+        let token = catalog::Token::new(watch.token.as_ref()?.to_str().ok()?);
+        Some(TokenInUse::new(token, format!("a watch of type {}", watch.kind)))
+    });
+    in_use.collect()
+}
+
+/// The finding leaves out the watched name and the error, which its readers may lack the permission to know.
+fn failing(watch: &Watch, what: &str) -> Finding {
+    FindingKind::WatchFailing
+        .finding(format!("a watch of type {} {what}", watch.kind))
+        .with_remedy("remove the cause that the node's log names, and run `rutter reload` there")
+}
+
+async fn run(api: Local, watch: Watch, stop: CancellationToken, failure: Arc<Reporter>) {
+    let slow = Reporter::after(script::SLOW);
     let mut follower = Watcher::new(watch.plan.clone());
     let mut client = None;
     while let Some((index, json)) =
         stop.run_until_cancelled(next(&api, &watch, &mut follower)).await
     {
+        slow.set(
+            [failing(&watch, "has waited for its handler for more than a minute").into_note()],
+        );
         let mut output = Output::default();
         let handled = match &watch.handler {
             Handler::Script { words, shell } => {
@@ -120,6 +165,10 @@ async fn run(api: Local, watch: Watch, stop: CancellationToken) {
                 stop.run_until_cancelled(sending).await.unwrap_or(Ok(()))
             }
         };
+        slow.clear();
+        failure
+            .set(handled.is_err().then(|| failing(&watch, "has a handler whose last run failed")));
+
         let watch = &watch.name;
         let output = output.text();
         match handled {
@@ -133,6 +182,8 @@ async fn run(api: Local, watch: Watch, stop: CancellationToken) {
 async fn next(api: &Local, watch: &Watch, follower: &mut Watcher) -> (String, String) {
     let mut pause = PAUSES;
     let mut logged = None;
+    let failure = Reporter::new();
+
     loop {
         let response = query(api, watch, follower).await;
         let error = match response.and_then(|it| follower.accept(&it).map_err(|e| e.to_string())) {
@@ -140,6 +191,7 @@ async fn next(api: &Local, watch: &Watch, follower: &mut Watcher) -> (String, St
             Ok(None) => {
                 pause = PAUSES;
                 logged = None;
+                failure.clear();
                 // A response may come without any waiting.
                 tokio::task::yield_now().await;
                 continue;
@@ -150,6 +202,9 @@ async fn next(api: &Local, watch: &Watch, follower: &mut Watcher) -> (String, St
             warn!(watch = watch.name, error, "the query of a watch failed, trying again");
             logged = Some(error);
         }
+
+        // A retry that succeeds may block for minutes, so the finding must end without a response.
+        failure.repeat(failing(watch, "cannot query the agent"), QUERY_FAILURE_MEMORY);
         tokio::time::sleep(pause.step()).await;
     }
 }

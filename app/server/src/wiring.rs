@@ -18,6 +18,7 @@ use crate::banner::{self, Bound};
 use crate::extensions::BoundPort;
 use crate::metrics::Numbers;
 use crate::process::{Parts, Process};
+use crate::self_check::SelfCheck;
 use crate::sockets::{Sockets, add_dns_tls, local_addresses, reachable};
 use crate::{identity, logs, nofile, pages, pid, sample};
 use anyhow::Context;
@@ -373,11 +374,11 @@ fn serve(
     let mut numbers = numbers(&cluster, &agent, &sources, &sinks);
     secrets.tls.register(&mut numbers.registry);
     process.rates.register(&mut numbers.registry);
-    let snapshots = cluster.schedule(config, &loaded.own, &process.last_backup, &mut numbers.registry);
+    let snapshots =
+        cluster.schedule(config, &loaded.own, &process.last_backup, &mut numbers.registry);
 
-    let settings = dns_settings(config, &shares);
-    let dns = dns::start(sockets.dns, &settings, &table, Arc::clone(&access.reader), &numbers.dns)?;
-    Task::reported("dns-datacenters").spawn(datacenters::follow(cluster.wan(), dns.live()));
+    let dns = start_dns(config, sockets.dns, &shares, &table, &cluster, &numbers.dns)?;
+    SelfCheck::start(config, process, &access.reader, &numbers.dns, &http_limits.pool);
     process.runs(Parts {
         role: cluster.clone(),
         files: agent.files(),
@@ -427,6 +428,23 @@ fn serve(
     };
     let http = serve_http(sockets.http, &mut bound, &secrets, process, context)?;
     Ok(Running { cluster, agent, dns, http, bound, joining: None, tasks, snapshots })
+}
+
+/// Serves DNS, and starts the tasks that look after it.
+fn start_dns(
+    config: &Config,
+    sockets: dns::Sockets,
+    shares: &nofile::Shares,
+    table: &Arc<dns::Table>,
+    cluster: &Role,
+    metrics: &dns::Metrics,
+) -> anyhow::Result<dns::Server> {
+    let reader = Arc::clone(&cluster.access().reader);
+    let dns = dns::start(sockets, &dns_settings(config, shares), table, reader, metrics)?;
+
+    Task::reported("dns-datacenters").spawn(datacenters::follow(cluster.wan(), dns.live()));
+    Task::reported("dns-findings").spawn(dns.live().report_findings());
+    Ok(dns)
 }
 
 /// Serves the agent's own ports without and with TLS, and those of the integrations.

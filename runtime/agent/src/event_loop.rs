@@ -12,6 +12,7 @@ mod aliases;
 mod changes;
 mod disk;
 mod observations;
+mod refusals;
 
 use crate::alias::Aliases;
 use crate::checks::{Checks, Input};
@@ -156,6 +157,7 @@ pub struct EventLoop {
     probes: HashMap<Id, RunningProbe>,
     /// The rows that are registered here, but that another reconciler owns in the catalog.
     conflicts: BTreeSet<Conflict>,
+    refusals: refusals::Refusals,
     outputs: Outputs,
     disk: DiskState,
     /// Why the store no longer accepts operations.
@@ -254,6 +256,7 @@ impl EventLoop {
             tasks: JoinSet::new(),
             probes: HashMap::new(),
             conflicts: BTreeSet::new(),
+            refusals: refusals::Refusals::new(),
             outputs,
             disk: DiskState::default(),
             broken: None,
@@ -471,6 +474,7 @@ impl EventLoop {
                 debug!(commands = report.commands, "catalog synced");
 
                 let has_new_conflicts = self.note_conflicts(report.conflicts, report.everything);
+                self.refusals.update(report.findings, report.everything);
                 self.copy_tags(report.tags);
                 // The leader serves the instances of a failed node again only after the agent has announced that it has
                 // corrected all its rows.
@@ -482,7 +486,7 @@ impl EventLoop {
                 if !self.conflicts.is_empty() {
                     self.syncer.retry_conflicts(has_new_conflicts, now);
                 }
-                if report.refused > 0 {
+                if report.refused > 0 || self.refusals.are_pending {
                     self.syncer.compare_soon(now);
                 }
 

@@ -5,6 +5,7 @@
 //! changes only rows that it owns or that have no reconciler (decision 0000). Consul differs here: it
 //! removes all rows of the node that its agent does not know.
 
+mod findings;
 mod pass;
 mod plan;
 mod tokens;

@@ -40,6 +40,7 @@ mod recurse;
 
 mod endpoints;
 mod explain;
+mod findings;
 mod listing;
 mod live;
 mod metrics;

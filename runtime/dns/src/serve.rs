@@ -50,6 +50,7 @@ impl Worker {
             if catch_unwind(AssertUnwindSafe(|| self.serve())).is_err() {
                 self.tally.count(Count::Panics);
                 tracing::error!("dns thread panicked and continues");
+                crate::findings::thread_panicked();
                 self.responder.start_over();
             }
         }
@@ -65,6 +66,7 @@ impl Worker {
                 Err(error) => {
                     self.tally.count(Count::ReceiveErrors);
                     tracing::warn!(%error, "dns socket cannot be read");
+                    crate::findings::socket_failed(&error);
                     std::thread::sleep(ERROR_PAUSE);
                 }
             }

@@ -42,6 +42,7 @@ impl Acceptor {
                 Err(error) => {
                     // Most likely the process has no free file descriptors; closing connections will free some.
                     tracing::warn!(%error, "dns connection cannot be accepted");
+                    crate::findings::socket_failed(&error);
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
             }

@@ -8,6 +8,7 @@ use algorithms::sync::lock;
 use http::StatusCode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
+use rutter_core::{FindingKind, Reporter};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -58,6 +59,7 @@ pub struct Rates {
     /// With the buckets for reads and for writes.
     state: Mutex<(RateLimits, [Bucket; 2])>,
     exceeded: Counter,
+    excess: Reporter,
 }
 
 #[derive(Debug, Default)]
@@ -81,6 +83,7 @@ impl Rates {
     /// Replaces the settings.
     pub fn set(&self, limits: RateLimits) {
         *lock(&self.state) = (limits, Default::default());
+        self.excess.clear();
         self.is_enabled.store(limits.mode != Mode::Disabled, Relaxed);
     }
 
@@ -121,6 +124,13 @@ impl Rates {
         if bucket.logged_at.is_none_or(|at| now - at >= BURST) {
             bucket.logged_at = Some(now);
             tracing::warn!(key, route, rejected, "requests exceed limits.request_limits");
+
+            let fate =
+                if rejected { "are rejected" } else { "would be rejected in the mode enforcing" };
+            let finding = FindingKind::LimitReached
+                .finding(format!("requests keep exceeding limits.request_limits.{key}, and {fate}"))
+                .with_remedy("slow down the clients of the route in that node's log, or raise the limit and reload");
+            self.excess.repeat(finding, 2 * BURST);
         }
         let (status, text) = match is_write {
             _ if !rejected => return Ok(()),

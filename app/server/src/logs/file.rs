@@ -6,6 +6,7 @@
 //! `-log-rotate-duration`, `-log-rotate-max-files`.
 
 use config::Rotation;
+use rutter_core::{FindingKind, Reporter};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -25,6 +26,8 @@ pub struct RotatingFile {
     written: u64,
     /// The number in the newest file's name, so that names are never reused.
     stamp: u128,
+    /// Reports that the last write or rotation failed, which the log itself cannot tell.
+    failure: Reporter,
 }
 
 impl RotatingFile {
@@ -77,6 +80,7 @@ impl RotatingFile {
             began,
             written: 0,
             stamp,
+            failure: Reporter::new(),
         };
         opened.remove_old();
         Ok(opened)
@@ -86,19 +90,36 @@ impl RotatingFile {
     /// the file, but not on the terminal.
     pub fn write(&mut self, line: &[u8]) {
         let full = self.rotation.bytes.is_some_and(|most| self.written >= most);
-        if (full || self.began.elapsed() >= self.rotation.after)
-            && let Ok((stamp, file)) =
-                begin(&self.directory, &self.stem, &self.ending, self.stamp, self.mode)
-        {
-            self.file = file;
-            self.stamp = stamp;
-            self.began = Instant::now();
-            self.written = 0;
-            self.remove_old();
-        }
-        if self.file.write_all(line).is_ok() {
+        let is_due = full || self.began.elapsed() >= self.rotation.after;
+        let rotated = if is_due { self.rotate() } else { Ok(()) };
+
+        let written = self.file.write_all(line);
+        if written.is_ok() {
             self.written += line.len() as u64;
         }
+
+        match written.and(rotated) {
+            Ok(()) => self.failure.clear(),
+            Err(error) => {
+                let path = self.directory.join(&self.stem);
+                let detail =
+                    format!("the log {} cannot be written or rotated: {error}", path.display());
+                let remedy = "free space in that directory, or make it writable for the agent";
+                self.failure.set([FindingKind::LogFailing.finding(detail).with_remedy(remedy)]);
+            }
+        }
+    }
+
+    fn rotate(&mut self) -> io::Result<()> {
+        let (stamp, file) =
+            begin(&self.directory, &self.stem, &self.ending, self.stamp, self.mode)?;
+
+        self.file = file;
+        self.stamp = stamp;
+        self.began = Instant::now();
+        self.written = 0;
+        self.remove_old();
+        Ok(())
     }
 
     /// Removes the oldest files beyond the number to keep.

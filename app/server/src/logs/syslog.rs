@@ -2,6 +2,7 @@
 //!
 //! Source: RFC 3164, 4.1.
 
+use rutter_core::{FindingKind, Reporter};
 use std::io::{self, Write};
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -55,7 +56,9 @@ impl Syslog {
 
 /// Each line is addressed anew, so the daemon may be restarted.
 fn send_all(socket: &UnixDatagram, lines: Receiver<String>) {
+    let reporter = Reporter::new();
     let mut has_failed = false;
+
     for line in lines {
         let as_stream = |_| UnixStream::connect(SOCKET)?.write_all(line.as_bytes());
         let sent = socket.send_to(line.as_bytes(), SOCKET).map(drop).or_else(as_stream);
@@ -64,5 +67,12 @@ fn send_all(socket: &UnixDatagram, lines: Receiver<String>) {
             tracing::warn!(%error, socket = SOCKET, "syslog gets no lines until its daemon listens");
         }
         has_failed = sent.is_err();
+
+        reporter.set(sent.err().map(|error| {
+            let detail = format!("the last log line did not reach syslog at {SOCKET}: {error}");
+            let remedy =
+                "start the syslog daemon, and run `rutter reload` on that node to log a line";
+            FindingKind::LogFailing.finding(detail).with_remedy(remedy)
+        }));
     }
 }

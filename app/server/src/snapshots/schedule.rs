@@ -5,6 +5,7 @@
 //! machines never removes the backups that it is to be restored from.
 
 use super::{LastBackup, Unverified};
+use algorithms::Backoff;
 use anyhow::Context;
 use cluster::Archive;
 use config::Schedule;
@@ -13,7 +14,9 @@ use jiff::tz::TimeZone;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use rutter_core::{Backup, Backups, CompletedBackup, Credential, SaveRequest};
+use rutter_core::{
+    Backup, Backups, CompletedBackup, Credential, Finding, FindingKind, Reporter, SaveRequest,
+};
 use std::fs;
 use std::io::Write;
 use std::path::PathBuf;
@@ -25,6 +28,12 @@ use tracing::{info, warn};
 
 /// The longest time until a failed backup is repeated.
 const RETRY: Duration = Duration::from_secs(60);
+
+/// The first retries come soon, so that a backup which meets an election never becomes a finding.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), RETRY);
+
+/// A backup that runs for this long is reported, as on a network file system that hangs.
+const STUCK_AFTER: Duration = Duration::from_secs(600);
 
 /// The time in the name of a file, in UTC.
 const TIME: &str = "%Y%m%dT%H%M%SZ";
@@ -52,7 +61,12 @@ struct Saved {
 
 impl Scheduled {
     /// The backups of a node, with their metrics in a registry.
-    pub fn new(schedule: Schedule, node: &str, last: LastBackup, registry: &mut Registry) -> Scheduled {
+    pub fn new(
+        schedule: Schedule,
+        node: &str,
+        last: LastBackup,
+        registry: &mut Registry,
+    ) -> Scheduled {
         let last_success = Gauge::default();
         let failures = Counter::default();
         registry.register(
@@ -80,20 +94,36 @@ impl Scheduled {
         }
         // Without a cluster, the attempt fails and is counted.
         let _ = tokio::time::timeout(RETRY, ready).await;
+
+        let failure = Reporter::new();
+        let stuck = Reporter::after(STUCK_AFTER);
+        let mut backoff = BACKOFF;
+
         loop {
             let began = Instant::now();
-            match self.save(&*backups).await {
-                Ok(()) => sleep_until(began + interval).await,
+            stuck.set([failing("it does not finish")]);
+            let saved = self.save(&*backups).await;
+            stuck.clear();
+
+            match saved {
+                Ok(flaw) => {
+                    failure.set(flaw);
+                    backoff.reset();
+                    sleep_until(began + interval).await;
+                }
                 Err(error) => {
+                    let error = format!("{error:#}");
                     self.failures.inc();
-                    warn!(error = format!("{error:#}"), "scheduled snapshot failed");
-                    sleep(interval.min(RETRY)).await;
+                    warn!(error, "scheduled snapshot failed");
+                    failure.set([failing(&error)]);
+                    sleep(interval.min(backoff.next_wait())).await;
                 }
             }
         }
     }
 
-    async fn save(&self, backups: &dyn Backups) -> anyhow::Result<()> {
+    /// Saves one backup. Returns a finding if it was saved but is incomplete.
+    async fn save(&self, backups: &dyn Backups) -> anyhow::Result<Option<Finding>> {
         // The file is read each time, so that an operator can replace the secret without a restart.
         let secret = self.schedule.secret_file.as_deref().map(|path| {
             super::read_secret(path).with_context(|| format!("the secret in {}", path.display()))
@@ -120,9 +150,13 @@ impl Scheduled {
                     format!("{it:#}")
                 });
             warn!(error, "the scheduled snapshot lacks the key of the active root");
+
+            let detail = format!("the last scheduled backup lacks the key of the CA: {error}");
+            let remedy = "check snapshot.secret_file, and save a complete backup with `rutter snapshot save -secret-file`";
+            return Ok(Some(FindingKind::BackupFailing.finding(detail).with_remedy(remedy)));
         }
 
-        Ok(())
+        Ok(None)
     }
 
     /// Writes and verifies a file, and then removes the oldest ones. Blocks.
@@ -172,4 +206,10 @@ impl Scheduled {
         let time = TimeZone::UTC.to_timestamp(time).ok()?;
         Some(Saved { time, cluster: cluster.to_owned(), path })
     }
+}
+
+fn failing(cause: &str) -> Finding {
+    FindingKind::BackupFailing.finding(format!("the scheduled backup fails: {cause}")).with_remedy(
+        "check that snapshot.path is a writable directory with free space, and on a client agent check snapshot.token",
+    )
 }

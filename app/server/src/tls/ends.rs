@@ -12,8 +12,8 @@ use tracing::{error, warn};
 
 const DAY_SECONDS: u64 = 24 * 3600;
 
-/// From this time before its end, a certificate in a file is logged.
-const WARNING_SECONDS: u64 = 30 * DAY_SECONDS;
+/// From this time before its end, a certificate in a file is reported.
+pub(super) const WARNING_SECONDS: u64 = 30 * DAY_SECONDS;
 
 /// The end of each file's certificates, in seconds since 1970.
 pub(super) type Ends = BTreeMap<String, u64>;

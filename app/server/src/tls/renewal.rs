@@ -1,11 +1,11 @@
 //! Gets this node's certificate from the cluster's authority, and the next one when that is due, when the roots change,
 //! or when another node rejects it.
 
-use super::{Own, Protection};
+use super::{Own, Protection, findings};
 use algorithms::Backoff;
 use config::Config;
 use config::steps::Step;
-use rutter_core::{Certificates, NodeCertificate};
+use rutter_core::{Certificates, NodeCertificate, Reporter};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -151,15 +151,19 @@ impl Renewal {
 async fn repeat<T, F: Future<Output = Result<T, String>>>(attempt: impl Fn() -> F) -> T {
     let mut pauses = PAUSES;
     let mut logged = None;
+    // Returning drops it, which ends the finding.
+    let failure = Reporter::new();
 
     loop {
-        match attempt().await {
+        let error = match attempt().await {
             Ok(done) => return done,
-            Err(error) if pauses.peek(0) >= LOGGED_PAUSE && logged.as_ref() != Some(&error) => {
-                warn!(error, "no certificate from the cluster's authority; trying again");
-                logged = Some(error);
-            }
-            Err(_) => {}
+            Err(error) => error,
+        };
+
+        failure.set([findings::of_failed_renewal(&error)]);
+        if pauses.peek(0) >= LOGGED_PAUSE && logged.as_ref() != Some(&error) {
+            warn!(error, "no certificate from the cluster's authority; trying again");
+            logged = Some(error);
         }
         tokio::time::sleep(pauses.next_wait()).await;
     }

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 /// After this time, a warning shows that a handler delays its watch.
-const SLOW: Duration = Duration::from_secs(60);
+pub const SLOW: Duration = Duration::from_secs(60);
 
 /// After this time, a handler is ended, so that its watch goes on.
 const RUN_LIMIT: Duration = Duration::from_secs(3600);

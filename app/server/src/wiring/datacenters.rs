@@ -5,7 +5,7 @@ use config::{Config, Own};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
-use rutter_core::{Following, Projection, Wan};
+use rutter_core::{FindingKind, Following, Projection, Reporter, Wan};
 use std::fmt;
 use std::sync::Arc;
 
@@ -26,6 +26,7 @@ pub fn options(config: &Config, own: &Own, table: &Arc<dns::Table>) -> Datacente
 
 /// For ever: gives DNS the present list.
 pub async fn follow(wan: Arc<dyn Wan>, dns: dns::Live) {
+    let failure = Reporter::immediate();
     let mut datacenters = wan.remotes();
     if datacenters.is_empty() {
         wan.changed(&datacenters).await;
@@ -37,6 +38,12 @@ pub async fn follow(wan: Arc<dyn Wan>, dns: dns::Live) {
             .map(|datacenter| (datacenter.name.clone(), Arc::clone(&datacenter.access.reader)));
         if let Err(error) = dns.set_datacenters(readers.collect()) {
             tracing::error!(%error, "DNS does not serve the other datacenters");
+
+            let detail = format!("DNS does not serve the other datacenters: {error}");
+            let remedy = "give the domain and all datacenters names that are valid in DNS";
+            failure.set([FindingKind::ConfigNotApplied.finding(detail).with_remedy(remedy)]);
+        } else {
+            failure.clear();
         }
         wan.changed(&datacenters).await;
     }

@@ -10,7 +10,7 @@ use catalog::{Acl, Command, Outcome, View};
 use config::{Config, InitialToken};
 use model::acl::{Kind, Links, Object, Policy, Token};
 use model::{Author, Index, Origin, Owner, Tenant, Timestamp};
-use rutter_core::{CatalogAccess, Consistency, Proposal};
+use rutter_core::{CatalogAccess, Consistency, FindingKind, Proposal, Reporter};
 use std::time::Duration;
 use supervisor::Task;
 use tracing::{debug, info, warn};
@@ -42,6 +42,7 @@ pub(super) fn start(config: &Config, access: &CatalogAccess) {
 async fn follow_restores(tokens: Vec<InitialToken>, access: CatalogAccess) {
     let mut done_after: Option<Index> = None;
     let mut pauses = PAUSES;
+    let failure = Reporter::immediate();
 
     loop {
         let last_restore = access.reader.view().tables().restored;
@@ -53,6 +54,7 @@ async fn follow_restores(tokens: Vec<InitialToken>, access: CatalogAccess) {
         let Err(error) = create_missing(&tokens, &access).await else {
             done_after = Some(last_restore);
             pauses.reset();
+            failure.clear();
             continue;
         };
 
@@ -62,6 +64,10 @@ async fn follow_restores(tokens: Vec<InitialToken>, access: CatalogAccess) {
             debug!(%error, "acl.initial_token is tried again");
         } else {
             warn!(%error, "cannot create the tokens of acl.initial_token; trying again");
+
+            let detail = format!("the tokens of acl.initial_token cannot be created: {error}");
+            let remedy = "enable ACLs on all servers, or correct that block and restart the server";
+            failure.set([FindingKind::ConfigNotApplied.finding(detail).with_remedy(remedy)]);
         }
         tokio::time::sleep(pause).await;
     }

@@ -2,14 +2,14 @@
 
 use super::plan::{CatalogTags, plan};
 use super::tokens::{Frozen, LeftOut, Tokens};
-use super::{FRESH_RETRY, MAX_RETRY, Pass, Scope};
+use super::{FRESH_RETRY, MAX_RETRY, Pass, Scope, findings};
 use crate::local::Local;
 use catalog::{Command, NodeKey, Token, View};
 use model::{Author, Folded, Index, Origin, Owner, Tenant};
 use reconcile::Conflict;
 use rutter_core::{
-    CatalogAccess, CatalogReader, Consistency, ReadError, Reconciled, Reconciler, WriteError,
-    evaluate,
+    CatalogAccess, CatalogReader, Consistency, Finding, ReadError, Reconciled, Reconciler,
+    WriteError, evaluate,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +33,8 @@ pub struct Report {
     pub refused: usize,
     /// Rows that another reconciler owns.
     pub conflicts: Vec<Conflict>,
+    /// Why registrations are not in the catalog.
+    pub findings: Vec<Finding>,
     /// Tags to copy from the catalog.
     pub tags: Vec<CatalogTags>,
     /// The recorded failure of this node after which all its rows are correct now.
@@ -95,7 +97,10 @@ pub async fn run(
 
         // A token can come back, as by a restore, so the comparison is repeated soon.
         report.refused += refused.left_out.len() + usize::from(!frozen.is_empty());
-        refused.left_out.into_iter().for_each(|it| leave_out(&mut local, &mut pass.scope, it));
+        for left_out in refused.left_out {
+            report.findings.extend(findings::of_left_out(&local, &left_out));
+            leave_out(&mut local, &mut pass.scope, left_out);
+        }
     }
 
     for attempt in 1..=ATTEMPTS {
@@ -118,6 +123,7 @@ pub async fn run(
         report.entries += proposed.entries;
         report.refused += proposed.refused.len() + proposed.denied.len();
         log_refusals(&proposed);
+        report.findings.extend(findings::of_rejections(&local, &proposed));
 
         // A row that is rejected in the end must not keep all other instances of the node out of use.
         if pass.scope.everything {
@@ -130,6 +136,10 @@ pub async fn run(
         // not lead, the view may still be the old one.
         view = access.reader.current(Consistency::Default).await?;
     }
+
+    report
+        .findings
+        .extend(report.conflicts.iter().filter_map(|it| findings::of_conflict(&local, it)));
     Ok(report)
 }
 

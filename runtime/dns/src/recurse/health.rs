@@ -33,6 +33,16 @@ impl Health {
         self.fell_silent.is_some_and(|at| now < at + SILENT_PENALTY)
     }
 
+    /// Whether it has responded to nothing since a query last failed.
+    pub fn is_silent(&self) -> bool {
+        self.fell_silent.is_some()
+    }
+
+    /// Whether it has recently sent any question back.
+    pub fn has_loops(&self, now: Instant) -> bool {
+        self.looping.values().any(|at| now < *at + LOOP_PENALTY)
+    }
+
     pub fn has_responded_since(&self, time: Instant) -> bool {
         self.responded.is_some_and(|at| at >= time)
     }

@@ -10,6 +10,7 @@ use super::message::{Query, Response};
 use super::transport;
 use algorithms::sync::lock;
 use dnswire::{Name, rcode, rtype};
+use rutter_core::{Finding, FindingKind};
 use std::collections::HashMap;
 use std::fmt;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -27,6 +28,9 @@ const SUSPICION_PERIOD: Duration = Duration::from_millis(50);
 
 /// After a probe that did not come back, no other is sent for this time. A slow and popular name looks like a loop too.
 const PROBE_PAUSE: Duration = Duration::from_secs(1);
+
+/// How long [`Recursor::examine`] waits for a silent recursor.
+const RETEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 const LOCALHOST: &[u8] = b"\x09localhost\0";
 
@@ -105,12 +109,37 @@ impl Recursor {
     }
 
     /// Whether it has recently sent this question back.
-    pub fn loops(&self, query: &Query) -> bool {
+    pub(super) fn loops(&self, query: &Query) -> bool {
         self.state().health.loops(&query.key.question, Instant::now())
     }
 
+    /// Returns a finding if it is silent, or sends queries back.
+    pub async fn examine(&self) -> Option<Finding> {
+        // Without this query, the finding would last until a client happens to need this recursor.
+        let is_silent = self.state().health.is_silent();
+        if is_silent && !self.is_avoided(Instant::now()) {
+            drop(timeout(RETEST_TIMEOUT, self.send(&Query::own(LOCALHOST, rtype::A))).await);
+        }
+
+        let address = self.address;
+        let health = &self.state().health;
+        if health.is_silent() {
+            let detail = format!("the recursor {address} does not respond");
+            let remedy =
+                "start that resolver and allow DNS to it, or name another recursor and reload";
+            return Some(FindingKind::RecursorDown.finding(detail).with_remedy(remedy));
+        }
+
+        health.has_loops(Instant::now()).then(|| {
+            FindingKind::RecursorDown
+                .finding(format!("the recursor {address} forwards some queries back to this node"))
+                .with_remedy("make that resolver forward only rutter's own domains to rutter")
+                .into_note()
+        })
+    }
+
     /// Sends a query and waits for the response. `is_repeated` says whether the same question has arrived again meanwhile.
-    pub async fn exchange(
+    pub(super) async fn exchange(
         &self,
         query: &Query,
         limit: Duration,

@@ -17,6 +17,8 @@ pub(crate) struct Routes {
     zones: Vec<(Zone, Vec<Arc<Recursor>>)>,
     recursors: Vec<Arc<Recursor>>,
     config: Recursors,
+    /// The configured recursors that are this server itself.
+    pub unused: Vec<SocketAddr>,
 }
 
 /// A zone's name: lower-cased, without the last dot.
@@ -40,11 +42,13 @@ impl Routes {
     pub fn new(config: &Recursors, own: &[SocketAddr]) -> Result<Routes, BadDomain> {
         let host = net::host::addresses().unwrap_or_default();
         let mut known: BTreeMap<SocketAddr, Arc<Recursor>> = BTreeMap::new();
+        let mut unused = Vec::new();
         let mut connect = |addresses: &[SocketAddr]| -> Vec<Arc<Recursor>> {
             let mut recursors: Vec<Arc<Recursor>> = Vec::new();
             for recursor in addresses {
                 if is_own(*recursor, own, &host) {
                     tracing::warn!(%recursor, "dns recursor is this server itself and is not used");
+                    unused.push(*recursor);
                     continue;
                 }
                 let new = || Arc::new(Recursor::new(*recursor));
@@ -58,7 +62,7 @@ impl Routes {
         }
         zones.sort_by_key(|(zone, _)| std::cmp::Reverse(zone.labels));
         let recursors = connect(&config.servers);
-        Ok(Routes { zones, recursors, config: config.clone() })
+        Ok(Routes { zones, recursors, config: config.clone(), unused })
     }
 
     /// Keeps what is known about the recursors that the previous configuration has, too.
@@ -86,7 +90,8 @@ impl Routes {
         addresses(self.list(name)) == addresses(other.list(name))
     }
 
-    fn all(&self) -> impl Iterator<Item = &Arc<Recursor>> {
+    /// All recursors, once for each list that has them.
+    pub fn all(&self) -> impl Iterator<Item = &Arc<Recursor>> {
         self.zones.iter().flat_map(|(_, recursors)| recursors).chain(&self.recursors)
     }
 

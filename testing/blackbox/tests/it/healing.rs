@@ -4,6 +4,7 @@ mod authority;
 mod certificates;
 mod disks;
 mod nodes;
+mod own_node;
 mod servers;
 
 use std::collections::BTreeSet;

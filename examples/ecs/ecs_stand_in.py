@@ -2,6 +2,7 @@
 
 It runs no containers. Each task is a small web server in this process, at port 80 of its own address in 10.0.0.0/24.
 `PUT /health/ADDRESS` with the body `UNHEALTHY` or `HEALTHY` sets what the health check of a task reports.
+`PUT /status` to a task sets the HTTP status of its responses, without ECS noticing.
 """
 
 import itertools
@@ -30,9 +31,18 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
+# The HTTP status of each task that has been given one, by its address.
+statuses: dict[str, int] = {}
+
+
 class TaskHandler(Handler):
     def do_GET(self) -> None:
-        self.send(200, f"Hello from the task at {self.connection.getsockname()[0]}\n")
+        address = self.connection.getsockname()[0]
+        self.send(statuses.get(address, 200), f"Hello from the task at {address}\n")
+
+    def do_PUT(self) -> None:
+        statuses[self.connection.getsockname()[0]] = int(self.read_body())
+        self.send(200, "")
 
 
 def name_of(arn: str) -> str:

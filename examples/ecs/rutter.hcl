@@ -1,4 +1,7 @@
-cloud_map {}
+cloud_map {
+  # The default is 30 seconds, as in Route 53.
+  health_check_interval_ms = 1000
+}
 
 source "ecs" "tutorial" {
   region   = "us-east-1"

@@ -122,7 +122,7 @@ fn the_tutorial_of_the_example_works_as_it_is_printed() -> Result<()> {
     let path = format!("{}:{}", packages.join("bin").display(), std::env::var("PATH")?);
     let prepare = |launch: Launch| launch.env("PATH", path).env("PYTHONPATH", packages);
     let play = Play::start("examples/ecs/play", &tools, prepare)?;
-    // Sixteen starts of Python.
+    // Seventeen starts of Python.
     let output = play.finish(LONG * 3)?;
     // The lines that each run of a command has printed.
     let printed = |command: &str| -> Vec<Vec<&str>> {
@@ -165,6 +165,15 @@ fn the_tutorial_of_the_example_works_as_it_is_printed() -> Result<()> {
     ensure!(printed("dig +short www.tutorial.example A").concat() == ["10.0.0.2"], "{output}");
     let pages = printed("curl http://www.tutorial.example").concat();
     ensure!(two.iter().all(|ip| pages.iter().any(|page| page.ends_with(ip))), "{output}");
+
+    let [both, probed] = &printed("dig +short api.tutorial.example A")[..] else {
+        panic!("{output}")
+    };
+    ensure!(both.len() == 2 && probed == &["10.0.0.11"], "{output}");
+    ensure!(
+        printed("rutter why api.tutorial.example").concat().join(" ").contains("503"),
+        "{output}"
+    );
     Ok(())
 }
 

@@ -2,14 +2,8 @@
 //!
 //! The calls of ECS (`calls`) and those of EC2, SQS, Cloud Map and load balancers (`others`) are made here, because their
 //! crates of the SDK would add minutes to a build. The SDK supplies the `credentials`, the signatures, the `endpoints`
-//! and the connections. All calls pass through `signed` and the `limiter`, and follow these rules:
-//!
-//! | | |
-//! |---|---|
-//! | repeated | throttling, status 500 and above, timeouts, broken connections |
-//! | attempts | [`ATTEMPTS`], after waits of about [`FIRST_BACKOFF`], doubled each time |
-//! | response | at most [`MAX_RESPONSE`] bytes, within [`ATTEMPT_LIMIT`] |
-//! | all attempts of a call | within the deadline of its bucket |
+//! and the connections. All calls pass through `signed` and the `limiter`, and `retry` decides what follows a failure.
+//! A response has at most [`MAX_RESPONSE`] bytes, and must arrive within [`ATTEMPT_LIMIT`] and the deadline of its bucket.
 
 mod calls;
 mod clock;
@@ -18,11 +12,14 @@ mod endpoints;
 mod limiter;
 mod others;
 mod responses;
+mod retry;
 mod signed;
+mod transport;
 
 pub use calls::{SERVICES_PER_CALL, TASKS_PER_CALL};
 pub use endpoints::{EndpointError, Endpoints, Variant};
 pub use others::Message;
+pub use retry::resuming;
 
 use super::settings::{Access, Login};
 use aws_config::identity::IdentityCache;
@@ -30,14 +27,19 @@ use aws_config::retry::RetryConfig;
 use aws_config::stalled_stream_protection::StalledStreamProtectionConfig;
 use aws_config::timeout::TimeoutConfig;
 use aws_config::{BehaviorVersion, ConfigLoader, Region, SdkConfig};
+use aws_smithy_runtime_api::client::http::HttpConnectorSettings;
 use clock::SigningClock;
 use credentials::CredentialCache;
 use gocompat::xml;
 use limiter::Limiter;
 use model::Text;
+use retry::{ErrorClass, Quota};
 use rutter_core::Finding;
 use serde_json::Value;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use transport::Transport;
 use url::Url;
 
 /// A tag by which tasks of ECS or instances of EC2 are selected.
@@ -49,9 +51,6 @@ pub struct TagFilter<'a> {
     pub value: &'a str,
 }
 
-const ATTEMPTS: u32 = 3;
-const FIRST_BACKOFF: Duration = Duration::from_millis(500);
-const MAX_BACKOFF: Duration = Duration::from_secs(20);
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// Longer than the 20 seconds for which SQS delays an empty response.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(30);
@@ -61,7 +60,7 @@ const XML_LIMITS: xml::Limits = xml::Limits { depth: 32, elements: 2_000_000 };
 /// The most characters of an error's message that are shown.
 const SHOWN_MESSAGE: usize = 400;
 
-/// The codes with which the services reject credentials, deny a right, and throttle.
+/// The codes with which the services reject credentials and deny a permission.
 const REJECTED: &[&str] = &[
     "AuthFailure",
     "ExpiredToken",
@@ -73,19 +72,6 @@ const REJECTED: &[&str] = &[
     "UnrecognizedClientException",
 ];
 const DENIED: &[&str] = &["AccessDenied", "AccessDeniedException", "UnauthorizedOperation"];
-const THROTTLED: &[&str] = &[
-    "LimitExceededException",
-    "RequestLimitExceeded",
-    "RequestThrottled",
-    "RequestThrottledException",
-    "ThrottledException",
-    "Throttling",
-    "ThrottlingException",
-    "TooManyRequestsException",
-];
-
-/// The codes with which a service reports that it has waited too long for the request.
-const TIMED_OUT: &[&str] = &["RequestTimeout", "RequestTimeoutException"];
 
 /// The access of one source to AWS.
 pub struct Aws {
@@ -100,6 +86,9 @@ pub struct Aws {
     credentials: Option<CredentialCache>,
     clock: SigningClock,
     limiter: Limiter,
+    max_attempts: u32,
+    /// By the name of the service.
+    retry_quotas: Mutex<BTreeMap<&'static str, Arc<Quota>>>,
 }
 
 /// Why a call has failed, after its last attempt.
@@ -110,6 +99,9 @@ pub struct AwsError {
     pub failure: FailureKind,
     /// The details.
     pub message: String,
+    class: ErrorClass,
+    /// The back-off that the response has asked for.
+    retry_after: Option<Duration>,
 }
 
 /// The kind of a failure.
@@ -134,9 +126,14 @@ impl Aws {
             let detail = "set region, or AWS_REGION in the environment".to_owned();
             return Err(Finding::failure("region is unknown", detail));
         };
+
+        let transport = Transport::load(&config).await?;
+        let timeouts = HttpConnectorSettings::builder().connect_timeout(CONNECT_LIMIT).build();
         let credentials = (access.login != Login::Anonymous).then(|| {
-            CredentialCache::new(Access { region: Some(region.to_string()), ..access.clone() })
+            let access = Access { region: Some(region.to_string()), ..access.clone() };
+            CredentialCache::new(access, transport.clone())
         });
+
         let variant = Variant {
             fips: config.use_fips().unwrap_or_default(),
             dual_stack: config.use_dual_stack().unwrap_or_default(),
@@ -144,12 +141,15 @@ impl Aws {
         let endpoints = Endpoints::of(region.as_ref(), variant)
             .await
             .map_err(|error| Finding::failure("region has no such endpoint", error.to_string()))?;
+
         Ok(Aws {
             endpoints,
             region: region.as_ref().into(),
             ecs_endpoint: access.endpoint.clone(),
             ec2_endpoint: access.ec2_endpoint.clone(),
-            connector: signed::connector(),
+            connector: transport.connector(timeouts),
+            max_attempts: transport.max_attempts(),
+            retry_quotas: Mutex::default(),
             clock: SigningClock::default(),
             limiter: Limiter::new(access.calls_per_second, interval),
             credentials,
@@ -170,13 +170,9 @@ impl Aws {
 
 /// Loads the configuration of the environment, with that of the block in front.
 fn loader(access: &Access) -> ConfigLoader {
-    let retries = RetryConfig::standard()
-        .with_max_attempts(ATTEMPTS)
-        .with_initial_backoff(FIRST_BACKOFF)
-        .with_max_backoff(MAX_BACKOFF);
     let limits = TimeoutConfig::builder().connect_timeout(CONNECT_LIMIT);
     let mut loader = aws_config::defaults(BehaviorVersion::latest())
-        .retry_config(retries)
+        .retry_config(RetryConfig::standard())
         // It would take a busy process for a stalled server. An attempt has its own limit.
         .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
         .timeout_config(limits.operation_attempt_timeout(ATTEMPT_LIMIT).build());
@@ -191,16 +187,16 @@ fn loader(access: &Access) -> ConfigLoader {
 
 impl AwsError {
     fn new(call: &'static str, failure: FailureKind, message: impl AsRef<str>) -> AwsError {
-        let letters = message.as_ref().chars().filter(|letter| !letter.is_control());
-        AwsError { call, failure, message: letters.take(SHOWN_MESSAGE).collect() }
+        let class = ErrorClass::of(&failure);
+        AwsError { call, failure, message: printable(message.as_ref()), class, retry_after: None }
     }
 
     fn late(call: &'static str, limit: Duration) -> AwsError {
-        AwsError::new(
-            call,
-            FailureKind::Transport,
-            format!("no response within {} s", limit.as_secs()),
-        )
+        let message = format!("no response within {} s", limit.as_secs());
+        AwsError {
+            class: ErrorClass::TimedOut,
+            ..AwsError::new(call, FailureKind::Transport, message)
+        }
     }
 
     fn incomplete(call: &'static str, message: impl AsRef<str>) -> AwsError {
@@ -210,12 +206,6 @@ impl AwsError {
     /// Whether the service has returned one of these codes.
     pub fn has_code(&self, codes: &[&str]) -> bool {
         matches!(&self.failure, FailureKind::Service(_, code) if codes.contains(&code.as_str()))
-    }
-
-    fn is_transient(&self) -> bool {
-        matches!(self.failure, FailureKind::Transport | FailureKind::Service(500.., _))
-            || self.has_code(THROTTLED)
-            || self.has_code(TIMED_OUT)
     }
 }
 
@@ -227,10 +217,10 @@ impl From<AwsError> for Finding {
             FailureKind::Incomplete => "response of AWS is incomplete",
             _ if error.has_code(REJECTED) => "AWS rejects the credentials",
             _ if error.has_code(DENIED) => "AWS denies access",
-            _ if error.has_code(THROTTLED) => "AWS throttles the calls",
+            _ if error.class == ErrorClass::Throttled => "AWS throttles the calls",
             FailureKind::Service(..) => "AWS returns an error",
         };
-        let AwsError { call, failure, message } = error;
+        let AwsError { call, failure, message, .. } = error;
         let detail = match failure {
             FailureKind::Service(status, code) if code.is_empty() => {
                 format!("{call}: status {status}")
@@ -240,6 +230,11 @@ impl From<AwsError> for Finding {
         };
         Finding::failure(cause, detail)
     }
+}
+
+/// Shortens a text from AWS for a finding, and removes control characters.
+fn printable(text: &str) -> String {
+    text.chars().filter(|letter| !letter.is_control()).take(SHOWN_MESSAGE).collect()
 }
 
 /// Parses the body of a response in the protocol JSON.

@@ -10,7 +10,7 @@
 //!
 //! The version of a task that is gone is kept for a while, so that a late event does not bring it back.
 
-use super::documents::{Service, Task, last_segment};
+use super::documents::{Descriptions, Service, Task, last_segment};
 use super::task::{is_ending, is_stopped};
 use model::Text;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,6 +37,10 @@ pub struct Cluster {
     gone: BTreeMap<Text, Gone>,
     /// By name.
     pub services: BTreeMap<Text, Service>,
+    /// Why the last poll could not read single tasks, by their id. They keep their last known state.
+    pub unreadable_tasks: BTreeMap<Text, String>,
+    /// Why the last read could not read single services, by their name.
+    pub unreadable_services: BTreeMap<Text, String>,
     /// The ids of the tasks that changed since the last set.
     pub changed: BTreeSet<Text>,
 }
@@ -63,21 +67,13 @@ struct Gone {
     has_ended: bool,
 }
 
-/// What `DescribeTasks` has returned.
-#[derive(Debug, Clone, Default)]
-pub struct Descriptions {
-    pub tasks: Vec<Task>,
-    /// The ARNs that ECS does not know.
-    pub missing: Vec<Text>,
-}
-
 /// A complete poll.
 #[derive(Debug, Default)]
 pub struct Polled {
     /// The ARNs of all tasks that are meant to run.
     pub listed: Vec<Text>,
     /// Of listed tasks, and of those that were looked up because they are not.
-    pub described: Descriptions,
+    pub described: Descriptions<Task>,
 }
 
 impl Cluster {
@@ -90,6 +86,7 @@ impl Cluster {
     pub fn is_unsettled(&self, arn: &str, has_check: impl Fn(&Task) -> bool) -> bool {
         self.tasks.get(last_segment(arn)).is_none_or(|Tracked { task, is_described, .. }| {
             !is_described
+                || self.unreadable_tasks.contains_key(task.id())
                 || task.last_status != "RUNNING"
                 || has_check(task)
                 || task.health_status.ends_with("HEALTHY")
@@ -115,7 +112,7 @@ impl Cluster {
         self.gone.retain(|_, gone| began.saturating_sub(gone.at) < REMEMBERED);
         let listed: BTreeSet<&str> = polled.listed.iter().map(|arn| last_segment(arn)).collect();
         let mut present = BTreeSet::new();
-        for task in polled.described.tasks {
+        for task in polled.described.found {
             present.extend((!is_ending(&task)).then(|| Text::new(task.id())));
             self.apply_description(task, began);
         }
@@ -139,17 +136,25 @@ impl Cluster {
             }
         }
 
+        self.unreadable_tasks = polled.described.unreadable;
         self.read_at = Some(began);
     }
 
     /// A service that is being deleted is no longer listed, but its tasks still need it.
-    pub fn replace_services(&mut self, services: Vec<Service>) {
+    pub fn replace_services(&mut self, services: Descriptions<Service>) {
         let used: BTreeSet<&str> = self.tasks.values().filter_map(|is| is.task.service()).collect();
         self.services.retain(|name, service| {
+            if services.unreadable.contains_key(name) {
+                return true;
+            }
+
             service.is_active = false;
             used.contains(name.as_str())
         });
-        self.services.extend(services.into_iter().map(|service| (service.name.clone(), service)));
+
+        self.services
+            .extend(services.found.into_iter().map(|service| (service.name.clone(), service)));
+        self.unreadable_services = services.unreadable;
     }
 
     /// Applies a task that `DescribeTasks` has returned.
@@ -270,11 +275,11 @@ mod tests {
             now += Duration::from_secs(1);
             match step.split(' ').collect::<Vec<_>>()[..] {
                 ["poll", version, status] => {
-                    polled.described.tasks.push(task(version.parse().unwrap(), status));
+                    polled.described.found.push(task(version.parse().unwrap(), status));
                 }
                 ["unlisted", version, status] => {
                     polled.listed.clear();
-                    polled.described.tasks.push(task(version.parse().unwrap(), status));
+                    polled.described.found.push(task(version.parse().unwrap(), status));
                 }
                 ["absent"] => polled.listed.clear(),
                 ["missing"] => polled.described.missing = polled.listed.clone(),

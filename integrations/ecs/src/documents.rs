@@ -136,6 +136,7 @@ pub struct ContainerDefinition {
 pub struct PortMapping {
     pub name: Text,
     pub container_port: u16,
+    pub is_udp: bool,
 }
 
 /// An ECS service.
@@ -212,6 +213,31 @@ pub struct Addresses {
 
 /// A target that its load balancer does not use: an address or the id of an EC2 instance, and a port.
 pub type Target = (Text, u16);
+
+/// What ECS has returned when it was asked to describe several objects.
+#[derive(Debug, Clone, Default)]
+pub struct Descriptions<T> {
+    pub found: Vec<T>,
+    /// The ARNs that ECS does not know.
+    pub missing: Vec<Text>,
+    /// Why each of the other objects cannot be read, by its id or name. They may well exist.
+    pub unreadable: BTreeMap<Text, String>,
+}
+
+impl<T> Descriptions<T> {
+    /// Adds the results of another call.
+    pub fn append(&mut self, other: Descriptions<T>) {
+        self.found.extend(other.found);
+        self.missing.extend(other.missing);
+        self.unreadable.extend(other.unreadable);
+    }
+
+    /// Converts the objects that were found.
+    pub fn map<U>(self, convert: impl FnMut(T) -> U) -> Descriptions<U> {
+        let Descriptions { found, missing, unreadable } = self;
+        Descriptions { found: found.into_iter().map(convert).collect(), missing, unreadable }
+    }
+}
 
 impl Task {
     /// The addresses of its own network interface.

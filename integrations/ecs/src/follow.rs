@@ -263,12 +263,14 @@ impl Poller {
         .await;
         let known = &mut self.shared.lock().known;
         let found = match results {
-            Ok(Results { found, tasks, services }) => {
+            Ok(mut results) => {
+                let found = results.take_found(&batch);
+                let Results { tasks, services, .. } = results;
                 if let Some(known::Followed { cluster, .. }) = known.clusters.get_mut(&name) {
                     tasks.into_iter().for_each(|task| cluster.apply_description(task, began));
                     cluster.services.extend(services.into_iter().map(|is| (is.name.clone(), is)));
                 }
-                found.into_iter().map(Ok).collect()
+                found
             }
             Err(failure) => vec![Err(failure); batch.len()],
         };

@@ -3,7 +3,8 @@
 use super::cluster::{Cluster, Tracked};
 use super::documents::{Addresses, Balancer, Network, Service, Task, last_segment};
 use super::lookups::{Found, Lookup, Unknown};
-use super::mapping::{Mapped, Mapper, Port};
+use super::mapping::{Mapped, Mapper};
+use super::ports::Port;
 use super::settings::{Alias, Mode};
 use super::task::{Described, given_addresses};
 use model::cloud_map::{RecordType, attribute};
@@ -97,7 +98,8 @@ fn describe<'l: 't, 't>(
     if let Some(host) =
         host.filter(|host| !has_own_address && given_addresses(task, host, rules).is_none())
         && let Some(id) = host.ec2_id()
-        && let Found::Machine(addresses) = finder.required(Lookup::Machine(id.clone()))?
+        && let Found::Machine(addresses) = finder
+            .required(Lookup::Machine { zone: task.availability_zone.clone(), id: id.clone() })?
     {
         machine = *addresses;
     }
@@ -203,11 +205,14 @@ fn explain(mapper: &mut Mapper<'_, '_>, of: Described<'_>, addresses: Addresses,
     if !addresses.is_empty()
         && let Port::OfContainer(_, port) = port
     {
-        let why = format!("no port of the host leads to the container's port {port}");
+        let why = format!(
+            "no port of the host leads to the container's port {port} in task {}",
+            of.task.id()
+        );
         return mapper.diagnose(of, "task has no port", &why);
     }
     let why = match of.definition.network {
-        Network::Awsvpc => "ECS reports no network interface".to_owned(),
+        Network::Awsvpc => format!("ECS reports no network interface for task {}", of.task.id()),
         _ => format!(
             "the address of container instance {} is unknown; give it the attribute {}, or add it to hosts",
             last_segment(&of.task.container_instance_arn),

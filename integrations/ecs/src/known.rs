@@ -4,7 +4,7 @@
 
 use super::cloud_map::CloudMap;
 use super::cluster::{Cluster, Polled, Tracked};
-use super::documents::{Service, Task, last_segment};
+use super::documents::{Descriptions, Service, Task, last_segment};
 use super::instances::{self, Row};
 use super::lookups::{Finder, Found, Lookup, Lookups, Unknown};
 use super::mapping::{Mapper, origin};
@@ -19,6 +19,9 @@ use std::time::Duration;
 
 /// How long a task counts as waiting for its start or its health. The `startPeriod` of a check has at most 5 minutes.
 const WAITING: Duration = Duration::from_secs(600);
+
+/// The most tasks or services of a cluster that findings name for each cause.
+const MAX_NAMED: usize = 10;
 
 /// The state of a source. Times are those of a monotonic clock.
 #[derive(Debug)]
@@ -95,7 +98,7 @@ impl Known {
     /// Notes an instance from before the start.
     pub fn had(&mut self, row: &Instance) {
         if let Some(cluster) = cluster_of(row)
-            && !row.id.as_str().starts_with("lb-")
+            && !is_of_balancer(row)
         {
             self.earlier.entry(cluster.clone()).or_default().push(row.id.as_str().into());
 
@@ -210,7 +213,11 @@ impl Known {
     }
 
     /// Applies a read of the services of a cluster.
-    pub fn apply_services(&mut self, cluster: &str, services: Result<Vec<Service>, Finding>) {
+    pub fn apply_services(
+        &mut self,
+        cluster: &str,
+        services: Result<Descriptions<Service>, Finding>,
+    ) {
         let Some(it) = self.clusters.get_mut(cluster) else { return };
         it.reads[1] = Some(services.map(|services| it.cluster.replace_services(services)));
         it.is_outdated = true;
@@ -268,6 +275,7 @@ impl Known {
         if std::mem::take(&mut self.has_results) || is_polled {
             self.set.notes =
                 self.lookups.failures().cloned().collect::<BTreeSet<_>>().into_iter().collect();
+            self.set.notes.extend(clusters.iter().flat_map(|(name, it)| it.findings(name)));
         }
         let prunes = self.rules.prunes_services
             && self.set.parts.values().all(|part| *part == Part::default());
@@ -377,17 +385,81 @@ impl Followed {
     }
 
     fn part(&self, name: &Text) -> Part {
-        let is_complete = self.cluster.read_at.is_some()
-            && !self.reads.contains(&None)
-            && self.incomplete.values().all(|(_, has_rows)| *has_rows);
-        let is_of = |names: &BTreeSet<Text>, row: &Instance| {
-            cluster_of(row).is_none_or(|name| names.contains(name))
-        };
-        Part {
-            error: self.failure().map(|it| it.detail.clone()),
-            unread: (!is_complete).then(|| Unread::new([name.clone()], is_of)),
-        }
+        Part { error: self.failure().map(|it| it.detail.clone()), unread: self.unread(name) }
     }
+
+    /// The instances that must stay in the catalog although the set may lack them.
+    fn unread(&self, name: &Text) -> Option<Unread> {
+        if self.cluster.read_at.is_none()
+            || self.reads.contains(&None)
+            || self.tasks_without_rows(Unknown::Pending).next().is_some()
+        {
+            return Some(Unread::new([name.clone()], is_in_clusters));
+        }
+
+        let never_read =
+            self.cluster.unreadable_tasks.keys().filter(|id| !self.cluster.tasks.contains_key(*id));
+        let ids: Vec<Text> =
+            never_read.chain(self.tasks_without_rows(Unknown::Failed)).cloned().collect();
+        if ids.is_empty() {
+            return None;
+        }
+
+        let items = ids.iter().map(|id| origin(name, id));
+        Some(Unread::new(items.chain([name.clone()]), may_be_of_items))
+    }
+
+    /// The ids of the tasks that have never been converted, for this reason.
+    fn tasks_without_rows(&self, reason: Unknown) -> impl Iterator<Item = &Text> {
+        let tasks =
+            self.incomplete.iter().filter(move |(_, (why, has_rows))| *why == reason && !has_rows);
+        tasks.map(|(id, _)| id)
+    }
+
+    /// Names the tasks and services that cannot be read while the rest of the cluster can.
+    fn findings(&self, name: &str) -> Vec<Finding> {
+        let mut findings = Vec::new();
+
+        let Cluster { unreadable_tasks, unreadable_services, .. } = &self.cluster;
+        for (noun, unreadable) in [("task", unreadable_tasks), ("service", unreadable_services)] {
+            for (id, why) in unreadable.iter().take(MAX_NAMED) {
+                let detail =
+                    format!("{noun} {id} in cluster {name}: {why}; it keeps its last known state");
+                let remedy = format!("inspect it with `aws ecs describe-{noun}s`");
+                findings.push(
+                    Finding::bad_input("description cannot be read", detail).with_remedy(remedy),
+                );
+            }
+        }
+
+        for id in self.tasks_without_rows(Unknown::Failed).take(MAX_NAMED) {
+            let detail = format!(
+                "task {id} in cluster {name}: something that it refers to, such as its definition or host, cannot be read"
+            );
+            let remedy = "correct the failed call that `rutter sources` shows";
+            findings
+                .push(Finding::bad_input("task cannot be registered", detail).with_remedy(remedy));
+        }
+
+        findings
+    }
+}
+
+fn is_in_clusters(names: &BTreeSet<Text>, row: &Instance) -> bool {
+    cluster_of(row).is_none_or(|name| names.contains(name))
+}
+
+/// Whether a row may belong to some tasks. `keys` has the keys of their items, and the name of their cluster.
+fn may_be_of_items(keys: &BTreeSet<Text>, row: &Instance) -> bool {
+    match cluster_of(row) {
+        Some(cluster) if !is_of_balancer(row) => keys.contains(&origin(cluster, row.id.as_str())),
+        // The row of a load balancer does not say which tasks are behind it.
+        _ => is_in_clusters(keys, row),
+    }
+}
+
+fn is_of_balancer(row: &Instance) -> bool {
+    row.id.as_str().starts_with("lb-")
 }
 
 fn cluster_of(row: &Instance) -> Option<&Text> {
@@ -400,6 +472,8 @@ fn origins(clusters: &BTreeMap<Text, Followed>) -> BTreeSet<Text> {
     for (name, Followed { cluster, .. }) in clusters {
         let active = cluster.services.values().filter(|service| service.is_active);
         origins.extend(active.map(|service| origin(name, &format!("service:{}", service.name))));
+        let unreadable = cluster.unreadable_services.keys();
+        origins.extend(unreadable.map(|service| origin(name, &format!("service:{service}"))));
         let groups: BTreeSet<&Text> = cluster.tasks.values().map(|is| &is.task.group).collect();
         origins.extend(groups.into_iter().map(|group| origin(name, group)));
     }

@@ -3,9 +3,9 @@
 //! Polls are the truth, and events make changes known earlier. `aws` calls AWS, `follow` drives it, `queue` and `inbox`
 //! receive events. Only these need the cargo feature `ecs`.
 //!
-//! The rest is pure: `documents` and `events` are the input, `cluster` and `lookups` keep it, `task` and `mapping`
-//! interpret it, `instances` and `known` make the set, `cloud_map` turns it into commands and rows, and `schedule`
-//! decides what is read when.
+//! The rest is pure: `documents` and `events` are the input, `cluster` and `lookups` keep it, `task`, `labels`, `ports`
+//! and `mapping` interpret it, `instances` and `known` make the set, `cloud_map` turns it into commands and rows, and
+//! `schedule` decides what is read when.
 //!
 //! Decision 0021.
 
@@ -32,8 +32,10 @@ mod instances;
 #[cfg(feature = "ecs")]
 mod join;
 mod known;
+mod labels;
 mod lookups;
 mod mapping;
+mod ports;
 #[cfg(feature = "ecs")]
 mod queue;
 #[cfg(feature = "ecs")]

@@ -6,6 +6,7 @@ use super::documents::{Addresses, Definition, Host, Target};
 use model::Text;
 use rutter_core::{Finding, NamedService};
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::mem::discriminant;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -26,8 +27,8 @@ pub enum Lookup {
     Host(Text, Text),
     /// The default namespace of Service Connect in a cluster.
     DefaultNamespace(Text),
-    /// An EC2 instance, by its id.
-    Machine(Text),
+    /// An EC2 instance, by its id, with its availability zone.
+    Machine { zone: Text, id: Text },
     /// A task definition, by its ARN.
     Definition(Text),
     /// A service in AWS's Cloud Map, by its ARN.
@@ -88,6 +89,17 @@ impl Lookup {
         }
     }
 
+    /// Whether one call can perform both lookups.
+    pub fn shares_call_with(&self, other: &Lookup) -> bool {
+        match (self, other) {
+            // EC2 fails the whole call if one of the instances is in a disrupted zone.
+            (Lookup::Machine { zone, .. }, Lookup::Machine { zone: other_zone, .. }) => {
+                zone == other_zone
+            }
+            _ => discriminant(self) == discriminant(other) && self.cluster() == other.cluster(),
+        }
+    }
+
     /// The name, id or ARN of what is read.
     pub fn key(&self) -> &Text {
         match self {
@@ -95,7 +107,7 @@ impl Lookup {
             | Lookup::Service(_, key)
             | Lookup::Host(_, key)
             | Lookup::DefaultNamespace(key)
-            | Lookup::Machine(key)
+            | Lookup::Machine { id: key, .. }
             | Lookup::Definition(key)
             | Lookup::Registry(key)
             | Lookup::Namespace(key)
@@ -119,7 +131,7 @@ impl Lookups {
                 *at < poll || *failures <= QUICK_ATTEMPTS && *at + Duration::from_secs(1) <= now
             }
             // EC2's reads may lag behind those of ECS.
-            Lookup::Machine(_) if *found == Some(Found::Nothing) => *at < poll,
+            Lookup::Machine { .. } if *found == Some(Found::Nothing) => *at < poll,
             // No event of a task says that its host is being drained.
             Lookup::Host(..) | Lookup::Targets(_) | Lookup::Alias(_) => *at < poll,
             Lookup::Definition(_) | Lookup::Task(..) | Lookup::Service(..) => false,

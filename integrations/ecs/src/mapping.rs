@@ -2,8 +2,10 @@
 //!
 //! The first of the configured modes that applies to a task decides. The names of Service Connect are added to that.
 
-use super::documents::{Connect, Network, Registry, Service, last_segment};
+use super::documents::{Connect, Registry, Service, last_segment};
+use super::labels::{LabelError, Labels};
 use super::lookups::{Finder, Found, Lookup, Unknown};
+use super::ports::{self, Choice, Port, Stated};
 use super::settings::{MAX_TTL, Mode, Rules, is_domain, label};
 use super::task::Described;
 use model::Text;
@@ -16,27 +18,6 @@ use std::collections::BTreeSet;
 pub struct Mapped {
     pub service: ServiceRef,
     pub port: Port,
-}
-
-/// The port of a task in a service.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Port {
-    None,
-    /// This one, at the task's address.
-    Fixed(u16),
-    /// The one that leads to this port of a container; of any container if the name is empty.
-    OfContainer(Text, u16),
-}
-
-impl Port {
-    /// The number at the task's address; `None` if it has none, or none yet.
-    pub fn number(&self, of: Described<'_>) -> Option<u16> {
-        match self {
-            Port::None => None,
-            Port::Fixed(port) => Some(*port),
-            Port::OfContainer(container, port) => of.port(container, *port),
-        }
-    }
 }
 
 /// Finds the services of the tasks of one cluster.
@@ -88,22 +69,29 @@ impl Mapper<'_, '_> {
         service: Option<&Service>,
         by_connect: &[Mapped],
     ) -> Result<Option<Mapped>, Unknown> {
+        let labels = Labels::of(of, self.rules);
+        let stated = service.map_or_else(Stated::default, |service| Stated {
+            registry: service.registry_of(of.task),
+            balancers: service.balancers_of(of.task),
+            is_newer: service.has_superseded(of.task),
+        });
+        let choice = self.choose_port(of, &stated, &labels, by_connect);
+
         for mode in &self.rules.modes {
             let mapped = match mode {
-                Mode::Registry => match service.and_then(|service| service.registry_of(of.task)) {
-                    Some(registry) => {
-                        let mut port = port_in_registry(registry);
-                        if service.is_some_and(|service| service.has_superseded(of.task)) {
-                            port = self.port_at_start(of, port, by_connect);
-                        }
-                        self.by_registry(of, registry, port)?
-                    }
+                Mode::Registry => match stated.registry {
+                    Some(registry) => self.by_registry(of, registry, &choice)?,
                     None => None,
                 },
-                Mode::Label => self.by_labels(of),
-                Mode::Service => of.task.service().map(|name| self.by_name(of, name)),
+                // Labels that name both a service and its port describe something other than the registry does.
+                Mode::Label if labels.get("discovery.port").is_some() => {
+                    self.by_labels(of, &labels, &ports::choose(of, &Stated::default(), &labels))
+                }
+                Mode::Label => self.by_labels(of, &labels, &choice),
+                Mode::Service => of.task.service().map(|name| self.by_name(of, name, &choice)),
                 Mode::Family => {
-                    of.task.group.strip_prefix("family:").map(|name| self.by_name(of, name))
+                    let family = of.task.group.strip_prefix("family:");
+                    family.map(|name| self.by_name(of, name, &choice))
                 }
             };
             if mapped.is_some() {
@@ -113,39 +101,63 @@ impl Mapper<'_, '_> {
         Ok(None)
     }
 
-    /// The port of a task that an earlier deployment has started.
+    fn choose_port(
+        &mut self,
+        of: Described<'_>,
+        stated: &Stated<'_>,
+        labels: &Labels<'_>,
+        by_connect: &[Mapped],
+    ) -> Choice {
+        if let Err(error) = labels.port() {
+            self.diagnose(of, "label cannot be used", &error.to_string());
+        }
+
+        let mut choice = ports::choose(of, stated, labels);
+        if stated.is_newer
+            && let Some(port) = self.listed_port(of, &choice.port, by_connect)
+        {
+            choice.port = Port::Fixed(port);
+        }
+        choice
+    }
+
+    /// The port with which a task of an earlier deployment was listed.
     ///
     /// A task keeps its port for life, but ECS describes only the port of the `newest` deployment.
-    fn port_at_start(&self, of: Described<'_>, newest: Port, by_connect: &[Mapped]) -> Port {
-        // Rows from an earlier reader do not say which of them was made for the registry.
-        let is_of_connect =
-            |port: u16| by_connect.iter().any(|mapped| mapped.port.number(of) == Some(port));
-        let listed = || self.last_ports.iter().copied();
-        let not_of_connect = listed().find(|port| !is_of_connect(*port));
-        let same_as_newest = listed().find(|port| newest.number(of) == Some(*port));
-
-        if let Some(port) = not_of_connect.or(same_as_newest).or(listed().next()) {
-            return Port::Fixed(port);
+    fn listed_port(&self, of: Described<'_>, newest: &Port, by_connect: &[Mapped]) -> Option<u16> {
+        // Rows from an earlier reader do not say which of them were made for Service Connect. Each of those services
+        // accounts for one row.
+        let mut others = self.last_ports.to_vec();
+        let mut seen = BTreeSet::new();
+        for mapped in by_connect.iter().filter(|mapped| seen.insert(mapped.service.key())) {
+            if let Some(at) = others.iter().position(|port| mapped.port.number(of) == Some(*port)) {
+                others.remove(at);
+            }
+        }
+        if let Some(port) = others.first() {
+            return Some(*port);
         }
 
-        // The task was never listed, but its own definition cannot have started with a port that it lacks.
-        let Port::OfContainer(container, number) = &newest else { return newest };
-        let is_defined = of.definition.ports().any(|(_, port)| port.container_port == *number);
-        match default_port(of, container) {
-            (own @ Port::OfContainer(..), _) if !is_defined => own,
-            _ => newest,
-        }
+        // A name of Service Connect may be the task's own service, and then shares its row.
+        let newest = newest.number(of)?;
+        self.last_ports.iter().find(|port| **port == newest).or(self.last_ports.first()).copied()
     }
 
     fn by_registry(
         &mut self,
         of: Described<'_>,
         registry: &Registry,
-        port: Port,
+        choice: &Choice,
     ) -> Result<Option<Mapped>, Unknown> {
+        let port = choice.port.clone();
         let id = last_segment(&registry.arn);
         if let Some((namespace, name)) = self.rules.registries.get(id) {
-            let types = record_types(true, port != Port::None);
+            // ECS requires a port in the registry exactly if the service has SRV records.
+            let mut types = vec![RecordType::A];
+            if registry.port > 0 || registry.container_port > 0 {
+                types.push(RecordType::Srv);
+            }
+
             let service = self.named(of, namespace.clone(), name.clone(), types, self.rules.ttl);
             return Ok(Some(Mapped { service, port }));
         }
@@ -165,52 +177,55 @@ impl Mapper<'_, '_> {
         Ok(None)
     }
 
-    fn by_labels(&mut self, of: Described<'_>) -> Option<Mapped> {
-        let mapped = self.read_labels(of, &Labels::of(of));
-        mapped.map_err(|why| self.diagnose(of, "label cannot be used", &why)).ok()?
+    fn by_labels(
+        &mut self,
+        of: Described<'_>,
+        labels: &Labels<'_>,
+        choice: &Choice,
+    ) -> Option<Mapped> {
+        match self.read_labels(of, labels, choice) {
+            Ok(mapped) => mapped,
+            Err(error) => {
+                self.diagnose(of, "label cannot be used", &error.to_string());
+                None
+            }
+        }
     }
 
     fn read_labels(
         &self,
         of: Described<'_>,
         labels: &Labels<'_>,
-    ) -> Result<Option<Mapped>, String> {
+        choice: &Choice,
+    ) -> Result<Option<Mapped>, LabelError> {
         let domain = |text: &str| is_domain(text).then(|| Text::new(text));
         let Some(name) = labels.parse("discovery.service", "a DNS name", domain)? else {
             return Ok(None);
         };
+
+        // The choice has skipped an invalid port, but this service must not get a port that was not meant.
+        labels.port()?;
+
         let namespace = labels.parse("discovery.namespace", "a DNS name", domain)?;
-        let number = |text: &str| text.parse().ok().filter(|port| *port > 0);
-        let number = labels.parse("discovery.port", "a port", number)?;
         let seconds = |text: &str| text.parse().ok().filter(|ttl| i64::from(*ttl) <= MAX_TTL);
         let ttl = labels.parse("discovery.ttl", "a number of seconds", seconds)?;
         let types = labels.parse("discovery.records", "a list of A, AAAA and SRV", parse_types)?;
-        let container =
-            labels.get("discovery.container").or(labels.container).cloned().unwrap_or_default();
-        let (port, default_types) = match number {
-            Some(number) => {
-                let mut owners =
-                    of.definition.ports().filter(|(_, port)| port.container_port == number);
-                let is_its = owners.any(|(owner, _)| owner.name == container);
-                let is_named = is_its || labels.get("discovery.container").is_some();
-                let container = if is_named { container } else { Text::EMPTY };
-                (Port::OfContainer(container, number), record_types(true, true))
-            }
-            None => default_port(of, &container),
-        };
-        let types = types.unwrap_or(default_types);
+
+        let port = choice.port.clone();
+        let types = types.unwrap_or_else(|| choice.record_types(of.definition.network));
         if types.contains(&RecordType::Srv) && port == Port::None {
-            return Err("SRV records need a port mapping or discovery.port".to_owned());
+            return Err(LabelError::SrvWithoutPort);
         }
+
         let namespace = namespace.unwrap_or_else(|| self.namespace());
         let service = self.named(of, namespace, name, types, ttl.unwrap_or(self.rules.ttl));
         Ok(Some(Mapped { service, port }))
     }
 
-    fn by_name(&self, of: Described<'_>, name: &str) -> Mapped {
-        let (port, types) = default_port(of, "");
+    fn by_name(&self, of: Described<'_>, name: &str, choice: &Choice) -> Mapped {
+        let types = choice.record_types(of.definition.network);
         let service = self.named(of, self.namespace(), label(name), types, self.rules.ttl);
-        Mapped { service, port }
+        Mapped { service, port: choice.port.clone() }
     }
 
     fn by_connect(&mut self, of: Described<'_>, connect: &Connect) -> Result<Vec<Mapped>, Unknown> {
@@ -246,7 +261,8 @@ impl Mapper<'_, '_> {
             };
             let namespace = self.namespace_of(connect)?;
             let name = if is_domain(name) { name.clone() } else { label(name) };
-            let service = self.named(of, namespace, name, record_types(true, true), self.rules.ttl);
+            let types = vec![RecordType::A, RecordType::Srv];
+            let service = self.named(of, namespace, name, types, self.rules.ttl);
             found.push(Mapped {
                 service,
                 port: Port::OfContainer(owner.name.clone(), port.container_port),
@@ -307,71 +323,6 @@ impl Mapper<'_, '_> {
         let detail = format!("{} in cluster {}: {why}", of.task.group, self.cluster);
         self.item.diagnostics.push(Finding::bad_input(cause, detail));
     }
-}
-
-/// The tags of a task, and the labels of its first container that names a service.
-struct Labels<'d> {
-    of: Described<'d>,
-    container: Option<&'d Text>,
-}
-
-impl<'d> Labels<'d> {
-    fn of(of: Described<'d>) -> Labels<'d> {
-        let mut containers = of.definition.containers.iter();
-        let container = containers.find(|one| one.labels.contains_key("discovery.service"));
-        Labels { of, container: container.map(|one| &one.name) }
-    }
-
-    fn get(&self, key: &str) -> Option<&'d Text> {
-        let containers = self.of.definition.containers.iter();
-        let mut labelled =
-            containers.filter(|one| self.container.is_none_or(|name| *name == one.name));
-        self.of.task.tags.get(key).or_else(|| labelled.find_map(|one| one.labels.get(key)))
-    }
-
-    fn parse<T>(
-        &self,
-        key: &str,
-        what: &str,
-        parse: impl Fn(&str) -> Option<T>,
-    ) -> Result<Option<T>, String> {
-        let parsed =
-            |text: &Text| parse(text).ok_or_else(|| format!("{key} must be {what}, not {text:?}"));
-        self.get(key).map(parsed).transpose()
-    }
-}
-
-fn port_in_registry(registry: &Registry) -> Port {
-    match *registry {
-        Registry { port: 1.., .. } => Port::Fixed(registry.port),
-        Registry { container_port: 1.., .. } => {
-            Port::OfContainer(registry.container_name.clone(), registry.container_port)
-        }
-        _ => Port::None,
-    }
-}
-
-/// The first port of a container, or of the task if that has none, with the types of records that fit.
-fn default_port(of: Described<'_>, container: &str) -> (Port, Vec<RecordType>) {
-    let mut ports: Vec<_> = of.definition.ports().collect();
-    if ports.iter().any(|(owner, _)| owner.name == container) {
-        ports.retain(|(owner, _)| owner.name == container);
-    }
-    let Some((owner, first)) = ports.first() else {
-        return (Port::None, record_types(true, false));
-    };
-    // TCP and UDP on one port are two mappings.
-    let is_only = ports.iter().all(|(_, port)| port.container_port == first.container_port);
-    let has_own_address = of.definition.network == Network::Awsvpc;
-    let types = record_types(is_only || has_own_address, is_only || !has_own_address);
-    (Port::OfContainer(owner.name.clone(), first.container_port), types)
-}
-
-fn record_types(has_a: bool, has_srv: bool) -> Vec<RecordType> {
-    [has_a.then_some(RecordType::A), has_srv.then_some(RecordType::Srv)]
-        .into_iter()
-        .flatten()
-        .collect()
 }
 
 /// Parses a list such as `A,SRV`. Tags of ECS cannot have commas, so spaces separate too.

@@ -1,13 +1,14 @@
 //! Reads a cluster or performs lookups, in as few calls as ECS allows. The client limits their rate.
 
-use super::aws::{Aws, AwsError, SERVICES_PER_CALL, TASKS_PER_CALL};
-use super::cluster::{Descriptions, Polled};
-use super::documents::{Service, Task, last_segment};
+use super::aws::{Aws, AwsError, SERVICES_PER_CALL, TASKS_PER_CALL, resuming};
+use super::cluster::Polled;
+use super::documents::{Descriptions, Service, Task, last_segment};
 use super::lookups::{Found, Lookup};
 use super::settings::Rules;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use model::Text;
 use rutter_core::Finding;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long the name of a load balancer may take to resolve.
@@ -20,10 +21,28 @@ const MAX_AT_ONCE: usize = 4;
 #[derive(Debug, Default)]
 pub struct Results {
     /// One for each lookup, in their order.
-    pub found: Vec<Found>,
+    found: Vec<Found>,
     /// What belongs to the cluster of the lookups.
     pub tasks: Vec<Task>,
     pub services: Vec<Service>,
+    /// Why single objects cannot be read, by their id or name.
+    unreadable: BTreeMap<Text, String>,
+}
+
+impl Results {
+    /// Takes the result of each lookup of the batch.
+    pub fn take_found(&mut self, batch: &[Lookup]) -> Vec<Result<Found, Finding>> {
+        let results = batch.iter().zip(self.found.drain(..)).map(|(lookup, found)| {
+            match self.unreadable.get(last_segment(lookup.key())) {
+                Some(why) => Err(Finding::bad_input(
+                    "description cannot be read",
+                    format!("{}: {why}", lookup.key()),
+                )),
+                None => Ok(found),
+            }
+        });
+        results.collect()
+    }
 }
 
 /// Reads the tasks of a cluster. `to_describe` selects among the listed ones, and names those that are missing.
@@ -34,45 +53,64 @@ pub async fn tasks(
 ) -> Result<Polled, AwsError> {
     let listed = aws.list_tasks(cluster).await?;
     let [selected, unlisted] = to_describe(&listed);
-    let (described, looked_up) =
-        tokio::join!(describe(aws, cluster, &selected), describe(aws, cluster, &unlisted));
+
+    let responses = listed.len().div_ceil(TASKS_PER_CALL) + selected.len() / TASKS_PER_CALL;
+    let (described, looked_up) = tokio::join!(
+        describe(aws, cluster, &selected, responses),
+        describe(aws, cluster, &unlisted, responses)
+    );
+
     // The loss guard decides about those that cannot be looked up.
     let mut described = described?;
     let looked_up = looked_up.unwrap_or_default();
-    described.tasks.extend(looked_up.tasks);
+    described.found.extend(looked_up.found);
     described.missing.extend(looked_up.missing);
     Ok(Polled { listed, described })
 }
 
-async fn describe(aws: &Aws, cluster: &str, arns: &[Text]) -> Result<Descriptions, AwsError> {
-    let calls: Vec<_> =
-        arns.chunks(TASKS_PER_CALL).map(|arns| aws.describe_tasks(cluster, arns)).collect();
+/// Describes tasks for a poll that would lose so many `responses` by a failure.
+async fn describe(
+    aws: &Aws,
+    cluster: &str,
+    arns: &[Text],
+    responses: usize,
+) -> Result<Descriptions<Task>, AwsError> {
+    let batches = arns.chunks(TASKS_PER_CALL);
+    let calls = batches
+        .map(|arns| resuming(responses, move || aws.describe_tasks(cluster, arns)))
+        .collect();
+    gather(calls).await
+}
+
+/// Reads the services of a cluster.
+pub async fn services(aws: &Aws, cluster: &str) -> Result<Descriptions<Service>, AwsError> {
+    let listed = aws.list_services(cluster).await?;
+
+    let batches = listed.chunks(SERVICES_PER_CALL);
+    let responses = batches.len();
+    let calls = batches
+        .map(|arns| resuming(responses, move || aws.describe_services(cluster, arns)))
+        .collect();
+    gather(calls).await
+}
+
+async fn gather<T: Default>(
+    calls: Vec<impl Future<Output = Result<Descriptions<T>, AwsError>>>,
+) -> Result<Descriptions<T>, AwsError> {
     let mut calls = stream::iter(calls).buffer_unordered(MAX_AT_ONCE);
     let mut all = Descriptions::default();
-    while let Some(Descriptions { tasks, missing }) = calls.try_next().await? {
-        all.tasks.extend(tasks);
-        all.missing.extend(missing);
+
+    while let Some(batch) = calls.try_next().await? {
+        all.append(batch);
     }
     Ok(all)
 }
 
-/// Reads the services of a cluster.
-pub async fn services(aws: &Aws, cluster: &str) -> Result<Vec<Service>, AwsError> {
-    let listed = aws.list_services(cluster).await?;
-    let calls: Vec<_> =
-        listed.chunks(SERVICES_PER_CALL).map(|arns| aws.describe_services(cluster, arns)).collect();
-    stream::iter(calls).buffer_unordered(MAX_AT_ONCE).try_concat().await
-}
-
 /// Divides sorted lookups into those that one call performs.
 pub fn batches(lookups: &[Lookup]) -> impl Iterator<Item = &[Lookup]> {
-    let is_alike = |one: &Lookup, other: &Lookup| {
-        std::mem::discriminant(one) == std::mem::discriminant(other)
-            && one.cluster() == other.cluster()
-    };
-    lookups.chunk_by(is_alike).flat_map(|alike| {
+    lookups.chunk_by(Lookup::shares_call_with).flat_map(|alike| {
         alike.chunks(match alike[0] {
-            Lookup::Task(..) | Lookup::Host(..) | Lookup::Machine(_) => TASKS_PER_CALL,
+            Lookup::Task(..) | Lookup::Host(..) | Lookup::Machine { .. } => TASKS_PER_CALL,
             Lookup::Service(..) => SERVICES_PER_CALL,
             _ => 1,
         })
@@ -91,16 +129,26 @@ pub async fn look_up(
     let key = keys[0].as_str();
     let first = &mut results.found[0];
     match batch[0] {
-        Lookup::Task(..) => results.tasks = aws.describe_tasks(cluster, &keys).await?.tasks,
-        Lookup::Service(..) => results.services = aws.describe_services(cluster, &keys).await?,
+        Lookup::Task(..) => {
+            let described = aws.describe_tasks(cluster, &keys).await?;
+            results.tasks = described.found;
+            results.unreadable = described.unreadable;
+        }
+        Lookup::Service(..) => {
+            let described = aws.describe_services(cluster, &keys).await?;
+            results.services = described.found;
+            results.unreadable = described.unreadable;
+        }
         Lookup::Host(..) => {
-            for (id, host) in aws.describe_hosts(cluster, &keys, &rules.host_attribute).await? {
+            let described = aws.describe_hosts(cluster, &keys, &rules.host_attribute).await?;
+            results.unreadable = described.unreadable;
+            for (id, host) in described.found {
                 if let Some(at) = keys.iter().position(|arn| id == last_segment(arn)) {
                     results.found[at] = Found::Host(host);
                 }
             }
         }
-        Lookup::Machine(_) => {
+        Lookup::Machine { .. } => {
             let machines = aws.describe_machines(&keys).await?;
             let found = |id| machines.get(id).map_or(Found::Nothing, |is| Found::Machine(*is));
             results.found = keys.iter().map(found).collect();

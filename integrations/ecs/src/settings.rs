@@ -55,7 +55,7 @@ const VPC: Key = Key::text_or("vpc", "the VPC of the namespaces that are created
 const TTL: Key = Key::whole("ttl", "the TTL of their records, in seconds", 10, 0, MAX_TTL);
 const REGISTRIES: Key = Key::texts_by_name(
     "registries",
-    "`\"NAMESPACE/SERVICE\"` for each ARN or id in `serviceRegistries`",
+    "`[\"NAMESPACE/SERVICE\"]` for each ARN or id in `serviceRegistries`",
 );
 const READ_CLOUD_MAP: Key =
     Key::truth("read_cloud_map", "whether unknown ARNs are looked up in AWS's Cloud Map", false);

@@ -32,6 +32,8 @@ pub struct Ecs {
 pub enum CallFault {
     /// Each call with a number that is divisible by this one is throttled.
     Throttled(usize),
+    /// Only the calls with a number that is divisible by this one are not throttled.
+    Starved(usize),
     /// The status is 500.
     Fails,
     /// The same, but only for the pages after the first.
@@ -98,6 +100,9 @@ fn answer(account: &mut Account, request: &Request) -> Reply {
         Some(CallFault::Throttled(every)) if number.is_multiple_of(every) => {
             Err(("ThrottlingException", "Rate exceeded".to_owned()))
         }
+        Some(CallFault::Starved(every)) if !number.is_multiple_of(every) => {
+            Err(("ThrottlingException", "Rate exceeded".to_owned()))
+        }
         Some(CallFault::Fails) => Err(("ServerException", "an injected fault".to_owned())),
         Some(CallFault::FailsLater) if input["nextToken"].is_string() => {
             Err(("ServerException", "an injected fault".to_owned()))
@@ -130,7 +135,7 @@ fn json_reply(mut body: Value, fault: Option<CallFault>) -> Reply {
 }
 
 fn error((code, message): Refusal, is_json: bool) -> Reply {
-    let status = if code == "ServerException" { 500 } else { 400 };
+    let status = if matches!(code, "ServerException" | "InternalError") { 500 } else { 400 };
     if is_json {
         let body = json!({ "__type": code, "message": message });
         return Reply::of(status, "application/x-amz-json-1.1", body.to_string());

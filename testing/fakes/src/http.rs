@@ -42,6 +42,8 @@ pub(crate) fn runtime() -> &'static Runtime {
 /// A request with its whole body.
 #[derive(Debug)]
 pub struct Request {
+    /// The address of the client, which identifies its connection.
+    pub peer: SocketAddr,
     /// The method.
     pub method: Method,
     /// The path, decoded.
@@ -200,8 +202,8 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
     loop {
         tokio::select! {
             taken = listener.accept() => {
-                if let Ok((stream, _)) = taken {
-                    connections.spawn(serve(stream, shared.clone()));
+                if let Ok((stream, peer)) = taken {
+                    connections.spawn(serve(stream, peer, shared.clone()));
                 }
             }
             Some(_) = connections.join_next() => {}
@@ -209,12 +211,12 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
     }
 }
 
-async fn serve(stream: TcpStream, shared: Arc<Shared>) {
+async fn serve(stream: TcpStream, peer: SocketAddr, shared: Arc<Shared>) {
     // Otherwise the kernel would join the chunks.
     let _ = stream.set_nodelay(true);
     let service = service_fn(move |request| {
         let shared = shared.clone();
-        async move { respond(request, &shared).await }
+        async move { respond(request, peer, &shared).await }
     });
     // An error means that the client disconnected, or that a fault was injected.
     let _ = hyper::server::conn::http1::Builder::new()
@@ -224,6 +226,7 @@ async fn serve(stream: TcpStream, shared: Arc<Shared>) {
 
 async fn respond(
     request: hyper::Request<Incoming>,
+    peer: SocketAddr,
     shared: &Arc<Shared>,
 ) -> Result<Response<Chunks>, Infallible> {
     let path = request.uri().path().to_owned();
@@ -232,7 +235,7 @@ async fn respond(
         Some(Fault::Status(status)) => Reply::message(status, "an injected fault"),
         _ if !shared.admits(&request) => Reply::message(401, "Invalid username or password.")
             .header("www-authenticate", "Basic realm=\"Mesosphere\""),
-        _ => match read(request).await {
+        _ => match read(request, peer).await {
             Ok(request) => {
                 if let Some(delay) = shared.delay.get() {
                     delay(&request).await;
@@ -245,7 +248,7 @@ async fn respond(
     Ok(shared.response(reply, path))
 }
 
-async fn read(request: hyper::Request<Incoming>) -> Result<Request> {
+async fn read(request: hyper::Request<Incoming>, peer: SocketAddr) -> Result<Request> {
     let (head, body) = request.into_parts();
     let body = Limited::new(body, REQUEST_LIMIT).collect().await;
     let body = body.map_err(|error| anyhow::anyhow!("{error}"))?.to_bytes();
@@ -254,7 +257,14 @@ async fn read(request: hyper::Request<Incoming>) -> Result<Request> {
     let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     let query = pairs.map(|(name, value)| (decoded(name), decoded(&value.replace('+', " "))));
     let path = decoded(head.uri.path());
-    Ok(Request { method: head.method, path, query: query.collect(), headers: head.headers, body })
+    Ok(Request {
+        peer,
+        method: head.method,
+        path,
+        query: query.collect(),
+        headers: head.headers,
+        body,
+    })
 }
 
 impl Shared {

@@ -1,16 +1,17 @@
 //! The calls of ECS.
 //!
-//! A response that lacks something that was requested is an error, although the SDKs accept it. Otherwise it would look
-//! as if tasks had ended.
+//! An object that a response lacks counts as unreadable, although the SDKs accept that. Otherwise it would look as if
+//! tasks had ended.
 //!
 //! Source: Amazon ECS API Reference, version 2014-11-13.
 
 use super::limiter::Bucket;
-use super::responses::{self, Unavailable};
+use super::responses::{self, Object, Unavailable};
+use super::retry::resuming;
 use super::signed::{Api, Call, Protocol};
-use super::{Aws, AwsError, TagFilter};
-use crate::cluster::{Descriptions, MAX_TASKS};
-use crate::documents::{self, Definition, Host, Service, Task, last_segment};
+use super::{Aws, AwsError, TagFilter, printable};
+use crate::cluster::MAX_TASKS;
+use crate::documents::{self, Definition, Descriptions, Host, Service, Task, last_segment};
 use model::Text;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
@@ -80,12 +81,8 @@ impl Aws {
         &self,
         cluster: &str,
         arns: &[Text],
-    ) -> Result<Descriptions, AwsError> {
-        let response = self.send_describe_tasks(cluster, arns).await?;
-        let tasks: Vec<Task> = response.member("tasks")?;
-
-        let missing = response.missing(arns, tasks.iter().map(Task::id).collect())?;
-        Ok(Descriptions { tasks, missing })
+    ) -> Result<Descriptions<Task>, AwsError> {
+        self.send_describe_tasks(cluster, arns).await?.descriptions(arns)
     }
 
     /// Selects the tasks that have a tag. This may be any tag, although a [`Task`] keeps only a few.
@@ -96,12 +93,12 @@ impl Aws {
         tag: TagFilter<'_>,
     ) -> Result<Vec<Task>, AwsError> {
         let response = self.send_describe_tasks(cluster, arns).await?;
-        let tasks: Vec<Task> = response.member("tasks")?;
-        let tags: Vec<responses::TaskTags> = response.member("tasks")?;
+        let mut tagged = response.objects::<responses::TaskTags>()?.found;
+        tagged.retain(|tags| tags.contains(tag.key, tag.value));
 
-        let tagged =
-            tasks.into_iter().zip(tags).filter(|(_, tags)| tags.contains(tag.key, tag.value));
-        Ok(tagged.map(|(task, _)| task).collect())
+        let mut tasks = response.objects::<Task>()?.found;
+        tasks.retain(|task| tagged.iter().any(|tags| tags.id() == task.id()));
+        Ok(tasks)
     }
 
     async fn send_describe_tasks(
@@ -113,34 +110,30 @@ impl Aws {
         self.send(DESCRIBE_TASKS, &parameters).await
     }
 
-    /// Describes at most [`SERVICES_PER_CALL`] services by their names or ARNs, and leaves out any that do not exist.
+    /// Describes at most [`SERVICES_PER_CALL`] services by their names or ARNs.
     pub async fn describe_services(
         &self,
         cluster: &str,
         names: &[Text],
-    ) -> Result<Vec<Service>, AwsError> {
+    ) -> Result<Descriptions<Service>, AwsError> {
         let parameters = json!({ "cluster": cluster, "services": names });
         let response = self.send(DESCRIBE_SERVICES, &parameters).await?;
-        let described: Vec<responses::Service> = response.member("services")?;
-        let services: Vec<Service> = described.into_iter().map(Service::from).collect();
 
-        response.missing(names, services.iter().map(|service| service.name.as_str()).collect())?;
-        Ok(services)
+        Ok(response.descriptions::<responses::Service>(names)?.map(Service::from))
     }
 
-    /// Describes at most [`TASKS_PER_CALL`] container instances, each with its id, and leaves out any that do not exist.
+    /// Describes at most [`TASKS_PER_CALL`] container instances, each with its id.
     pub async fn describe_hosts(
         &self,
         cluster: &str,
         arns: &[Text],
         attribute: &str,
-    ) -> Result<Vec<(Text, Host)>, AwsError> {
+    ) -> Result<Descriptions<(Text, Host)>, AwsError> {
         let parameters = json!({ "cluster": cluster, "containerInstances": arns });
         let response = self.send(DESCRIBE_HOSTS, &parameters).await?;
-        let described: Vec<responses::ContainerInstance> = response.member("containerInstances")?;
 
-        response.missing(arns, described.iter().map(|host| host.id()).collect())?;
-        Ok(described.iter().map(|host| (host.id().into(), host.to_host(attribute))).collect())
+        let described = response.descriptions::<responses::ContainerInstance>(arns)?;
+        Ok(described.map(|host| (host.id().into(), host.to_host(attribute))))
     }
 
     /// Describes a task definition.
@@ -172,8 +165,8 @@ impl Aws {
         parameters["maxResults"] = PAGE.into();
         let mut all = BTreeSet::new();
 
-        for _ in 0..MAX_PAGES {
-            let page = self.send(operation, &parameters).await?;
+        for pages_read in 0..MAX_PAGES {
+            let page = resuming(pages_read, || self.send(operation, &parameters)).await?;
             let Some(arns) = page.member::<Option<Vec<Text>>>(member)? else {
                 return Err(page.incomplete("a page has no list"));
             };
@@ -215,31 +208,64 @@ impl Response {
         parse(json.get()).map_err(|error| self.incomplete(format!("{member}: {error}")))
     }
 
-    /// The requested objects that do not exist. It is an error if ECS has neither described an object nor reported it
-    /// as missing.
-    fn missing(
-        &self,
-        requested: &[Text],
-        described: BTreeSet<&str>,
-    ) -> Result<Vec<Text>, AwsError> {
-        let failures: Vec<Unavailable> = self.member("failures")?;
-        let mut missing = Vec::new();
+    /// Parses the list of objects. One that cannot be parsed does not affect the others.
+    fn objects<T: Object>(&self) -> Result<Descriptions<T>, AwsError> {
+        if let Ok(found) = self.member(T::LIST) {
+            return Ok(Descriptions { found, ..Descriptions::default() });
+        }
 
+        let mut objects = Descriptions::default();
+        for json in self.member::<Vec<Box<RawValue>>>(T::LIST)? {
+            match parse::<T>(json.get()) {
+                Ok(object) => objects.found.push(object),
+                Err(error) => {
+                    let tree: Value = serde_json::from_str(json.get()).unwrap_or_default();
+                    if let Some(key) = tree[T::KEY].as_str() {
+                        objects
+                            .unreadable
+                            .insert(last_segment(key).into(), printable(&error.to_string()));
+                    }
+                }
+            }
+        }
+        Ok(objects)
+    }
+
+    /// Accounts for each requested object. Fails if the response as a whole is defective.
+    fn descriptions<T: Object>(&self, requested: &[Text]) -> Result<Descriptions<T>, AwsError> {
+        let failures: Vec<Unavailable> = self.member("failures")?;
+        let mut all = self.objects::<T>()?;
+        all.found.retain(|object| !object.id().is_empty());
+
+        let found: BTreeSet<&str> = all.found.iter().map(Object::id).collect();
+        let mut omitted = Vec::new();
         for arn in requested {
             let id = last_segment(arn);
-            if described.contains(id) {
+            if found.contains(id) || all.unreadable.contains_key(id) {
                 continue;
             }
 
             let failure = failures.iter().find(|failure| last_segment(&failure.arn) == id);
             match failure.and_then(|failure| failure.reason.as_deref()) {
-                Some("MISSING") => missing.push(arn.clone()),
-                Some(reason) => return Err(self.incomplete(format!("{arn}: {reason}"))),
-                None => return Err(self.incomplete(format!("{arn}: not described"))),
+                Some("MISSING") => all.missing.push(arn.clone()),
+                Some(reason) => {
+                    all.unreadable.insert(id.into(), printable(reason));
+                }
+                None => {
+                    all.unreadable.insert(id.into(), "not described".to_owned());
+                    omitted.push(arn);
+                }
             }
         }
 
-        Ok(missing)
+        // If so much is left out without a reason, single objects are not to blame.
+        let lacks_half = omitted.len() > 1 && omitted.len() * 2 >= requested.len();
+        if let Some(arn) = omitted.first()
+            && (lacks_half || !self.members.contains_key(T::LIST))
+        {
+            return Err(self.incomplete(format!("{arn}: not described")));
+        }
+        Ok(all)
     }
 
     fn incomplete(&self, message: impl AsRef<str>) -> AwsError {

@@ -4,6 +4,7 @@
 //! once, so each load has new providers. If a load fails, the old credentials are used until they expire.
 
 use super::loader;
+use super::transport::Transport;
 use crate::settings::{Access, Login};
 use aws_config::profile::ProfileFileCredentialsProvider;
 use aws_config::provider_config::ProviderConfig;
@@ -32,6 +33,7 @@ const LOAD_LIMIT: Duration = Duration::from_secs(20);
 #[derive(Debug)]
 pub struct CredentialCache {
     access: Access,
+    transport: Transport,
     is_rejected: AtomicBool,
     /// Held during a load, for which all other calls have to wait.
     last: Mutex<Option<Loaded>>,
@@ -46,8 +48,13 @@ struct Loaded {
 
 impl CredentialCache {
     /// An empty cache.
-    pub fn new(access: Access) -> CredentialCache {
-        CredentialCache { access, is_rejected: AtomicBool::new(false), last: Mutex::new(None) }
+    pub fn new(access: Access, transport: Transport) -> CredentialCache {
+        CredentialCache {
+            access,
+            transport,
+            is_rejected: AtomicBool::new(false),
+            last: Mutex::new(None),
+        }
     }
 
     /// Makes one of the next calls load them again.
@@ -63,7 +70,7 @@ impl CredentialCache {
             return last.credentials.clone();
         }
         self.is_rejected.store(false, Ordering::Relaxed);
-        let loaded = timeout(LOAD_LIMIT, load(&self.access)).await;
+        let loaded = timeout(LOAD_LIMIT, load(&self.access, &self.transport)).await;
         let mut credentials =
             loaded.unwrap_or_else(|_| Err(format!("no result within {LOAD_LIMIT:?}")));
         let old = last.take().and_then(|last| last.credentials.ok());
@@ -94,8 +101,9 @@ fn ends_within(credentials: &Credentials, time: Duration) -> bool {
     credentials.expiry().is_some_and(|end| end <= SystemTime::now() + time)
 }
 
-async fn load(access: &Access) -> Result<Credentials, String> {
-    let mut loader = loader(access);
+async fn load(access: &Access, transport: &Transport) -> Result<Credentials, String> {
+    let mut loader =
+        loader(access).http_client(transport.http_client()).retry_config(transport.retry_config());
     match &access.login {
         Login::Key { id, secret_file, token_file } => {
             let token = match token_file {
@@ -118,6 +126,7 @@ async fn load(access: &Access) -> Result<Credentials, String> {
         // In the default chain, the environment would count before the profile.
         Login::Profile(name) => {
             let config = ProviderConfig::without_region()
+                .with_http_client(transport.http_client())
                 .with_region(access.region.clone().map(Region::new))
                 .with_behavior_version(Some(BehaviorVersion::latest()));
             let profile = ProfileFileCredentialsProvider::builder().configure(&config);
@@ -155,7 +164,7 @@ mod tests {
         let file = directory.path().join("secret");
         let block =
             format!(r#"region = "r" access_key_id = "a" secret_access_key_file = {file:?}"#);
-        let cache = CredentialCache::new(read(&block).0.access);
+        let cache = CredentialCache::new(read(&block).0.access, Transport::default());
         let secret = async |is_rejected| {
             if let Some(last) = &mut *cache.last.lock().await {
                 last.at -= PAUSE;

@@ -41,6 +41,8 @@ const SQS: Api = Api {
 /// The states of a target that its load balancer does not use. One that is `initial` has no result yet.
 const UNHEALTHY: &[&str] = &["unhealthy", "unhealthy.draining", "unavailable", "draining"];
 
+const UNKNOWN_INSTANCE: &[&str] = &["InvalidInstanceID.NotFound", "InvalidInstanceID.Malformed"];
+
 /// A message of a queue.
 #[derive(Debug)]
 pub struct Message {
@@ -57,18 +59,34 @@ impl Aws {
         &self,
         ids: &[Text],
     ) -> Result<BTreeMap<Text, Addresses>, AwsError> {
-        // With `InstanceId`, one instance that is gone would fail the call for all.
-        let mut parameters = json!({ "Filter.1.Name": "instance-id" });
-        for (id, number) in ids.iter().zip(1..) {
-            parameters[format!("Filter.1.Value.{number}")] = json!(id);
+        // A filter would tolerate unknown ids, but a call without `InstanceId` fails while any zone is disrupted.
+        let mut machines = BTreeMap::new();
+        let mut batches = vec![ids];
+
+        while let Some(batch) = batches.pop() {
+            let numbered = batch.iter().zip(1..);
+            let parameters: Value = numbered
+                .map(|(id, number)| (format!("InstanceId.{number}"), id.as_str()))
+                .collect();
+
+            match self.describe_instances(&parameters).await {
+                Ok(root) => {
+                    for one in root.all("reservationSet/item/instancesSet/item") {
+                        let addresses = [one.text("privateIpAddress"), one.text("ipv6Address")];
+                        machines.insert(one.text("instanceId").into(), Addresses::among(addresses));
+                    }
+                }
+                // One unknown instance fails the call for all, so halve the batch until that instance is alone.
+                Err(error) if error.has_code(UNKNOWN_INSTANCE) => {
+                    if batch.len() > 1 {
+                        batches.extend(batch.chunks(batch.len().div_ceil(2)));
+                    }
+                }
+                Err(error) => return Err(error),
+            }
         }
-        let root = self.describe_instances(&parameters).await?;
-        let machines = root.all("reservationSet/item/instancesSet/item").into_iter().map(|one| {
-            let addresses =
-                Addresses::among([one.text("privateIpAddress"), one.text("ipv6Address")]);
-            (one.text("instanceId").into(), addresses)
-        });
-        Ok(machines.collect())
+
+        Ok(machines)
     }
 
     /// The address at `path` of each running EC2 instance with a tag. Without `MaxResults`, EC2 returns all at once.

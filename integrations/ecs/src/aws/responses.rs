@@ -6,7 +6,55 @@
 use crate::documents::{self, Network, Tag, is_kept, last_segment, port, port_range};
 use model::Text;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
+
+/// An object of which one call describes several.
+pub trait Object: DeserializeOwned + Default {
+    /// The member of the response that lists the objects.
+    const LIST: &str;
+    /// The member of an object that identifies it.
+    const KEY: &str;
+
+    /// The end of its ARN.
+    fn id(&self) -> &str;
+}
+
+impl Object for documents::Task {
+    const LIST: &str = "tasks";
+    const KEY: &str = "taskArn";
+
+    fn id(&self) -> &str {
+        last_segment(&self.task_arn)
+    }
+}
+
+impl Object for TaskTags {
+    const LIST: &str = "tasks";
+    const KEY: &str = "taskArn";
+
+    fn id(&self) -> &str {
+        last_segment(&self.task_arn)
+    }
+}
+
+impl Object for Service {
+    const LIST: &str = "services";
+    const KEY: &str = "serviceName";
+
+    fn id(&self) -> &str {
+        &self.service_name
+    }
+}
+
+impl Object for ContainerInstance {
+    const LIST: &str = "containerInstances";
+    const KEY: &str = "containerInstanceArn";
+
+    fn id(&self) -> &str {
+        last_segment(&self.container_instance_arn)
+    }
+}
 
 /// An entry of `failures`: a requested object that ECS has not described.
 #[derive(Default, Deserialize)]
@@ -18,8 +66,9 @@ pub struct Unavailable {
 
 /// All tags of a task, of which a [`documents::Task`] keeps only a few.
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub struct TaskTags {
+    task_arn: Text,
     tags: Vec<Tag>,
 }
 
@@ -64,6 +113,7 @@ struct PortMapping {
     #[serde(deserialize_with = "port")]
     container_port: u16,
     container_port_range: Text,
+    protocol: Text,
 }
 
 impl From<TaskDefinition> for documents::Definition {
@@ -106,7 +156,13 @@ impl PortMapping {
             Some((first, _)) => first,
             None => self.container_port,
         };
-        (container_port > 0).then_some(documents::PortMapping { name: self.name, container_port })
+        let is_udp = self.protocol == "udp";
+
+        (container_port > 0).then_some(documents::PortMapping {
+            name: self.name,
+            container_port,
+            is_udp,
+        })
     }
 }
 
@@ -277,11 +333,6 @@ pub struct ContainerInstance {
 }
 
 impl ContainerInstance {
-    /// The end of its ARN.
-    pub fn id(&self) -> &str {
-        last_segment(&self.container_instance_arn)
-    }
-
     /// Converts it. `attribute` is the name of the attribute that contains its address.
     pub fn to_host(&self, attribute: &str) -> documents::Host {
         let address = self.attributes.iter().find(|candidate| candidate.name == attribute);

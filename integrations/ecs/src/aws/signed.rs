@@ -1,21 +1,18 @@
-//! Makes, signs and repeats the requests to AWS.
+//! Makes, signs and retries the requests to AWS.
 //!
 //! They are sent by the SDK's connector instead of `net::client`, so that all calls of a source use the same proxy
 //! (`HTTPS_PROXY`) and keep their connections.
 
 use super::limiter::Bucket;
-use super::{
-    ATTEMPT_LIMIT, ATTEMPTS, Aws, AwsError, CONNECT_LIMIT, FIRST_BACKOFF, FailureKind,
-    MAX_RESPONSE, XML_LIMITS, chain,
-};
+use super::retry::{ErrorClass, Retries};
+use super::{ATTEMPT_LIMIT, Aws, AwsError, FailureKind, MAX_RESPONSE, XML_LIMITS, chain};
+use algorithms::sync::lock;
 use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
 use aws_sigv4::sign::v4::SigningParams;
-use aws_smithy_http_client::Connector;
-use aws_smithy_http_client::proxy::ProxyConfig;
-use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
 use aws_smithy_runtime_api::box_error::BoxError;
-use aws_smithy_runtime_api::client::http::{HttpConnector, HttpConnectorSettings};
+use aws_smithy_runtime_api::client::connection::CaptureSmithyConnection;
+use aws_smithy_runtime_api::client::http::HttpConnector;
 use aws_smithy_runtime_api::client::orchestrator::HttpRequest;
 use aws_smithy_runtime_api::http::Headers;
 use aws_smithy_types::body::SdkBody;
@@ -25,7 +22,9 @@ use gocompat::xml::Element;
 use http_body_util::{BodyExt, Limited};
 use net::secret::Echoes;
 use serde_json::Value;
-use std::time::SystemTime;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+use tracing::debug;
 use url::form_urlencoded::Serializer;
 
 const USER_AGENT: &str = concat!("rutter/", env!("CARGO_PKG_VERSION"));
@@ -65,15 +64,6 @@ struct Response {
     status: u16,
     headers: Headers,
     body: Bytes,
-}
-
-/// The connector, with the SDK's defaults.
-pub fn connector() -> Connector {
-    Connector::builder()
-        .connector_settings(HttpConnectorSettings::builder().connect_timeout(CONNECT_LIMIT).build())
-        .proxy_config(ProxyConfig::from_env())
-        .tls_provider(Provider::Rustls(CryptoMode::AwsLc))
-        .build()
 }
 
 impl Call {
@@ -142,7 +132,12 @@ impl Call {
                 (text("Code"), text("Message"))
             }
         };
-        AwsError::new(self.name, FailureKind::Service(*status, code), echoes.hide_in(message))
+
+        let milliseconds = headers.get("x-amz-retry-after").and_then(|text| text.parse().ok());
+        AwsError {
+            retry_after: milliseconds.map(Duration::from_millis),
+            ..AwsError::new(self.name, FailureKind::Service(*status, code), echoes.hide_in(message))
+        }
     }
 }
 
@@ -170,46 +165,64 @@ impl Aws {
 
     /// Sends a call, and returns the body of its response.
     pub(super) async fn call(&self, call: Call) -> Result<Bytes, AwsError> {
-        // Loading credentials can take longer than the deadline of a call, which would then hide the real cause.
-        self.credentials_for(&call).await?;
+        let quota = Arc::clone(lock(&self.retry_quotas).entry(call.api.name).or_default());
+        let mut retries = Retries::new(self.max_attempts, &quota);
 
-        // Without the box, the future of each caller would contain this large one.
-        let attempts = Box::pin(self.attempts(&call));
-        let Some(bucket) = call.api.bucket else { return attempts.await };
+        loop {
+            let connection = CaptureSmithyConnection::new();
+            let error = match self.attempt_within_limits(&call, &connection).await {
+                Ok(body) => {
+                    retries.succeeded();
+                    return Ok(body);
+                }
+                Err(error) => error,
+            };
 
-        self.limiter
-            .run(bucket, attempts)
-            .await
-            .map_err(|limit| AwsError::late(call.name, limit))?
-    }
-
-    async fn attempts(&self, call: &Call) -> Result<Bytes, AwsError> {
-        let mut backoff = algorithms::Backoff::new(FIRST_BACKOFF, super::MAX_BACKOFF);
-
-        for _ in 1..ATTEMPTS {
-            let signed_at = self.clock.now();
-            match self.attempt(call, signed_at).await {
-                Err(error) if error.is_transient() => {}
-                // The response has corrected our clock, so the next signature can succeed.
-                Err(_) if self.clock.is_far_from(signed_at) => {}
-                other => return other,
+            if error.class.needs_new_connection()
+                && let Some(connection) = connection.get()
+            {
+                connection.poison();
             }
 
-            tokio::time::sleep(backoff.next_wait()).await;
+            let Some(backoff) = retries.after(&error) else { return Err(error) };
+            debug!(call = call.name, class = ?error.class, ?backoff, "call of AWS will be retried");
+            tokio::time::sleep(backoff).await;
         }
-
-        self.attempt(call, self.clock.now()).await
     }
 
-    async fn attempt(&self, call: &Call, time: SystemTime) -> Result<Bytes, AwsError> {
+    /// AWS counts a retry like any other call, so each attempt waits for our rate limit.
+    async fn attempt_within_limits(
+        &self,
+        call: &Call,
+        connection: &CaptureSmithyConnection,
+    ) -> Result<Bytes, AwsError> {
+        // Loading credentials can take longer than the deadline of a call, which would then hide the real cause.
+        self.credentials_for(call).await?;
+
+        // Without the box, the future of each caller would contain this large one.
+        let attempt = Box::pin(self.attempt(call, connection));
+        let Some(bucket) = call.api.bucket else { return attempt.await };
+
+        self.limiter.run(bucket, attempt).await.map_err(|limit| AwsError::late(call.name, limit))?
+    }
+
+    async fn attempt(
+        &self,
+        call: &Call,
+        connection: &CaptureSmithyConnection,
+    ) -> Result<Bytes, AwsError> {
         let credentials = self.credentials_for(call).await?;
+        let signed_at = self.clock.now();
 
         // When AWS rejects a signature, it quotes the signed headers, including the session token.
         let token = credentials.as_ref().and_then(Credentials::session_token);
         let echoes = Echoes::of_token(token.unwrap_or_default());
 
-        let exchange =
-            async { self.exchange(call.request(&self.region, credentials, time)?).await };
+        let exchange = async {
+            let mut request = call.request(&self.region, credentials, signed_at)?;
+            request.add_extension(connection.clone());
+            self.exchange(request).await
+        };
         let response = match tokio::time::timeout(ATTEMPT_LIMIT, exchange).await {
             Ok(Ok(response)) => response,
             Ok(Err(error)) => {
@@ -218,10 +231,15 @@ impl Aws {
             Err(_) => return Err(AwsError::late(call.name, ATTEMPT_LIMIT)),
         };
 
-        match response.status {
-            200..300 => Ok(response.body),
-            _ => Err(self.noticed(call.error(&response, &echoes))),
+        if (200..300).contains(&response.status) {
+            return Ok(response.body);
         }
+
+        let mut error = self.noticed(call.error(&response, &echoes));
+        if error.class == ErrorClass::Permanent && self.clock.is_far_from(signed_at) {
+            error.class = ErrorClass::ClockSkew;
+        }
+        Err(error)
     }
 
     async fn exchange(&self, request: HttpRequest) -> Result<Response, BoxError> {

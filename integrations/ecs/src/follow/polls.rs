@@ -128,7 +128,7 @@ impl Poller {
                 && let Some(it) = self.shared.lock().known.clusters.get_mut(name)
             {
                 described
-                    .tasks
+                    .found
                     .into_iter()
                     .for_each(|task| it.cluster.apply_description(task, began));
                 self.shared.changed.notify_one();

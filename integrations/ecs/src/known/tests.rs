@@ -1,7 +1,8 @@
 //! From tasks and what they refer to, to the set.
 
+mod ports;
+
 use super::*;
-use crate::cluster::Descriptions;
 use crate::documents::{
     Addresses, Connect, ContainerDefinition, Definition, Deployment, Host, Network, PortMapping,
     Registry, Service,
@@ -35,9 +36,11 @@ fn case(network: Network, ports: &[u16]) -> Case {
         "attachments": [{ "type": "eni", "details": [{ "name": "privateIPv4Address", "value": "10.0.0.1" }] }],
         "containers": [{ "name": "app", "networkBindings": bindings }],
     });
-    let ports = ports
-        .iter()
-        .map(|port| PortMapping { name: format!("p{port}").into(), container_port: *port });
+    let ports = ports.iter().map(|port| PortMapping {
+        name: format!("p{port}").into(),
+        container_port: *port,
+        is_udp: false,
+    });
     let container =
         ContainerDefinition { name: "app".into(), ports: ports.collect(), ..Default::default() };
     Case {
@@ -66,8 +69,8 @@ impl Case {
     fn polled(&self, block: &str) -> Known {
         let mut known = Known::new(read(block).0.rules, "r".into());
         known.set_clusters(&["Prod".into()], NOW);
-        let described = Descriptions { tasks: vec![self.task.clone()], missing: Vec::new() };
-        let services = Ok(vec![self.service.clone()]);
+        let described = Descriptions { found: vec![self.task.clone()], ..Default::default() };
+        let services = Ok(Descriptions { found: vec![self.service.clone()], ..Default::default() });
         let listed = vec![self.task.task_arn.clone()];
         known.apply_services("Prod", services);
         known.apply_poll("Prod", Ok(Polled { listed, described }), [NOW; 2]);
@@ -87,7 +90,7 @@ impl Case {
                     _ if fails(&lookup) => Err(Finding::failure("failed", String::new())),
                     Lookup::Definition(_) => Ok(Found::Definition(self.definition.clone())),
                     Lookup::Host(..) => Ok(Found::Host(self.host.clone())),
-                    Lookup::Machine(_) => Ok(Found::Machine(Addresses::among(["10.9.0.1"]))),
+                    Lookup::Machine { .. } => Ok(Found::Machine(Addresses::among(["10.9.0.1"]))),
                     Lookup::DefaultNamespace(_) => Ok(Found::Namespace("arn:ns".into())),
                     Lookup::Namespace(_) => Ok(Found::Namespace("mesh".into())),
                     _ => Ok(Found::Nothing),
@@ -162,7 +165,7 @@ fn a_host_outside_of_ec2_needs_an_attribute_or_a_setting() {
 fn a_registry_is_found_in_the_table_or_in_the_catalog_or_the_next_mode_applies() {
     let awsvpc = || case(Network::Awsvpc, &[80]);
     let bridge = || case(Network::Bridge, &[80]);
-    check("", awsvpc().registered("service/srv-local", 0, 0), "srv-local 10.0.0.1: Running");
+    check("", awsvpc().registered("service/srv-local", 0, 0), "srv-local 10.0.0.1:80 Running");
     check("", awsvpc().registered("service/srv-local", 443, 0), "srv-local 10.0.0.1:443 Running");
     check("", bridge().registered("service/srv-local", 0, 80), "srv-local 10.9.0.1:30080 Running");
     check(
@@ -171,7 +174,7 @@ fn a_registry_is_found_in_the_table_or_in_the_catalog_or_the_next_mode_applies()
         "srv-local 10.9.0.1: Staging; task has no port",
     );
     let table = r#"registries { "service/srv-local" = ["ns/api"] }"#;
-    check(table, awsvpc().registered("service/srv-local", 0, 0), "api.ns [A] 10.0.0.1: Running");
+    check(table, awsvpc().registered("service/srv-local", 0, 0), "api.ns [A] 10.0.0.1:80 Running");
     let far = || awsvpc().registered("service/srv-far", 0, 0);
     check("", far(), "web-1.prod.local [A, Srv] 10.0.0.1:80 Running; registry is unknown");
     let set = far().set(r#"map = ["registry"]"#);
@@ -262,8 +265,11 @@ fn an_instance_has_the_attributes_of_ecs_and_the_registry_of_its_task_set() {
 fn a_failed_lookup_makes_the_set_partial_or_leaves_the_earlier_rows() {
     let case = case(Network::Bridge, &[]);
     let mut known = case.polled("prune_services = true");
-    let set = case.complete(&mut known, |lookup| matches!(lookup, Lookup::Machine(_)));
-    assert_eq!((shown(&set).as_str(), set.is_partial()), ("failed", true));
+    let set = case.complete(&mut known, |lookup| matches!(lookup, Lookup::Machine { .. }));
+    assert_eq!(
+        (shown(&set).as_str(), set.is_partial()),
+        ("failed; task cannot be registered", true)
+    );
     let provisioner: &dyn Any = set.provisioner.as_deref().unwrap();
     assert_eq!(provisioner.downcast_ref::<CloudMap>().unwrap().origins, None, "nothing is pruned");
 
@@ -350,5 +356,29 @@ fn a_container_that_is_not_essential_decides_no_health() {
         case.definition.containers[0].is_optional = is_optional;
         case.task.containers[0].health_status = "UNHEALTHY".into();
         check("", case, &format!("web-1.prod.local [A] 10.0.0.1: {phase}"));
+    }
+}
+
+#[test]
+fn a_task_that_was_never_read_retains_only_its_own_rows_from_before_the_start() {
+    let case = case(Network::Awsvpc, &[]);
+    let mut known = case.polled("");
+    let listed = vec![case.task.task_arn.clone(), "task/Prod/odd".into()];
+    let described =
+        Descriptions { unreadable: [("odd".into(), "why".into())].into(), ..Default::default() };
+    known.apply_poll("Prod", Ok(Polled { listed, described }), [NOW; 2]);
+
+    let set = case.complete(&mut known, |_| false);
+    assert_eq!(shown(&set), "web-1.prod.local [A] 10.0.0.1: Running; description cannot be read");
+
+    for (cluster, id, is_retained) in [
+        ("Prod", "odd", true),
+        ("Prod", "t2", false),
+        ("Prod", "lb-1", true),
+        ("other", "lb-1", false),
+    ] {
+        let meta = [(Text::new("ECS_CLUSTER_NAME"), Text::new(cluster))].into_iter().collect();
+        let row = Instance { id: id.into(), meta: Some(meta), ..Instance::default() };
+        assert_eq!(set.may_lack(&row), is_retained, "{id} in {cluster}");
     }
 }

@@ -29,6 +29,8 @@ pub struct Account {
     pub hosts: BTreeMap<String, Value>,
     /// The private address of each EC2 instance.
     pub machines: BTreeMap<String, String>,
+    /// The EC2 instances in a disrupted zone. A call that names one of them fails.
+    pub disrupted: BTreeSet<String>,
     /// The targets of all target groups but `empty`: the id, the port and the state.
     pub targets: Vec<(String, u16, &'static str)>,
     /// The services and namespaces of Cloud Map. One with a `ResourceOwner` is shared, and found only by its ARN.

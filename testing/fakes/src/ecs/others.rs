@@ -26,10 +26,8 @@ pub(super) fn read_form(body: &[u8]) -> (&'static str, String, Value) {
 /// The response to a call with a form.
 pub(super) fn xml(account: &Account, operation: &str, form: &Value) -> Result<String, Refusal> {
     let content = match operation {
-        "DescribeInstances" if form["Filter.1.Name"] == "instance-id" => {
-            let values =
-                (1..).map_while(|number| form[format!("Filter.1.Value.{number}")].as_str());
-            let items = values.filter_map(|id| account.machines.get_key_value(id)).map(|(id, address)| {
+        "DescribeInstances" => {
+            let items = requested_machines(account, form)?.into_iter().filter_map(|id| account.machines.get_key_value(id)).map(|(id, address)| {
                 let other = "<networkInterfaceSet><item><privateIpAddress>192.0.2.1</privateIpAddress></item></networkInterfaceSet>";
                 let own = format!("<ipAddress>198.51.100.1</ipAddress><privateIpAddress>{address}</privateIpAddress>");
                 format!("<item><instancesSet><item><instanceId>{id}</instanceId>{other}{own}</item></instancesSet></item>")
@@ -61,6 +59,25 @@ pub(super) fn xml(account: &Account, operation: &str, form: &Value) -> Result<St
     Ok(format!(
         "<?xml version=\"1.0\"?>\n<{operation}Response xmlns=\"urn:fake\">{content}</{operation}Response>"
     ))
+}
+
+/// The ids in a call of `DescribeInstances`. Unlike a filter, `InstanceId` refuses unknown instances, but it works
+/// while another zone is disrupted.
+fn requested_machines<'f>(account: &Account, form: &'f Value) -> Result<Vec<&'f str>, Refusal> {
+    let ids = numbered(form, "InstanceId");
+    if account.disrupted.iter().any(|id| ids.is_empty() || ids.contains(&id.as_str())) {
+        return Err(("InternalError", "a zone is disrupted".to_owned()));
+    }
+    if let Some(id) = ids.iter().find(|id| !account.machines.contains_key(**id)) {
+        return Err(("InvalidInstanceID.NotFound", format!("there is no instance {id}")));
+    }
+
+    Ok(if form["Filter.1.Name"] == "instance-id" { numbered(form, "Filter.1.Value") } else { ids })
+}
+
+/// The values of `NAME.1`, `NAME.2` and so on.
+fn numbered<'f>(form: &'f Value, name: &str) -> Vec<&'f str> {
+    (1..).map_while(|number| form[format!("{name}.{number}")].as_str()).collect()
 }
 
 /// The response to a call with JSON.

@@ -2,6 +2,7 @@
 
 mod convert;
 mod responses;
+mod retries;
 
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
@@ -11,6 +12,7 @@ use anyhow::{Result, anyhow};
 use aws_config::{BehaviorVersion, Region};
 use aws_sdk_ecs::config::Credentials;
 use aws_sdk_ecs::config::endpoint::{DefaultResolver, Params, ResolveEndpoint};
+use aws_sdk_ecs::config::retry::{ReconnectMode, RetryConfig};
 use aws_sdk_ecs::error::ProvideErrorMetadata;
 use aws_sdk_ecs::types::{DesiredStatus, TaskField};
 use ecs::judged::{Access, Aws, AwsError, Endpoints, FailureKind, Login, Variant};
@@ -46,9 +48,13 @@ impl Court {
         let ours = Aws::open(&access, Duration::from_secs(30)).await;
         let ours = ours.map_err(|error| anyhow!("{}: {}", error.cause, error.detail))?;
 
+        // Our client reconnects on purpose, which is no longer the default of the SDK.
+        let retries =
+            RetryConfig::standard().with_reconnect_mode(ReconnectMode::ReconnectOnTransientError);
         let config = aws_config::defaults(BehaviorVersion::latest())
             .region(Region::new(REGION))
             .credentials_provider(Credentials::new("id", "secret", None, None, "test"))
+            .retry_config(retries)
             .endpoint_url(url)
             .load()
             .await;

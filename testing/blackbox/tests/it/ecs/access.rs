@@ -1,5 +1,7 @@
 //! Credentials, the region and endpoints. The fake verifies each signature.
 
+use blackbox::commands::Cli;
+use blackbox::tools::{printed, require};
 use fakes::ecs::arn;
 
 use super::*;
@@ -114,4 +116,52 @@ fn all_calls_use_the_proxy_of_the_environment() -> Result<()> {
     let calls = behind.account().calls.clone();
     ensure!(calls.is_empty(), "{calls:?}");
     Ok(())
+}
+
+#[test]
+#[ignore = "full tier: the AWS SDK"]
+fn the_calls_of_ecs_and_sts_trust_the_ca_bundle() -> Result<()> {
+    require(&["haproxy"]);
+    let ecs = web(1)?;
+    ecs.account().role = Some("agreed");
+
+    let directory = tempfile::tempdir()?;
+    let files = directory.path();
+    for words in [&["tls", "ca", "create"][..], &["tls", "cert", "create", "-server"]] {
+        let mut command = Cli::new().command(words);
+        command.current_dir(files);
+        printed(command)?;
+    }
+
+    // HAProxy terminates TLS in front of the fake.
+    let certificate = files.join("dc1-server-consul-0.pem");
+    std::fs::copy(
+        files.join("dc1-server-consul-0-key.pem"),
+        certificate.with_extension("pem.key"),
+    )?;
+    let address = format!("127.0.0.1:{}", testkit::reserve_port());
+    let config = files.join("haproxy.cfg");
+    let listener = format!(
+        "listen aws\n bind {address} ssl crt {certificate:?}\n server fake {}\n",
+        ecs.http.addr
+    );
+    std::fs::write(&config, listener)?;
+    let _proxy = Launch::bare(&["-db", "-n", "100", "-f"])
+        .program("haproxy".as_ref())
+        .args(&[config])
+        .spawn()?;
+
+    let keys =
+        r#"assume_role_arn = "arn:aws:iam::123456789012:role/reader" external_id = "agreed""#;
+    let url = format!("https://{address}");
+    let distrusting = with_source(Launch::dev(), &url, keys).start()?;
+    wait_for_diagnostic(&distrusting, &["UnknownIssuer"])?;
+
+    let bundle = files.join("bundle.pem");
+    std::fs::write(&bundle, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")?;
+    let server = with_source(Launch::dev(), &url, keys).env("AWS_CA_BUNDLE", &bundle).start()?;
+    wait_for_diagnostic(&server, &["CA bundle cannot be used", "no valid certificate"])?;
+
+    std::fs::rename(files.join("consul-agent-ca.pem"), &bundle)?;
+    web_has(&server, &[1])
 }

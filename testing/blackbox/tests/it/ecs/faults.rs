@@ -122,3 +122,65 @@ fn t13_one_server_polls_and_another_takes_over_without_a_change() -> Result<()> 
     servers.iter().for_each(|(_, ecs)| drop(ecs.account().tasks.remove("t1")));
     web_has(next, &[2, 3])
 }
+
+#[test]
+#[ignore = "full tier: the AWS SDK"]
+fn a_throttled_poll_keeps_its_pages_and_ends() -> Result<()> {
+    let ecs = web(3)?;
+    ecs.account().page = Some(1);
+
+    // Each page needs one attempt more than a call has.
+    ecs.account().faults = [("ListTasks", CallFault::Starved(4))].into();
+    web_has(&start(&ecs, "")?, &[1, 2, 3])
+}
+
+#[test]
+#[ignore = "full tier: the AWS SDK"]
+fn an_unreadable_task_or_service_is_named_and_holds_up_no_other() -> Result<()> {
+    let ecs = web(2)?;
+    let server = start(&ecs, "")?;
+    web_has(&server, &[1, 2])?;
+
+    {
+        let mut account = ecs.account();
+        account.task("web", "t1", "10.0.0.1")["containers"] = json!("odd");
+        account.tasks.remove("t2");
+        account.task("web", "t3", "10.0.0.3");
+        account.task("web", "t4", "10.0.0.4")["taskDefinitionArn"] = json!("deleted:1");
+        account.service("odd", "awsvpc")["deployments"] = json!(7);
+    }
+    web_has(&server, &[1, 3])?;
+    wait_for_diagnostic(&server, &["task t1 in cluster prod", "task t4 in", "service odd in"])?;
+
+    ecs.account().task("web", "t1", "10.0.0.1");
+    wait("the end of the finding", || {
+        ensure!(!report(&server)?.to_string().contains("task t1"));
+        Ok(())
+    })
+}
+
+#[test]
+#[ignore = "full tier: the AWS SDK"]
+fn a_disrupted_zone_or_an_unknown_machine_costs_only_its_own_tasks() -> Result<()> {
+    let ecs = web(0)?;
+    {
+        let mut account = ecs.account();
+        account.service("web", "host");
+
+        for (number, zone) in [(1, "a"), (2, "b"), (3, "a"), (4, "a")] {
+            let [task, host, machine] = ["t", "h", "i-"].map(|prefix| format!("{prefix}{number}"));
+            account.host(&host, &machine);
+            account.machines.insert(machine, format!("10.0.0.{number}"));
+            account.task_on("web", &task, &host, json!([]))["availabilityZone"] = json!(zone);
+        }
+
+        account.disrupted.insert("i-2".into());
+        account.machines.remove("i-3");
+    }
+
+    let server = start(&ecs, "")?;
+    web_has(&server, &[1, 4])?;
+
+    ecs.account().disrupted.clear();
+    web_has(&server, &[1, 2, 4])
+}

@@ -69,7 +69,8 @@ pub fn definition(definition: &types::TaskDefinition) -> Definition {
     let mapping = |one: &types::PortMapping| {
         let first = one.container_port_range().and_then(port_range).map(|(first, _)| first);
         let container_port = first.unwrap_or(port(one.container_port()));
-        (container_port > 0).then(|| PortMapping { name: text(one.name()), container_port })
+        let is_udp = one.protocol() == Some(&types::TransportProtocol::Udp);
+        (container_port > 0).then(|| PortMapping { name: text(one.name()), container_port, is_udp })
     };
     let container = |one: &types::ContainerDefinition| ContainerDefinition {
         name: text(one.name()),

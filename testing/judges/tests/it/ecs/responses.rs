@@ -98,7 +98,7 @@ async fn a_task_is_read_as_the_sdk_reads_it() -> Result<()> {
         let theirs = court.sdk.describe_tasks().tasks("a").send().await?;
 
         let theirs = Vec::from_iter(theirs.tasks().iter().map(convert::task));
-        Ok(Readings { ours: ours.map(|described| described.tasks), theirs })
+        Ok(Readings { ours: ours.map(|described| described.found), theirs })
     })
     .await
 }
@@ -110,7 +110,7 @@ async fn a_task_definition_is_read_as_the_sdk_reads_it() -> Result<()> {
         {
             "name": "app", "healthCheck": { "command": ["NONE"] },
             "dockerLabels": { "discovery.name": "web", "HAPROXY_GROUP": "external" },
-            "portMappings": [{ "name": "http", "containerPort": 80 }, { "containerPortRange": "8000-8010" }],
+            "portMappings": [{ "name": "http", "containerPort": 80 }, { "containerPortRange": "8000-8010", "protocol": "udp" }],
         },
         { "name": "sidecar", "essential": false },
     ]);
@@ -149,7 +149,8 @@ async fn a_service_is_read_as_the_sdk_reads_it() -> Result<()> {
     });
 
     compare(json!({ "services": [service] }), async |court| {
-        let ours = court.ours.describe_services("c", &arns()).await;
+        let ours =
+            court.ours.describe_services("c", &arns()).await.map(|described| described.found);
         let theirs = court.sdk.describe_services().services("a").send().await?;
 
         Ok(Readings { ours, theirs: theirs.services().iter().map(convert::service).collect() })
@@ -166,7 +167,8 @@ async fn a_container_instance_is_read_as_the_sdk_reads_it() -> Result<()> {
     });
 
     compare(json!({ "containerInstances": [host] }), async |court| {
-        let ours = court.ours.describe_hosts("c", &arns(), "ip").await;
+        let ours =
+            court.ours.describe_hosts("c", &arns(), "ip").await.map(|described| described.found);
         let request = court.sdk.describe_container_instances().container_instances("a");
         let theirs = request.send().await?;
 

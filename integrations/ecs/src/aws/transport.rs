@@ -1,0 +1,112 @@
+//! The settings that our calls share with the SDK's calls for credentials: certificate authorities, proxy and attempts.
+//!
+//! Unlike AWS's command line, the SDK for Rust ignores `AWS_CA_BUNDLE`, so we read it and hand the SDK a connector.
+
+use super::retry::DEFAULT_ATTEMPTS;
+use aws_config::SdkConfig;
+use aws_config::retry::RetryConfig;
+use aws_smithy_http_client::Connector;
+use aws_smithy_http_client::proxy::ProxyConfig;
+use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
+use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore};
+use aws_smithy_runtime_api::client::http::{
+    HttpConnectorSettings, SharedHttpClient, SharedHttpConnector, http_client_fn,
+};
+use aws_types::service_config::ServiceConfigKey;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use rustls::RootCertStore;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rutter_core::Finding;
+use std::num::NonZeroU32;
+use tracing::warn;
+
+/// How a source reaches AWS.
+#[derive(Debug, Clone, Default)]
+pub struct Transport {
+    tls: TlsContext,
+    max_attempts: Option<NonZeroU32>,
+}
+
+impl Transport {
+    /// Reads the settings from the environment and the profile. Fails if they name a CA bundle that cannot be used.
+    pub async fn load(config: &SdkConfig) -> Result<Transport, Finding> {
+        let mut transport = Transport::default();
+
+        if let Some(path) = setting(config, "AWS_CA_BUNDLE", "ca_bundle") {
+            transport.tls = read_bundle(&path).await.map_err(|error| {
+                Finding::failure("CA bundle cannot be used", format!("{path}: {error}"))
+                    .with_remedy("name a PEM file in AWS_CA_BUNDLE or the profile's ca_bundle, or unset both")
+            })?;
+        }
+
+        // The SDK's own loader would panic at an invalid number.
+        if let Some(value) = setting(config, "AWS_MAX_ATTEMPTS", "max_attempts") {
+            match value.trim().parse() {
+                Ok(attempts) => transport.max_attempts = Some(attempts),
+                Err(_) => warn!(
+                    value,
+                    "AWS_MAX_ATTEMPTS or max_attempts is not a positive number, and is ignored"
+                ),
+            }
+        }
+
+        Ok(transport)
+    }
+
+    /// The most attempts of one call.
+    pub fn max_attempts(&self) -> u32 {
+        self.max_attempts.map_or(DEFAULT_ATTEMPTS, NonZeroU32::get)
+    }
+
+    /// The retries of the SDK's calls.
+    pub fn retry_config(&self) -> RetryConfig {
+        RetryConfig::standard().with_max_attempts(self.max_attempts())
+    }
+
+    /// A connector with a connection pool of its own.
+    pub fn connector(&self, settings: HttpConnectorSettings) -> Connector {
+        Connector::builder()
+            .connector_settings(settings)
+            .proxy_config(ProxyConfig::from_env())
+            .tls_provider(Provider::Rustls(CryptoMode::AwsLc))
+            .tls_context(self.tls.clone())
+            .build()
+    }
+
+    /// The client for the SDK's calls. These are minutes apart, so it keeps no connections.
+    pub fn http_client(&self) -> SharedHttpClient {
+        let transport = self.clone();
+        http_client_fn(move |settings, _| {
+            SharedHttpConnector::new(transport.connector(settings.clone()))
+        })
+    }
+}
+
+/// The value of an environment variable, or else of a key in the profile.
+fn setting(config: &SdkConfig, variable: &str, profile_key: &str) -> Option<String> {
+    let key = ServiceConfigKey::builder().service_id("ECS").env(variable).profile(profile_key);
+    config.service_config()?.load_config(key.build().expect("all three parts are set"))
+}
+
+/// Trusts the certificate authorities in a file instead of the system's, as AWS's command line does.
+async fn read_bundle(path: &str) -> std::io::Result<TlsContext> {
+    let pem = tokio::fs::read(path).await?;
+
+    // The connector panics at a certificate that it cannot parse, so it gets only the valid certificates.
+    let mut valid = String::new();
+    for certificate in CertificateDer::pem_slice_iter(&pem).map_while(Result::ok) {
+        let encoded = STANDARD.encode(&certificate);
+        if RootCertStore::empty().add(certificate).is_ok() {
+            valid +=
+                &format!("-----BEGIN CERTIFICATE-----\n{encoded}\n-----END CERTIFICATE-----\n");
+        }
+    }
+    if valid.is_empty() {
+        return Err(std::io::Error::other("the file contains no valid certificate"));
+    }
+
+    let store = TrustStore::empty().with_pem_certificate(valid);
+    TlsContext::builder().with_trust_store(store).build().map_err(std::io::Error::other)
+}
